@@ -1,0 +1,69 @@
+// What brokers and a controller send each other. Field names are RocketMQ's. Header fields travel as text.
+
+/** Header of CONTROLLER_GET_NEXT_BROKER_ID. The answer's header has `nextBrokerId`. */
+export type GetNextBrokerIdRequest = { clusterName: string; brokerName: string };
+
+/** Header of CONTROLLER_APPLY_BROKER_ID. `registerCheckCode` is `address;time`, and makes a repeat succeed. */
+export type ApplyBrokerIdRequest = GetNextBrokerIdRequest & { appliedBrokerId: number; registerCheckCode: string };
+
+/** Header of CONTROLLER_REGISTER_BROKER, sent once after each start. Answer: MasterHeader and SyncStateSet. */
+export type RegisterBrokerRequest = GetNextBrokerIdRequest & { brokerId: number; brokerAddress: string };
+
+/**
+ * Header of CONTROLLER_ELECT_MASTER. `brokerId` is the sender, or with `designateElect` the wanted master.
+ * Both SUCCESS and CONTROLLER_MASTER_STILL_EXIST come with MasterHeader and ElectMasterBody.
+ */
+export type ElectMasterRequest = GetNextBrokerIdRequest & { brokerId: number; designateElect: boolean };
+
+/** Header of CONTROLLER_ALTER_SYNC_STATE_SET. Its body has the new set and the old epoch, the answer's the new one. */
+export type AlterSyncStateSetRequest = { brokerName: string; masterBrokerId: number; masterEpoch: number };
+
+/** Header of CLEAN_BROKER_DATA. The ids are separated by semicolons; none means the whole replica set. */
+export type CleanBrokerDataRequest = {
+  brokerName: string;
+  brokerControllerIdsToClean: string;
+  isCleanLivingBroker: boolean;
+};
+
+/** Header of BROKER_HEARTBEAT, sent one-way to every controller. */
+export type BrokerHeartbeat = {
+  clusterName: string;
+  brokerName: string;
+  brokerAddr: string;
+  brokerId: number;
+  /** The last epoch in the broker's log. */
+  epoch: number;
+  maxOffset: number;
+  confirmOffset: number;
+  heartbeatTimeoutMills: number;
+  /** Among equal logs the smallest wins. */
+  electionPriority: number;
+};
+
+/** Header of the answers that name a master, and of NOTIFY_BROKER_ROLE_CHANGED (whose body is a SyncStateSet). */
+export type MasterHeader = {
+  masterBrokerId: number | undefined;
+  masterAddress: string | undefined;
+  masterEpoch: number;
+  syncStateSetEpoch: number;
+};
+
+/** Header of the answer to CONTROLLER_GET_METADATA_INFO. */
+export type ControllerMetadata = {
+  group: string;
+  controllerLeaderId: string | undefined;
+  controllerLeaderAddress: string | undefined;
+  isLeader: boolean;
+  /** `id:host:port;` for each member. */
+  peers: string;
+};
+
+export interface SyncStateSet {
+  syncStateSet: readonly number[];
+  syncStateSetEpoch: number;
+}
+
+export interface ElectMasterBody {
+  syncStateSet: readonly number[];
+  brokerMemberGroup?: { cluster: string; brokerName: string; brokerAddrs: Record<string, string> };
+}

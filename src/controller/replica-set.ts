@@ -1,0 +1,69 @@
+// The controller's durable state: one immutable value for each broker name. A change replaces the whole value.
+
+import type { MasterHeader, SyncStateSet } from './protocol.ts';
+
+export interface Replica {
+  readonly id: number;
+  readonly address: string;
+  readonly registerCheckCode: string;
+}
+
+export interface ReplicaSet {
+  readonly clusterName: string;
+  readonly brokerName: string;
+  readonly replicas: readonly Replica[];
+  readonly nextBrokerId: number;
+  readonly masterBrokerId?: number | undefined;
+  /** 0 until the first election. */
+  readonly masterEpoch: number;
+  readonly syncStateSet: readonly number[];
+  readonly syncStateSetEpoch: number;
+}
+
+/** The new value of a replica set. Without `set` it is removed. */
+export interface Change {
+  readonly brokerName: string;
+  readonly set?: ReplicaSet;
+}
+
+export const FIRST_BROKER_ID = 1;
+
+export function emptySet(clusterName: string, brokerName: string): ReplicaSet {
+  return {
+    clusterName,
+    brokerName,
+    replicas: [],
+    nextBrokerId: FIRST_BROKER_ID,
+    masterEpoch: 0,
+    syncStateSet: [],
+    syncStateSetEpoch: 0,
+  };
+}
+
+export function replicaOf(set: ReplicaSet, id: number | undefined): Replica | undefined {
+  return set.replicas.find((replica) => replica.id === id);
+}
+
+export function withReplica(set: ReplicaSet, replica: Replica): ReplicaSet {
+  const replicas = [...set.replicas.filter(({ id }) => id !== replica.id), replica].sort((a, b) => a.id - b.id);
+  return { ...set, replicas, nextBrokerId: Math.max(set.nextBrokerId, replica.id + 1) };
+}
+
+export function withSyncStateSet(set: ReplicaSet, syncStateSet: readonly number[]): ReplicaSet {
+  return { ...set, syncStateSet, syncStateSetEpoch: set.syncStateSetEpoch + 1 };
+}
+
+/** A new master is the only replica in sync. Without a master the set stays: it says who may become the next. */
+export function withMaster(set: ReplicaSet, masterBrokerId: number | undefined): ReplicaSet {
+  const next = { ...set, masterBrokerId, masterEpoch: set.masterEpoch + 1 };
+  return masterBrokerId === undefined ? next : withSyncStateSet(next, [masterBrokerId]);
+}
+
+export function masterHeaderOf(set: ReplicaSet): MasterHeader {
+  const { masterBrokerId, masterEpoch, syncStateSetEpoch } = set;
+  return { masterBrokerId, masterAddress: replicaOf(set, masterBrokerId)?.address, masterEpoch, syncStateSetEpoch };
+}
+
+export function syncStateSetOf({ syncStateSet, syncStateSetEpoch }: ReplicaSet): SyncStateSet {
+  return { syncStateSet, syncStateSetEpoch };
+}
