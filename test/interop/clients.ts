@@ -82,6 +82,7 @@ export class JavaClient {
   #jvm(): string[] {
     return [
       ...QUICK_JVM,
+      ...(this.#tools.options ?? []),
       `-Duser.home=${this.#dir}`,
       // Some mqadmin commands leave files there.
       `-Djava.io.tmpdir=${this.#dir}`,

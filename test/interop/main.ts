@@ -1,12 +1,13 @@
 // The command `npm run test:interop [-- FILTER…]`: runs Gantry against the Java, Go and Python clients, the Java broker and
 // the Java store, and ends with one line `N passed, N failed`. --system java puts a Java broker in Gantry's place, which tells whether
 // a scenario itself is right; --lanes is how many suites run side by side (they mostly wait); --keep leaves the directories; --list names
-// the scenarios.
+// the scenarios; --long adds the suites that take minutes.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { useClassArchives } from './class-archive.ts';
 import { Ports } from './ports.ts';
 import { runSuite, type Suite, type SuiteResult, selected } from './runner.ts';
 import { suites } from './scenarios/index.ts';
@@ -20,6 +21,7 @@ const { values, positionals } = parseArgs({
   options: {
     system: { type: 'string', default: 'gantry' },
     lanes: { type: 'string', default: '2' },
+    long: { type: 'boolean', default: false },
     keep: { type: 'boolean', default: false },
     list: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
@@ -28,12 +30,14 @@ const { values, positionals } = parseArgs({
 
 if (values.help || (values.system !== 'gantry' && values.system !== 'java')) {
   print(
-    'usage: npm run test:interop -- [--system gantry|java] [--lanes N] [--keep] [--list] [PART OF A SCENARIO NAME…]',
+    'usage: npm run test:interop -- [--system gantry|java] [--lanes N] [--long] [--keep] [--list] [PART OF A SCENARIO NAME…]',
   );
   process.exit(values.help ? 0 : 2);
 }
 
-const chosen = suites.filter((suite) => selected(suite, positionals).length > 0);
+const matching = suites.filter((suite) => selected(suite, positionals).length > 0);
+const chosen = matching.filter((suite) => values.long || suite.long !== true);
+if (chosen.length === 0) print(matching.length > 0 ? 'these scenarios need --long' : 'no scenario has such a name');
 if (values.list) {
   for (const suite of chosen)
     for (const scenario of selected(suite, positionals)) print(`${suite.name}/${scenario.name}`);
@@ -56,6 +60,7 @@ async function main(): Promise<number> {
     }
     const ports = new Ports();
     const options = { dir, sutKind: values.system as SystemKind, tools, ports, filters: positionals, print };
+    await useClassArchives(tools, options);
     const waiting = [...chosen];
     const lane = async (): Promise<void> => {
       for (let suite = waiting.shift(); suite !== undefined; suite = waiting.shift())

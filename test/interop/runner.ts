@@ -26,6 +26,8 @@ export interface Suite {
   broker?: { kind?: SystemKind; grpcPort?: number; conf?: Record<string, string | number | boolean> };
   /** Some scenario starts RocketMQ's own proxy. */
   hasJavaProxy?: boolean;
+  /** Takes minutes, and so runs only with `--long`. */
+  long?: boolean;
   scenarios: readonly Scenario[];
 }
 

@@ -85,6 +85,7 @@ export function writeBrokerConf(
     brokerName: options.brokerName,
     brokerId: 0,
     brokerIP1: '127.0.0.1',
+    brokerIP2: '127.0.0.1',
     bindAddress: '127.0.0.1',
     listenPort: options.port,
     namesrvAddr: options.namesrvAddr,

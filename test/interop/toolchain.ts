@@ -17,6 +17,10 @@ export type Need = 'java' | 'go' | 'python' | 'grpc-java' | 'grpc-python';
 export interface JavaTools {
   java: string;
   classPath: string;
+  /** The same with RocketMQ's proxy. */
+  proxyClassPath?: string;
+  /** For every JVM on this class path. */
+  options?: readonly string[];
 }
 
 /** Python: the interpreter of the client's environment, and the suite's own program. */
@@ -107,12 +111,12 @@ export function prepareJava(log: (line: string) => void, folder: 'java' | 'grpc/
     log('compiling the Java program');
     run('javac', ['-nowarn', '-encoding', 'UTF-8', '-cp', `${lib}/*`, '-d', part, ...sources], source);
   });
-  return { java: 'java', classPath: `${classes}:${lib}/*` };
+  return { java: 'java', classPath: `${lib}/*:${classes}` };
 }
 
 /** RocketMQ's servers with its proxy, for a Java system that serves gRPC clients. */
 export function withJavaProxy(tools: JavaTools, log: (line: string) => void): JavaTools {
-  return { java: tools.java, classPath: `${prepareJars(log, 'grpc/proxy')}/*:${tools.classPath}` };
+  return { ...tools, proxyClassPath: `${prepareJars(log, 'grpc/proxy')}/*:${tools.classPath}` };
 }
 
 /** The folder with what a pom.xml names. */
