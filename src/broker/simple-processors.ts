@@ -1,4 +1,4 @@
-// Registers all processors that need nothing but the context. request-processors.ts makes the others, with the services that they need.
+// Registers the processors that need only the context. request-processors.ts registers those that need more.
 
 import { RequestCode, withBodyLimit } from '../remoting/index.ts';
 import { registerBrokerAdmin } from './admin/broker-admin.ts';
@@ -27,7 +27,7 @@ import { registerSendBack } from './send/send-back.ts';
 import { withStaticOffsets } from './statictopic/static-offsets.ts';
 import { registerResumeCheck } from './transaction/resume-check.ts';
 
-/** Bytes of a body that is parsed at once; lists of topics and groups may be those of a whole broker (20,000 topics are 3 MiB). */
+/** Limits for parsed bodies, in bytes. Lists get more: 20,000 topics take 3 MiB. */
 const BODY_LIMIT = 1024 * 1024;
 const LIST_BODY_LIMIT = 4 * BODY_LIMIT;
 const LISTS: readonly number[] = [

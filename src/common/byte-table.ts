@@ -1,7 +1,6 @@
 // Entries found by bytes inside a larger array: what stands for a topic's name on the hot path, where no string is made.
 //
-// Thousands of topics in turn mean that nothing of the last one's is in the processor's nearest cache. So a search stays in a few small
-// arrays until it has found its entry:
+// With thousands of topics, look-ups miss the CPU cache. So a search touches only a few small arrays:
 //
 //     #slots   entry number + 1, 0 where free, and beside it the entry's hash; open addressing, at most half full
 //        └─► #names [#starts[n], #starts[n + 1])   the bytes of entry n

@@ -62,7 +62,7 @@ export function sameBytes(a: Uint8Array, aStart: number, b: Uint8Array, bStart: 
   return true;
 }
 
-/** Position of the first `byte` in `bytes[start, end)`, `end` if there is none. For short ranges, where a native call costs more. */
+/** Position of the first `byte` in [start, end), or `end`. Faster than the native call for short ranges. */
 export function indexOfByte(bytes: Uint8Array, byte: number, start: number, end: number): number {
   let i = start;
   // Four bytes a round: what a round costs beside its bytes is as much as several of them.

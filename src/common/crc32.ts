@@ -23,7 +23,7 @@ function buildTables(): Int32Array {
   return tables;
 }
 
-/** The CRC of what comes piece by piece: `running` is 0 at first, then what the call before has answered, and `& 0x7fffffff` at the end. */
+/** Continues a CRC. Pass 0 first, then the previous result. Mask the final result with 0x7fffffff. */
 export function crc32On(running: number, bytes: Uint8Array): number {
   return nativeCrc32(bytes, running);
 }

@@ -1,4 +1,4 @@
-// Java's String.hashCode over UTF-16 units (h = 31 * h + c, 32-bit wrap). RocketMQ uses it for tags, index keys and HashMap order.
+// Java's String.hashCode. RocketMQ uses it for tags, index keys and HashMap order.
 
 /** Java string hash, signed 32-bit. */
 export function javaStringHash(text: string): number {

@@ -1,6 +1,5 @@
-// The bits that a consumer group has in the ext unit of a message: set where the group's expression matched when the message was dispatched, so
-// that a pull need not read the messages that surely do not match. docs/formats/consume-queue.md. RocketMQ: BloomFilter, BloomFilterData,
-// BitsArray; positions are those of Guava's murmur3_128.
+// Filter bits: dispatch sets a group's bits in a message's ext unit if its expression matches. A pull can then skip
+// other messages unread (docs/formats/consume-queue.md). RocketMQ: BloomFilter, with Guava's murmur3_128.
 
 import { GantryError } from '../common/index.ts';
 

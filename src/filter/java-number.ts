@@ -1,7 +1,6 @@
-// Numbers as Java reads them from text and writes them: what Integer.valueOf, Long.valueOf and Double.valueOf take, and nothing else.
-// RocketMQ compares a property, which is text, with a number this way (ComparisonExpression).
+// Parses and formats numbers exactly as Java does. SQL92 filters need that to compare a property with a number.
 
-/** An int or a double is a number; a long beyond 2^53 is a bigint. NaN stands for a NumberFormatException where no NaN can be a value. */
+/** Ints and doubles are numbers; a long beyond 2^53 is a bigint. For integers, NaN means a NumberFormatException. */
 export type JavaLong = number | bigint;
 
 const INT_MAX = 2_147_483_647;

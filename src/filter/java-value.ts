@@ -1,5 +1,5 @@
-// The values that an SQL92 expression computes with, and how RocketMQ compares two of them: text is turned into the other side's type, and a text
-// that cannot be ends the whole evaluation. RocketMQ: ConstantExpression, ComparisonExpression#__compare.
+// The values of SQL92 expressions and their comparison. Text is converted to the other operand's type; if that fails,
+// the whole evaluation fails. RocketMQ: ConstantExpression, ComparisonExpression#__compare.
 
 import { compareDoubles, isInt, type JavaLong, javaDouble, javaDoubleText, javaInt, javaLong } from './java-number.ts';
 

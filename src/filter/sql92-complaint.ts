@@ -1,8 +1,8 @@
-// What RocketMQ says of a text that is no SQL92 expression: its clients show it at their start, and it is logged and searched for. The sentence
-// lists what the parser of RocketMQ looked for at the place where it gave up, so the way of that parser (made by JavaCC: one token ahead, two
-// before NOT and IS) is gone again here, after the generated parser has refused the text; nothing else comes of it.
+// Builds RocketMQ's error message for an invalid SQL92 expression, because users search for that text. It lists the
+// tokens that Java's parser expected, so this file retraces that parser's steps. It runs only after our own parser has
+// refused the expression.
 //
-// `expect` keeps, per decision of RocketMQ's parser, the tokens that it would have gone on with; those of decisions since the last token count.
+// `expect` records the tokens that each decision would accept. The message lists those since the last token.
 
 import { Kind, type Token, tokenAt } from './sql92-lexer.ts';
 
@@ -25,7 +25,7 @@ const COMPARISONS = [NOT, BETWEEN, IN, CONTAINS, STARTSWITH, ENDSWITH, ...ORDERS
 /** Ends the walk with the sentence. */
 class Complaint extends Error {}
 
-/** RocketMQ's sentence on a text that its parser refuses, as its MQFilterException gives it: with the class of the cause before it. */
+/** The message of RocketMQ's MQFilterException for this text, including the class name of its cause. */
 export function syntaxComplaint(text: string): string {
   try {
     new Walk(text).or();
@@ -134,8 +134,7 @@ class Walk {
   }
 
   /**
-   * Whether an operand follows the plus: RocketMQ looks as far ahead as it takes. Each plus on the way is taken for one that leads on, which
-   * comes to the same: looked at again for each of them, the time would double with every plus.
+   * Whether an operand follows the plus. Later plus signs are assumed to have one, which avoids exponential time.
    */
   #leadsOn(): boolean {
     const [taken, expect, later] = [this.#taken, this.#expect, this.#later];

@@ -1,9 +1,7 @@
-// An SQL92 expression made ready to run on a record's property bytes as they lie in the log: one pass finds the values of the properties that it
-// names, as ranges, and closures over these ranges decide. No map, no text and no object is made for a message, but where a value must be
-// read as Java reads it (a property beside a property, numbers with exponents).
+// Compiles an SQL92 expression to closures that run on a record's property bytes. One pass finds the needed values as
+// byte ranges. Only rare cases allocate: comparing two properties, and numbers with exponents.
 //
-// Three-valued logic with a fourth outcome: FAIL is an exception in Java (a text where a number should be), which ends the evaluation
-// wherever it happens; like NULL, it is no match.
+// SQL's three-valued logic has a fourth result here: FAIL, for a Java exception. It ends the evaluation with no match.
 
 import { indexOfByte, sameBytes } from '../common/index.ts';
 import { compareDoubles, isInt, javaDouble, plainInteger } from './java-number.ts';

@@ -1,7 +1,7 @@
-// The tokens of an SQL92 expression, as RocketMQ's lexer (made by JavaCC) takes them: words whatever their case, blanks and comments between
-// tokens passed over, and of what may begin at one place the longest. RocketMQ: SelectorParserTokenManager.
+// Splits an SQL92 expression into tokens. Keywords ignore case, blanks and comments are skipped, and the longest match
+// wins. RocketMQ: SelectorParserTokenManager.
 //
-// The parser reads letters, one for each token, so that it looks at a text of thousands of terms once a token rather than many times a character.
+// Each token becomes one letter for the parser, which keeps expressions with thousands of terms fast.
 
 /** RocketMQ: SelectorParserConstants. NOTHING stands for a place where no token begins. */
 export const Kind = {

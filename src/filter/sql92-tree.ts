@@ -1,5 +1,5 @@
-// An SQL92 expression as a tree, checked as RocketMQ checks it: which operands an operator takes is decided when the expression is read, and
-// its error texts are those of RocketMQ, whose clients show them. RocketMQ: SelectorParser, ComparisonExpression, UnaryExpression.
+// Builds the tree of an SQL92 expression and checks its operand types. Error texts are RocketMQ's, because clients show
+// them. RocketMQ: SelectorParser, ComparisonExpression, UnaryExpression.
 
 import { GantryError } from '../common/index.ts';
 import {
@@ -48,8 +48,7 @@ const NULL: Expression = { kind: 'constant', value: null };
 
 /**
  * Reads an expression.
- * @throws GantryError SUBSCRIPTION (responseCode 23) with RocketMQ's text on an expression that RocketMQ refuses, RangeError on nesting that
- * is too deep for the stack
+ * @throws GantryError SUBSCRIPTION (code 23) for an invalid expression, RangeError if it is nested too deeply.
  */
 export function parseSql92(text: string): Expression {
   return asBoolean(checked(parse(text)));

@@ -1,5 +1,5 @@
-// Deciding by a ConsumeQueue unit alone whether a group wants a message: by the hash of its tag. Different tags can share a hash, so the
-// client compares the tags themselves once more. RocketMQ: ExpressionMessageFilter#isMatchedByConsumeQueue.
+// Filters messages by the tag hash in their ConsumeQueue unit. Tags can share a hash, so the client compares the tags
+// again. RocketMQ: ExpressionMessageFilter#isMatchedByConsumeQueue.
 
 import { SUB_ALL, type SubscriptionData } from './subscription-data.ts';
 
@@ -9,7 +9,7 @@ export interface RecordFilter {
   matches(bytes: Uint8Array, start: number, end: number): boolean;
 }
 
-/** What the store asks about a unit: `all`, or the low 32 bits of its tagsCode in `codes`; then about the record, where there is more to ask. */
+/** A unit matches if `all` is set or `codes` has the low 32 bits of its tagsCode. `record` may check further. */
 export interface TagFilter {
   readonly all: boolean;
   readonly codes: ReadonlySet<number>;

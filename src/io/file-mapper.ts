@@ -1,5 +1,5 @@
-// Files as memory: the seam behind mapped segments. On the real disk it is mmap by FFI (mmap.ts), in memory a stand-in whose pages
-// reach the file one by one (memory-file-system.ts). A system without it has buffered segments only.
+// The interface for memory-mapped files. mmap.ts implements it by FFI, and memory-file-system.ts simulates it. Without
+// it the store uses buffered segments.
 
 import type { GantryError } from '../common/index.ts';
 import type { FileHandle } from './file-system.ts';
@@ -26,9 +26,8 @@ export interface FileMapper {
   /** Told once if pages cannot be locked. */
   onLockFailed: ((reason: string) => void) | undefined;
   /**
-   * Reserves the blocks of [position, position + length) and then maps them with their pages present, off the loop. The range lies
-   * within the file's length. A disk without room for the blocks is the error DISK_FULL, and no later write into the range can
-   * meet it. The handle may be closed once `done` was called.
+   * Reserves disk blocks for a range inside the file and maps it, in the background. DISK_FULL can occur here, but not
+   * in later writes to the range. The handle may be closed after `done`.
    */
   map(handle: FileHandle, position: number, length: number, options: MapOptions, done: DoneMapping): void;
 }

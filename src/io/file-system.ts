@@ -1,5 +1,5 @@
-// The one seam between the engine and a disk. Everything that the store does to files goes through these two interfaces,
-// so that tests can put a disk in memory beneath it that loses, tears, reorders, fails, fills up or delays (memory-file-system.ts).
+// The store reaches the disk only through these two interfaces. So tests can use a disk in memory that loses, tears,
+// reorders, fails, fills up or delays (memory-file-system.ts).
 //
 // Durability, as the engine assumes it of a real disk:
 //   - bytes written are readable at once by every handle of the same file, and safe only after `sync` called back without error;
@@ -30,8 +30,7 @@ export interface FileHandle {
   truncateSync(length: number): void;
 
   /**
-   * From now on the system reads what is asked for, and nothing ahead of it: what it would fetch at once, somebody's sync would wait for. Nothing
-   * happens where that cannot be said.
+   * Turns off the system's read-ahead for this file, where possible. Large reads would delay syncs.
    */
   readNoMore(): void;
 

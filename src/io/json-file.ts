@@ -16,7 +16,7 @@ import {
 import type { FileSystem } from './file-system.ts';
 import { readWhole, saveDurably } from './whole-file.ts';
 
-/** Takes what a file holds; returns what would now be written in its place, if that is to be saved. @throws on content that is no such table. */
+/** Loads a file's content, and may return a document to save in its place. @throws if the content is invalid. */
 export type TakeJson = (json: JsonObject) => PrettyDocument | undefined;
 
 export interface Loaded {
@@ -26,8 +26,8 @@ export interface Loaded {
 }
 
 /**
- * Reads a file, or its `.bak`, with a warning, where the file is missing, empty or not to be understood. That one is then set aside as
- * `.damaged`, so that no later save pushes it over the good one.
+ * Reads a file. If it is missing, empty or invalid, warns and reads its `.bak`. The bad file is renamed to `.damaged`,
+ * so that the next save doesn't make it the backup.
  * @throws GantryError CONFIG_FILE when files exist but none can be understood; it names them, and nothing has changed
  * @throws GantryError IO when the system refuses to read one: it may be as good as new
  */

@@ -318,7 +318,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#tree.powerCut(random, unit);
   }
 
-  /** The process is killed: the system keeps all that was written; what was in flight is done, in part done or not. Handles are dead. */
+  /** Simulates a kill: finished writes stay, writes in flight are kept in part or whole or lost, and handles die. */
   kill(random: Random): void {
     this.#endProcess(random);
   }

@@ -189,8 +189,8 @@ export class FileNode {
 }
 
 /**
- * A range of a file in a program's memory. What the program changes there is found by comparison, page by page, whenever anything is
- * asked of the disk; so an unsynced page may reach the disk in any of the states that it had then, and others not.
+ * A simulated mapping. Each disk operation looks for changed pages. After a power cut, each unsynced page may be in any
+ * state that was seen.
  */
 export class MemoryMapping {
   readonly node: FileNode;
@@ -288,8 +288,8 @@ function clip(change: Change, length: number): Change {
 }
 
 /**
- * Keeps part of one write: a beginning that ends at any byte, or any of its units, of which the last may be cut at any byte. With a `unit`
- * given also the likely cases: the last one whole, and all but one, which makes a record that looks whole from outside.
+ * Keeps a random part of a write: a prefix, or some of its units. With `unit` it favours the hard cases, such as one
+ * missing unit inside a record.
  */
 function tear(target: SparseBytes, change: Change, random: Random, unit?: number): void {
   const bytes = change.bytes;

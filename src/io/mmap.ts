@@ -3,9 +3,8 @@
 //   posix_fallocate ─► mmap over a range of addresses that is ours (MAP_FIXED) ─► madvise populates it ─► mlock
 //   end: anonymous memory is mapped over it, so that a stale reference reads zeros and never faults
 //
-// Ranges of addresses are used again with the ArrayBuffer that was made for them, since a buffer over foreign memory is never taken
-// back by the engine while something refers to it. What remains: a file that is cut by someone else while it is mapped makes the
-// kernel end the process (SIGBUS) when a page behind the cut is touched. Whoever maps looks at the length now and then.
+// Address ranges are reused together with their ArrayBuffer, because a buffer over foreign memory can't be revoked.
+// Callers must check the file's length regularly: touching a page of a truncated file kills the process (SIGBUS).
 //
 //   PROT_NONE 0  PROT_READ 1  PROT_WRITE 2     MAP_SHARED 1  MAP_PRIVATE 2  MAP_FIXED 0x10  MAP_ANONYMOUS 0x20  MAP_NORESERVE 0x4000
 //   MADV_POPULATE_READ 22  MADV_POPULATE_WRITE 23 (Linux 5.14; before that, pages are fetched when they are touched)

@@ -1,6 +1,5 @@
-// Syncs in a thread of their own. libuv's pool has four threads for everything: cold reads that occupy them let a sync wait in line, and
-// with it every sender under SYNC_FLUSH. Here a sync waits for nothing but the disk. The way there and back costs what the pool's costs
-// (docs/design/store.md).
+// Runs syncs in their own thread. In libuv's shared pool they would wait behind reads of old messages, and so would
+// every sender under SYNC_FLUSH (docs/design/store.md).
 //
 //   loop: descriptor, request number ─► Atomics.notify ─► thread: fdatasync ─► message ─► loop: done
 //

@@ -1,5 +1,4 @@
-// What the system is told about reads of a file, by FFI (koffi, optional), Linux. By itself it reads far ahead of whoever reads a file from
-// front to back, as much as the device is set to (often 128 KiB, here and there 8 MiB): a sync that comes meanwhile waits for all of it.
+// Turns off Linux's read-ahead by FFI (koffi, optional). It can be as large as 8 MiB, and a sync waits for all of it.
 //
 //   POSIX_FADV_RANDOM 1
 

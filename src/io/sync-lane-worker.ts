@@ -1,5 +1,4 @@
-// The thread of a sync lane (node-sync-lane.ts): sleeps until a descriptor is handed over, syncs it, tells. It holds nothing of its own:
-// descriptors belong to the process.
+// The thread of node-sync-lane.ts: waits for a file descriptor, syncs it, and reports the result.
 
 import * as fs from 'node:fs';
 import { parentPort, workerData } from 'node:worker_threads';

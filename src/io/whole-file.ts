@@ -32,7 +32,7 @@ export function writeWhole(fs: FileSystem, path: string, content: Uint8Array | s
   }
 }
 
-/** Creates a folder with all that lead to it, and makes the names of those that were not there durable; if that fails, none is there. */
+/** Durably creates a folder and its parents. On failure, the new ones are removed. */
 export function makeDirectoryDurably(fs: FileSystem, path: string): void {
   const fresh: string[] = [];
   for (let folder = path; folder !== '' && folder !== '.' && fs.stat(folder) === undefined; folder = parentOf(folder)) {

@@ -1,5 +1,4 @@
-// The members of a record that holds a whole batch (topics of batch queues): messages of their own, with the places that the record takes.
-// RocketMQ: MessageDecoder#decodeMessage for NEED_UNWRAP_FLAG.
+// Unpacks a record of a batch queue into its messages. RocketMQ: MessageDecoder#decodeMessage, NEED_UNWRAP_FLAG.
 
 import { GantryError, viewOf } from '../common/index.ts';
 import { BatchMember, readBatchMember } from './batch.ts';

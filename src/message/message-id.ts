@@ -17,8 +17,7 @@ export function createOffsetMessageId(storeHost: Uint8Array, offset: number): st
 }
 
 /**
- * The ids of a batch's records, with commas between: what `createOffsetMessageId` gives for each, but many at once. Hosts and commas are
- * laid out once; a call writes digits only.
+ * Writes the comma-separated ids of a batch's records. Hosts and commas are written once, and reused.
  */
 export class OffsetMessageIds {
   readonly #host: Uint8Array;
@@ -124,7 +123,7 @@ export interface UniqueIdSeed {
   salt: number;
 }
 
-/** Makes UNIQ_KEY values. RocketMQ: MessageClientIDSetter: ip, pid i16, salt i32, ms since the month began (local time) i32, counter i16. */
+/** Makes UNIQ_KEY values as RocketMQ does: ip, pid i16, salt i32, ms since the local month began i32, counter i16. */
 export class UniqueIds {
   /** Bytes of an id, which is ASCII. */
   readonly length: number;

@@ -1,13 +1,12 @@
-// A message's properties: a string to string map, stored as text (name 0x01 value 0x02 ...). Reader and writer rules are RocketMQ's:
-// MessageDecoder#string2messageProperties and #messageProperties2String (docs/formats/commit-log.md).
+// A message's properties, stored as text: name 0x01 value 0x02 ... (docs/formats/commit-log.md). RocketMQ:
+// MessageDecoder#string2messageProperties, #messageProperties2String.
 //
-// The order of the stored text is the iteration order of a Java HashMap. It means nothing to readers, but it is part of "the bytes
-// that a Java broker would have written", so PropertyTable reproduces it:
+// Java stores them in the order of its HashMap. PropertyTable reproduces that order to write the same bytes:
 //
 //     slot = (h ^ h >>> 16) & (capacity - 1)      h = Java hash of the name
 //     slots upward; inside a slot by insertion; capacity 128 for maps that a broker re-reads, doubled when more than 3/4 full
 //
-// Two forms: PropertyTable for the hot path (ranges over bytes, reused), and Map-based functions for all else. A test shows them equal.
+// The hot path uses PropertyTable, and other code the functions on a Map. A test checks that they agree.
 
 import { indexOfByte, javaHashUtf8, javaStringHash, sameBytes } from '../common/index.ts';
 import { copy } from './record-writer.ts';

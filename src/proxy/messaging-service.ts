@@ -1,4 +1,4 @@
-// The calls of the service by their names: how each is read, who handles it, how its answer is written. RocketMQ: GrpcMessagingApplication.
+// Maps each gRPC method to its decoder, handler and encoder. RocketMQ: GrpcMessagingApplication.
 
 import { errorText } from '../common/index.ts';
 import { ackMessage, changeInvisibleDuration, forwardMessageToDeadLetterQueue } from './calls/acks.ts';
@@ -116,8 +116,8 @@ export class MessagingService {
   }
 
   /**
-   * The stream on which a client tells its settings and gets commands. RocketMQ: ends it with a gRPC error when the settings are refused, upon
-   * which clients for Node and Python wait for ever; a status and then an ordinary end is what all understand.
+   * The stream for a client's settings and commands. Refused settings get a status and a normal end. RocketMQ: ends it
+   * with a gRPC error, which makes Node and Python clients hang.
    */
   #telemetry(call: GrpcCall): void {
     const codec = codecOf<TelemetryCommand>('TelemetryCommand');

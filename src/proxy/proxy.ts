@@ -1,6 +1,5 @@
-// The proxy: ports, and behind them, from the first connection on, the service. Loading the service costs a start more than the ports do,
-// and many processes never see a gRPC client. Clients of the remoting protocol are served on the same ports.
-// RocketMQ: ProxyStartup, GrpcServer, MultiProtocolRemotingServer.
+// Opens the proxy's ports, which serve both gRPC and remoting clients. The gRPC service is loaded at the first
+// connection, to keep the start fast. RocketMQ: ProxyStartup, GrpcServer, MultiProtocolRemotingServer.
 
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';

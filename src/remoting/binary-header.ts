@@ -1,5 +1,4 @@
-// The ROCKETMQ binary header (serialize type 1), decoded into the same ranges as a JSON header, and written for a client that asks
-// for it. Layout (docs/formats/remoting.md):
+// Reads and writes the ROCKETMQ binary header (serialize type 1). Layout (docs/formats/remoting.md):
 //
 //   code i16 · language i8 · version i16 · opaque i32 · flag i32 · remarkLength i32 · remark · extLength i32 · ext
 //   ext = { keyLength i16 · key · valueLength i32 · value } ...

@@ -1,5 +1,4 @@
-// What a body is parsed into takes the loop for a while: a JSON text of 16 MiB up to a second. Requests whose bodies are parsed have a
-// limit each, far above what any sound peer sends.
+// Limits the size of request bodies that are parsed. Parsing blocks the event loop: up to a second for 16 MiB of JSON.
 
 import { ResponseCode } from './codes.ts';
 import type { Request, RequestHandler } from './types.ts';

@@ -1,5 +1,4 @@
-// What a connection sends: all frames of a loop turn gather in one buffer and leave in one write; long bodies and frames go between them as
-// they are.
+// A connection's output. The frames of a loop turn share one buffer and one write. Large ones are not copied.
 
 import type { Socket } from 'node:net';
 import { assert } from '../common/index.ts';
@@ -61,7 +60,7 @@ export class ChannelOutput {
     writer.endFrame();
   }
 
-  /** Appends bytes of whole frames; the pool's buffer that they lie in, if they do, is given back once they are no longer needed. */
+  /** Appends whole frames. If they lie in a pooled `slab`, it returns to the pool after use. */
   send(bytes: Uint8Array, slab: Buffer | undefined): void {
     assert(!this.#writer.isOpen, 'bytes are sent in the middle of a frame');
     const isFirst = this.#pieces.length === 0 && this.#writer.length === 0;

@@ -1,6 +1,5 @@
-// A connection of either side. Input: the socket's chunk is cut into frames that are handled where they lie; a connection gets one
-// chunk and a bounded number of frames a turn. Output: channel-output.ts. The peer's answers to our own requests come in between and
-// are matched by `opaque`.
+// A client or server connection. Incoming frames are handled in place, a limited number in each loop turn. Answers to
+// our own requests are matched by `opaque`. Output is in channel-output.ts.
 
 import type { Socket } from 'node:net';
 import { errorText, GantryError } from '../common/index.ts';
@@ -480,8 +479,7 @@ export class SocketChannel implements ServedChannel {
   }
 
   /**
-   * Ends the connection right behind the answer to the last request that is in flight. Until then everything goes on, so that as few
-   * requests as can be are under way to a peer that does not hear them any more.
+   * Keeps serving until no request is in flight, then ends the connection. That loses the fewest requests.
    */
   endWhenQuiet(): void {
     this.#endWhenQuiet = true;

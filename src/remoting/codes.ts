@@ -265,7 +265,7 @@ export type LanguageCode = (typeof LanguageCode)[keyof typeof LanguageCode];
 /** Names of the languages by number. */
 export const LANGUAGE_NAMES: readonly string[] = Object.keys(LanguageCode);
 
-/** The version that we report: V5_5_0. Clients refuse SQL92 subscriptions below 232 and ask the name server for strict JSON from 401 on. */
+/** The version we report: V5_5_0. SQL92 subscriptions need 232; name servers send strict JSON from 401 on. */
 export const MQ_VERSION = 513;
 
 /** Versions at which a peer's behaviour changes (MQVersion ordinals). */

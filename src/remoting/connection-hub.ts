@@ -1,8 +1,7 @@
 // What all connections of one server (or one client) share: the loop turn, the output buffers, the limits, the sweep.
 //
-// A loop turn is the batch. Sockets are read first; then, once, the owner's turn-end callbacks run (a broker commits its log there),
-// each connection that has output writes it in one piece, and what was cut off for fairness gets its share of the next turn. All of
-// that costs one `clock.soon` a turn, and no timer per connection.
+// Work is batched by loop turn. First sockets are read. Then the turn-end callbacks run (a broker writes its log
+// there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
 
 import type { Clock, Logger, Timer } from '../common/index.ts';
 import { HeaderLayouts } from './header-layouts.ts';

@@ -1,7 +1,5 @@
-// Cuts a connection's bytes into frames, however they arrive. Whole frames are handed on where they lie; of an unfinished one the
-// bytes are kept until the rest comes: it gets one buffer of its own size, so that a large frame is copied once. A buffer that is longer
-// than what a socket gives at once comes from a pool, and goes back to it if whoever handles the frame says that it is not wanted any more:
-// memory outside of the engine's own heap makes it collect all the more often.
+// Splits a connection's bytes into frames. Complete frames are passed on without a copy. An incomplete frame gets a
+// buffer of its final size, so it is copied only once. Large buffers are pooled to avoid garbage collections.
 
 import { GantryError } from '../common/index.ts';
 import type { SlabPool } from './slab-pool.ts';

@@ -1,11 +1,11 @@
-// Headers that are known already. What a client sends is nearly always the text of an earlier header with some digits changed: opaque,
-// time, queue, keys. Such a header is compared with the earlier one, four bytes at a time, and then its fields lie where they lay there.
+// A cache of header layouts. A client's header is nearly always an earlier one with a few values changed: opaque, time,
+// queue, keys. Comparing it with the earlier one is cheaper than scanning it.
 //
 //   text   {"code":310,"extFields":{"a":"group","e":"3","g":"1795994119136", ... },"opaque":1234, ...}
 //   free                                         ^           ^^^^^^^^                        ^^^^      bytes that have been seen to change
 //
-// Only bytes of values can become free, never those of an escape, and what stands there must be plain text again: so the header has the
-// same fields in the same places, and the scanner would say the same of it (a test compares them).
+// A byte that may differ is called free. Only plain bytes of values can be free, and they must stay plain. So the
+// fields keep their positions, and the scanner would give the same result (a test compares them).
 
 import type { HeaderView } from './header-view.ts';
 
@@ -94,7 +94,7 @@ export class HeaderLayout {
     }
   }
 
-  /** A field's value as it stands in the header: 0xff for each byte that may differ from one header to the next, 0 for the others. */
+  /** A mask over a field's value: 0xff for each byte that may differ between headers, 0 for the others. */
   freeOf(index: number): Uint8Array {
     return this.#freeBytes.subarray(this.#ranges[4 * index + 2], this.#ranges[4 * index + 3]);
   }
@@ -170,7 +170,7 @@ export class HeaderLayouts {
   }
 }
 
-/** Whether the words from `start` on, and the one at `last`, are those of `text`, or differ in free bytes that are plain again. */
+/** Whether the words from `start` to `last` equal `text`, apart from free bytes that hold plain characters. */
 function isSame(words: DataView, start: number, last: number, text: Int32Array, free: Int32Array): boolean {
   const end = text.length - 1;
   let k = 0;
@@ -200,6 +200,6 @@ function isFree(difference: number, text: number, free: number): boolean {
   if ((difference & ~free) !== 0) return false;
   const four = difference ^ text;
   const b = four ^ BACKSLASHES;
-  // The high bit of each byte that is too low or a backslash; of bytes above such a one nothing is known, and the header is scanned.
+  // Sets the high bit of each byte that is too low or a backslash. Any set bit sends the header to the scanner.
   return ((((four - LEAST_PLAIN) & ~four) | ((b - LOW_BITS) & ~b)) & HIGH_BITS & free) === 0;
 }

@@ -1,9 +1,8 @@
-// The JSON header, scanned in place: one pass over its bytes leaves ranges in a HeaderView. It knows the JSON that clients write;
-// whatever else is legal (numbers as strings, fractions, nested values, escaped keys) goes to the lenient parser, which gives the same
-// answer for all that both understand (header-scanner.test.ts). docs/formats/remoting.md has the header's table.
+// Scans a JSON header in one pass, and notes the byte ranges of its fields in a HeaderView. It handles the JSON that
+// clients write. Anything else (fractions, nested values, escaped keys) goes to the general parser. See
+// docs/formats/remoting.md.
 //
-// Strings are searched four bytes at a time: `words` is a DataView over exactly `buffer`, read little-endian, so that the first byte
-// is the lowest one.
+// Strings are searched four bytes at a time through `words`, a little-endian DataView over `buffer`.
 
 import { GantryError, type JsonValue, parseJson, setOwn, toJson } from '../common/index.ts';
 import { LANGUAGE_NAMES, LanguageCode } from './codes.ts';

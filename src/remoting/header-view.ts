@@ -17,9 +17,9 @@ const SAFE_DIGITS = 15;
 const I64_MAX = 0x7fff_ffff_ffff_ffffn;
 
 /**
- * The header of one frame, filled anew for each frame by a codec and valid as long as `buffer` is. `count` fields, each a key
- * range and a value range in `buffer`, counted from `base`; an `escaped` value holds JSON escapes. A header outside the scanner's grammar lies in
- * `parsed` instead (then `count` is -1). `get` and its relatives work on both. Only codecs write the fields.
+ * The header of the current frame, valid as long as `buffer` is. Each of the `count` fields is a key range and a value
+ * range, relative to `base`. A header that needed the general parser is in `parsed`, and `count` is -1. The getters
+ * work on both forms. Only codecs write the fields.
  */
 export class HeaderView {
   code = 0;
@@ -221,7 +221,7 @@ function notANumber(name: string, text: string): GantryError {
   return new GantryError('HEADER', notANumberText(name, text), { responseCode: 1 });
 }
 
-/** RocketMQ: RemotingCommand#decodeCommandCustomHeader, which logs this and fails later, with a NullPointerException in most handlers. */
+/** RocketMQ: only logs this text, and most handlers then fail with a NullPointerException. */
 export function missingText(name: string): string {
   return `the custom field <${name}> is null`;
 }

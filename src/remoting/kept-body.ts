@@ -14,7 +14,7 @@ export class KeptBody {
     this.#slabs = slabs;
   }
 
-  /** Nobody reads the bytes any more: their memory may be used for others. Forgetting to say so costs a garbage collection, no more. */
+  /** Returns the memory for reuse. Optional: without it the garbage collector frees it. */
   release(): void {
     if (this.#slab !== undefined) this.#slabs?.give(this.#slab);
     this.#slab = undefined;

@@ -1,6 +1,5 @@
-// A connection without a socket: a part of this process asks the handlers of a server as a client would, and is asked by them in turn.
-// Requests go in as fields, not as bytes. Answers that handlers write as frames are read where they lie; all others are handed over as
-// they are. So there is one copy of every rule, whichever way a request comes.
+// A connection without a socket, for a client in the same process, such as the proxy. Requests are passed as fields and
+// never encoded. They reach the same handlers as requests from the network, so every rule exists once.
 
 import type { GantryError } from '../common/index.ts';
 import { COPY_LIMIT } from './channel-output.ts';
@@ -98,8 +97,8 @@ export class LoopbackChannel implements ServedChannel {
   // What the peer asks
 
   /**
-   * Asks the server. Fields with null or undefined are left out. `body` must not change until the answer has come. Not to be called by a
-   * handler. Rejects with GantryError REMOTING_CLOSED when the channel is closed before the answer.
+   * Sends a request. `body` must not change until the answer arrives. Handlers must not call this. Rejects with
+   * GantryError REMOTING_CLOSED if the channel closes first.
    */
   ask(code: number, ext: ExtFields, body: Uint8Array = NOTHING, flag = 0): Promise<RemotingResponse> {
     return new Promise((resolve, reject) => {

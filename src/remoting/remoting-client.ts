@@ -1,5 +1,4 @@
-// Outgoing connections: one per address, made when it is first needed, and again when it has gone. What the peer asks of us in turn
-// (a broker tells its clients that a group has changed) goes to handlers as in the server.
+// Outgoing connections, one for each address, opened on demand. Requests from the peer go to registered handlers.
 
 import { createConnection, type Socket } from 'node:net';
 import { type Clock, GantryError, type Logger } from '../common/index.ts';

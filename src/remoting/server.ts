@@ -1,8 +1,7 @@
 // The remoting server: listens, reads frames, hands requests to the handlers of their codes, sends the answers.
 //
-// Reading goes through Node's `onread`, which fills one buffer for all connections and spares a stream event and an allocation per
-// chunk. For accepted sockets that option is not documented (it is for `net.connect`): the accepted handle is moved to a new
-// `net.Socket`. Where that does not work the plain 'data' event is used, with the same result.
+// Node's `onread` lets all connections share one read buffer. It is not documented for accepted sockets, so the
+// accepted handle is moved to a new `net.Socket`. If that fails, the 'data' event is used instead.
 
 import { createServer, type Server, Socket } from 'node:net';
 import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
@@ -86,7 +85,7 @@ export class RemotingServer {
     this.#dispatcher.setDefault(handler);
   }
 
-  /** From now on every request goes through `gate`; undefined: straight to its handler. For tests that have a server misbehave. */
+  /** Passes every request through `gate`, so that tests can inject faults. Undefined removes the gate. */
   setGate(gate: RequestGate | undefined): void {
     this.#dispatcher.gate = gate;
   }
@@ -100,9 +99,8 @@ export class RemotingServer {
   }
 
   /**
-   * Asks `pressed` at the end of a turn whether the owner keeps up. While it does not, a connection that has sent more than its share
-   * of the turn waits, until `ease` is called or another turn finds the pressure gone; all others go on. After `limitMs` (at most a
-   * second, which is the default) it goes on under pressure, too.
+   * Back-pressure: while `pressed` returns true, connections that exceed their share of a turn are paused. They resume
+   * at `ease`, when the pressure is gone, or after `limitMs` (default and maximum: a second).
    */
   holdWhile(pressed: () => boolean, limitMs?: () => number): void {
     this.#hub.pressed = pressed;
@@ -165,12 +163,11 @@ export class RemotingServer {
   }
 
   /**
-   * Stops: accepts no more, waits until the requests in flight have been answered (at most `graceMs`), sends what is to be sent and
-   * ends all connections. What comes in meanwhile is answered as ever; a client whose connection ends tries elsewhere at once.
+   * Stops accepting, waits up to `graceMs` for requests in flight, and ends all connections. Requests that arrive
+   * meanwhile are still answered.
    *
-   * RocketMQ: with `enableShutdownGracefully` (off by default) newer clients are answered GO_AWAY while the port is still open for half
-   * a minute. Nobody is told that here: a 5.5.0 client then dials again, and if the port is closed it waits for its whole timeout,
-   * with no time left to try another broker.
+   * RocketMQ: answers GO_AWAY with `enableShutdownGracefully`. We don't: a 5.5.0 client would reconnect to the closed
+   * port and use up its timeout there.
    */
   async close(graceMs = 5_000): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));

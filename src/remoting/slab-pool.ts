@@ -1,5 +1,4 @@
-// Buffers for output, used again once the socket has taken their bytes, and for long frames that arrive in pieces: a broker answers
-// thousands of times a second, and fresh buffers of that size would be most of what the garbage collector sees.
+// A pool of buffers for output and for large incoming frames. Without it they would be most of the broker's garbage.
 
 const SMALLEST = 4096;
 const LARGEST = 1024 * 1024;

@@ -33,8 +33,7 @@ export interface Request extends Responder {
   readonly bodyEnd: number;
   bodyCopy(): Uint8Array;
   /**
-   * The body for as long as it is wanted: a long one where it lies. For a handler that reads it between other work, which mostly wants
-   * `channel.holdInput()`, too; at most once for each request.
+   * Keeps the body beyond the handler's call; at most once a request. Usually goes with `channel.holdInput()`.
    */
   keepBody(): KeptBody;
   /** A responder that outlives the call. Then the handler's return answers nothing. */
@@ -117,7 +116,7 @@ export interface Channel {
    * bytes lie in is given back there once the socket has taken them.
    */
   send(bytes: Uint8Array, answered?: number, slab?: Buffer): void;
-  /** What leaves at the end of this loop turn. Whole frames are written to it; the one who begins a frame ends it before anything else runs. */
+  /** Output sent at the end of this loop turn. A frame that is begun must be ended before other code runs. */
   readonly output: FrameWriter;
   /** Buffers for long answers. */
   readonly slabs: SlabPool;

@@ -1,5 +1,4 @@
-// A broker that misbehaves: switches that a test turns on and off while clients are connected. They stand between the requests and their
-// handlers; what goes wrong on the disk is the disk's affair (`TestBroker.disk`).
+// Fault switches that a test can change while clients are connected. For disk faults see `TestBroker.disk`.
 
 import type { Broker } from '../broker/index.ts';
 import { systemClock } from '../common/index.ts';

@@ -1,5 +1,5 @@
-// Topics are there as soon as somebody asks where they are. A consumer that starts before the first message would otherwise learn of its topic
-// up to half a minute later, when it looks for routes again, and of its first retry, too.
+// Creates a topic when a client first asks for its route. Otherwise a consumer that starts before the first message or
+// retry would find the topic up to 30 s late.
 
 import type { Broker } from '../broker/index.ts';
 import type { NameServer } from '../namesrv/index.ts';
@@ -11,8 +11,7 @@ const QUEUES = 4;
 const EXAMPLE = 'TBW102';
 
 /**
- * Has the name server answer for a topic that does not exist yet, but may, when the broker has made it. Among several brokers it is left to the
- * first send, which makes it on all of them.
+ * With several brokers this does nothing: the first send then creates the topic on all of them.
  */
 export function makeTopicsReady(nameServer: NameServer, broker: () => Broker): void {
   const brokers = new Set<string | undefined>([broker().context.config.brokerName]);

@@ -1,5 +1,5 @@
-// A broker with a name server inside the process of a test: on free ports of the loopback, with a disk in memory unless a folder is
-// given, with a clock that the test can put ahead. Any RocketMQ client of any language can talk to it; nothing outlives `stop`.
+// Starts a broker and a name server inside a test's process, on free loopback ports. The disk is in memory unless a
+// folder is given. Any RocketMQ client can connect. `stop` releases everything.
 //
 // Files are small here (16 MiB of CommitLog each), so that memory is taken as it is filled; `storeConfig` sets them otherwise.
 
@@ -29,11 +29,10 @@ export interface StartBrokerOptions {
   /** Folder for all files; made if it is not there and left as it is at the end. Default: a disk in memory. */
   dir?: string;
   /**
-   * The disk, with the faults that the test asks of it (`fail`, `hold`, `fillAfter`), or the one that a crash left. Default: a fresh one.
-   * Not together with `dir`.
+   * A disk in memory, to inject faults or to reopen after a crash. Default: a new one. Can't be used with `dir`.
    */
   disk?: MemoryFileSystem;
-  /** Default: one that runs as the real one and can be put ahead (`TestBroker.advance`). With a FakeClock time stands still until the test moves it. */
+  /** Default: real time, which `TestBroker.advance` moves ahead. A FakeClock stands still until the test moves it. */
   clock?: Clock;
   /** What chance decides, such as what a power cut leaves. Default 1, so that two runs do the same. */
   seed?: number;
@@ -75,7 +74,7 @@ const SMALL_FILES = {
 export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
   if (options.dir !== undefined && options.disk !== undefined) throw new TypeError('give dir or disk, not both');
   const clock = options.clock ?? new TestClock();
-  // When that one is put ahead, no client has been silent for so long. A FakeClock is the time of clients, too, if they are given it.
+  // Client timeouts use real time, so `advance` doesn't disconnect anyone. A FakeClock controls them too.
   const peerClock = clock instanceof TestClock ? systemClock : clock;
   const logger = options.logger ?? silentLogger;
   const random = options.random ?? new SeededRandom(options.seed ?? 1);

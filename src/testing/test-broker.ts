@@ -1,4 +1,4 @@
-// A broker at work in a test, and what a test wants of it: addresses for clients, messages in and out, how far a group is, time, faults, crashes.
+// A running test broker: its addresses, and helpers for messages, progress, time, faults and crashes.
 
 import type { Broker } from '../broker/index.ts';
 import type { Message, Producer, ReceivedMessage, SendResult } from '../client/index.ts';
@@ -133,7 +133,7 @@ export class TestBroker {
     return this.#broker.context.offsets.query(group, topic, queueId);
   }
 
-  /** Messages of a topic that a group has not consumed yet, over all queues; also those that it has not acknowledged, or is to get again. */
+  /** Number of messages that a group has yet to consume, including unacknowledged ones and retries. */
   lag(group: string, topic: string): number {
     return topicsOf(this.#broker, group, topic).reduce((sum, name) => sum + restOf(this.#broker, group, name).lag, 0);
   }
@@ -194,9 +194,9 @@ export class TestBroker {
   }
 
   /**
-   * Puts the broker's clock ahead: by ms, or by a text such as '2h' or '1m30s'. What falls due meanwhile happens, in its order: delayed
-   * messages, retries, invisible times, transaction checks. When it resolves, all of that is stored where consumers read it. Clients stay
-   * connected, and their own clocks know of nothing.
+   * Moves the broker's clock ahead, by ms or by a text such as '2h' or '1m30s'. Delays, retries, invisible times and
+   * transaction checks fall due in order. When it resolves, consumers can read the results. Clients stay connected, and
+   * their clocks don't change.
    * @throws TypeError for what is no time, or when the clock that was handed in cannot be moved.
    */
   async advance(duration: number | string): Promise<void> {
@@ -209,8 +209,7 @@ export class TestBroker {
   // --- The end, and what comes after
 
   /**
-   * Ends the broker and starts it again on the same addresses; clients connect anew by themselves, and the name server stays. Without a kind
-   * it is stopped in order; a crash needs a disk in memory.
+   * Restarts the broker on the same addresses. Without `kind` it stops cleanly. A crash needs a disk in memory.
    */
   async restart(kind?: CrashKind): Promise<void> {
     const before = this.#broker;

@@ -1,13 +1,11 @@
-// The clock of a broker under test. It runs as the real one does, so that nothing stands still, and it can be put ahead: what was to happen
-// on the way happens at once.
+// A clock that runs in real time and can be moved ahead. Timers that it passes fire at once.
 
 import { type Clock, systemClock, type Timer } from '../common/index.ts';
 
 /** A clock that can be put ahead. FakeClock is one, too: it stands still meanwhile. */
 export interface MovableClock extends Clock {
   /**
-   * Ms until the next thing that is to happen once and was set for at least `leastDelay` ms (default 0); Infinity if there is none. What happens
-   * again and again does not count.
+   * Ms until the next one-shot timer with a delay of at least `leastDelay` (default 0); Infinity if there is none.
    */
   nextMs(leastDelay?: number): number;
   /** Puts the clock ahead and runs what has fallen due. */

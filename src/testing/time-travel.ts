@@ -1,5 +1,4 @@
-// Puts a broker's clock ahead so that everything happens that would have happened meanwhile, in its order: time stops at each thing that is
-// due, and goes on when the broker is done with it.
+// Moves a broker's clock ahead in steps. It stops at each due timer, and waits until the broker has handled it.
 
 import type { Broker } from '../broker/index.ts';
 import { systemClock } from '../common/index.ts';
@@ -9,7 +8,7 @@ import type { MovableClock } from './test-clock.ts';
 const MOST_STEPS = 10_000;
 /** Turns of the loop without any news after which a broker is taken to be done. */
 const QUIET_TURNS = 6;
-/** After so many steps without news the broker only looks whether there are any: looks are no reason to stop, and were set for less than this. */
+/** After this many steps without a change the broker is only polling, so short timers are no longer waited for. */
 const QUIET_STEPS = 10;
 const LOOK_MS = 5000;
 const LONGEST_STEP_MS = 60_000;

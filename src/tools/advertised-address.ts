@@ -1,5 +1,5 @@
-// The address that clients are told to connect to. Nothing makes more trouble with RocketMQ than a wrong one, so that the choice is
-// made by plain rules, comes with its reason, and is printed at every start.
+// Chooses the address that clients are told to connect to. A wrong one is a common problem with RocketMQ, so every
+// start prints the address and the reason for it.
 //
 //   1. what brokerIP1 says (a file, --advertise, GANTRY_ADVERTISE), if clients could dial it
 //   2. the address that the port listens on, if that is one address

@@ -1,5 +1,5 @@
-// The lines of a stream, as bytes. A line is sent as it came: what is no UTF-8 stays as it is, and only UTF-16, which Windows pipes,
-// becomes UTF-8. (Node's readline also breaks lines at U+2028, which may stand inside a JSON text.)
+// Splits a stream into lines of bytes. UTF-16, which Windows pipes use, becomes UTF-8; all else is unchanged. Node's
+// readline doesn't fit: it also splits at U+2028, which JSON may contain.
 
 import { ENCODING_BYTES, textEncoding } from '../common/index.ts';
 

@@ -1,6 +1,5 @@
-// Writes log lines to stderr without ever stopping the server: not for a reader that stalls, nor for a full disk below the log. Lines that
-// cannot be written are counted, and the log says so when there is room again. (pino's own destination ends the process at the first
-// error, and then tries for ever to write its last lines.)
+// Writes log lines to stderr without blocking or crashing the server. Lines lost to a stalled reader or a full disk are
+// counted and reported later. pino's own destination would end the process at the first error.
 
 import { write, writeSync } from 'node:fs';
 

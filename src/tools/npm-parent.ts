@@ -1,5 +1,4 @@
-// `npm start` ended by a signal leaves its script running: npm tells the shell that it has started, at most, and the shell tells nobody. So a
-// server that npm has started looks whether npm is still there.
+// A signal that ends `npm start` doesn't reach the script. So a server started by npm watches whether npm still runs.
 
 import { readFileSync } from 'node:fs';
 import type { Environment } from './server-settings.ts';
@@ -8,7 +7,7 @@ const LOOK_MS = 250;
 /** What a script says that is to live on without npm. */
 const LIVES_ON = /&\s*$|\b(nohup|setsid)\b/;
 
-/** Resolves when the npm that has started this process has gone; never for a process that npm did not start, or that is to outlive it. */
+/** Resolves when the npm that started this process has ended. Never, if there is none or we should outlive it. */
 export function npmGone(environment: Environment): Promise<string> {
   return new Promise((resolve) => {
     const script = environment['npm_lifecycle_script'];
@@ -24,7 +23,7 @@ export function npmGone(environment: Environment): Promise<string> {
   });
 }
 
-/** Our parent, and behind a shell its parent; undefined if that is not npm. Without /proc the parent alone is looked at: there shells make way for their last command. */
+/** The process ids up to npm; undefined if npm is not our parent or grandparent. Without /proc, only the parent. */
 function parentsToNpm(): number[] | undefined {
   const { ppid } = process;
   const words = commandOf(ppid);

@@ -12,8 +12,8 @@ interface Steps {
 }
 
 /**
- * Serves gRPC clients of a broker in this process. Answers host:port; undefined if the port is taken and nobody has asked for it: then
- * everything else goes on. `createTopics` holds unless the settings say otherwise.
+ * Serves gRPC clients of the local broker, and returns host:port. Returns undefined if the default port is taken.
+ * Settings override `createTopics`.
  */
 export async function openLocalProxy(
   settings: Settings,
@@ -80,7 +80,7 @@ export async function openClusterProxy(
   return formatAddress(host, proxy.port);
 }
 
-/** Opens remotingListenPort, unless it is the first port, too. Everything goes on where it is taken: the first port serves the same clients. */
+/** Opens remotingListenPort. If it is taken the start continues, because the first port serves the same clients. */
 async function openSecondPort(proxy: GrpcProxy, settings: Settings, logger: Logger): Promise<void> {
   if (settings.number('remotingListenPort') === proxy.port) return;
   try {

@@ -1,5 +1,4 @@
-// An orderly stop waits as long as it gets on, and says how far it is. It is given up when nothing has moved for some time: then a disk or a
-// peer does not answer, and the next start recovers.
+// Shutdown continues as long as it makes progress. If it stalls, the process exits and the next start recovers.
 
 import type { Logger } from '../common/index.ts';
 
@@ -29,7 +28,7 @@ export class StopWatch {
     this.#moved = state().moved;
   }
 
-  /** To be called each STOP_TICK_MS; a loop that was at work all the time calls later, and that counts as one tick. False: it is given up. */
+  /** Call every STOP_TICK_MS; a late call counts as one tick. Returns false when the shutdown has stalled. */
   tick(): boolean {
     const { moved, filesLeft } = this.#state();
     this.#stillTicks = moved === this.#moved ? this.#stillTicks + 1 : 0;

@@ -1,6 +1,6 @@
-// One process at a time may have a store open. Java says so by an fcntl lock on byte 0 of `lock`; we take the same lock where FFI is
-// there, and keep `gantry/pid` in any case, which tells another Gantry without FFI, and tells our own process, for which a record
-// lock does not count. Without FFI a Java broker that is started later is not kept out; one that runs already is seen on Linux.
+// Only one process may open a store. With FFI we take Java's fcntl lock on byte 0 of `lock`. We also write
+// `gantry/pid`, which works without FFI and within one process. Without FFI we can't keep a later Java broker out, but
+// on Linux we see one that is running.
 
 import * as fs from 'node:fs';
 import { errorText, GantryError } from '../common/index.ts';
@@ -10,7 +10,7 @@ import { loadRecordLocks, lockHolderInProc, type RecordLocks } from './record-lo
 export interface StoreLock {
   /** `fcntl` keeps Java out too, `pid` keeps only Gantry out. */
   readonly kind: 'fcntl' | 'pid';
-  /** Gives the store back; more than once does nothing. With `undo` what taking it created is removed, as after a failed start. */
+  /** Releases the lock; safe to repeat. `undo` also removes the files that locking created. */
   release(undo?: boolean): void;
 }
 

@@ -1,4 +1,4 @@
-// How an operator looks at and changes what groups may read of old data, and whether blocks are read ahead. RocketMQ: AdminBrokerProcessor.
+// Admin requests that show and change the limits for reading old data, and read-ahead. RocketMQ: AdminBrokerProcessor.
 
 import { decodeProperties, parseProperties } from '../../common/config/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';

@@ -1,4 +1,4 @@
-// Offsets as administrators and replicas see them: all of them, copied to another group, compared. RocketMQ: AdminBrokerProcessor.
+// Admin requests that list, copy and compare consumer offsets. RocketMQ: AdminBrokerProcessor.
 
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';

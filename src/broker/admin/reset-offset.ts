@@ -1,5 +1,5 @@
-// An administrator moves a group: INVOKE_BROKER_TO_RESET_OFFSET (222), by time or to a number; and asks its clients where they are:
-// INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223). RocketMQ: AdminBrokerProcessor, Broker2Client.
+// INVOKE_BROKER_TO_RESET_OFFSET (222) moves a group to a time or an offset. INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223)
+// asks its clients for their offsets. RocketMQ: AdminBrokerProcessor, Broker2Client.
 //
 //   222 ─ useServerSideResetOffset ─► pending reset and committed offset; the next pull of each queue is told (any client, online or not)
 //       └ else ─► RESET_CONSUMER_CLIENT_OFFSET (220) to every client of the group, which moves itself
@@ -36,8 +36,8 @@ export function registerResetOffset(registry: HandlerRegistry, context: BrokerCo
 }
 
 /**
- * Ours: with `gantryDryRun` in the header, "true" or "false", the remark says where each queue was and where it goes; with "true" that is
- * all that happens. RocketMQ has no such thing, and its answer no remark.
+ * Gantry's own header field `gantryDryRun`. If it is present, the remark lists each queue's old and new offset. If it
+ * is "true", nothing is changed.
  */
 function isDryRun(request: Request): boolean {
   return request.header.bool('gantryDryRun', false);

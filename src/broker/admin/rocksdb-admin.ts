@@ -1,5 +1,4 @@
-// What operators ask of a broker that may keep queues or settings in RocketMQ's RocksDB. Here they lie in files, as with RocketMQ's
-// default, and the answers are those of such a broker. RocketMQ: AdminBrokerProcessor.
+// Admin requests about RocksDB, answered like a Java broker that keeps everything in files.
 
 import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';

@@ -154,7 +154,7 @@ function getConsumeTimeSpan(context: BrokerContext, request: Request): void {
       const minTimeStamp = await store.earliestMessageTime(name, queueId);
       const max = store.maxOffsetInQueue(name, queueId);
       const consumed = offsets.query(group, name, queueId);
-      // RocketMQ: a group without an offset counts from -1, and its delay becomes the whole time since 1970. It begins at the queue's minimum.
+      // A group without an offset starts at the queue's minimum. RocketMQ: reports the time since 1970 as its delay.
       const next = Math.max(consumed, store.minOffsetInQueue(name, queueId));
       consumeTimeSpanSet.push({
         consumeTimeStamp: consumed > 0 ? await timeAt(consumed - 1) : minTimeStamp,

@@ -44,7 +44,7 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Br
     request.respond(ResponseCode.SUCCESS);
   });
   registry.register(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, (request) => {
-    // RocketMQ: creates the group, so that a mistyped name stays for ever. Its proxy wants the defaults, or refuses the first consumer.
+    // An unknown group gets the defaults, which Java's proxy needs. RocketMQ: also creates the group, typos included.
     const group = context.groups.findOrDefault(request.header.required('group'));
     if (group === undefined) {
       request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'No group in this broker');

@@ -1,5 +1,4 @@
-// Clients that leave it to the broker which queues they consume, and whether they pull or pop them. RocketMQ: QueryAssignmentProcessor,
-// and the look-up of AdminBrokerProcessor.
+// Tells clients which queues to consume, and whether to pull or pop them. RocketMQ: QueryAssignmentProcessor.
 
 import { GantryError } from '../../common/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
@@ -30,7 +29,7 @@ export function registerQueryAssignment(registry: HandlerRegistry, context: Brok
   registry.register(RequestCode.GET_ALL_MESSAGE_REQUEST_MODE, (request) => {
     request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(requestModes.toJson()));
   });
-  // Pops under way in RocksDB go into the topic; here they always are. RocketMQ: transferPopToFsStore, for mqadmin exportPopRecord.
+  // mqadmin exportPopRecord moves pop records from RocksDB to the revive topic. Ours are there already.
   registry.register(RequestCode.POP_ROLLBACK, (request) => request.respond(ResponseCode.SUCCESS, NO_REMARK_SET));
 }
 
@@ -54,7 +53,7 @@ function queryAssignment(context: BrokerContext, routes: TopicRoutes, request: R
   });
 }
 
-/** @throws GantryError JSON or CONFIG_FILE (answered with code 1) for a body without topic, group or client. RocketMQ: a NullPointerException. */
+/** @throws GantryError JSON or CONFIG_FILE (answered with code 1) if topic, group or client is missing. */
 function readAssignmentRequest(request: Request): AssignmentRequest {
   const json = bodyObject(request.bodyCopy());
   const topic = readText(json, 'topic');

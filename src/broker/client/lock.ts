@@ -23,7 +23,7 @@ export function registerLock(registry: HandlerRegistry, context: BrokerContext):
   });
 }
 
-/** @throws GantryError JSON, answered with code 1, for a body without group or client. RocketMQ: a NullPointerException, with the same code. */
+/** @throws GantryError JSON (answered with code 1) if group or client is missing. */
 function readLockBody(request: Request): { group: string; clientId: string; queues: MessageQueue[] } {
   const json = bodyObject(request.bodyCopy());
   const group = readText(json, 'consumerGroup');

@@ -29,8 +29,7 @@ export function endWait(request: WaitingRequest): void {
 }
 
 /**
- * When a client sent a request, by its `bornTime`. A time ahead of ours counts as now: otherwise the request would be held for as long as the
- * client's clock is ahead.
+ * When a client sent a request. A time in the future counts as now, so a fast client clock doesn't extend the wait.
  */
 export function sentAt(bornTime: number, now: number): number {
   return bornTime === 0 ? now : Math.min(bornTime, now);

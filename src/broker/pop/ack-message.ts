@@ -3,8 +3,7 @@
 //   ACK        ─► checks ─► with the others of this turn and check point ─► at its end one record for all of them ─► answers parked
 //   BATCH_ACK  ─► a record for each check point ─► answer parked
 //
-// RocketMQ: a record for each acknowledgement, and SUCCESS even where that could not be stored; then the message comes back although it was
-// acknowledged. Here such an acknowledgement is refused, and the client knows.
+// An acknowledgement that can't be stored is refused. RocketMQ: answers SUCCESS, and delivers the message again.
 
 import {
   type BatchAck,

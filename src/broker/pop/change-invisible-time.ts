@@ -1,6 +1,6 @@
-// CHANGE_MESSAGE_INVISIBLETIME (200053): a popped message comes back sooner or later than was agreed. It gets a check point of its own, and
-// the place that it has in the old one is acknowledged, in this order: should only the first be in the log, the message comes back twice, and
-// it is never lost. RocketMQ: ChangeInvisibleTimeProcessor.
+// CHANGE_MESSAGE_INVISIBLETIME (200053) changes when a popped message is delivered again. It stores a new check point,
+// then acknowledges the old one. A crash in between can duplicate the message, but can't lose it. RocketMQ:
+// ChangeInvisibleTimeProcessor.
 
 import { isOrderHandle, parseReceiptHandle, type ReceiptHandle } from '../../message/index.ts';
 import {
@@ -107,7 +107,7 @@ export class ChangeInvisibleTimeProcessor {
     const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;
     const { revive } = pop;
     const now = clock.now();
-    // RocketMQ: within one millisecond two check points would bear one name, and the acknowledgement of the old one would be the new one's, too.
+    // The new check point needs another pop time than the old one, or one acknowledgement would end both.
     const aheadMs = handle.popTime - now;
     const popTime = aheadMs >= 0 && aheadMs < MOST_AHEAD_MS ? handle.popTime + 1 : now;
     const ck = {

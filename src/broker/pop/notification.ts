@@ -1,5 +1,5 @@
-// NOTIFICATION (200054): whether there is something to pop, asked by proxies, which wait for it and pop afterwards; and POLLING_INFO
-// (200055): how many pops wait for a queue. RocketMQ: NotificationProcessor, PollingInfoProcessor.
+// NOTIFICATION (200054) waits until there is something to pop; proxies use it. POLLING_INFO (200055) counts the pops
+// that wait for a queue. RocketMQ: NotificationProcessor, PollingInfoProcessor.
 //
 //   checks ─► look at the queues, one after the other ─► something: hasMsg
 //                │ bytes must come from disk first        └ nothing ─► held until an arrival or its time ─► looks again
@@ -179,8 +179,7 @@ export class NotificationProcessor {
   }
 
   /**
-   * Whether a queue has something to pop. Undefined: bytes are fetched from disk, and then the look goes on. RocketMQ: hasMsgFromQueue,
-   * which tries tags alone.
+   * Whether a queue has something to pop. Undefined: the check continues after a disk read.
    */
   #hasMessage(notification: Notification, place: Place): boolean | undefined {
     const { topic, queueId, filter } = place;

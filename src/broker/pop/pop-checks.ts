@@ -1,4 +1,4 @@
-// Whether a pop may be at all. Asked when it comes, and again each time that it is woken. RocketMQ: the checks of PopMessageProcessor.
+// Checks whether a pop is allowed, when it arrives and each time it is woken. RocketMQ: PopMessageProcessor.
 
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';

@@ -181,7 +181,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     }
     if (!queue.tryLock()) {
       if (pop.wants.isOrder) {
-        // RocketMQ: goes on without it. One that comes again since its answer was lost would wait for what it has been given already.
+        // RocketMQ: skips the queue. A pop repeated after a lost answer would then wait for its own messages.
         pop.visit--;
         queue.whenFree(() => this.goOn(pop));
         return false;

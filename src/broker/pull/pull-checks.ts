@@ -1,5 +1,5 @@
-// Whether a group may pull from a queue at all. Asked when a pull comes, and again when one that waited is woken: a group that was
-// suspended meanwhile gets nothing more, whenever it asked. RocketMQ: the checks of PullMessageProcessor.
+// Checks whether a group may pull from a queue. A waiting pull is checked again when it is woken, so a group that was
+// suspended meanwhile gets nothing more. RocketMQ: PullMessageProcessor.
 
 import { type Channel, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -28,8 +28,7 @@ export class PullChecks {
   }
 
   /**
-   * In RocketMQ's order; undefined if the pull may be, and then `group` and `topic` are those of the pull. `requestCode` is PULL_MESSAGE or
-   * LITE_PULL_MESSAGE.
+   * Checks in RocketMQ's order. If the pull is allowed, returns undefined and sets `this.group` and `this.topic`.
    */
   refusalOf(requestCode: number, group: string, topic: string, queueId: number, peer: string): PullRefusal | undefined {
     const { config, groups, topics } = this.#context;

@@ -1,5 +1,5 @@
-// By which filter a pull chooses its messages: that of an expression that it brings along, or that of what its group subscribes to by
-// heartbeats. Asked when a pull comes, and again when one that waited is woken. RocketMQ: PullMessageProcessor.
+// Finds the filter of a pull: the expression in the request, or else the group's subscription. A waiting pull looks it
+// up again when it is woken. RocketMQ: PullMessageProcessor.
 
 import { isTagType, MATCH_ALL, SUB_ALL } from '../../filter/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';

@@ -198,7 +198,7 @@ export class PullMessageProcessor {
     wants.broadcaster = info.channels.get(request.channel)?.clientId;
   }
 
-  /** Goes on with a pull that waited. What has been forbidden meanwhile is forbidden for it, too, and what its group subscribes to now counts. */
+  /** Continues a pull that waited, with the permissions and the subscription that are in force now. */
   resume(pull: Pull): void {
     const { wants } = pull;
     if (wants.mapped !== undefined && this.#context.mappings.find(wants.askedTopic) !== wants.mapped.queue.detail) {
@@ -237,7 +237,7 @@ export class PullMessageProcessor {
     result.suggestPullingFromSlave = false;
   }
 
-  /** Where a broadcasting client is to begin; -1: where it asks for. Undefined: the queue is looked at first, and the pull comes again. */
+  /** Start offset of a broadcasting client; -1: the one it asked for. Undefined: the pull reruns after a disk read. */
   #initialOffset(pull: Pull): number | undefined {
     const { wants } = pull;
     const { store, broadcasts } = this.#context;
@@ -277,7 +277,7 @@ export class PullMessageProcessor {
     if (moved >= 0) this.#moveTo(pull, result, moved);
     else if (!store.select(wants, result, again)) return;
     else if (this.#isHeldUp(pull, result)) return;
-    // RocketMQ: the pull that is told of a reset undoes it by the offset that it brings along, until its client has acted on the answer.
+    // After a reset the pull's offset is outdated. RocketMQ: commits it, which undoes the reset for a while.
     if (mayHold && wants.commitOffset >= 0 && reset < 0) {
       offsets.commit(pull.channel.remoteAddress, wants.group, wants.askedTopic, wants.queueId, wants.commitOffset);
       wants.commitOffset = -1;
@@ -338,8 +338,7 @@ export class PullMessageProcessor {
   }
 
   /**
-   * Writes the records behind their header. Mostly all are in memory, and go straight into the connection's output. An answer that must
-   * wait for the disk is moved to a buffer of its own.
+   * Writes the answer straight into the connection's output, or into its own buffer if it must wait for the disk.
    */
   #found(pull: Pull, result: GetResult, entry: GroupOffsets): void {
     const { channel } = pull;

@@ -1,6 +1,5 @@
-// The answers of one connection's sends in one loop turn: encoded when their messages were appended, sent when the watermark that they
-// wait for has passed. One entry waits for all of them. Should the wait end otherwise, the encoded answers are read back and written
-// anew with what is true then; that is rare and may cost what it costs.
+// The answers to one connection's sends in one loop turn. They are encoded as successes at once, and sent together when
+// their messages are safe. If the wait fails, which is rare, they are decoded and rewritten with the real status.
 
 import { viewOf } from '../../common/index.ts';
 import { type Channel, decodeFrame, FrameWriter, HeaderView, ResponseCode } from '../../remoting/index.ts';

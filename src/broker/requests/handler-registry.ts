@@ -12,8 +12,8 @@ export interface HandlerRegistry {
 export const NO_REMARK_SET = 'not set any response code';
 
 /**
- * Answers a request after waiting for something. `work` must have read all that it needs of the request before its first await; what it
- * throws is answered as the server answers a handler's throw.
+ * Answers a request asynchronously. `work` must not read the request after its first await. If it throws, the client
+ * gets an error answer.
  */
 export function answerLater(request: Request, work: (responder: Responder) => Promise<void>): void {
   const responder = request.defer();

@@ -1,5 +1,5 @@
-// The answers of one loop turn: written when their messages are appended, and parked together at the turn's end, a connection's as one
-// entry. What the log gives up before that, since a write failed in the middle of the turn, is refused at once: later bytes will lie in its place.
+// Collects the answers of one loop turn. At its end they start to wait for the log, one entry for each connection. If a
+// write fails during the turn, its messages are refused at once, because later messages will reuse their offsets.
 
 import type { Channel, FrameWriter } from '../../remoting/index.ts';
 import { type MessageStore, PutMessageStatus } from '../../store/index.ts';

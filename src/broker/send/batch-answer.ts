@@ -1,5 +1,5 @@
-// The answer to a stored batch. Its msgId names every record, 33 bytes each, and is most of the frame: it goes from digits to the frame
-// without becoming a string. The bytes are what FrameWriter would write for the same fields (a test says so).
+// Writes the answer to a stored batch. Its msgId has 33 bytes for each record, so it is written without creating a
+// string. A test checks that FrameWriter gives the same bytes.
 
 import { OffsetMessageIds } from '../../message/index.ts';
 import { type FrameWriter, ResponseCode } from '../../remoting/index.ts';

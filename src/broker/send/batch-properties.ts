@@ -1,5 +1,4 @@
-// Properties that a client has set on a whole batch: each message gets those that it does not have itself. RocketMQ: drops them; before 5.0 it
-// wrote them behind a message's own without a separator, so that the two ran together.
+// Copies the properties of a batch to each of its messages; a message's own value wins. RocketMQ: drops them.
 
 import { viewOf } from '../../common/index.ts';
 import {

@@ -1,5 +1,5 @@
-// Sends that start a transaction. The message becomes a half message: it waits invisibly in RMQ_SYS_TRANS_HALF_TOPIC, with its own topic
-// and queue in properties, until its producer commits it. RocketMQ: TransactionalMessageBridge#parseHalfMessageInner.
+// Sends that start a transaction. The half message waits in RMQ_SYS_TRANS_HALF_TOPIC until its producer commits it. Its
+// real topic and queue are kept in properties. RocketMQ: TransactionalMessageBridge#parseHalfMessageInner.
 
 import { copy, type NameBytes, nameBytes, PropertyName, type PropertyTable, SysFlag } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
@@ -50,8 +50,7 @@ export class HalfSends {
   }
 
   /**
-   * Returns why a half message is refused, or undefined. RocketMQ: applies the delay to the half message, which is then dropped or
-   * checked until it expires, and consumers never get it.
+   * Why a half message is refused, or undefined. RocketMQ: accepts one with a delay, and never delivers it.
    */
   refusalOf(table: PropertyTable): Refusal | undefined {
     const { config } = this.#context;

@@ -1,5 +1,5 @@
-// Sends whose topic is not durable yet: nothing of them is stored before it is. Each waits as a copy of its request, and is handled
-// anew when the topic is saved, in the order in which they came; with many new topics in a turn all wait for one save.
+// Holds sends until their new topic is saved. Each request is copied, and handled again in arrival order after the
+// save. All topics created in one turn share a save.
 
 import { type Request, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';

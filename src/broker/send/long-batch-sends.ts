@@ -1,5 +1,5 @@
-// Sends of batches that would hold up everybody else: encoded between other work, then put and answered. What their sender sends behind
-// one waits until it is put.
+// Sends of batches that are too large for one loop turn. They are encoded between other work. Later requests of the
+// same connection wait until the batch is stored.
 
 import { OffsetMessageIds } from '../../message/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../remoting/index.ts';
@@ -15,8 +15,8 @@ import type { SendTopic, SendTopics } from './send-topics.ts';
 /** Longer batches are encoded in shares. */
 export const LONG_BATCH_BYTES: number = 256 * 1024;
 /**
- * Bytes of batches that one connection gets put in a ms while others send, too: a quarter to a third of what the loop could do, and 256
- * MiB a second. With the whole loop for one peer, eight others' slowest sends took three to six times as long.
+ * Limit for one connection's batches while others send too: about a quarter of the loop's capacity. Without it, the
+ * slowest sends of the others took three to six times as long.
  */
 const SHARED_BYTES_PER_MS = 256 * 1024;
 
@@ -34,8 +34,8 @@ export class LongBatchSends {
   }
 
   /**
-   * Takes a batch; `put` is all of it but its body, and the batch's own. `keys`: what it is to be remembered by; `logic` as in SlowSends;
-   * `changed`: the body to store in the place of the request's.
+   * Starts a batch and takes ownership of `put`, which has no body yet. `keys` identify it for deduplication. `logic`
+   * is its queue in a static topic. `changed` replaces the request's body.
    */
   send(
     request: Request,

@@ -1,6 +1,5 @@
-// Batches that are too long for one turn of the loop wait here and are encoded one after the other, a share each turn: what other
-// connections send is served in between. Of one connection there is at most one, since its input is held meanwhile; so each waits for at
-// most one of every other connection, and only one of them needs memory for its records.
+// Encodes large batches one at a time, a part in each loop turn, so other connections are served in between. A
+// connection has at most one batch here, because its input is paused. Only the current batch needs memory for records.
 
 import { type Clock, errorText, InvariantError, type Logger } from '../../common/index.ts';
 import type { LongBatch } from '../../store/index.ts';

@@ -1,9 +1,8 @@
-// RECALL_MESSAGE (370): cancels a timer message that is not due yet, by the handle that its send was answered with. An order to delete goes
-// into the same slot, so that it lasts; until that is there, and in the last tick too, the service knows of it at once.
+// RECALL_MESSAGE (370) cancels a timer message that is not due yet. A delete order is stored in the same timer slot, so
+// the recall survives a restart. The timer service is also told directly, so it works up to the last tick.
 //
-// RocketMQ: RecallMessageProcessor. It takes an order for anything, due or not, known or not, refuses in the last tick before the
-// message is due, and says the same whether that message was delivered or never was. Here the answer tells: success (cancelled, again if it
-// was before), or 604 with "already delivered" or "unknown".
+// The answer is success (also for a repeated recall), or 604 with "already delivered" or "unknown". RocketMQ:
+// RecallMessageProcessor accepts unknown messages, and refuses in the last tick.
 
 import {
   decodeMessages,

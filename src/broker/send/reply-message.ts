@@ -1,6 +1,5 @@
-// SEND_REPLY_MESSAGE (324) and SEND_REPLY_MESSAGE_V2 (325): the answer of a consumer to a request that came as a message. It is handed
-// to the client that waits for it (PUSH_REPLY_MESSAGE_TO_CLIENT, 326) over the connection that its heartbeats name, and stored beside
-// that. RocketMQ: ReplyMessageProcessor.
+// SEND_REPLY_MESSAGE (324, 325): a consumer replies to a request message. The reply is pushed to the waiting client
+// (PUSH_REPLY_MESSAGE_TO_CLIENT, 326), and stored too. RocketMQ: ReplyMessageProcessor.
 //
 //   reply ─► checks of a send ─► REPLY_TO_CLIENT's connection ─► 326, waited for ─► stored (storeReplyMessageEnable) ─► answer
 

@@ -1,5 +1,5 @@
-// The answer to a stored message, written as one frame from pieces that never change and five values. The bytes are what FrameWriter would
-// write for the same fields (a test says so); this is the short way, because there is one of these for every message.
+// Writes the answer to a stored message from constant pieces and five values. This is faster than FrameWriter, and a
+// test checks that both give the same bytes.
 //
 //   length | header length | {"code":0,"extFields":{"MSG_REGION":..,"TRACE_ON":..,"msgId":"HOST PORT offset as 16 hex digits","queueId":"n",
 //   "queueOffset":"n","transactionId":"UNIQ_KEY"},"flag":1,"language":"JAVA","opaque":n,"serializeTypeCurrentRPC":"JSON","version":513}
@@ -29,8 +29,7 @@ const NOT_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
 );
 
 /**
- * One connection's answers differ from each other in their values only, as long as those have the same lengths. So the last frame
- * is kept: the values are written over the old ones and the whole is copied out. Where a length differs the frame is laid out anew.
+ * Keeps the last frame and overwrites its values. The frame is rebuilt only when a value's length changes.
  */
 export class SendAnswer {
   /** Everything up to the physical offset's digits, with room for the two lengths in front. */

@@ -1,5 +1,5 @@
-// A consumer gives a message back: a copy goes to the group's retry topic, delayed, or to its dead-letter topic when it has failed too
-// often. RocketMQ: AbstractSendMessageProcessor#consumerSendMsgBack.
+// A consumer returns a message that failed. A delayed copy goes to the group's retry topic, or after too many tries to
+// its dead-letter topic. RocketMQ: AbstractSendMessageProcessor#consumerSendMsgBack.
 
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { PeerVersion, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -119,7 +119,7 @@ function makeCopy(context: BrokerContext, message: StoredMessage, wish: Wish, qu
   if (origin === undefined || origin.trim() === '') {
     properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
   }
-  // RocketMQ: the answer does not wait for a flush, so a power cut can take the copy after the consumer has moved on. Here it waits.
+  // RocketMQ: doesn't wait for the flush, so a power cut can lose the copy after the consumer has moved on.
   copy.waitStoreMsgOK = true;
   if (!dead) {
     copy.topic = retryTopic(wish.group);

@@ -1,5 +1,5 @@
-// The header fields of a send, read in one pass over the scanned ranges. Codes 310 and 320 carry one-letter names, code 10 long ones
-// (docs/formats/remoting.md); a header that the scanner left to JSON.parse is asked by name. RocketMQ: SendMessageRequestHeader(V2).
+// Reads the header fields of a send in one pass. Codes 310 and 320 use one-letter names, code 10 long ones
+// (docs/formats/remoting.md). RocketMQ: SendMessageRequestHeader(V2).
 
 import { GantryError } from '../../common/index.ts';
 import { type HeaderLayout, type HeaderView, missingText, notANumberText, unescapeInto } from '../../remoting/index.ts';
@@ -77,7 +77,7 @@ export class SendHeader {
   batch = false;
   /** What all headers like this one have in common, once there was one. */
   notes: SendNotes | undefined = undefined;
-  /** The property text is `properties[propertiesStart, propertiesEnd)`, unescaped, once `readProperties` was called; borrowed until the next `read`. */
+  /** After `readProperties`, [propertiesStart, propertiesEnd) holds the unescaped text. Valid until the next `read`. */
   properties: Uint8Array = new Uint8Array(0);
   propertiesStart = 0;
   propertiesEnd = 0;

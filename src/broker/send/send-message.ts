@@ -1,4 +1,4 @@
-// SEND_MESSAGE (10), SEND_MESSAGE_V2 (310), SEND_BATCH_MESSAGE (320): the path that carries the load. RocketMQ: SendMessageProcessor.
+// SEND_MESSAGE (10), SEND_MESSAGE_V2 (310), SEND_BATCH_MESSAGE (320): the hot path. RocketMQ: SendMessageProcessor.
 //
 //   scanned header ─► SendHeader ─► topic (SendTopics, by its bytes) ─► checks
 //        ─► properties like those of an earlier message: its text with other values      (send-pattern.ts)
@@ -87,7 +87,7 @@ export class SendMessageProcessor {
   /** Of those that wait for the flush. */
   readonly #waitingAcks: TurnAnswers;
 
-  /** `held`: what the server says of requests that waited for the store; without it none did. `once`: knows what was sent before. */
+  /** `held` tells how long requests waited for the store. `once` recognises repeated sends. */
   constructor(
     context: BrokerContext,
     uniqueIds: UniqueIds,
@@ -194,7 +194,7 @@ export class SendMessageProcessor {
     this.#putOne(request, topic, queueId, text, pattern.idStart, pattern.idEnd, undefined);
   }
 
-  /** Stores the message in `#put` and answers it; `id[idStart, idEnd)` is its UNIQ_KEY, `more` what the answer has beside its place. */
+  /** Stores `#put` and answers. `id[idStart, idEnd)` is its UNIQ_KEY; `more` are extra fields of the answer. */
   #putOne(
     request: Request,
     topic: SendTopic,

@@ -38,8 +38,8 @@ function common({ config }: BrokerContext): ExtFields {
 }
 
 /**
- * Refuses a send that waited longer than it may for a store that still does not keep up; true if it did. RocketMQ: BrokerFastFailure,
- * which refuses what waited so long even if nothing is in its way any more.
+ * Refuses a send that has waited too long, if the store is still behind. Returns true if it did. RocketMQ:
+ * BrokerFastFailure refuses it even if the store has caught up.
  */
 export function isTooLate(context: BrokerContext, request: Request, held: HeldInput): boolean {
   const { config, store, stats } = context;

@@ -1,5 +1,5 @@
-// The properties of sends whose headers are alike (HeaderLayout): the same names in the same places, and mostly the same values. So the text
-// that the last message got in its record serves the next one, too, once the values that may differ are written over.
+// Reuses the stored properties of the previous message. Sends with the same HeaderLayout have the same property names
+// in the same places, so only the changing values are overwritten.
 //
 //   header   "i":"KEYS\u00010000A1\u0002UNIQ_KEY\u00017F..0B2C\u0002"           holes: where such a value lies in the header,
 //                           ------                    --------                         where in the text, and its length
@@ -46,8 +46,8 @@ export class SendPattern {
   }
 
   /**
-   * Of a message that has just been put, with all its properties in `table`. `ids`: who made its UNIQ_KEY, if it came without one.
-   * null: the next header may differ in more than values.
+   * Builds the pattern of the message just stored; null if it can't be reused. `ids` is given if the broker generated
+   * its UNIQ_KEY.
    */
   static of(
     header: SendHeader,
@@ -97,8 +97,8 @@ export class SendPattern {
 }
 
 /**
- * For each byte of the unescaped value, and for its end, where it stands in `buffer[start, start + length)`; undefined if an escape stands
- * for more than one byte.
+ * Maps each byte of the unescaped value, and its end, to its position in the escaped text. Undefined if an escape
+ * stands for several bytes.
  */
 function rawPlaces(buffer: Uint8Array, start: number, length: number): number[] | undefined {
   const places: number[] = [];

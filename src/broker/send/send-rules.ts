@@ -10,7 +10,7 @@
 //   TRAN_MSG           half of a transaction goes to RMQ_SYS_TRANS_HALF_TOPIC
 //   DELAY, TIMER_...   a message for later goes to the schedule topic or the timer's topic
 //
-// Most messages take only the steps for all, which make no object. RocketMQ: SendMessageProcessor#sendMessage, and the put hooks of HookUtils.
+// Most messages need only the common steps, which allocate nothing. RocketMQ: SendMessageProcessor, HookUtils.
 
 import {
   type NameBytes,
@@ -106,8 +106,7 @@ export class SendRules {
   }
 
   /**
-   * Takes one message through all steps: `put` is complete but for its properties, which are in `table`. False: it was refused, or
-   * waits until its topic is saved.
+   * Runs all steps on `put` and its properties in `table`. False: it was refused, or waits for its topic's save.
    */
   apply(request: Request, header: SendHeader, topic: SendTopic, put: PutRequest, table: PropertyTable): boolean {
     const special = topic.isRetry || (put.sysFlag & SysFlag.INNER_BATCH) !== 0 || this.#hasSpecialName(table);

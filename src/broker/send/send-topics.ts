@@ -1,5 +1,5 @@
-// Topics as sends need them: found by the bytes of their name, which lie in the request, and looked up in the table of topics only when
-// that has changed. Only topics that exist are kept: a peer could fill the memory with other names.
+// A cache of topics for sends, keyed by the name's bytes in the request. An entry is refreshed when the topic table
+// changes. Unknown names are not cached, because a client could fill the memory with them.
 
 import { ByteTable, copyBytes } from '../../common/index.ts';
 import { copy } from '../../message/index.ts';

@@ -1,4 +1,4 @@
-// What the reader of a configuration file should know about it. Everything of one kind is one warning, with the lines that it is about.
+// Warnings about a configuration file: one for each kind of problem, with its line numbers.
 
 const KINDS = {
   unknown: 'unknown settings, ignored',

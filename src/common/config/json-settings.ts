@@ -1,5 +1,4 @@
-// The text of a JSON configuration file, which is what rmq-proxy.json is: one object with a value for each key. As with RocketMQ's parser,
-// comments and a comma before a closing brace may be there.
+// Reads a JSON configuration file such as rmq-proxy.json. As in RocketMQ, comments and trailing commas are allowed.
 
 import { errorText, GantryError } from '../index.ts';
 import type { PropertyEntry } from './properties.ts';

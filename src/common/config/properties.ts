@@ -5,9 +5,8 @@
 //   \ before the end of a line    goes on in the next one, whose leading blanks do not count
 //   \t \n \r \f \uXXXX \X         escapes; any other \X is X itself
 //
-// Blanks before and after the key do not count; those after the value do. Of a key that is given twice the last one counts.
-// RocketMQ: reads ISO-8859-1 only, and takes blanks that are pasted from a web page for letters. Here UTF-8 and UTF-16 are read as
-// such, anything else as ISO-8859-1, and those blanks are blanks.
+// Blanks around a key are ignored; blanks after a value are kept. If a key is repeated, the last one wins. We read
+// UTF-8, UTF-16 and ISO-8859-1, and accept Unicode blanks. RocketMQ: reads only ISO-8859-1.
 
 import { GantryError, textEncoding } from '../index.ts';
 
@@ -168,7 +167,7 @@ export function editProperties(text: string, key: string, value: string): string
     const lineBreak = text.includes('\r\n') ? '\r\n' : '\n';
     const apart = text === '' || text.endsWith('\n') || text.endsWith('\r') ? '' : lineBreak;
     const added = `${text}${apart}${plain}${lineBreak}`;
-    // A last line that ends in a backslash would take the new one in: an empty line ends it (and behind a lone CR, LF ends no line).
+    // A final backslash would continue into the new line, so add an empty line. After a lone CR that takes an extra LF.
     const gap = text.endsWith('\r') ? `\n${lineBreak}` : `${apart}${lineBreak}`;
     return lastEntry(added, key) === undefined ? `${text}${gap}${plain}${lineBreak}` : added;
   }

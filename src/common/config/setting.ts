@@ -8,8 +8,8 @@ export type SettingValue = string | number | boolean | null;
 export type SettingType = 'bool' | 'int' | 'long' | 'double' | 'text' | readonly string[];
 
 /**
- * `honoured`: read and obeyed. `later`: not supported yet; a value other than the default is named in a warning. `moot`: Gantry needs
- * no such setting (thread pools, mapped memory); named likewise, but nothing is missing.
+ * `honoured`: read and obeyed. `later`: not supported yet. `moot`: not needed in Gantry, such as thread pools. Changing
+ * one of the last two kinds gives a warning.
  */
 export type SettingState = 'honoured' | 'later' | 'moot';
 

@@ -1,5 +1,5 @@
-// What a file holds that this version has no place for: fields and words of a newer RocketMQ, and whole numbers beyond 2^53. It is noted when the
-// file is read, and put back into what is written, for as long as the object that it was in is there.
+// Preserves what this version can't represent in a JSON file: fields and values of a newer RocketMQ, and integers
+// beyond 2^53. They are noted on reading and restored on writing, as long as their object still exists.
 
 import type { JsonObject, JsonValue } from './parse.ts';
 import { type PrettyBean, type PrettyDocument, PrettyTable, type PrettyValue, prettyJson } from './pretty.ts';

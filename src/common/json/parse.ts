@@ -10,7 +10,7 @@ import { resolveReferences } from './references.ts';
 export interface JsonObject {
   [key: string]: JsonValue;
 }
-/** What JSON text becomes; an object that has objects as keys becomes a Map, a long beyond 2^53 a bigint if exactness was asked for. */
+/** Parsed JSON. An object with object keys becomes a Map. On request, an integer beyond 2^53 becomes a bigint. */
 export type JsonValue =
   | null
   | boolean

@@ -1,5 +1,4 @@
-// The text form of RocketMQ's config/*.json files: what fastjson2 2.0.59 writes in its pretty form, byte for byte apart from the order
-// of map entries, which in Java is hash order and means nothing.
+// Formats config/*.json as fastjson2 2.0.59 does, byte for byte. Only the order of map entries differs.
 //
 //   one TAB a level, `"name":value` without a blank behind the colon, no newline at the end
 //   a bean's fields in alphabetical order, null and undefined left out          (here: a plain object)
@@ -40,8 +39,7 @@ export function prettyEntry(key: string | number, value: PrettyValue, depth: num
 }
 
 /**
- * A long table of a document. Its entries are put into words one by one; one that is undefined stands for nothing yet, where the next one is
- * far.
+ * A large table that is formatted entry by entry. An undefined entry writes nothing, and lets the caller pause.
  */
 export class PrettyTable {
   readonly entries: Iterable<readonly [string, unknown] | undefined>;

@@ -1,6 +1,5 @@
-// References of fastjson 1: where one object occurred twice in a document, the second time is {"$ref":"<path>"}. Peers of the 5.3
-// line and older write them; they are replaced by the object that they name. What a stranger makes of them must stay a finite tree: a
-// reference only ever names what is complete before it, and what all references together repeat has a limit.
+// Resolves {"$ref":"<path>"}, which RocketMQ 5.3 and older write for repeated objects. To keep the result finite, a
+// reference must point to an earlier, complete object, and the total of repeated content is limited.
 
 import { GantryError } from '../errors.ts';
 import type { JsonObject, JsonValue } from './parse.ts';

@@ -1,5 +1,5 @@
-// The body of BATCH_ACK_MESSAGE: acknowledgements by check point, their offsets as the bits of a Java BitSet in base64 (bit i is bit i % 8 of
-// byte i / 8). RocketMQ: BatchAckMessageRequestBody, BatchAck, BitSetSerializerDeserializer.
+// The body of BATCH_ACK_MESSAGE. For each check point, the acknowledged offsets are a Java BitSet in base64 (bit i is
+// bit i % 8 of byte i / 8). RocketMQ: BatchAckMessageRequestBody, BatchAck.
 
 import { wholeNumber } from './java-numbers.ts';
 
@@ -23,7 +23,7 @@ export interface BatchAckBody {
   acks: BatchAck[];
 }
 
-/** Bits of one set that are read, and messages that a body names, at most: far more than a check point has messages, or than a client can have popped at once. */
+/** Limit for the bits of one set and the messages of one body. Real clients stay far below it. */
 const MAX_BITS = 65_536;
 
 export function encodeBatchAcks({ brokerName, acks }: BatchAckBody): string {

@@ -1,5 +1,5 @@
-// The names that pop consumption goes by: the topic from which messages that nobody acknowledged come back, the retry topics that they come
-// back into, and what marks the records of the first. RocketMQ: PopAckConstants, KeyBuilder.
+// Names used by pops: the revive topic, the tags of its records, and retry topics. RocketMQ: PopAckConstants,
+// KeyBuilder.
 
 export const REVIVE_TOPIC_PREFIX = 'rmq_sys_REVIVE_LOG_';
 export const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP';
@@ -50,7 +50,7 @@ export function retryFlagOf(topic: string): RetryFlag {
   return topic.includes('+') ? RetryFlag.V2 : RetryFlag.V1;
 }
 
-/** The topic in which a message of `topic` lies by its flag; undefined if the flag is none. RocketMQ: getRealTopic(topic, cid, retry). */
+/** The topic that holds a popped message, given its retry flag. Undefined for an unknown flag. */
 export function realTopicOf(topic: string, group: string, retryFlag: string): string | undefined {
   switch (retryFlag) {
     case RetryFlag.NORMAL:

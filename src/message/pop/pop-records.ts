@@ -1,6 +1,5 @@
-// What the records of the revive topic hold: check points, which say what a pop has handed out, and acknowledgements. JSON as fastjson2
-// writes it: names in the order of the alphabet, what is null left out. RocketMQ: PopCheckPoint, AckMsg, BatchAckMsg, and the ids of
-// PopMessageProcessor. docs/formats/pop.md
+// The records of the revive topic (docs/formats/pop.md): check points, which list what a pop handed out, and
+// acknowledgements. Both are JSON with sorted names and no nulls. RocketMQ: PopCheckPoint, AckMsg, BatchAckMsg.
 
 import { wholeNumber, wholeNumbers } from './java-numbers.ts';
 
@@ -88,8 +87,7 @@ export function batchAckUniqueId(ack: BatchAckMsg): string {
 }
 
 /**
- * What a check point and its acknowledgements have in common. RocketMQ: mergeKey, without anything between the parts, so that the pops of
- * different groups may be taken for one.
+ * The key that matches acknowledgements to their check point. RocketMQ: has no separators, so keys can collide.
  */
 export function mergeKey(of: PopCheckPoint | AckMsg): string {
   return `${of.topic}@${of.group}@${of.queueId}@${of.startOffset}@${of.popTime}@${of.brokerName}`;

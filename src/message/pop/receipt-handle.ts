@@ -1,5 +1,5 @@
-// Receipt handles: the text by which a consumer acknowledges a popped message. Clients build them, so a broker takes nothing in them for
-// granted. RocketMQ: ExtraInfoUtil (the property POP_CK, the field extraInfo).
+// A receipt handle is the text with which a consumer acknowledges a popped message. Clients build it, so the broker
+// checks every part. RocketMQ: ExtraInfoUtil (property POP_CK, field extraInfo).
 //
 //   startOffset popTime invisibleTime reviveQueueId retryFlag brokerName queueId [queueOffset]      one space between
 
@@ -28,9 +28,9 @@ const WORDS = 6;
 const ORDER_WORDS = 4;
 
 /**
- * Reads a handle. Answers what is wrong with one that cannot be read, in RocketMQ's words. Nothing is wrong with an odd queue or offset at its
- * end: a broker goes by the request's own fields. `orderFirst`: who reads it asks first whether it is of an ordered pop, as RocketMQ does for a
- * change of the invisible time. RocketMQ: takes numbers beyond 2^53, too.
+ * Parses a handle, or returns RocketMQ's error text. The queue and offset at its end are not checked: brokers use the
+ * request's fields. `orderFirst` checks for an ordered pop first, as a change of the invisible time does. RocketMQ:
+ * also accepts numbers beyond 2^53.
  */
 export function parseReceiptHandle(text: string, orderFirst = false): ReceiptHandle | string {
   const parts = text.split(' ');

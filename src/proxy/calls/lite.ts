@@ -1,4 +1,4 @@
-// SyncLiteSubscription: which lite topics of their parent a client wants. RocketMQ: ClientActivity, ClientProcessor, LiteSubscriptionService.
+// SyncLiteSubscription: sets the lite topics that a client subscribes to. RocketMQ: LiteSubscriptionService.
 
 import { RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { liteQuotaOf } from '../clients/client-settings.ts';

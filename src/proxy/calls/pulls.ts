@@ -1,5 +1,4 @@
-// PullMessage and the calls about offsets, for clients that keep to queues of their own. RocketMQ's proxy answers them UNIMPLEMENTED, its
-// protocol defines them. Queue ids are the brokers' own here.
+// PullMessage and the offset calls, for clients that choose their queues. RocketMQ: answers UNIMPLEMENTED.
 
 import { buildSubscription } from '../../filter/index.ts';
 import { decodeMessages } from '../../message/index.ts';

@@ -44,7 +44,7 @@ export function brokerToRead(queues: readonly TopicQueues[], name: string, rando
 const MULTIPLIER = 2862933555777941757n;
 const TWO_31 = 2 ** 31;
 
-/** The jump hash of a 64-bit key, as Java's proxy takes it: a message group keeps its queue in a cluster of both. Guava: Hashing.consistentHash. */
+/** Guava's jump hash, as in Java's proxy. So a message group gets the same queue through either proxy. */
 export function consistentHash(key: number, buckets: number): number {
   let state = BigInt.asIntN(64, BigInt(key));
   for (let candidate = 0; ; ) {

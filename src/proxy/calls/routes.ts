@@ -1,5 +1,4 @@
-// QueryRoute and QueryAssignment: where a topic's queues are. A client sends everything else to the endpoints that it is told here.
-// RocketMQ: RouteActivity.
+// QueryRoute and QueryAssignment tell a client a topic's queues and their endpoints. RocketMQ: RouteActivity.
 
 import type { TopicInfo, TopicQueues } from '../brokers/brokers.ts';
 import { acceptedTypes } from '../messages/message-type.ts';
@@ -42,8 +41,8 @@ export async function queryRoute(
 }
 
 /**
- * The queues of one broker. RocketMQ: numbers those that can only be read first, and lists slaves, too. The client for Node uses the queues
- * of number 0 alone, and can neither send to one that is only read nor tell a slave.
+ * The queues of one broker. RocketMQ: lists read-only queues first, and slaves too. We don't, because the Node client
+ * uses only queues with number 0 and would send to them.
  */
 function queuesOf(
   data: TopicQueues,

@@ -1,4 +1,4 @@
-// SendMessage: normal, FIFO, delayed, transactional, priority and lite messages. RocketMQ: SendMessageActivity, ProducerProcessor.
+// SendMessage, for all types of messages. RocketMQ: SendMessageActivity, ProducerProcessor.
 
 import { propertiesText } from '../../message/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -114,7 +114,7 @@ async function sendOne(parts: ProxyParts, { session }: Caller, topic: string, ou
   };
 }
 
-/** Undefined if the message is as safe as it is to be; a status if it is stored and less safe. @throws ProxyError if it is not stored */
+/** Undefined on success; a status if the message is stored but not yet safe. @throws ProxyError if it is not stored. */
 function stored(response: RemotingResponse): Status | undefined {
   const fault = (code: number, name: string): Status => status(code, `send message failed, sendStatus=${name}`);
   switch (response.code) {

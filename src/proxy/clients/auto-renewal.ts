@@ -1,5 +1,5 @@
-// Messages of push consumers stay out of sight for as long as their client works on them and is there: the proxy asks the broker for more time
-// before it is over. The client goes on using the handle that it was given. RocketMQ: DefaultReceiptHandleManager.
+// Extends the invisible time of messages while a connected push consumer works on them. The client keeps using its
+// first receipt handle. RocketMQ: DefaultReceiptHandleManager.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';

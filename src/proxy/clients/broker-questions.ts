@@ -1,5 +1,5 @@
-// What brokers ask of a gRPC client, passed on as commands on its telemetry stream: what became of a transaction, its stack trace, to consume
-// one message now, to let go of a lite topic. RocketMQ: ProxyChannel, GrpcClientChannel.
+// Forwards requests from brokers to a gRPC client's telemetry stream: check a transaction, print a stack trace, consume
+// one message, unsubscribe from a lite topic. RocketMQ: ProxyChannel, GrpcClientChannel.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';

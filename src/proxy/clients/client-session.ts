@@ -1,5 +1,5 @@
-// What the proxy knows of one client. It is kept by client id: one connection can carry several clients, and one client can have several
-// connections and lose its stream of commands for minutes while it goes on.
+// The state of one client, kept by client id. A connection can carry several clients, and a client can have several
+// connections. It may also keep working for minutes without a telemetry stream.
 
 import type { Clock } from '../../common/index.ts';
 import type { BrokerLink, Brokers, Membership } from '../brokers/brokers.ts';

@@ -1,5 +1,5 @@
-// What a client is told to go by: its own settings, completed and overruled by the proxy's and its group's. Clients are strict about these
-// fields: some do not start without one, some end their process. RocketMQ: GrpcClientSettingsManager.
+// The settings sent to a client: its own, overridden by those of the proxy and its group. Some clients fail to start or
+// crash if a field is missing. RocketMQ: GrpcClientSettingsManager.
 
 import type { GroupInfo } from '../brokers/brokers.ts';
 import { timeOf } from '../messages/times.ts';

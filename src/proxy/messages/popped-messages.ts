@@ -1,5 +1,4 @@
-// The messages of a pop's answer, each with the receipt handle that follows from the answer's header. RocketMQ: MQClientAPIImpl#processPopResponse,
-// ConsumerProcessor.
+// Reads the messages of a pop's answer and builds their receipt handles. RocketMQ: MQClientAPIImpl#processPopResponse.
 
 import {
   decodeMessages,

@@ -1,5 +1,5 @@
-// The receipt handles that clients of the proxy hold: those of the remoting protocol with the message's place in the log behind them, by which
-// it can be moved to the dead letters. Any proxy of a cluster takes them, Java's too. RocketMQ: ReceiptHandle.
+// The receipt handle of a gRPC client is the remoting handle plus the message's physical offset. The offset is needed
+// to make it a dead letter. Any proxy accepts the handle, Java's too. RocketMQ: ReceiptHandle.
 //
 //   startOffset popTime invisibleTime reviveQueueId retryFlag brokerName queueId queueOffset [commitLogOffset]
 

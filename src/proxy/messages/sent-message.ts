@@ -1,5 +1,5 @@
-// From the message that a client sends to the fields of a remoting send. The checks, their order and their texts are RocketMQ's:
-// SendMessageActivity. What has passed them cannot break out of the property text, which has control characters between its parts.
+// Converts a client's message to a remoting send. Checks and error texts follow RocketMQ's SendMessageActivity. They
+// also keep the separator characters out of properties.
 
 import { PropertyName, SysFlag } from '../../message/index.ts';
 import { Code, Encoding, MessageType } from '../protocol/codes.ts';
@@ -35,7 +35,7 @@ export function sysFlagOf(system: SystemProperties): number {
 }
 
 /**
- * The properties under which the message is stored. `remoteAddress`: of the client, for one that does not say where the message was born.
+ * The properties to store. `remoteAddress` is the born host if the client names none.
  * @throws ProxyError for whatever is wrong with them
  */
 export function storedProperties(

@@ -1,5 +1,5 @@
-// The transaction id that a producer is given: it says where the half message lies, so that nothing has to be remembered until the producer
-// commits, and any proxy can end the transaction. RocketMQ: gives out the UNIQ_KEY, and its proxy forgets the place after 30 s.
+// The transaction id contains the half message's position. So any proxy can end the transaction, without keeping state.
+// RocketMQ: uses the UNIQ_KEY, and its proxy forgets the position after 30 s.
 //
 //   base64url of   brokerName commitLogOffset queueOffset UNIQ_KEY      one space between; the broker's name may hold some
 

@@ -1,5 +1,5 @@
-// The gRPC service apache.rocketmq.v2.MessagingService as its clients speak it, in the language of protocol buffers. It is read once, when
-// the first client connects. `types.ts` has the same messages as TypeScript sees them.
+// The protobuf definition of apache.rocketmq.v2.MessagingService. It is parsed when the first client connects.
+// `types.ts` has the matching TypeScript types.
 
 export const SERVICE_NAME = 'apache.rocketmq.v2.MessagingService';
 

@@ -1,5 +1,5 @@
-// The messages of the protocol as objects. In what was decoded, absent numbers, texts and lists are 0, '' and [], absent messages and
-// absent optional fields null. In what is encoded, fields may be left out.
+// The protocol's messages as objects. After decoding, absent numbers, strings and lists are 0, '' and []. Absent
+// messages and optional fields are null. For encoding, fields may be left out.
 
 export interface Timestamp {
   seconds: number;

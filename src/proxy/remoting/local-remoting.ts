@@ -1,5 +1,4 @@
-// Local mode: the broker of this process serves clients of the remoting protocol as if they had come to its own port. Only routes, which
-// these clients ask of name servers otherwise, are answered here.
+// Local mode: hands remoting clients to the broker in this process. Only route requests are answered here.
 
 import type { Socket } from 'node:net';
 import type { Broker } from '../../broker/index.ts';

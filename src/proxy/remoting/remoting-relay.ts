@@ -1,6 +1,5 @@
-// Cluster mode: requests of the remoting protocol go on to the broker that they name. Each client has connections of its own to the brokers.
-// So the brokers know it, with its groups and subscriptions, and what they ask of it comes back to it. RocketMQ: RemotingProtocolServer, which
-// keeps tables of these clients itself and tells other proxies of them by messages.
+// Cluster mode: forwards remoting requests to the broker that they name. Each client gets its own broker connections,
+// so brokers can track it and call it back. RocketMQ: RemotingProtocolServer tracks these clients itself.
 
 import type { Socket } from 'node:net';
 import { type Clock, errorText, GantryError, type Logger } from '../../common/index.ts';

@@ -1,4 +1,4 @@
-// Routes for clients of the remoting protocol that come to the proxy: every broker is told to be where the proxy is. RocketMQ: GetTopicRouteActivity.
+// Routes for remoting clients, with the proxy's address in place of each broker's. RocketMQ: GetTopicRouteActivity.
 
 import {
   addressText,

@@ -1,6 +1,5 @@
-// HTTP/2 (RFC 9113) as far as gRPC needs it, on one connection. Frames of a socket's chunk are read where they lie, and all answers of a loop
-// turn leave in one write. node:http2 makes several stream objects and crossings into native code for each call: measured with this service,
-// a send cost 64 us of CPU on it, and grpc-js stands on top of it.
+// One HTTP/2 connection (RFC 9113), with only what gRPC needs. Frames are read in place, and the answers of a loop turn
+// leave in one write. We don't use node:http2, or grpc-js on top of it: with it a send cost 64 µs of CPU.
 //
 //   length, 3 bytes | type | flags | stream, 4 bytes | payload
 

@@ -32,7 +32,7 @@ export class GrpcServer {
     this.#sweeper = options.clock.every(PING_MS, () => this.#sweep());
   }
 
-  /** Takes a connection whose first bytes have been looked at and put back. `client`: who it is by the word of a load balancer. */
+  /** Takes a connection with its first bytes unread. `client` is the address that a load balancer reported. */
   accept(socket: Socket, isTls: boolean, client?: { ip: string; port: number }): void {
     const { ip, port } = client ?? { ip: plainIp(socket.remoteAddress ?? '0.0.0.0'), port: socket.remotePort ?? 0 };
     const peer = {

@@ -1,4 +1,4 @@
-// Headers of HTTP/2 requests (HPACK, RFC 7541). Both sides keep a table of what has been sent, so that most headers of a call are a number.
+// Decodes HTTP/2 request headers (HPACK, RFC 7541). Most are indexes into a table of earlier headers.
 //
 //   1iiiiiii                   header i of the tables
 //   01iiiiii [name] value      name i or a text; the header joins the table

@@ -1,5 +1,4 @@
-// What a connection sends: frames of a loop turn gather in one buffer and leave in one write. Our headers are always the same ones, so that
-// they are written as they were encoded once.
+// A connection's output: the frames of a loop turn leave in one write. Our headers are constant, and encoded once.
 
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../common/index.ts';

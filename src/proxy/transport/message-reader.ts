@@ -1,4 +1,4 @@
-// The messages of a gRPC stream: each has 5 bytes in front, a flag (1: compressed) and its length. One that came whole is read where it lies.
+// Splits a gRPC stream into messages. Each has a prefix of 5 bytes: a flag (1: compressed) and its length.
 
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { GrpcStatus } from './grpc-status.ts';

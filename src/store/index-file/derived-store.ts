@@ -1,5 +1,5 @@
-// What recovery, flushing and the checkpoint need of a store that is built from the CommitLog. How a record is dispatched to one is
-// its own affair (each wants other parts of a record, on the hot path); everything else is the same.
+// What recovery, flushing and the checkpoint need from a store that is derived from the CommitLog. Dispatch is not part
+// of it, because each store needs different parts of a record.
 
 import type { Done } from '../../io/index.ts';
 

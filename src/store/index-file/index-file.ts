@@ -1,6 +1,5 @@
-// One index file as the store knows it, and the walk along the chain of one of its slots. Older files are read by position, never
-// held; the newest one answers from its writer's memory where it can. A walk only ever goes to smaller unit numbers, so that no damage
-// makes it spin: what breaks that rule ends the walk and is reported.
+// One index file, and the walk along a slot's chain. Older files are read from disk, the newest from its writer's
+// memory. A chain must lead to ever smaller unit numbers; otherwise the walk stops and reports damage.
 
 import { type GantryError, peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';

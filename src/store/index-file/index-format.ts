@@ -1,4 +1,4 @@
-// The bytes of an index file: where header, slots and units lie (docs/formats/index-file.md). Everything is big-endian and signed.
+// The layout of an index file (docs/formats/index-file.md). All numbers are big-endian and signed.
 //
 //   header   0 beginTimestamp i64 | 8 endTimestamp i64 | 16 beginPhyOffset i64 | 24 endPhyOffset i64
 //           32 hashSlotCount i32 (slots in use) | 36 indexCount i32 (number of the next free unit, starts at 1)
@@ -58,9 +58,8 @@ export class IndexHeader {
   }
 
   /**
-   * The header of the file that follows one with `previous`: begin and end are preset with the previous end, where that is positive.
-   * RocketMQ: so the first unit's timeDiff counts from the previous file's end, and begin is replaced right after it; readers
-   * add it to the new begin and see that unit too late. Kept, since the bytes are RocketMQ's.
+   * The header of the next file: begin and end start at the previous file's end. RocketMQ: this makes the first unit's
+   * time look too late to readers. We keep the quirk to write the same bytes.
    */
   static following(previous: IndexHeader): IndexHeader {
     const header = new IndexHeader();

@@ -1,5 +1,5 @@
-// From a message's keys to the hashes that the index stores. The text that is hashed is `topic#key` (UNIQ_KEY and each of KEYS) or
-// `topic#T#tags`; nobody builds that text: the topic's part is hashed once per topic and continued over the key's bytes.
+// Hashes the keys of a message for the index: `topic#key` for UNIQ_KEY and each of KEYS, and `topic#T#tags`. No string
+// is built: the topic's hash is computed once and continued over the key's bytes.
 
 import { javaHashUtf8, javaStringHash } from '../../common/index.ts';
 

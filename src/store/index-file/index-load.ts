@@ -1,9 +1,8 @@
-// Opening the index folder. After a clean stop a file is taken as it is once its header agrees with the units at both ends. After an
-// unclean one every file that is not known to be durable is scanned, and what proves itself is kept; the keys of all that comes
-// after are put in again from the log, which `durableOffset` names.
+// Opens the index folder. After a clean stop, a file is trusted if its header matches its first and last unit. After a
+// crash, files not known to be durable are scanned and cut to their valid units. The log is then indexed again from
+// `durableOffset`.
 //
-// RocketMQ: after an unclean stop deletes every file whose end time is later than checkpoint.indexMsgTimestamp, which is always the
-// newest one, and indexes again only what lies behind the recovery's start: older keys are gone. Here nothing is lost.
+// RocketMQ: deletes the newest file after a crash and indexes only the recovered tail, so older keys are lost.
 
 import { type Clock, GantryError, type Logger, silentLogger } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
@@ -38,17 +37,17 @@ export interface IndexOptions {
   indexMsgTimestamp: number;
   /** No record starts at or beyond this physical offset, as far as is known before recovery; default no limit. */
   maxPhysicalOffset?: number;
-  /** What the last flush had reached, as the caller has saved it; optional. It counts if the files hold what they held then and nothing since. */
+  /** The saved progress of the last flush. It is used only if the files have not changed since. */
   progress?: IndexProgress | undefined;
   /** What a thread has found in the file that is scanned first (scanAhead). */
   scanned?: ScannedAhead | undefined;
   /** Store times of records, for headers that a crash left behind; optional. */
   storeTimeOf?: StoreTimeOf;
-  /** Told when a full file has become durable, in file order, with the store time that it ends at (checkpoint.indexMsgTimestamp). */
+  /** Called in file order when a full file is durable, with its last store time (checkpoint.indexMsgTimestamp). */
   onSealed?: (endTimestamp: number) => void;
   /**
-   * Told before a file changes that the checkpoint's time may name or lie beyond: where the last one ends that stays as it is, 0 without
-   * one. `done` when the checkpoint says so durably; at the opening before this returns. For the file may come to end at the same time again.
+   * Called before a sealed file changes, with the end time of the last unchanged file, or 0. Call `done` when the
+   * checkpoint holds that time durably; during the opening, call it synchronously.
    */
   onUnsealed?: (endTimestamp: number, done: Done) => void;
 }
@@ -102,7 +101,7 @@ function readHeaders(options: IndexOptions): { files: IndexFile[]; faults: Array
   return { files, faults };
 }
 
-/** The file that an opening after an unclean stop scans first, and the units that its header speaks of; undefined: there is none. */
+/** The first file to scan after a crash, and the number of units in its header. Undefined if there is none. */
 export function firstDoubtful(
   options: IndexOptions,
 ): { path: string; units: number; minOffset: number; maxOffset: number; isReal: boolean } | undefined {
@@ -140,9 +139,8 @@ function fileNames(options: IndexOptions): string[] {
 }
 
 /**
- * A file may be shorter than configured (a kill while it was made or cut, a larger maxIndexNum since): it grows when it is written.
- * It must not be longer, nor, after a clean stop, have its units elsewhere than the settings say. After an unclean one that cannot be
- * told from units that are lost, and the units are put in again.
+ * A file may be shorter than configured: it grows when written. It must not be longer. After a clean stop its units
+ * must be where the settings say. After a crash misplaced units look like lost ones, and are rebuilt.
  */
 function checkSize(file: FileHandle, options: IndexOptions, header: IndexHeader): void {
   const { layout } = options;
@@ -177,7 +175,7 @@ function trust(options: IndexOptions, files: IndexFile[], faults: Array<string |
   return { files, durableOffset: Math.max(durableOffset, standingProgress(options, files)?.durableOffset ?? 0) };
 }
 
-/** Removes the newest file if it is not what it was at the stop: its keys are put in again. It is one whose damage its header does not show. */
+/** Removes the newest file if its checksum has changed since the stop. Its keys are then indexed again. */
 function dropRotten(options: IndexOptions, files: IndexFile[]): void {
   const { fs, path, layout, progress, logger } = options;
   const at = files.findIndex(({ name }) => name === progress?.file);
@@ -244,9 +242,8 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
 }
 
 /**
- * How many files, from the oldest on, are known to be durable. The checkpoint's time names one: the first that ends then, for files are
- * sealed in order, and one behind it may have filled up in the same millisecond and not be synced.
- * RocketMQ: trusts every file that ends at or before that time.
+ * How many of the oldest files are durable: up to the first that ends at the checkpoint's time. A later file may end in
+ * the same millisecond without being synced. RocketMQ: trusts that one too.
  */
 function durableFiles(files: readonly IndexFile[], faults: readonly unknown[], indexMsgTimestamp: number): number {
   const named = files.findIndex((file) => isFull(file) && file.header.endTimestamp === indexMsgTimestamp);
@@ -306,8 +303,7 @@ function rethrow(error: GantryError | undefined): void {
 }
 
 /**
- * Makes a header say what a scan found. Answers false if the begin time, from which all units count, cannot be told: then the units
- * are of no use.
+ * Updates a header from a scan. Returns false if the begin time is unknown, which makes the units useless.
  */
 function adoptScan(header: IndexHeader, scan: UnitScan, storeTimeOf: StoreTimeOf | undefined): boolean {
   const usable = scan.units > 0 && adoptTimes(header, scan, storeTimeOf);

@@ -1,8 +1,7 @@
-// Reading an index file at start: is its header believable, how many of its units are sound, and cutting what is not. Everything here
-// is synchronous and runs before the store serves anybody.
+// Checks an index file at startup, and cuts off invalid units. Everything here is synchronous.
 //
-// Units prove themselves: unit n must name as its predecessor the unit that its slot held after units 1..n-1, and offsets never fall. So
-// the file's end needs no trust in the header, and the slot table comes out of the scan as a by-product.
+// Units can be checked without the header: each must point to the previous unit of its slot, and offsets never
+// decrease. The scan rebuilds the slot table as it goes.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -134,7 +133,7 @@ export function scanUnits(file: FileHandle, layout: IndexLayout, minOffset: numb
         reason = `unit ${unit} follows ${previous} and should follow ${expected}`;
         break scan;
       }
-      // 1 for 0, without a branch: which slots are new is chance, and a wrong guess of the processor would wait for the slot each time.
+      // Adds 1 if `expected` is 0. A branch here would often be mispredicted.
       usedSlots += (expected - 1) >>> 31;
       slots[slot] = unit;
       if (unit === 1) firstOffset = offset;
@@ -255,8 +254,7 @@ export function cutFile(fs: FileSystem, path: string, layout: IndexLayout, heade
 }
 
 /**
- * Removes files, durably, each before the one in front of it: a file behind a gap would be taken for the next one, and what was in the
- * gap for indexed. @throws GantryError IO.
+ * Removes files durably, newest first, so that a crash leaves no gap. @throws GantryError IO.
  */
 export function removeNewestFirst(
   fs: FileSystem,
@@ -270,8 +268,7 @@ export function removeNewestFirst(
 }
 
 /**
- * Makes a full file whole, durably: header and slots as the scan found them. A process that was killed while it sealed the file may
- * have left either out of date.
+ * Durably rewrites header and slots of a full file from a scan. A crash while sealing may have left them outdated.
  * @throws GantryError IO, DISK_FULL.
  */
 export function mendFile(

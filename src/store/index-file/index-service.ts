@@ -1,8 +1,8 @@
-// The index of message keys: `topic#key` to the physical offsets of messages that may have that key (I3: candidates only, whoever asks
-// compares the real key). A derived store: everything here can be built again from the CommitLog (docs/formats/index-file.md).
+// The index of message keys: maps `topic#key` to physical offsets. They are only candidates, and the caller compares
+// the real key (I3). It can be rebuilt from the CommitLog (docs/formats/index-file.md).
 //
-// Dispatch calls `beginMessage` for every record in log order and, if it answers true, `putKey` for each key. Both touch memory only.
-// A full file is written and synced in the background while the next one fills.
+// Dispatch calls `beginMessage` for every record, then `putKey` for each key. Both touch only memory. A full file is
+// written and synced in the background.
 
 import { type Clock, errorText, GantryError, type Logger } from '../../common/index.ts';
 import type { Done, FileSystem } from '../../io/index.ts';
@@ -66,12 +66,12 @@ export class IndexService implements DerivedStore {
     return new IndexService(options, loadIndex(options));
   }
 
-  /** Every record that starts below this physical offset has its keys durably in the files: dispatch to the index goes on from here. */
+  /** The keys of all records below this physical offset are durable. */
   get durableOffset(): number {
     return this.#durableOffset;
   }
 
-  /** The last flush: to be saved, for the next start to be given (IndexOptions.progress). Messages without keys leave no trace in the files. */
+  /** Save this for the next start (IndexOptions.progress): the files don't show messages without keys. */
   get progress(): IndexProgress | undefined {
     return this.#durable;
   }
@@ -113,9 +113,8 @@ export class IndexService implements DerivedStore {
   // --- Dispatch
 
   /**
-   * To be called for each record, in log order and before its keys, rolled-back transactions too (they get no keys). False: the index has
-   * this record already, or takes no keys now; then `putKey` must not be called.
-   * RocketMQ: an equal offset is indexed again, which doubles the keys of one message at each recovery; here it is not.
+   * Call for each record in log order, also for those without keys. If it returns false (already indexed, or not taking
+   * keys), don't call `putKey`. RocketMQ: indexes the last record again at each recovery.
    */
   beginMessage(phyOffset: number): boolean {
     if (phyOffset <= this.#lastMessage || this.#standstill !== undefined) return false;
@@ -140,8 +139,7 @@ export class IndexService implements DerivedStore {
   // --- Queries
 
   /**
-   * Candidates for a key, newest first, each offset once. There are foreign ones among them (another key with the same hash), and no
-   * limit counts them: the caller compares the real key and breaks off when it has enough.
+   * Yields all offsets with this key's hash, newest first. The caller compares the real key, and decides when to stop.
    * @param begin, end store times in ms, both inclusive; compared with the second that a unit keeps.
    */
   async *candidates(
@@ -193,8 +191,7 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Writes everything, slots and headers too, and syncs: the files are then what a Java broker would have left. Never fails: what could
-   * not be made durable is removed, and comes back from the log at the next start.
+   * Writes and syncs everything. Never fails: a file that can't be synced is removed, and rebuilt at the next start.
    */
   async close(): Promise<void> {
     const last = this.#files.at(-1);
@@ -249,8 +246,8 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Removes the oldest files that hold nothing at or beyond `minPhysicalOffset`, the log's first; never the last file. One after the other,
-   * off the loop and durably. Answers how many. @throws GantryError IO.
+   * Durably removes files that end below `minPhysicalOffset`, except the last. Returns their number. @throws
+   * GantryError IO.
    */
   async deleteExpired(minPhysicalOffset: number): Promise<number> {
     let count = 0;

@@ -1,5 +1,5 @@
-// A checksum of the newest index file, saved at an orderly stop: by it the next start notices what has rotted since. Nothing in the file
-// says what should be in it, and a unit that a chain has lost hides its message from look-ups.
+// A checksum of the newest index file, saved at a clean stop. The next start uses it to detect damage, which would
+// otherwise silently hide messages from look-ups.
 
 import { crc32 } from 'node:zlib';
 import type { FileSystem } from '../../io/index.ts';

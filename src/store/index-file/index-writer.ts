@@ -1,10 +1,9 @@
-// The newest index file while it grows. Its slot table lies in memory whole (20 MB at the default size, touched page by page) and so
-// does the end of its units; full buffers of units go to the disk in order, in the background. Slots and header follow when the file
-// is full or the store stops: after a crash both are worked out again from the units (index-scan.ts), so writing the randomly
-// dirtied slot pages any sooner would buy nothing.
+// Writes the newest index file. Its slot table (20 MB by default) and its latest units are in memory. Units are written
+// in the background. Slots and header are written only when the file is full or the store stops, because they can be
+// rebuilt from the units (index-scan.ts).
 //
-// Disk work is a queue of steps, one at a time. A step that fails for the surroundings' sake (disk full, I/O error) is tried again until
-// it works; a failed sync is not, because nobody knows what it lost: the file is given up (`fault`) and built anew from the log.
+// Disk steps run one at a time. A failed write is retried. A failed sync may have lost data, so the file is given up
+// (`fault`) and rebuilt from the log.
 
 import { type Clock, type GantryError, type Timer, viewOf } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
@@ -57,7 +56,7 @@ export interface IndexWriterOptions {
   slots: Int32Array;
   /** False: the file is made at the first write. */
   exists: boolean;
-  /** The writer of the file before, as long as there is one: its file must exist before this one is made, or a crash could leave a gap. */
+  /** The previous file's writer. That file must be created first, or a crash could leave a gap. */
   previous: IndexWriter | undefined;
   /** Told once per spell of trouble that the disk refuses a write, and that it is tried again. */
   onTrouble: (error: GantryError) => void;
@@ -173,8 +172,7 @@ export class IndexWriter {
   }
 
   /**
-   * Puts the tail's newest units at the heads of their chains. The slots lie all over the table, and nearly each one is a miss of the
-   * cache; in a loop that does nothing else the processor waits for several at once.
+   * Links the newest units into their chains. Most slots miss the CPU cache; a tight loop lets the misses overlap.
    */
   #link(): void {
     const { view, firstUnit, count } = this.#tail;
@@ -234,7 +232,7 @@ export class IndexWriter {
     });
   }
 
-  /** From here on a step that fails is a fault at once: the process is about to end. What waits for another try gets its last one now. */
+  /** For shutdown: waiting steps get one last try, and failures are no longer retried. */
   stopTrying(): void {
     this.#lastTry = true;
     if (this.#retry === undefined) return;
@@ -408,8 +406,7 @@ export class IndexWriter {
   }
 
   /**
-   * Writes what waits, on the spot: either nobody gives the loop a turn (a rebuild at the start), or the disk cannot keep up, and then
-   * this is the back-pressure. The steps that are queued for it find nothing left to do.
+   * Writes waiting units synchronously. Needed during a rebuild at startup, and as back-pressure on a slow disk.
    */
   #relieve(): void {
     const creating = !this.#exists && this.#previous !== undefined && !this.#previous.#exists;
@@ -436,7 +433,7 @@ export class IndexWriter {
     this.#pending = this.#pending.filter((buffer) => !buffer.written);
   }
 
-  /** Queues the units of the tail that are not queued yet. The bytes of a unit never change, so they may go while the tail fills. */
+  /** Queues new units for writing. Units never change, so the buffer may keep filling meanwhile. */
   #queueTail(): void {
     this.#link();
     const buffer = this.#tail;

@@ -1,5 +1,5 @@
-// The index file that an unclean stop leaves to be looked at is scanned by a thread, while the loop looks at the log: with many keys the one takes
-// as long as the other. Nothing is changed. A thread that cannot be made, or dies, costs its help and nothing else: the opening then scans.
+// After a crash, a thread scans the newest index file while the main thread scans the log. It changes nothing. If the
+// thread fails, the main thread does the scan.
 
 import { SHARE_ENV, Worker } from 'node:worker_threads';
 import { errorText, type Logger } from '../../common/index.ts';

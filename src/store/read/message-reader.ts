@@ -1,8 +1,7 @@
 // Reads messages by queue offset (the pull), physical offset, time and key. RocketMQ: DefaultMessageStore#getMessage.
 //
-// A pull has two steps, so that the bytes are copied once, straight into the response: `select` notes positions and sizes
-// (queue-scan.ts), `copyRecords` copies the bytes (record-copy.ts). Nothing that is handed out refers to the store's buffers, so a slow
-// socket pins nothing. What is not in memory is read off the loop: both steps then return false, and the caller repeats the call.
+// A pull copies its bytes once: `select` notes positions and sizes (queue-scan.ts), and `copyRecords` copies them into
+// the response (record-copy.ts). If a step needs the disk, it returns false and the caller repeats it later.
 
 import { type Logger, peekI64, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
 import {

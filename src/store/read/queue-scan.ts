@@ -83,7 +83,7 @@ export class QueueScan {
     this.#inMemoryBytes = options.inMemoryBytes;
   }
 
-  /** See `MessageStore.select`. The offset lies within [minimum, maximum). Records below the physical offset `coldBelow` are old. */
+  /** See `MessageStore.select`. The offset must be inside the queue. Records below `coldBelow` count as cold. */
   run(queue: ConsumeQueue, request: GetRequest, result: GetResult, coldBelow: number, ready: Ready): boolean {
     const { offset } = request;
     this.#begin(queue, request, coldBelow);
@@ -118,7 +118,7 @@ export class QueueScan {
     this.#status = GetMessageStatus.NO_MATCHED_MESSAGE;
   }
 
-  /** Whether there are units left to look at. As in RocketMQ, a pull reads the next queue file only if nothing has matched so far. */
+  /** Whether units are left. As in RocketMQ, the next queue file is read only if nothing has matched yet. */
   #hasUnits(queue: ConsumeQueue, result: GetResult): boolean {
     if (this.#next < this.#end) return true;
     const isAtFileEnd = this.#next === this.#fileEnd && this.#next < queue.maxOffset;
@@ -200,7 +200,7 @@ export class QueueScan {
     this.#skipBelow = 0;
   }
 
-  /** Leaves out a unit without a record: retention has removed the whole file that held it, or the unit is a filler or damaged. */
+  /** Skips a unit whose record has expired, or that is a filler or damaged. */
   #leaveOut(queue: ConsumeQueue, result: GetResult, position: number, size: number): void {
     if (result.count === 0) this.#status = GetMessageStatus.MESSAGE_WAS_REMOVING;
     const isFiller = size === FILLER_SIZE;

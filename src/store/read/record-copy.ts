@@ -1,6 +1,6 @@
 // Copies the records that a pull has chosen straight into its answer.
 //
-// Records near the log's end are copied from its memory, neighbours in one piece. Older ones come from disk and are checked first.
+// Recent records come from the log's memory. Older ones come from disk and are checked first.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import {
@@ -119,14 +119,13 @@ export class RecordCopy {
   }
 
   /**
-   * Records from here on are copied without a check of their body's CRC: this process wrote them so lately that the system still has
-   * them in memory. Older ones come from a medium.
+   * Records from here on skip the CRC check: this process wrote them recently, so they come from the page cache.
    */
   get #hotFrom(): number {
     return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes);
   }
 
-  /** Whether the bytes from disk are the record that a unit names. RocketMQ: hands out what lies there, and clients drop all behind it. */
+  /** Whether the bytes are the record that the unit points to. RocketMQ: sends them unchecked. */
   #isWhole(bytes: Uint8Array, view: DataView, at: number, size: number, offset: number, verify: Verify): boolean {
     const record = this.#record;
     const outcome = readRecord(bytes, view, at, at + size, verify, record);
@@ -136,8 +135,8 @@ export class RecordCopy {
   }
 
   /**
-   * Whether the record in `#record` is of the queue that named it: a flipped bit in a unit may lead to another queue's record. Its
-   * queue offset decides nothing, since RocketMQ shifts units behind a gap.
+   * Whether `#record` belongs to this queue: a damaged unit may point to another queue's record. The queue offset is
+   * not compared, because RocketMQ shifts units after a gap.
    */
   #isOfQueue({ topic, queueId, positions }: GetResult, index: number, bytes: Uint8Array): boolean {
     const record = this.#record;

@@ -46,8 +46,7 @@ export function rebuildFrom(
 }
 
 /**
- * Drops the unit of a record whose topic is torn, and all later units. The record's position tells which queue has its unit. That queue
- * joins `rebuilt`.
+ * Drops the unit of a record with a torn topic, and all later units. Adds their queue to `rebuilt`.
  */
 export function dropUnitOf(
   kinds: QueueKinds,

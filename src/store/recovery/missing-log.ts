@@ -14,8 +14,8 @@ export interface StoreTraces {
 }
 
 /**
- * Refuses a start without log files if the checkpoint, or our own mark beside it, says that messages were durable. Queues prove nothing: after
- * a power cut the disk may hold some whose log never reached it.
+ * Refuses a start without log files if the checkpoint or our durable mark says that messages were synced. Queue files
+ * prove nothing: they can reach the disk before the log does.
  * @throws GantryError STORE_DAMAGED; nothing has been changed.
  */
 export function checkLogIsNotMissing({ root, logFolder, checkpoint, durable, bounds }: StoreTraces): void {

@@ -1,16 +1,14 @@
-// Mapped segments: the log grows in the pages of its own files. The files are sparse at their full length; ahead of where the log ends a
-// window of panes is prepared off the loop, each with its blocks reserved and its pages present:
+// Appends to the log through memory-mapped files. The files are sparse. Ahead of the log's end, a few ranges (panes)
+// are prepared in the background, with disk blocks reserved and pages loaded:
 //
 //   |== chunk ==|== chunk, filling ====|---- pane ----|---- pane ----|  . . . sparse . . . |
 //                            wrote ^     └ overlap ┘ reserved, mapped, waiting
 //
-// A pane goes on a little way into the next one, so that a record which runs over its end finds room. An append only ever touches a
-// pane that is ready: where none is (the window lags behind, a record is longer than the overlap, the disk has no blocks) the bytes lie
-// in memory of the process and a commit writes them. So a disk without space is the result of a call, and never a signal.
+// Panes overlap a little, so a record can cross a pane's end. If no prepared pane fits, the record goes to an ordinary
+// buffer and is written later. So a full disk gives an error, never a signal.
 //
-// What is left is a file that someone else cuts while it is mapped: touching a page behind the cut ends the process (SIGBUS). The length
-// is looked at before each pane is mapped and each second; a file that was cut stops the log as a failed sync does.
-// RocketMQ: DefaultMappedFile, AllocateMappedFileService. It maps whole files and lets the system find the blocks as pages are touched.
+// If another program truncates a mapped file, touching the lost pages kills the process (SIGBUS). So the length is
+// checked before each mapping and each second, and a short file stops the log. RocketMQ: DefaultMappedFile.
 
 import { type Clock, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { FileMapper, Mapping } from '../../io/index.ts';

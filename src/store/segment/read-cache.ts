@@ -1,12 +1,10 @@
-// Bytes of store files that are no longer in memory, read in blocks off the loop and kept for a while. A cold read never waits
-// for a disk on the loop: it finds its block here, or asks for it and is called again. Consumers of old messages march through the
-// log together, so one block serves many pulls. What keeps them together is that whoever is first at a block waits for it, and those
-// behind do not: the next block is fetched while the current one is being read only from a disk so slow that all would wait for long.
+// A block cache for store files. A read either finds its block here, or requests it and is called back. The first
+// consumer to reach a block waits for it, so the others catch up and share it. For that reason blocks are read ahead
+// only on slow disks.
 //
 //   block key = file number * 2^24 + block index        least recently used blocks go first
 //
-// Invariant: a block's bytes below `valid` are what the file held when it was read, and nothing at or below the caller's committed
-// mark changes afterwards (`forget` is called where a file is cut).
+// Invariant: bytes below a block's `valid` never change in the file. Call `forget` when a file is cut.
 
 import { assert, type GantryError } from '../../common/index.ts';
 import type { ReadLane } from './read-lane.ts';
@@ -16,7 +14,7 @@ export interface Block {
   readonly bytes: Uint8Array;
   /** What `bytes` is over, from its start. `new Uint8Array(buffer, ...)` is half the price of `subarray`. */
   readonly buffer: ArrayBufferLike;
-  /** Bytes that may be used; below the block's length at the end of what was committed when it was read, and 0 once it is dropped. */
+  /** Number of usable bytes: those committed when the block was read, or 0 once it is dropped. */
   valid: number;
   loading: boolean;
   waiters: Waiter[];
@@ -59,9 +57,8 @@ export class ReadCache {
   }
 
   /**
-   * Copies `length` bytes at `position` of a file to `target[at...]`. `limit` is the file position below which bytes are final.
-   * Answers how many were copied: fewer than `length` if a block was missing. It has been asked for, and `ready` runs once when the
-   * call can go on from there, or with an error. The block is then still here, so each call gets on by a block at least.
+   * Copies file bytes to `target[at...]`, and returns how many. Bytes below `limit` are final. If a block is missing,
+   * it returns fewer than `length`, and calls `ready` once the block is cached or its read has failed.
    */
   copy(
     file: SegmentFile,

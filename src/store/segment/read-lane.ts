@@ -1,10 +1,9 @@
-// Reads of store files from disk, a bounded number of bytes at once, in the order in which they were asked for. Beyond that they wait
-// here instead of in the system: whoever syncs or writes finds at most the budget ahead of it, however many consumers read old messages.
+// Runs disk reads in order, with a limit on the bytes in flight. So a sync never waits behind more than that limit,
+// however many consumers read old messages.
 //
 //   asked ─► waiting ··· ─► in flight (at most `maxBytes`; one read while a sync is under way) ─► done
 //
-// A read that is longer than the budget goes alone. While messages are being written, reads also keep to a rate: at full speed they take
-// processor and memory bandwidth that senders wait for (docs/design/load.md).
+// A read above the limit runs alone. While messages are written, reads are also rate-limited (docs/design/load.md).
 
 import type { Clock } from '../../common/index.ts';
 import type { DoneBytes } from '../../io/index.ts';

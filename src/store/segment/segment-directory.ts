@@ -62,7 +62,7 @@ export class SegmentFile {
     return this.#handle;
   }
 
-  /** Keeps the handle open while a read or a sync of it is under way (a closed descriptor's number may be given to another file). */
+  /** Keeps the handle open during a read or sync: a closed descriptor's number can be reused. */
   pin(): void {
     this.#pins++;
   }
@@ -111,7 +111,7 @@ export interface SegmentFolder {
   setting: string;
   /** The files can be built again from the log: what follows a gap or an unfinished file is removed instead of refused. */
   derived: boolean;
-  /** Of derived files: whether one of another length is damaged; without it, or if not, the setting is another than they were made with. */
+  /** For derived files: whether an unexpected length means damage. Otherwise it means a changed setting. */
   isDamage?: (length: number) => boolean;
   logger: Logger;
 }
@@ -194,10 +194,9 @@ export function zeroBytes(handle: FileHandle, position: number, length: number):
 const ZERO_RUN_BYTES = 4 * 1024 * 1024;
 
 /**
- * Makes everything from `offset` on dead on disk: later files are removed, and in the file that holds `offset` the bytes behind it
- * become zeros, durably, before this returns. The file keeps its length at every moment: a file of another length would keep any
- * broker from starting if the cut itself is cut short. With `keepsFirst`, the file that begins at `offset` stays, emptied, if it is the only
- * one: it alone says where the space goes on, and that there was a log. The caller has closed or dropped what it caches.
+ * Durably erases everything from `offset` on: removes later files, and zeroes the rest of this one. The file never
+ * changes its length, because brokers refuse to start on a short file. `keepsFirst` keeps an only file even if it
+ * becomes empty, since its name records the offset. The caller must drop its caches first.
  */
 export function cutSegments(
   fs: FileSystem,

@@ -3,8 +3,7 @@
 //   buffered   memory of the process; a commit writes it to the file                            (the default)
 //   mapped     pages of the file itself, reserved and present before they are needed; a commit has nothing to write
 //
-// A chunk of either kind is bytes [start, start + used) of the log. Which kind it is decides only what a commit does with it, so that
-// readers, recovery and dispatch know nothing of it. docs/design/store.md has the comparison.
+// A chunk holds bytes [start, start + used) of the log. Only a commit cares about its kind (docs/design/store.md).
 
 import type { GantryError } from '../../common/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
@@ -24,8 +23,7 @@ export interface Chunk {
 /** Hands out the memory that the log grows in. */
 export interface SegmentMemory {
   /**
-   * Memory for at least `size` bytes at `offset`, which lies in `file`. `mayMap`: all before it is in the files, so that nothing would
-   * stand behind a hole if the process were killed now.
+   * Memory for at least `size` bytes at `offset`. `mayMap`: all earlier bytes are written, so a kill leaves no hole.
    */
   chunkFor(file: SegmentFile, offset: number, size: number, mayMap: boolean): Chunk;
   /** Whether a chunk at `offset` would be mapped, so that one of the process's memory need not be filled first. */

@@ -1,6 +1,5 @@
-// warmMapedFileEnable: a file that is made ahead is filled with zeros, off the loop, so that its blocks are on the disk before the log
-// comes to it: a full disk then shows here, and a sync of the file has no blocks to note in the file system's journal.
-// RocketMQ: DefaultMappedFile#warmMappedFile, which touches each page of the mapping.
+// warmMapedFileEnable: fills the next log file with zeros in the background. A full disk then shows early, and later
+// syncs allocate no blocks. RocketMQ: DefaultMappedFile#warmMappedFile.
 
 import type { GantryError, Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -23,7 +22,7 @@ export class WarmFiles {
     this.#zeros = new Uint8Array(Math.min(STEP_BYTES, fileSize));
   }
 
-  /** Fills a file that nothing else uses yet. A disk that has no room leaves it sparse, as it was: that is said, and not final. */
+  /** Fills an unused file. On a full disk it logs that, and leaves the file sparse. */
   fill(file: SegmentFile, done: () => void): void {
     let handle: FileHandle;
     const end = (error: GantryError | undefined): void => {

@@ -1,6 +1,5 @@
-// config/timercheck: how far the timer had come when it was last written (docs/formats/timer.md). One page of 4096 bytes, rewritten in
-// place by a single write whose fields lie in its first sector, so that a power cut leaves the old values or the new ones. Whoever sets
-// a field has synced what it speaks of. RocketMQ: TimerCheckpoint.
+// config/timercheck: the timer's saved progress (docs/formats/timer.md). All fields lie in one sector, so a power cut
+// leaves the old or the new values. Set a field only after syncing what it describes. RocketMQ: TimerCheckpoint.
 //
 //   0 lastReadTimeMs | 8 lastTimerLogFlushPos | 16 lastTimerQueueOffset | 24 masterTimerQueueOffset
 //   32 stateVersion | 40 timestamp | 48 counter                   each i64, big-endian

@@ -1,8 +1,7 @@
 // The timer log: a unit for each message that waits, in the order in which they came, chained backwards slot by slot
 // (docs/formats/timer.md). Files of one length; where no unit fits any more a filler says so.
 //
-// What is appended stays in memory until `flush` writes and syncs it, once a second; a kill loses those units and their messages are
-// taken from the queue again. RocketMQ: TimerLog.
+// New units stay in memory until `flush`. After a crash they are rebuilt from the timer's queue. RocketMQ: TimerLog.
 
 import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
@@ -53,8 +52,8 @@ export class TimerLog {
   }
 
   /**
-   * Finds the files. `synced`: how far the log is known to be durable. @throws GantryError STORE_FILE_SIZE if one has another length than is
-   * configured, STORE_DAMAGED if one is missing in between; nothing is changed.
+   * Finds the files, and changes nothing. `synced` is the position known to be durable. @throws GantryError
+   * STORE_FILE_SIZE for a wrong length, STORE_DAMAGED for a missing file.
    */
   load(synced: number): void {
     const starts = this.#fs
@@ -138,8 +137,8 @@ export class TimerLog {
   }
 
   /**
-   * Calls `visit` for the units from the file that holds `from` on, in order, until it answers false, what lies there is no unit, or the log
-   * ends; with `damaged` it goes on behind what is no unit. `from` itself may lie between units. Answers the position at which it stopped. @throws GantryError IO.
+   * Calls `visit` for each unit, from the file that holds `from`, until it returns false. Stops at invalid bytes unless
+   * `damaged` is given. Returns the position reached. @throws GantryError IO.
    */
   scan(
     from: number,
@@ -255,7 +254,7 @@ export class TimerLog {
     if (!clean && position > base && position < this.#last) {
       const file = this.#fs.open(this.#path(base), 'write');
       try {
-        // What was cut must not come back. The file keeps its length: of one that is short after a power cut nobody knows what it was.
+        // Cut bytes must not come back. They are zeroed, because a short file would look like damage.
         zeroFrom(file, position - base, this.fileSize);
         file.syncSync();
       } finally {
@@ -266,7 +265,7 @@ export class TimerLog {
     this.#tailStart = position;
   }
 
-  /** Writes and syncs what was appended before the call. @throws GantryError IO, DISK_FULL; then it is tried again with the next call. */
+  /** Writes and syncs all appended units. @throws GantryError IO, DISK_FULL; the next call tries again. */
   async flush(): Promise<void> {
     const to = this.end;
     let from = this.#tailStart;
@@ -304,8 +303,8 @@ export class TimerLog {
   }
 
   /**
-   * Removes files, oldest first, whose last unit's record lies below `minimum`; never the last one. How many. One that cannot be read is judged by
-   * the unit behind it: they come in the order of the CommitLog. RocketMQ: deleteExpiredFileByOffsetForTimerLog.
+   * Removes old files whose records all lie below `minimum`, except the last file. Returns their number. If a file's
+   * last unit is unreadable, the next unit decides.
    */
   removeBelow(minimum: number, unit: TimerUnit): number {
     let count = 0;

@@ -1,5 +1,5 @@
-// The start of the timer: wheel and log are derived, so both are held against the CommitLog, the queue of the timer's topic and the
-// checkpoint before anything is built on them. What is missing is taken from the queue again.
+// Checks timer wheel and timer log at startup against the CommitLog, the timer's queue and the checkpoint. Whatever is
+// missing is rebuilt from the queue.
 //
 //   log      ends at what the checkpoint relies on; earlier where a unit is damaged or names a record that the CommitLog has not
 //   wheel    slots that name units beyond that end go back along their chains; a snapshot gets what came after it, and without a usable
@@ -254,7 +254,7 @@ function slotsFit(wheel: TimerWheel, log: TimerLog, readMs: number, count: numbe
   return found === count;
 }
 
-/** Builds the wheel from the log below `limit`, or adds what a snapshot lacks, from `since` on; up to the first unit that is damaged. */
+/** Adds the log's units in [since, limit) to the wheel. Stops at the first damaged unit. */
 function buildWheel(
   wheel: TimerWheel,
   log: TimerLog,

@@ -3,11 +3,10 @@
 //
 //   slot    0 time / precision i64 | 8 firstPos i64 | 16 lastPos i64 | 24 num i32 | 28 magic i32
 //
-// With timerWheelSnapshotFlush the file is not changed in place: a snapshot, timerwheel.POSITION, holds exactly the units of the timer
-// log that begin before that position; the two newest are kept.
+// With timerWheelSnapshotFlush, each flush writes a new file timerwheel.POSITION. It covers the timer log up to that
+// position. The two newest are kept.
 //
-// In memory the file is pages of 4096 bytes that exist once something was written to them, so that a wheel costs what it holds. Pages that
-// changed are written by `flush`. RocketMQ: TimerWheel, which holds the whole file twice and compares both byte by byte at each flush.
+// Memory is allocated in pages of 4096 bytes on first use, and `flush` writes the changed ones. RocketMQ: TimerWheel.
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -54,8 +53,7 @@ export class TimerWheel {
   }
 
   /**
-   * Reads the file, or the newest snapshot if that was written later. False if there is none, or one of another length, which is replaced
-   * by the next flush.
+   * Reads the file or the newest snapshot, whichever is later. False if it is missing or has a wrong length.
    */
   load(): boolean {
     const source = this.source();
@@ -229,8 +227,8 @@ export class TimerWheel {
   }
 
   /**
-   * Writes pages; they are durable when it resolves. A file that is not there yet gets its name when it is whole: an empty wheel would say that
-   * nothing waits. @throws GantryError IO, DISK_FULL.
+   * Writes pages durably. A new file is renamed into place when complete, because an empty wheel would look valid.
+   * @throws GantryError IO, DISK_FULL.
    */
   async flush(pages: WheelPages): Promise<void> {
     if (!this.#onDisk) {
@@ -274,8 +272,7 @@ export class TimerWheel {
   }
 
   /**
-   * Writes a snapshot of the wheel that held the units before `position`, by another name first, and removes all but the two newest; it is
-   * durable when it resolves. @throws GantryError IO, DISK_FULL. RocketMQ: backup.
+   * Durably writes a snapshot up to `position`, and keeps the two newest. @throws GantryError IO, DISK_FULL.
    */
   async snapshot(pages: WheelPages, position: number): Promise<void> {
     await this.#writeWhole(`${this.path}.${position}`, pages);

@@ -8,7 +8,7 @@ export function rollWindow(timerRollWindowSlot: number, precisionMs: number): nu
   return (timerRollWindowSlot > most || timerRollWindowSlot < 2 ? most : timerRollWindowSlot) * precisionMs;
 }
 
-/** The slot for a message that is due at `dueMs`: one on the way, where it goes round, if that is beyond the window; -1: its own. */
+/** The intermediate slot for a message that is due beyond the window; -1 if it can go to its own slot. */
 export function rollSlot(dueMs: number, writeMs: number, windowMs: number, precisionMs: number): number {
   const beyond = dueMs - writeMs - windowMs;
   if (beyond < 0) return -1;
