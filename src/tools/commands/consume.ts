@@ -1,0 +1,33 @@
+import type { Command } from 'commander';
+import type { ConsumeOptions } from '../consume.ts';
+import { clientCommand, type Ends, wholeNumber } from './frame.ts';
+
+export function addConsume(program: Command, ends: Ends): void {
+  clientCommand(program, 'consume', 'Print the messages of a topic, one a line.')
+    .usage('<topic> --group <group> [options]')
+    .argument('<topic>', 'topic to read')
+    .option(
+      '--group <group>',
+      'required: the consumer group; its members share the messages, and it goes on where it stopped',
+    )
+    .option('--from-start', 'let a new group begin with the first message; otherwise it begins with the next')
+    .option('--tags <expression>', 'only messages with these tags: "a || b"')
+    .option('--count <n>', 'end after so many messages', wholeNumber)
+    .option('--json', 'print whole messages as lines of JSON')
+    .option('--pop', 'take messages from any queue and acknowledge each (pop), instead of sharing out the queues')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  gantry consume greetings --group readers --from-start
+  gantry consume jobs --group workers --from-start --pop
+  gantry consume orders --group audit --tags "new || paid" --json
+  gantry consume orders --group one-shot --from-start --count 10`,
+    )
+    .action(async (topic: string, options: ConsumeOptions, self: Command) => {
+      // Not left to the parser, which would complain of this before it names a misspelt option.
+      if (options.group === undefined) self.error("required option '--group <group>' not specified");
+      const { consume } = await import('../consume.ts');
+      ends(await consume(topic, options));
+    });
+}

@@ -1,0 +1,3 @@
+export { Progress } from './progress.ts';
+export { type Column, facts, table } from './table.ts';
+export { cutText, paint, print, printJson, type Style, safeText } from './text.ts';
