@@ -26,3 +26,4 @@ export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
 export { SeldomWarning } from './seldom.ts';
 export { ENCODING_BYTES, type TextEncoding, textEncoding } from './text-encoding.ts';
+export { bytesText, countOf, countText, durationText, percentText, rateText, timeText } from './units.ts';
