@@ -87,9 +87,11 @@ export class QueueScan {
   run(queue: ConsumeQueue, request: GetRequest, result: GetResult, coldBelow: number, ready: Ready): boolean {
     const { offset } = request;
     this.#begin(queue, request, coldBelow);
+    // Without a filter, one unit more than was asked for is enough to fill the answer.
+    const firstStep = Math.min(STEP_UNITS, Math.max(1, request.maxMessages) + 1);
     while (this.#hasUnits(queue, result)) {
       const begun = this.#next > offset;
-      const wanted = Math.min(STEP_UNITS, this.#end - this.#next);
+      const wanted = Math.min(begun ? STEP_UNITS : firstStep, this.#end - this.#next);
       const got = this.#queues.readUnits(queue, this.#next, wanted, this.#units, begun ? NOBODY_WAITS : ready);
       if (got < 0 && !begun) return false;
       if (got === 0 && result.count === 0) {
