@@ -29,6 +29,8 @@ const DIGITS_ROOM = 20;
 const MAX_REMARK = 16 * 1024;
 /** Longer pieces are copied by `set`, which costs more to begin with. */
 const SHORT = 64;
+/** The same for a whole array, which `set` takes without a subarray. */
+const SHORT_PIECE = 10;
 
 /**
  * Writes frames: `begin`, any number of fields, `endHeader`, the body, `endFrame`. Nothing is readable in between.
@@ -262,7 +264,7 @@ export class FrameWriter {
   #piece(piece: Uint8Array): void {
     const { bytes } = this;
     const at = this.length;
-    if (piece.length <= SHORT) for (let i = 0; i < piece.length; i++) bytes[at + i] = piece[i]!;
+    if (piece.length <= SHORT_PIECE) for (let i = 0; i < piece.length; i++) bytes[at + i] = piece[i]!;
     else bytes.set(piece, at);
     this.length = at + piece.length;
   }

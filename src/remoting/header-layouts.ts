@@ -30,6 +30,8 @@ const HIGH_BITS = 0x80808080 | 0;
 export class HeaderLayout {
   /** What the handler of these requests found out about them; forgotten when one more byte may differ. */
   notes: object | undefined = undefined;
+  /** Decoded values by field, filled on demand. null: the value varies. */
+  texts: Array<string | null | undefined> = [];
   readonly length: number;
   readonly #code: number;
   readonly #flag: number;
@@ -141,6 +143,7 @@ export class HeaderLayout {
     for (let i = 0; i < this.length; i++) if (buffer[start + i] !== bytes[i]) this.#freeBytes[i] = 0xff;
     this.#toWords();
     this.notes = undefined;
+    this.texts = [];
     return true;
   }
 }

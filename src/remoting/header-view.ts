@@ -124,7 +124,12 @@ export class HeaderView {
 
   /** The text of the value in range `index`. */
   valueAt(index: number): string {
-    return this.#text(this.valueStart(index), this.valueEnd(index), this.escaped[index] === 1);
+    const { layout } = this;
+    const known = layout?.texts[index];
+    if (typeof known === 'string') return known;
+    const text = this.#text(this.valueStart(index), this.valueEnd(index), this.escaped[index] === 1);
+    if (layout !== undefined && known === undefined) layout.texts[index] = layout.varies(index) ? null : text;
+    return text;
   }
 
   /** The text of a field; undefined if absent. The last of duplicate keys wins. */
