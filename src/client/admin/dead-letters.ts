@@ -86,7 +86,7 @@ export async function replayDeadLetters(options: ReplayOptions): Promise<number>
       if (message === undefined) break;
       // It came after the start and is left for the next call.
       if (message.queueOffset >= ends.get(queueKey(message.queue))!) continue;
-      const result = await kernel.send(again(message, target));
+      const result = await kernel.send(deadLetterCopy(message, target));
       sent++;
       options.onSent?.(message, result);
       if (sent % 100 === 0) await consumer.commit();
@@ -99,7 +99,8 @@ export async function replayDeadLetters(options: ReplayOptions): Promise<number>
   }
 }
 
-function again(message: ReceivedMessage, topic: string): EncodedMessage {
+/** A dead letter as it is sent again. */
+export function deadLetterCopy(message: ReceivedMessage, topic: string): EncodedMessage {
   const properties = new Map(message.properties);
   for (const name of OF_ITS_WAY) properties.delete(name);
   if (!topic.startsWith('%RETRY%')) properties.delete(PropertyName.RETRY_TOPIC);

@@ -32,7 +32,7 @@ const zstdDecompress = (zlib as unknown as { zstdDecompressSync?: ZstdDecompress
  * The body as the producer handed it in. Bodies that are not compressed come back as they are.
  * @throws GantryError MESSAGE for zstd where Node lacks it, for unknown kinds and for damaged bytes.
  */
-export function decompressBody(body: Uint8Array, sysFlag: number): Uint8Array {
+export function decompressBody(body: Uint8Array, sysFlag: number, maxBytes: number = MAX_INFLATED_BYTES): Uint8Array {
   if ((sysFlag & SysFlag.COMPRESSED) === 0 || body.length === 0) return body;
   const kind = sysFlag & SysFlag.COMPRESSION_MASK;
   try {
@@ -40,12 +40,12 @@ export function decompressBody(body: Uint8Array, sysFlag: number): Uint8Array {
       // Old producers write no kind. They have zlib only.
       case 0:
       case SysFlag.COMPRESSION_ZLIB:
-        return zlib.inflateSync(body, { maxOutputLength: MAX_INFLATED_BYTES });
+        return zlib.inflateSync(body, { maxOutputLength: maxBytes });
       case SysFlag.COMPRESSION_ZSTD:
-        if (zstdDecompress !== undefined) return zstdDecompress(body, { maxOutputLength: MAX_INFLATED_BYTES });
+        if (zstdDecompress !== undefined) return zstdDecompress(body, { maxOutputLength: maxBytes });
         break;
       case SysFlag.COMPRESSION_LZ4:
-        return decodeLz4Frame(body, MAX_INFLATED_BYTES);
+        return decodeLz4Frame(body, maxBytes);
       default:
         break;
     }
