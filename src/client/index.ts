@@ -12,7 +12,7 @@ export type {
   QueueProgress,
   QueueStats,
 } from './admin/admin-types.ts';
-export { type ReplayOptions, replayDeadLetters } from './admin/dead-letters.ts';
+export { deadLetterCopy, type ReplayOptions, replayDeadLetters } from './admin/dead-letters.ts';
 export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';
@@ -28,6 +28,8 @@ export { deadLetterTopic } from './consumer/send-back.ts';
 export { SimpleConsumer, type SimpleConsumerOptions } from './consumer/simple-consumer.ts';
 export { MessageSelector } from './consumer/subscription.ts';
 export type { PullLimits } from './fetch/pull-loop.ts';
+export { decompressBody } from './message/compression.ts';
+export { type EncodedMessage, encodeMessage, sendHeader } from './message/message-encoder.ts';
 export { type Message, ReceivedMessage, type SendResult, type SendStatus } from './message/message-types.ts';
 export type { MessageQueue } from './message/queues.ts';
 export type { Boundary } from './offsets/initial-offset.ts';
