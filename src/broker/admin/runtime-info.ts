@@ -1,12 +1,20 @@
 // What monitors read of a broker, in RocketMQ's names and forms, and what only Gantry has, whose names begin with gantry. Everything is there
 // from the start. RocketMQ: AdminBrokerProcessor#prepareRuntimeInfo, StoreStatsService, DefaultMessageStore.
 
-import type { Histogram } from '../../common/index.ts';
-import { type Request, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { bytesText } from '../../common/index.ts';
+import { MQ_VERSION, type Request, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { asDouble } from '../broker-stats.ts';
 import { answerLater } from '../requests/handler-registry.ts';
-import { messageAt } from '../store-reads.ts';
+import {
+  type BrokerReport,
+  type BrokerSnapshot,
+  brokerSnapshot,
+  type Durations,
+  diagnose,
+  groupSnapshots,
+  type TopicLag,
+} from '../snapshot/index.ts';
 
 /** What a tool shows as the broker's version. */
 const VERSION_DESCRIPTION = 'V5_5_0';
@@ -16,43 +24,70 @@ const POOLS = ['send', 'pull', 'litePull', 'query', 'ack'];
 
 type Lines = Record<string, string | undefined>;
 
-/** Answers GET_BROKER_RUNTIME_INFO. */
+/** Answers GET_BROKER_RUNTIME_INFO. With the field `gantryReport` the answer is a BrokerReport in place of the table. */
 export function getRuntimeInfo(context: BrokerContext, request: Request): void {
+  const wantsReport = request.header.bool('gantryReport', false);
+  const group = request.header.get('consumerGroup');
   answerLater(request, async (responder) => {
-    const first = await messageAt(context.store, context.store.watermarks.minimum);
-    const table: Lines = {
-      ...statsInfo(context),
-      ...storeInfo(context),
-      ...diskInfo(context),
-      ...poolInfo(context),
-      ...context.timer.runtime(),
-      brokerActive: 'true',
-      brokerVersionDesc: VERSION_DESCRIPTION,
-      // RocketMQ: -1 for an empty log; tools parse it.
-      earliestMessageTimeStamp: String(first?.storeTimestamp ?? -1),
-      startAcceptSendRequestTimeStamp: String(context.config.startAcceptSendRequestTimeStamp),
-      ...gantryInfo(context),
-    };
-    responder.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ table }));
+    const broker = await brokerSnapshot(context);
+    const body = wantsReport
+      ? Buffer.from(JSON.stringify(await report(context, broker, group)))
+      : toJsonBytes({ table: runtimeTable(context, broker) });
+    responder.respond(ResponseCode.SUCCESS, null, null, body);
   });
 }
 
-function storeInfo({ store, schedule }: BrokerContext): Lines {
-  const marks = store.watermarks;
-  const { append } = store.times;
+/** A report of all groups has only the worst queue of each topic, so that it fits into a frame. */
+async function report(context: BrokerContext, broker: BrokerSnapshot, only: string | undefined): Promise<BrokerReport> {
+  const whole = await groupSnapshots(context, only);
+  const groups =
+    only === undefined ? whole.map((group) => ({ ...group, topics: group.topics.map(withWorstQueue) })) : whole;
+  return { broker, groups, findings: diagnose(broker, groups) };
+}
+
+function withWorstQueue(topic: TopicLag): TopicLag {
+  return {
+    ...topic,
+    queues: topic.queues
+      .filter(({ lag }) => lag > 0)
+      .sort((a, b) => b.lag - a.lag)
+      .slice(0, 1),
+  };
+}
+
+export function runtimeTable(context: BrokerContext, broker: BrokerSnapshot): Lines {
+  return {
+    ...statsInfo(context),
+    ...storeInfo(context, broker),
+    ...diskInfo(broker),
+    ...poolInfo(context),
+    ...context.timer.runtime(),
+    brokerActive: 'true',
+    // RocketMQ: 5.x leaves it out, and rocketmq-exporter then drops the whole table.
+    brokerVersion: String(MQ_VERSION),
+    brokerVersionDesc: VERSION_DESCRIPTION,
+    // RocketMQ: -1 for an empty log; tools parse it.
+    earliestMessageTimeStamp: String(broker.log.firstMs ?? -1),
+    startAcceptSendRequestTimeStamp: String(context.config.startAcceptSendRequestTimeStamp),
+    ...gantryInfo(context, broker),
+  };
+}
+
+function storeInfo({ store, schedule }: BrokerContext, { log, stages: { append } }: BrokerSnapshot): Lines {
+  const marks = log.watermarks;
   const lines: Lines = {
     commitLogMinOffset: String(marks.minimum),
     commitLogMaxOffset: String(marks.wrote),
-    dispatchBehindBytes: String(store.dispatchBehind.bytes),
+    dispatchBehindBytes: String(log.dispatchBehind.bytes),
     dispatchMaxBuffer: '0',
     getMessageEntireTimeMax: '0',
     pageCacheLockTimeMills: '0',
-    putLatency99: append.quantile(0.99).toFixed(2),
-    putLatency999: append.quantile(0.999).toFixed(2),
+    putLatency99: append.p99Ms.toFixed(2),
+    putLatency999: append.p999Ms.toFixed(2),
     putMessageEntireTimeMax: String(Math.floor(append.maxMs)),
     // RocketMQ: only with the transient store pool.
-    remainHowManyDataToCommit: store.hasPool ? byteCount(marks.wrote - marks.committed) : undefined,
-    remainHowManyDataToFlush: byteCount(Math.max(0, marks.wrote - marks.flushed)),
+    remainHowManyDataToCommit: store.hasPool ? bytesText(marks.wrote - marks.committed) : undefined,
+    remainHowManyDataToFlush: bytesText(Math.max(0, marks.wrote - marks.flushed)),
     remainTransientStoreBufferNumbs: String(store.remainTransientStoreBufferNumbs),
   };
   for (const { level, offset, max } of schedule.progress())
@@ -61,16 +96,14 @@ function storeInfo({ store, schedule }: BrokerContext): Lines {
 }
 
 /** How full the disk is, where the system tells. */
-function diskInfo({ fs, store }: BrokerContext): Lines {
-  const { storePathRootDir, storePathCommitLog } = store.config;
-  const used = fs.usedFraction(storePathRootDir);
-  if (used < 0) return {};
-  const bytes = fs.partitionBytes(storePathRootDir);
+function diskInfo({ disk, log }: BrokerSnapshot): Lines {
+  if (disk === undefined) return {};
+  const { used, totalBytes: bytes } = disk;
   return {
     commitLogDirCapacity:
-      bytes < 0 ? undefined : `Total : ${byteCount(bytes)}, Free : ${byteCount(bytes * (1 - used))}.`,
+      bytes === undefined ? undefined : `Total : ${bytesText(bytes)}, Free : ${bytesText(bytes * (1 - used))}.`,
     commitLogDiskRatio: asDouble(used),
-    [`commitLogDiskRatio_${storePathCommitLog ?? `${storePathRootDir}/commitlog`}`]: asDouble(used),
+    [`commitLogDiskRatio_${log.folder}`]: asDouble(used),
     consumeQueueDiskRatio: asDouble(used),
   };
 }
@@ -89,29 +122,29 @@ function poolInfo({ settings }: BrokerContext): Lines {
 }
 
 /** What RocketMQ does not tell. */
-function gantryInfo({ config, revive, schedule, stats, store, transactions, unread }: BrokerContext): Lines {
+function gantryInfo(
+  { config, revive, schedule, stats, store, transactions, unread }: BrokerContext,
+  broker: BrokerSnapshot,
+): Lines {
   const { counts } = store.retention;
   const lines: Lines = {
-    gantryDispatchBehindMs: String(store.dispatchBehind.ms),
-    gantryRemovedCommitLogFiles: String(counts.files),
-    gantryRemovedCommitLogFilesForced: String(counts.forcedFiles),
+    gantryDispatchBehindMs: String(broker.log.dispatchBehind.ms),
+    gantryRemovedCommitLogFiles: String(broker.retention.removedFiles),
+    gantryRemovedCommitLogFilesForced: String(broker.retention.forcedFiles),
     gantrySendDuplicates: config.gantrySendDeduplicationEnable ? String(stats.putDuplicates) : undefined,
-    gantrySendsRefusedNow: store.unwritableReason,
-    gantryRefusedSends_waitedTooLong: stats.putTooLate > 0 ? String(stats.putTooLate) : undefined,
+    gantrySendsRefusedNow: broker.unwritableReason,
     gantryDelayedMessagesSetAside: String(schedule.setAside),
   };
   for (const [name, count] of counts.lost)
     lines[`gantryRemovedAndNeededBy_${name.replaceAll(' ', '_')}`] = String(count);
   for (const [group, count] of unread.byGroup) lines[`gantryUnreadMessagesRemoved_${group}`] = String(count);
-  for (const [cause, count] of store.refusals) lines[`gantryRefusedSends_${cause}`] = String(count);
-  for (const stage of ['append', 'flush', 'dispatch', 'wake'] as const) {
-    lines[`gantryTime_${stage}`] = timesText(store.times[stage]);
-  }
+  for (const [cause, count] of Object.entries(broker.refusals)) lines[`gantryRefusedSends_${cause}`] = String(count);
+  for (const [stage, times] of Object.entries(broker.stages)) lines[`gantryTime_${stage}`] = timesText(times);
   for (const { queueId, half, op, open } of transactions.progress()) {
     lines[`gantryTransactions_${queueId}`] = `${open} open, half messages looked at to ${half}, ends read to ${op}`;
   }
   for (const [what, count] of Object.entries(transactions.counts)) lines[`gantryTransactions_${what}`] = String(count);
-  for (const { queueId, position, behind, behindMs } of revive.progress()) {
+  for (const { queueId, position, behind, behindMs } of broker.revive) {
     lines[`gantryRevive_${queueId}`] =
       `done to ${position}, ${behind} records to do, the oldest pop is over since ${behindMs} ms`;
   }
@@ -120,16 +153,9 @@ function gantryInfo({ config, revive, schedule, stats, store, transactions, unre
 }
 
 /** How long one stage of a put takes, of batches. */
-function timesText(times: Histogram): string {
-  const [median, high] = [times.quantile(0.5), times.quantile(0.99)].map((ms) => ms.toFixed(3));
+function timesText(times: Durations): string {
+  const [median, high] = [times.medianMs, times.p99Ms].map((ms) => ms.toFixed(3));
   return `${times.count} times, median ${median} ms, 99 % ${high} ms, longest ${times.maxMs.toFixed(3)} ms`;
-}
-
-/** RocketMQ: MixAll#humanReadableByteCount in steps of 1024. */
-function byteCount(bytes: number): string {
-  if (bytes < 1024) return `${bytes} B`;
-  const step = Math.min(6, Math.floor(Math.log2(bytes) / 10));
-  return `${(bytes / 1024 ** step).toFixed(1)} ${'KMGTPE'[step - 1]}iB`;
 }
 
 /** The runtime information's numbers of this broker's own counters, in RocketMQ's names and texts. */

@@ -1,0 +1,90 @@
+// The part of the snapshot that is cheap however many topics and groups there are.
+
+import type { Histogram } from '../../common/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { messageAt } from '../store-reads.ts';
+import { type ReplicationSource, replicationState } from './replication.ts';
+import type { BrokerSnapshot, DiskState, Durations, LogState } from './types.ts';
+import { delayLevels, timerState, transactionState, type WaitingSource } from './waiting-messages.ts';
+
+export type SnapshotSource = WaitingSource &
+  ReplicationSource &
+  Pick<BrokerContext, 'brokerAddress' | 'fs' | 'groups' | 'revive' | 'stats' | 'topics'>;
+
+export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSnapshot> {
+  const { clock, config, stats, store, watch } = context;
+  const { figures, retention, times } = store;
+  const { clean, tookMs, scannedBytes, reason } = store.recovery;
+  const refusals = Object.fromEntries(store.refusals);
+  if (stats.putTooLate > 0) refusals['waitedTooLong'] = stats.putTooLate;
+  return {
+    atMs: clock.now(),
+    bootMs: stats.bootMs,
+    name: config.brokerName,
+    cluster: config.brokerClusterName,
+    address: context.brokerAddress,
+    permission: config.brokerPermission,
+    topicCount: context.topics.size,
+    groupCount: context.groups.size,
+    network: watch.network(),
+    ...watch.traffic(),
+    log: await logState(context),
+    disk: diskState(context),
+    retention: {
+      hours: store.config.fileReservedTime,
+      removedFiles: retention.counts.files,
+      forcedFiles: retention.counts.forcedFiles,
+      obstacle: retention.obstacle,
+    },
+    unwritableReason: store.unwritableReason,
+    refusals,
+    coldGroup: stats.coldGroup,
+    readCache: figures.readCache,
+    stages: {
+      append: durations(times.append),
+      flush: durations(times.flush),
+      dispatch: durations(times.dispatch),
+      wake: durations(times.wake),
+    },
+    delayLevels: await delayLevels(context),
+    timer: await timerState(context),
+    transactions: await transactionState(context),
+    revive: [...context.revive.progress()],
+    replication: replicationState(context),
+    start: { clean, tookMs, scannedBytes, reason },
+  };
+}
+
+async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
+  const first = await messageAt(store, store.watermarks.minimum).catch(() => undefined);
+  const { config, dispatchBehind, figures, watermarks } = store;
+  return {
+    folder: figures.logFolder,
+    flushDiskType: config.flushDiskType,
+    watermarks,
+    ...watch.waits(),
+    dispatchBehind,
+    files: figures.logFiles,
+    fileBytes: config.mappedFileSizeCommitLog,
+    firstMs: first?.storeTimestamp,
+  };
+}
+
+/** The log may have a partition of its own. The fuller one counts, as it does for refusals. */
+function diskState({ fs, store: { config, figures } }: SnapshotSource): DiskState | undefined {
+  const ofRoot = fs.usedFraction(config.storePathRootDir);
+  const used = Math.max(ofRoot, fs.usedFraction(figures.logFolder));
+  if (used < 0) return undefined;
+  const bytes = fs.partitionBytes(used === ofRoot ? config.storePathRootDir : figures.logFolder);
+  return {
+    totalBytes: bytes < 0 ? undefined : bytes,
+    used,
+    forcedAt: config.cleanFileForciblyEnable ? figures.diskLimits.forced : undefined,
+    fullAt: figures.diskLimits.full,
+  };
+}
+
+function durations(times: Histogram): Durations {
+  const { count, maxMs } = times;
+  return { count, medianMs: times.quantile(0.5), p99Ms: times.quantile(0.99), p999Ms: times.quantile(0.999), maxMs };
+}

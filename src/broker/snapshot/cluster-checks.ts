@@ -1,0 +1,79 @@
+// Checks of the ways to the broker, and of its replicas.
+
+import { bytesText, countOf } from '../../common/index.ts';
+import type { BrokerSnapshot, Finding } from './types.ts';
+
+const LOOPBACK = /^(127\.|localhost\b|::1$|\[::1\])/;
+
+export function* wrongAddress({ address, network: { listenHost } }: BrokerSnapshot): Iterable<Finding> {
+  if (listenHost === undefined || LOOPBACK.test(listenHost) === LOOPBACK.test(address)) return;
+  // A container with published ports rightly tells its host to use localhost.
+  const isUsable = LOOPBACK.test(address);
+  yield {
+    id: 'wrong-address',
+    severity: isUsable ? 'note' : 'warning',
+    figures: { address, listenHost },
+    text: `Clients are told to connect to ${address}, ${isUsable ? 'which other machines cannot reach' : `but the broker listens only on ${listenHost}`}.`,
+    advice: 'Set brokerIP1 or --advertise to an address that clients can reach, and listen there with --host.',
+  };
+}
+
+export function* notRegistered({ network: { nameServers } }: BrokerSnapshot): Iterable<Finding> {
+  for (const { address, error: reason, registered } of nameServers) {
+    if (registered || reason === undefined) continue;
+    yield {
+      id: 'not-registered',
+      severity: nameServers.some((other) => other.registered) ? 'warning' : 'error',
+      figures: { address, reason },
+      text: `The name server ${address} cannot tell clients about this broker: ${reason}.`,
+      advice: 'Start that name server, or correct namesrvAddr.',
+    };
+  }
+}
+
+export function* openToAll({ network: { exposure, listenHost } }: BrokerSnapshot): Iterable<Finding> {
+  if (exposure === undefined) return;
+  yield {
+    id: 'open-to-all',
+    severity: 'note',
+    figures: { listenHost },
+    text: `The broker listens on ${listenHost} without access control: whoever reaches it can read and delete everything.`,
+    advice: 'Set authenticationEnabled=true and authorizationEnabled=true, or keep the port behind a firewall.',
+  };
+}
+
+export function* replicas({ replication: { needed, replicas } }: BrokerSnapshot): Iterable<Finding> {
+  const inSync = replicas.filter((replica) => replica.inSync).length;
+  if (inSync < needed) {
+    yield {
+      id: 'replicas-missing',
+      severity: 'error',
+      figures: { inSync, needed },
+      text: `Sends fail: each needs ${countOf(needed, 'slave')} in sync, and the broker has ${inSync}.`,
+      advice: 'Start the slaves, and check that they reach haListenPort. A lower inSyncReplicas accepts fewer copies.',
+    };
+  }
+  for (const { address, behindBytes: bytes } of replicas.filter((replica) => !replica.inSync)) {
+    yield {
+      id: 'replica-behind',
+      severity: 'warning',
+      figures: { address, bytes },
+      text: `The slave ${address} is ${bytesText(bytes)} behind, and does not count as in sync.`,
+      advice: 'Run "gantry doctor" against that slave, and check the network to it.',
+    };
+  }
+}
+
+export function* noMaster({ replication: { master } }: BrokerSnapshot): Iterable<Finding> {
+  if (master === undefined || master.connected) return;
+  const { address, error } = master;
+  const reason = error ?? (address === undefined ? 'it knows no master' : `it is not connected to ${address}`);
+  yield {
+    id: 'no-master',
+    severity: 'error',
+    watermark: 'wrote',
+    figures: { address, reason },
+    text: `"wrote" stands still on this slave: ${reason}.`,
+    advice: 'Start the master. Check its brokerIP2 and haListenPort, and that both have the same brokerName.',
+  };
+}

@@ -1,0 +1,89 @@
+// Checks of messages that should have reached a consumer by now.
+
+import { countOf, durationText, rateText } from '../../common/index.ts';
+import type { BrokerSnapshot, Finding, GroupSnapshot, TopicLag } from './types.ts';
+
+const LATE_MS = 30_000;
+const BEHIND_MS = 60_000;
+/** Only the groups that are furthest behind are named. */
+const MOST_GROUPS = 10;
+
+export function* delayLevelStuck(broker: BrokerSnapshot): Iterable<Finding> {
+  for (const { level, delayMs, waiting, overdueMs: ms } of broker.delayLevels) {
+    const isGone = delayMs === undefined;
+    if (waiting === 0 || (!isGone && (ms ?? 0) < LATE_MS)) continue;
+    const why = isGone
+      ? 'messageDelayLevel no longer has it'
+      : `it is ${durationText(ms)} late, since ${whyLate(broker)}`;
+    yield {
+      id: 'delay-level-stuck',
+      severity: 'error',
+      figures: { level, waiting, ms },
+      text: `Delay level ${level} holds back ${countOf(waiting, 'message')}: ${why}.`,
+      advice: isGone
+        ? `Give messageDelayLevel at least ${level} levels, and restart the broker.`
+        : `Search the broker's log for "delay level ${level}". With a slow disk, set enableScheduleAsyncDeliver=true.`,
+    };
+  }
+}
+
+export function* timerBehind(broker: BrokerSnapshot): Iterable<Finding> {
+  const { timer } = broker;
+  if (timer === undefined) return;
+  const waiting = timer.waiting + timer.unread;
+  const ms = Math.max(timer.behindMs, timer.unreadMs ?? 0);
+  if (waiting === 0 || ms < LATE_MS) return;
+  yield {
+    id: 'timer-behind',
+    severity: 'warning',
+    figures: { ms, waiting },
+    text: `The timer is ${durationText(ms)} behind with ${countOf(waiting, 'message')}, since ${whyLate(broker)}.`,
+    advice: 'Check that timerStopEnqueue and timerStopDequeue are false. Spread due times over more seconds.',
+  };
+}
+
+function whyLate({ unwritableReason, log }: BrokerSnapshot): string {
+  return (
+    unwritableReason ?? (log.waitMs.confirmed >= LATE_MS ? 'the log confirms no writes' : 'delivery does not keep up')
+  );
+}
+
+export function* hangingTransactions({ transactions: { oldest, open } }: BrokerSnapshot): Iterable<Finding> {
+  if (oldest?.isOverdue !== true) return;
+  const { ageMs: ms, group, hasProducer, topic } = oldest;
+  const why = hasProducer ? `the producers of ${group} do not decide it` : `no producer of ${group} is connected`;
+  yield {
+    id: 'hanging-transactions',
+    severity: 'warning',
+    figures: { open, ms, group, topic },
+    text: `A transaction on ${topic} has been open for ${durationText(ms)}: ${why} (${open} open in all).`,
+    advice: 'Start or fix the producer. To decide yourself, use "gantry transactions list", then commit or rollback.',
+  };
+}
+
+export function* consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  const behind = groups
+    .filter((group) => !group.isSystem)
+    .flatMap((group) => group.topics.filter(({ lagMs = 0 }) => lagMs >= BEHIND_MS).map((topic) => ({ group, topic })))
+    .sort((a, b) => b.topic.lag - a.topic.lag);
+  for (const { group, topic } of behind.slice(0, MOST_GROUPS)) {
+    const { lag, lagMs: ms } = topic;
+    const [why, remedy] = whyBehind(group, topic);
+    yield {
+      id: 'consumers-behind',
+      severity: 'warning',
+      figures: { group: group.group, topic: topic.topic, lag, ms, clients: group.clients.length },
+      text: `${group.group} is ${countOf(lag, 'message')} and ${durationText(ms)} behind in ${topic.topic}: ${why}.`,
+      advice: `${remedy} "gantry lag" shows the group's queues, and "gantry reset" skips messages.`,
+    };
+  }
+}
+
+function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy: string] {
+  if (!group.consumeEnable) return ['the group is suspended', 'Run "gantry groups set GROUP --consume true".'];
+  if (topic.rateOut > 0) return [`it takes only ${rateText(topic.rateOut)}`, 'Add consumers, or make them faster.'];
+  if (group.clients.length === 0) return ['no consumer is connected', 'Start a consumer.'];
+  if (topic.inFlight > 0)
+    return ['its consumers do not finish the messages they have', 'Look for a listener that hangs.'];
+  return ['its consumers ask for nothing', 'Check that all of them subscribe to the same topics.'];
+}

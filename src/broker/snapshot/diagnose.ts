@@ -1,0 +1,43 @@
+// Says what is wrong with a broker, from its snapshot alone.
+
+import { noMaster, notRegistered, openToAll, replicas, wrongAddress } from './cluster-checks.ts';
+import { consumersBehind, delayLevelStuck, hangingTransactions, timerBehind } from './delivery-checks.ts';
+import {
+  coldReads,
+  diskNearlyFull,
+  dispatchBehind,
+  filesNotDeleted,
+  keyStrangers,
+  longRestart,
+  sendsRefused,
+  slowSync,
+} from './store-checks.ts';
+import type { BrokerSnapshot, Finding, GroupSnapshot } from './types.ts';
+
+type Check = (broker: BrokerSnapshot, groups: readonly GroupSnapshot[]) => Iterable<Finding>;
+
+/** Causes come before their effects. */
+const CHECKS: readonly Check[] = [
+  diskNearlyFull,
+  filesNotDeleted,
+  slowSync,
+  dispatchBehind,
+  replicas,
+  noMaster,
+  sendsRefused,
+  wrongAddress,
+  notRegistered,
+  coldReads,
+  keyStrangers,
+  longRestart,
+  openToAll,
+];
+/** A slave only has a late copy of the positions that these look at. */
+const MASTER_CHECKS: readonly Check[] = [...CHECKS, delayLevelStuck, timerBehind, hangingTransactions, consumersBehind];
+const RANK = { error: 0, warning: 1, note: 2 };
+
+/** The worst finding comes first. */
+export function diagnose(broker: BrokerSnapshot, groups: readonly GroupSnapshot[] = []): Finding[] {
+  const checks = broker.replication.role === 'SLAVE' ? CHECKS : MASTER_CHECKS;
+  return checks.flatMap((check) => [...check(broker, groups)]).sort((a, b) => RANK[a.severity] - RANK[b.severity]);
+}

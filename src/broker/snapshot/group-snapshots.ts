@@ -1,0 +1,152 @@
+// How far consumer groups are behind. RocketMQ: ConsumerLagCalculator, which leaves out groups that are offline.
+//
+//   minOffset ... consumer offset ... next to deliver ... maxOffset
+//                        └── in flight ──┘└──── ready ────┘
+//
+// A pop moves the consumer offset at once, so the messages in flight are counted apart.
+
+import { popRetryTopicV1, popRetryTopicV2 } from '../../message/index.ts';
+import { isLightQueue } from '../../store/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { forEachInTurns } from '../in-turns.ts';
+import { bindTopicOf } from '../lite/lite-metadata.ts';
+import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
+import { dlqTopic, isSystemPullGroup, retryTopic } from '../topic/topic-names.ts';
+import { topicSnapshot } from './topic-snapshots.ts';
+import type { GroupSnapshot, Lag, QueueLag, TopicLag } from './types.ts';
+import { ageOf } from './waiting-messages.ts';
+
+export type GroupSource = Pick<
+  BrokerContext,
+  'clock' | 'consumers' | 'groups' | 'lite' | 'offsets' | 'orders' | 'pop' | 'store' | 'topics' | 'traffic' | 'watch'
+>;
+
+const MODES = { CONSUME_ACTIVELY: 'pull', CONSUME_PASSIVELY: 'push', CONSUME_POP: 'pop' } as const;
+/** The disk reads of so many groups run together. Then other work gets a turn. */
+const GROUPS_PER_TURN = 32;
+
+/** All groups, or only the named one. */
+export async function groupSnapshots(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
+  const { clock, groups } = context;
+  const configs = [...groups.all()].filter(({ groupName }) => only === undefined || groupName === only);
+  const topics = await topicsByGroup(context, configs);
+  const snapshots: GroupSnapshot[] = [];
+  for (let at = 0; at < configs.length; at += GROUPS_PER_TURN) {
+    if (at > 0) await new Promise<void>((resolve) => clock.soon(resolve));
+    const some = configs.slice(at, at + GROUPS_PER_TURN);
+    snapshots.push(
+      ...(await Promise.all(some.map((config) => groupSnapshot(context, config, topics.get(config.groupName)!)))),
+    );
+  }
+  return snapshots;
+}
+
+async function topicsByGroup(
+  { clock, consumers, groups, offsets, topics }: GroupSource,
+  configs: readonly SubscriptionGroupConfig[],
+): Promise<Map<string, Set<string>>> {
+  const byGroup = new Map(configs.map(({ groupName }) => [groupName, new Set<string>()]));
+  await forEachInTurns(clock, offsets.entries(), ({ committed, group, topic }) => {
+    const found = byGroup.get(group);
+    if (found === undefined || isLightQueue(topic) || !topics.has(topic)) return;
+    // Tools and broadcasting clients pull without ever committing.
+    if (committed.size === 0 && consumers.find(group)?.isBroadcasting !== false) return;
+    if (consumers.hasLeft(group, topic)) return;
+    found.add(topic);
+    // A retry topic of pops has no offset before its first pop. Its name may also be that of another group's retry topic.
+    const retries = [popRetryTopicV2(topic, group)];
+    if (!groups.has(`${group}_${topic}`)) retries.push(popRetryTopicV1(topic, group));
+    for (const retry of retries) if (topics.has(retry)) found.add(retry);
+  });
+  return byGroup;
+}
+
+async function groupSnapshot(
+  context: GroupSource,
+  config: SubscriptionGroupConfig,
+  names: ReadonlySet<string>,
+): Promise<GroupSnapshot> {
+  const { groupName: group, consumeEnable } = config;
+  const topics: TopicLag[] = [];
+  for (const topic of names) topics.push(await topicLag(context, group, topic));
+  const parent = bindTopicOf(config);
+  if (parent !== undefined) topics.push(await liteLag(context, group, parent));
+  const online = context.consumers.find(group);
+  const type = online?.behaviour.consumeType;
+  const pops = topics.some(({ topic, queues }) =>
+    queues.some(({ queueId }) => context.pop.queues.find(topic, group, queueId)),
+  );
+  const dead = context.topics.select(dlqTopic(group));
+  return {
+    group,
+    isSystem: isSystemPullGroup(group),
+    consumeEnable,
+    mode: pops ? 'pop' : type && MODES[type],
+    clients: [...(online?.channels.values() ?? [])].map(({ channel, clientId, language, version }) => ({
+      clientId,
+      address: channel.remoteAddress,
+      language,
+      version,
+    })),
+    deadLetters: dead === undefined ? 0 : topicSnapshot(context, dead).messages,
+    topics,
+    ...sumOf(topics),
+  };
+}
+
+async function topicLag(context: GroupSource, group: string, topic: string): Promise<TopicLag> {
+  const queues: QueueLag[] = [];
+  const count = context.topics.select(topic)?.readQueueNums ?? 0;
+  for (let queueId = 0; queueId < count; queueId++) queues.push(await queueLag(context, group, topic, queueId));
+  const retry = retryTopic(group);
+  const isRetry = topic.startsWith(retry);
+  const retryOf = isRetry && topic !== retry ? topic.slice(retry.length + 1) : undefined;
+  return { topic, isRetry, retryOf, queues, ...deliveries(context, group, topic), ...sumOf(queues) };
+}
+
+/** All lite topics of a group count under their parent topic. */
+async function liteLag(context: GroupSource, group: string, topic: string): Promise<TopicLag> {
+  const { total } = await context.lite.lags.byCount(group, 0);
+  const { oldest } = context.lite.lags.byTime(group, topic, 1);
+  const ageMs = oldest < 0 ? undefined : Math.max(0, context.clock.now() - oldest);
+  const lagMs = total === 0 ? 0 : ageMs;
+  const lag = { lag: total, ready: total, inFlight: 0, lagMs, readyMs: lagMs };
+  return { topic, isRetry: false, retryOf: undefined, queues: [], ...deliveries(context, group, topic), ...lag };
+}
+
+function deliveries({ traffic }: GroupSource, group: string, topic: string): { messagesOut: number; rateOut: number } {
+  const key = traffic.groupKey(topic, group);
+  return { messagesOut: traffic.gets.find(key)?.messages ?? 0, rateOut: traffic.gets.tps(key) };
+}
+
+async function queueLag(context: GroupSource, group: string, topic: string, queueId: number): Promise<QueueLag> {
+  const { offsets, store } = context;
+  const maxOffset = store.maxOffsetInQueue(topic, queueId);
+  const committed = offsets.query(group, topic, queueId);
+  const first = Math.min(maxOffset, Math.max(committed, store.minOffsetInQueue(topic, queueId)));
+  const isReset = offsets.hasReset(group, topic, queueId);
+  const popped = isReset ? undefined : context.pop.queues.find(topic, group, queueId);
+  const delivered =
+    popped === undefined
+      ? offsets.queryPull(group, topic, queueId)
+      : Math.max(popped.latest, context.orders.deliveredTo(topic, group, queueId));
+  const next = isReset ? first : Math.min(maxOffset, Math.max(first, delivered));
+  const inFlight = popped?.inFlight ?? next - first;
+  const ready = maxOffset - next;
+  const readyMs = ready > 0 ? await ageOf(context, topic, queueId, next) : 0;
+  const lagMs = inFlight > 0 ? await ageOf(context, topic, queueId, first) : readyMs;
+  const consumerOffset = committed < 0 ? undefined : committed;
+  return { queueId, maxOffset, consumerOffset, lag: ready + inFlight, ready, inFlight, lagMs, readyMs };
+}
+
+function sumOf(parts: readonly Lag[]): Lag {
+  const ready = parts.reduce((sum, part) => sum + part.ready, 0);
+  const inFlight = parts.reduce((sum, part) => sum + part.inFlight, 0);
+  return { lag: ready + inFlight, ready, inFlight, lagMs: oldest(parts, 'lagMs'), readyMs: oldest(parts, 'readyMs') };
+}
+
+/** An unknown age must not be hidden by the 0 of a queue without lag. */
+function oldest(parts: readonly Lag[], age: 'lagMs' | 'readyMs'): number | undefined {
+  const most = parts.reduce((ms, part) => Math.max(ms, part[age] ?? 0), 0);
+  return most === 0 && parts.some((part) => part[age] === undefined) ? undefined : most;
+}

@@ -1,0 +1,5 @@
+export { brokerSnapshot, type SnapshotSource } from './broker-snapshot.ts';
+export { diagnose } from './diagnose.ts';
+export { type GroupSource, groupSnapshots } from './group-snapshots.ts';
+export { topicSnapshots } from './topic-snapshots.ts';
+export type * from './types.ts';

@@ -1,0 +1,155 @@
+// Checks of the log and the disk.
+
+import { bytesText, countOf, countText, durationText, percentText } from '../../common/index.ts';
+import { isWriteable } from '../topic/topic-config.ts';
+import type { BrokerSnapshot, Finding } from './types.ts';
+
+/** A watermark that has waited this long stands still. */
+const STALL_MS = 5000;
+/** Mean duration of syncs that is too long: when senders wait for them, and when they don't. */
+const SLOW_SYNC_MS = 100;
+const SLOW_ASYNC_MS = 2000;
+/** The warning comes when this fraction of the disk is left before its first limit. */
+const DISK_MARGIN = 0.05;
+const COLD_BYTES_A_MINUTE = 1024 * 1024;
+const MANY_STRANGERS = 20;
+const LONG_START_MS = 10_000;
+
+export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
+  if (broker.replication.role === 'SLAVE') return;
+  const isReadOnly = !isWriteable(broker.permission);
+  const reason = isReadOnly ? `brokerPermission is ${broker.permission}` : broker.unwritableReason;
+  const { refused } = broker.lastMinute;
+  if (reason !== undefined) {
+    yield {
+      id: 'sends-refused',
+      severity: 'error',
+      watermark: 'wrote',
+      figures: { reason, refused },
+      text: `The log takes no messages: ${reason}.`,
+      advice: isReadOnly
+        ? 'Run "gantry config set brokerPermission 6".'
+        : 'Sends resume when the cause is gone. After a failed sync, check the disk and restart the broker.',
+    };
+  } else if (refused > 0) {
+    const causes = Object.keys(broker.refusals).join(', ');
+    yield {
+      id: 'sends-refused',
+      severity: 'warning',
+      figures: { reason: causes, refused },
+      text: `${countOf(refused, 'send')} failed in the last minute. Causes since the start: ${causes}.`,
+      advice: 'Watch "gantry top" to see which watermark falls behind under load.',
+    };
+  }
+}
+
+export function* slowSync({ lastMinute, log }: BrokerSnapshot): Iterable<Finding> {
+  const sendersWait = log.flushDiskType === 'SYNC_FLUSH';
+  const hangs = log.syncingMs >= STALL_MS;
+  const ms = hangs ? log.syncingMs : lastMinute.syncMs / Math.max(1, lastMinute.syncs);
+  if (ms < (sendersWait ? SLOW_SYNC_MS : SLOW_ASYNC_MS)) return;
+  const bytes = Math.max(0, log.watermarks.wrote - log.watermarks.flushed);
+  const orAsync = sendersWait
+    ? ' With flushDiskType=ASYNC_FLUSH senders do not wait, but a power cut can lose messages.'
+    : '';
+  yield {
+    id: 'slow-sync',
+    severity: hangs && sendersWait ? 'error' : 'warning',
+    watermark: 'flushed',
+    figures: { ms, bytes },
+    text: hangs
+      ? `"flushed" stands ${bytesText(bytes)} behind: the disk has not finished a sync for ${durationText(ms)}.`
+      : `"flushed" moves slowly: in the last minute the disk took ${durationText(ms)} for each sync.`,
+    advice: `Look for other users of the disk ("iostat -x 1"), or put storePathCommitLog on a faster one.${orAsync}`,
+  };
+}
+
+export function* dispatchBehind({ log: { waitMs, watermarks } }: BrokerSnapshot): Iterable<Finding> {
+  const stages = [
+    ['dispatched', 'messages come faster than the queues take them, so consumers get them late'],
+    ['indexed', 'the index cannot be written, so look-ups by key miss new messages'],
+  ] as const;
+  for (const [watermark, why] of stages) {
+    const ms = waitMs[watermark];
+    if (ms < STALL_MS) continue;
+    const bytes = Math.max(0, watermarks.confirmed - watermarks[watermark]);
+    yield {
+      id: 'dispatch-behind',
+      severity: watermark === 'dispatched' ? 'error' : 'warning',
+      watermark,
+      figures: { ms, bytes },
+      text: `"${watermark}" is ${bytesText(bytes)} and ${durationText(ms)} behind: ${why}.`,
+      advice: `The broker's log names any error. Check its CPU, the permissions of the folder index, and "ulimit -n".`,
+    };
+  }
+}
+
+export function* diskNearlyFull({ disk, retention }: BrokerSnapshot): Iterable<Finding> {
+  if (disk === undefined) return;
+  const { used, forcedAt, fullAt } = disk;
+  if (used < Math.min(forcedAt ?? 1, fullAt) - DISK_MARGIN) return;
+  const forced =
+    forcedAt === undefined ? '' : ` Above ${percentText(forcedAt)} messages are removed before their time.`;
+  yield {
+    id: 'disk-nearly-full',
+    severity: used > fullAt ? 'error' : 'warning',
+    figures: { used, forcedAt, fullAt },
+    text: `The disk is ${percentText(used)} full.${forced} Above ${percentText(fullAt)} sends are refused.`,
+    advice: `Add space, or lower fileReservedTime (now ${retention.hours} hours). "gantry capacity" shows what fits.`,
+  };
+}
+
+export function* filesNotDeleted({ retention: { obstacle } }: BrokerSnapshot): Iterable<Finding> {
+  if (obstacle === undefined) return;
+  yield {
+    id: 'files-not-deleted',
+    severity: 'warning',
+    watermark: 'minimum',
+    figures: { reason: obstacle },
+    text: `"minimum" stands still, because an expired file cannot be deleted: ${obstacle}.`,
+    advice: 'Check the permissions of the folder. If waiting messages need the file, it goes when they are delivered.',
+  };
+}
+
+export function* coldReads({ coldGroup: group, lastMinute }: BrokerSnapshot): Iterable<Finding> {
+  const bytes = lastMinute.coldBytes;
+  if (bytes < COLD_BYTES_A_MINUTE) return;
+  yield {
+    id: 'cold-reads',
+    severity: 'warning',
+    figures: { bytes, group },
+    text:
+      `In the last minute consumers such as ${group} read ${bytesText(bytes)} of messages too old for the page cache. ` +
+      'These reads compete with sends for the disk.',
+    advice: 'Limit them with coldDataFlowControlEnable=true, or let a slave serve them with slaveReadEnable=true.',
+  };
+}
+
+export function* keyStrangers({ lastMinute }: BrokerSnapshot): Iterable<Finding> {
+  const { keyReads: reads, keyStrangers: strangers } = lastMinute;
+  if (strangers < MANY_STRANGERS || strangers < reads / 2) return;
+  yield {
+    id: 'key-strangers',
+    severity: 'warning',
+    figures: { reads, strangers },
+    text:
+      `Look-ups by key are slow: ${countText(strangers)} of the ${countText(reads)} records that they read ` +
+      'in the last minute had another key with the same hash.',
+    advice:
+      'Give look-ups a time range, and avoid keys that many messages share. "gantry store verify" checks the index.',
+  };
+}
+
+export function* longRestart({ start }: BrokerSnapshot): Iterable<Finding> {
+  const { clean, reason, scannedBytes: bytes, tookMs: ms } = start;
+  if (ms < LONG_START_MS) return;
+  yield {
+    id: 'long-restart',
+    severity: 'note',
+    figures: { ms, bytes, reason },
+    text: `The last start took ${durationText(ms)}. It scanned ${bytesText(bytes)} of the log, since ${reason}.`,
+    advice: clean
+      ? 'Keep the folders consumequeue, index and gantry with the log, and delete topics that nobody uses.'
+      : 'Stop the broker with SIGTERM and let it finish ("docker stop -t", terminationGracePeriodSeconds).',
+  };
+}

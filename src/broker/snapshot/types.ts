@@ -1,0 +1,244 @@
+// The broker's state as plain data. Admin answers, metrics, commands and the dashboard all read it.
+// An unknown value is undefined, never 0 or -1. Rates are per second, and totals count from the broker's start.
+
+import type { Watermarks } from '../../store/index.ts';
+
+export interface BrokerSnapshot {
+  readonly atMs: number;
+  readonly bootMs: number;
+  readonly name: string;
+  readonly cluster: string;
+  /** `ip:port` that clients are told. */
+  readonly address: string;
+  readonly permission: number;
+  readonly topicCount: number;
+  readonly groupCount: number;
+  readonly network: NetworkState;
+  readonly log: LogState;
+  readonly disk: DiskState | undefined;
+  readonly retention: RetentionState;
+  readonly totals: Totals;
+  /** Over the last ten seconds. */
+  readonly rates: Totals | undefined;
+  /** How much each total has grown in the last minute. */
+  readonly lastMinute: Totals;
+  /** Why sends are refused now. */
+  readonly unwritableReason: string | undefined;
+  /** Refused sends by cause. */
+  readonly refusals: Readonly<Record<string, number>>;
+  /** The last group that read messages too old for the page cache. */
+  readonly coldGroup: string | undefined;
+  readonly readCache: { readonly bytes: number; readonly limitBytes: number };
+  readonly stages: Readonly<Record<'append' | 'flush' | 'dispatch' | 'wake', Durations>>;
+  /** The levels that have ever had a message. */
+  readonly delayLevels: readonly DelayLevelState[];
+  readonly timer: TimerState | undefined;
+  readonly transactions: TransactionState;
+  /** The revive queues that have work to do. */
+  readonly revive: ReadonlyArray<{ queueId: number; position: number; behind: number; behindMs: number }>;
+  readonly replication: ReplicationState;
+  readonly start: { clean: boolean; tookMs: number; scannedBytes: number; reason: string };
+}
+
+export interface NetworkState {
+  readonly listenHost: string | undefined;
+  readonly connections: number;
+  readonly nameServers: ReadonlyArray<{ address: string; registered: boolean; error: string | undefined }>;
+  /** Set if other machines can use the broker without a key. */
+  readonly exposure: string | undefined;
+}
+
+/** The watermarks that follow another one. */
+export type Follower = 'flushed' | 'confirmed' | 'dispatched' | 'indexed';
+
+export interface LogState {
+  readonly folder: string;
+  readonly flushDiskType: string;
+  readonly watermarks: Readonly<Watermarks>;
+  /** For how long each watermark has been trying to reach a position of the one that it follows. */
+  readonly waitMs: Readonly<Record<Follower, number>>;
+  /** For how long the present sync has been running; 0 if there is none. */
+  readonly syncingMs: number;
+  readonly dispatchBehind: { readonly bytes: number; readonly ms: number };
+  readonly files: number;
+  readonly fileBytes: number;
+  /** Store time of the oldest message. */
+  readonly firstMs: number | undefined;
+}
+
+/** All but `totalBytes` are fractions of the partition. */
+export interface DiskState {
+  readonly totalBytes: number | undefined;
+  readonly used: number;
+  /** Above this, files are removed before their time. Undefined if that is switched off. */
+  readonly forcedAt: number | undefined;
+  /** Above this, sends are refused. */
+  readonly fullAt: number;
+}
+
+export interface RetentionState {
+  readonly hours: number;
+  readonly removedFiles: number;
+  readonly forcedFiles: number;
+  /** Why an expired file is still there. */
+  readonly obstacle: string | undefined;
+}
+
+export interface Totals {
+  readonly messagesIn: number;
+  readonly bytesIn: number;
+  readonly messagesOut: number;
+  /** Growth of the CommitLog, with the broker's own records. */
+  readonly logBytes: number;
+  /** Sends that the store refused or could not confirm. Invalid messages don't count. */
+  readonly refused: number;
+  readonly syncs: number;
+  readonly syncMs: number;
+  /** Delivered bytes that were too old for the page cache. */
+  readonly coldBytes: number;
+  /** Records that look-ups by key have read, and those of them that had another key. */
+  readonly keyReads: number;
+  readonly keyStrangers: number;
+}
+
+export interface Durations {
+  readonly count: number;
+  readonly medianMs: number;
+  readonly p99Ms: number;
+  readonly p999Ms: number;
+  readonly maxMs: number;
+}
+
+export interface DelayLevelState {
+  readonly level: number;
+  /** Undefined if `messageDelayLevel` no longer has this level. */
+  readonly delayMs: number | undefined;
+  readonly waiting: number;
+  /** For how long the first waiting message has been due. */
+  readonly overdueMs: number | undefined;
+}
+
+export interface TimerState {
+  /** Messages in the wheel, without the records that pops keep there. */
+  readonly waiting: number;
+  /** Messages that are not in the wheel yet, and the age of the first. */
+  readonly unread: number;
+  readonly unreadMs: number | undefined;
+  /** How far delivery is behind the clock. */
+  readonly behindMs: number;
+}
+
+export interface TransactionState {
+  readonly open: number;
+  /** Transactions that were given up. */
+  readonly parked: number;
+  readonly oldest:
+    | { ageMs: number; topic: string; group: string; hasProducer: boolean; isOverdue: boolean }
+    | undefined;
+}
+
+export interface ReplicationState {
+  readonly role: string;
+  readonly brokerId: number;
+  /** The connected slaves of a master. */
+  readonly replicas: ReadonlyArray<{ address: string; behindBytes: number; inSync: boolean }>;
+  /** Number of slaves that must have a message before it is acknowledged. */
+  readonly needed: number;
+  /** Only a slave has one. */
+  readonly master: { address: string | undefined; connected: boolean; error: string | undefined } | undefined;
+}
+
+export interface TopicSnapshot {
+  readonly topic: string;
+  readonly kind: 'normal' | 'retry' | 'deadLetter' | 'system';
+  readonly perm: number;
+  /** Messages that the queues hold now. */
+  readonly messages: number;
+  readonly messagesIn: number;
+  /** Over the last minute. */
+  readonly rateIn: number;
+  readonly queues: ReadonlyArray<{ queueId: number; minOffset: number; maxOffset: number }>;
+}
+
+/** Messages that a group has not finished. Filters are not applied. */
+export interface Lag {
+  /** `ready + inFlight`. */
+  readonly lag: number;
+  /** Not delivered yet. */
+  readonly ready: number;
+  /** Delivered, but not committed or acknowledged. */
+  readonly inFlight: number;
+  /** Age of the message at the consumer offset; 0 without lag. */
+  readonly lagMs: number | undefined;
+  /** Age of the oldest ready message; 0 if there is none. */
+  readonly readyMs: number | undefined;
+}
+
+export interface QueueLag extends Lag {
+  readonly queueId: number;
+  readonly maxOffset: number;
+  readonly consumerOffset: number | undefined;
+}
+
+export interface TopicLag extends Lag {
+  readonly topic: string;
+  readonly isRetry: boolean;
+  /** The topic whose popped messages come back through this retry topic. */
+  readonly retryOf: string | undefined;
+  readonly messagesOut: number;
+  /** Over the last minute. */
+  readonly rateOut: number;
+  readonly queues: readonly QueueLag[];
+}
+
+/** Its lag is the sum over `topics`. */
+export interface GroupSnapshot extends Lag {
+  readonly group: string;
+  readonly isSystem: boolean;
+  readonly consumeEnable: boolean;
+  readonly mode: 'push' | 'pull' | 'pop' | undefined;
+  readonly clients: ReadonlyArray<{ clientId: string; address: string; language: string; version: number }>;
+  readonly deadLetters: number;
+  /** The topics in which it has a position. */
+  readonly topics: readonly TopicLag[];
+}
+
+export type FindingId =
+  | 'sends-refused'
+  | 'slow-sync'
+  | 'dispatch-behind'
+  | 'disk-nearly-full'
+  | 'cold-reads'
+  | 'delay-level-stuck'
+  | 'timer-behind'
+  | 'hanging-transactions'
+  | 'consumers-behind'
+  | 'long-restart'
+  | 'files-not-deleted'
+  | 'key-strangers'
+  | 'wrong-address'
+  | 'not-registered'
+  | 'replicas-missing'
+  | 'replica-behind'
+  | 'no-master'
+  | 'open-to-all';
+
+export interface Finding {
+  readonly id: FindingId;
+  /** An error stops messages now, and a warning delays or endangers them. With only notes a broker is healthy. */
+  readonly severity: 'error' | 'warning' | 'note';
+  readonly watermark?: keyof Watermarks;
+  /** The values in `text`, for programs and translations. */
+  readonly figures: Readonly<Record<string, string | number | undefined>>;
+  /** What stands still, and why. */
+  readonly text: string;
+  /** The command or setting that helps. */
+  readonly advice: string;
+}
+
+/** What a broker tells the command line. */
+export interface BrokerReport {
+  readonly broker: BrokerSnapshot;
+  readonly groups: readonly GroupSnapshot[];
+  readonly findings: readonly Finding[];
+}

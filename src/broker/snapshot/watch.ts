@@ -1,0 +1,129 @@
+// Remembers what one look at the broker cannot tell: how totals grow, and for how long a watermark has been waiting.
+
+import type { Clock, Timer } from '../../common/index.ts';
+import type { MessageStore } from '../../store/index.ts';
+import type { BrokerStats } from '../broker-stats.ts';
+import type { Follower, NetworkState, Totals } from './types.ts';
+
+const SAMPLE_MS = 1000;
+const MINUTE_SAMPLES = 60;
+const RATE_SAMPLES = 10;
+const MOST_STORE_TIMES = 50_000;
+
+/** Measures how long a position takes to get where its leader once was. */
+class Pursuit {
+  #target = 0;
+  #sinceMs = 0;
+
+  waitMs(position: number, leader: number, nowMs: number): number {
+    // A leader moves back when the log is cut.
+    if (position >= this.#target || leader < this.#target) {
+      this.#target = leader;
+      this.#sinceMs = nowMs;
+    }
+    return nowMs - this.#sinceMs;
+  }
+}
+
+export class Watch {
+  /** Set by the broker, which owns the server and the registration. */
+  network: () => NetworkState = () => ({ listenHost: undefined, connections: 0, nameServers: [], exposure: undefined });
+  readonly #clock: Clock;
+  readonly #store: MessageStore;
+  readonly #stats: BrokerStats;
+  readonly #samples: Array<{ atMs: number; totals: Totals }> = [];
+  readonly #pursuits = {
+    flushed: new Pursuit(),
+    confirmed: new Pursuit(),
+    dispatched: new Pursuit(),
+    indexed: new Pursuit(),
+    sync: new Pursuit(),
+  };
+  readonly #storeTimes = new Map<string, number>();
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, store: MessageStore, stats: BrokerStats) {
+    this.#clock = clock;
+    this.#store = store;
+    this.#stats = stats;
+    const forget = (): void => this.#storeTimes.clear();
+    store.watchLog({ cut: forget, topicDeleted: forget });
+  }
+
+  start(): void {
+    this.#sample();
+    this.#timer = this.#clock.every(SAMPLE_MS, () => this.#sample());
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  traffic(): { totals: Totals; rates: Totals | undefined; lastMinute: Totals } {
+    const now = { atMs: this.#clock.monotonic(), totals: this.#totals() };
+    const oldest = this.#samples[0] ?? now;
+    const recent = this.#samples.at(-RATE_SAMPLES) ?? oldest;
+    const seconds = (now.atMs - recent.atMs) / 1000;
+    return {
+      totals: now.totals,
+      rates: seconds > 0 ? growth(recent.totals, now.totals, seconds) : undefined,
+      lastMinute: growth(oldest.totals, now.totals, 1),
+    };
+  }
+
+  waits(): { waitMs: Record<Follower, number>; syncingMs: number } {
+    const now = this.#clock.monotonic();
+    const { watermarks: marks, times, figures } = this.#store;
+    const { flushed, confirmed, dispatched, indexed, sync } = this.#pursuits;
+    return {
+      waitMs: {
+        flushed: flushed.waitMs(marks.flushed, marks.wrote, now),
+        confirmed: confirmed.waitMs(marks.confirmed, marks.wrote, now),
+        dispatched: dispatched.waitMs(marks.dispatched, marks.confirmed, now),
+        indexed: indexed.waitMs(marks.indexed, marks.dispatched, now),
+      },
+      syncingMs: sync.waitMs(times.flush.count, times.flush.count + Number(figures.syncing), now),
+    };
+  }
+
+  /** Store time of a message, if it can be read. It is cached, so that a group that stands still costs no disk reads. */
+  async storeTime(topic: string, queueId: number, offset: number): Promise<number | undefined> {
+    const key = `${offset} ${queueId} ${topic}`;
+    const known = this.#storeTimes.get(key);
+    if (known !== undefined) return known;
+    const time = await this.#store.messageStoreTimestamp(topic, queueId, offset).catch(() => -1);
+    if (time < 0) return undefined;
+    if (this.#storeTimes.size >= MOST_STORE_TIMES) this.#storeTimes.clear();
+    this.#storeTimes.set(key, time);
+    return time;
+  }
+
+  #sample(): void {
+    this.waits();
+    this.#samples.push({ atMs: this.#clock.monotonic(), totals: this.#totals() });
+    if (this.#samples.length > MINUTE_SAMPLES) this.#samples.shift();
+  }
+
+  #totals(): Totals {
+    const stats = this.#stats;
+    const { figures, recovery, refusals, times, watermarks } = this.#store;
+    return {
+      messagesIn: stats.putMessages,
+      bytesIn: stats.putBytes,
+      messagesOut: stats.getMessages,
+      logBytes: Math.max(0, watermarks.wrote - recovery.end),
+      refused: [...refusals.values()].reduce((sum, count) => sum + count, stats.putTooLate),
+      syncs: times.flush.count,
+      syncMs: times.flush.sumMs,
+      coldBytes: stats.coldBytes,
+      keyReads: figures.keyReads,
+      keyStrangers: figures.keyStrangers,
+    };
+  }
+}
+
+function growth(from: Totals, to: Totals, seconds: number): Totals {
+  const result = { ...to };
+  for (const key of Object.keys(to) as Array<keyof Totals>) result[key] = Math.max(0, to[key] - from[key]) / seconds;
+  return result;
+}
