@@ -27,6 +27,7 @@ import { QueueLevelConsumerManager } from './pop/queue-level-consumer-manager.ts
 import { PopReviveService } from './pop/revive/pop-revive-service.ts';
 import { RuntimeConfig } from './runtime-config.ts';
 import { ScheduleMessageService } from './schedule/schedule-message-service.ts';
+import { Watch } from './snapshot/watch.ts';
 import { BrokerPeers } from './statictopic/broker-peers.ts';
 import { MappingCleanService } from './statictopic/mapping-clean-service.ts';
 import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
@@ -71,6 +72,7 @@ export interface BrokerContext {
   readonly lite: LiteService;
   readonly stats: BrokerStats;
   readonly traffic: TrafficStats;
+  readonly watch: Watch;
   readonly settings: RuntimeConfig;
   /** `ip:port` that clients are told. */
   readonly brokerAddress: string;
@@ -200,6 +202,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     lite: new LiteService({ config, clock, peerClock, logger, random, store, topics, groups, offsets }),
     stats,
     traffic,
+    watch: new Watch(peerClock, store, stats),
     settings: new RuntimeConfig({
       fs,
       logger,

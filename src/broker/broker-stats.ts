@@ -50,6 +50,9 @@ export class BrokerStats {
   getFound = 0;
   getMissed = 0;
   getMessages = 0;
+  /** Delivered bytes that were too old for the page cache, and the last group that got some. */
+  coldBytes = 0;
+  coldGroup: string | undefined;
   /** Totals at the last two midnights (local time); 0 before the first one. */
   putTodayMorning = 0;
   putYesterdayMorning = 0;
@@ -77,6 +80,11 @@ export class BrokerStats {
     puts.messages += result.messageCount;
     puts.bytes += result.wroteBytes;
     puts.requests++;
+  }
+
+  readCold(group: string, bytes: number): void {
+    this.coldBytes += bytes;
+    this.coldGroup = group;
   }
 
   start(): void {

@@ -133,6 +133,7 @@ export class Broker {
       context.consumers,
       context.producers,
       context.stats,
+      context.watch,
       context.traffic,
       context.schedule,
       context.transactions,
@@ -212,6 +213,12 @@ export class Broker {
       connectServer(server, context);
 
       const broker = new Broker(port, { context, server, client, registration, spread, routes, hold, waits });
+      context.watch.network = () => ({
+        listenHost: host,
+        connections: server.channels.size,
+        nameServers: broker.registration.states(),
+        exposure: undefined,
+      });
       broker.#startServices();
       undo.push(() => broker.#stopServices());
       if (early === undefined) await server.listen(host, port);

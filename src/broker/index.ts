@@ -4,4 +4,5 @@ export { type BrokerContext, type BrokerContextOptions, createBrokerContext } fr
 export { ConfigManager } from './config-manager.ts';
 export type { HandlerRegistry } from './requests/handler-registry.ts';
 export { registerProcessors } from './simple-processors.ts';
+export * from './snapshot/index.ts';
 export { messagesOf, selectLater } from './store-reads.ts';

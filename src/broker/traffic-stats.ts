@@ -137,6 +137,14 @@ export class TrafficSet {
     return item.count;
   }
 
+  find(key: string): TrafficCount | undefined {
+    return this.#items.get(key)?.count;
+  }
+
+  *entries(): Generator<[string, TrafficCount]> {
+    for (const [key, item] of this.#items) yield [key, item.count];
+  }
+
   has(key: string): boolean {
     return this.#items.has(key);
   }

@@ -8,6 +8,7 @@ export class Histogram {
   readonly #steps: number;
   readonly #counts: Float64Array;
   count = 0;
+  sumMs = 0;
   maxMs = 0;
 
   /** Each doubling has so many steps: with 8 a bucket is 9 % wide, with 64 1.1 %. */
@@ -20,6 +21,7 @@ export class Histogram {
     const bucket = ms <= SMALLEST_MS ? 0 : Math.floor(Math.log2(ms / SMALLEST_MS) * this.#steps);
     this.#counts[Math.min(bucket, this.#counts.length - 1)]! += 1;
     this.count++;
+    this.sumMs += ms;
     if (ms > this.maxMs) this.maxMs = ms;
   }
 

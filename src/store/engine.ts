@@ -27,6 +27,17 @@ export interface LogWatcher {
   topicDeleted?(topic: string): void;
 }
 
+/** What monitors read of the parts. */
+export interface StoreFigures {
+  readonly logFolder: string;
+  readonly logFiles: number;
+  readonly syncing: boolean;
+  readonly diskLimits: { readonly forced: number; readonly full: number };
+  readonly readCache: { readonly bytes: number; readonly limitBytes: number };
+  readonly keyReads: number;
+  readonly keyStrangers: number;
+}
+
 /** All parts of one open store. */
 export class Engine {
   readonly times: StageTimes;
@@ -96,6 +107,18 @@ export class Engine {
     if (this.compaction === undefined) {
       this.watchers.push({ topicDeleted: (topic) => dropCompactionLogs(parts, topic) });
     }
+  }
+
+  get figures(): StoreFigures {
+    return {
+      logFolder: this.#parts.logFolder,
+      logFiles: this.log.files.length,
+      syncing: this.log.syncing,
+      diskLimits: this.disk.limits(),
+      readCache: this.#parts.logCache.size,
+      keyReads: this.reader.keyReads,
+      keyStrangers: this.reader.keyStrangers,
+    };
   }
 
   #openLog(parts: StoreParts): CommitLog {

@@ -7,7 +7,7 @@ import type { CommitLog } from './commit-log/commit-log.ts';
 import type { CompactionStore } from './compaction/index.ts';
 import { type ConsumeQueue, canBeFolder, type QueueKinds } from './consume-queue/index.ts';
 import type { ArrivalListener, LogDispatcher } from './dispatch/dispatcher.ts';
-import { Engine, type LogWatcher } from './engine.ts';
+import { Engine, type LogWatcher, type StoreFigures } from './engine.ts';
 import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
 import { loadStore, type StoreDependencies, type StoreParts } from './load-store.ts';
 import {
@@ -167,6 +167,10 @@ export class MessageStore {
     for (const [cause, count] of Object.entries({ timedOut, unsynced, abandoned, unreplicated }))
       if (count > 0) counts.set(cause, count);
     return counts;
+  }
+
+  get figures(): StoreFigures {
+    return this.#engine.figures;
   }
 
   /** Whether the transient store pool is on. */

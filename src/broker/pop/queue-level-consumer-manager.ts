@@ -128,6 +128,11 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
     return known !== undefined && known === attemptId;
   }
 
+  /** The offset behind the messages of the last pop; 0 if there was none. */
+  deliveredTo(topic: string, group: string, queueId: number): number {
+    return (this.#find(topic, group, queueId)?.info.offsets.at(-1) ?? -1) + 1;
+  }
+
   /** Frees a queue whose offset has been set. */
   clearBlock(topic: string, group: string, queueId: number): void {
     const queues = this.#table.get(keyOf(topic, group))?.queues;

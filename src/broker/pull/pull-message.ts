@@ -412,6 +412,7 @@ export class PullMessageProcessor {
     entry.got.requests++;
     stats.getFound++;
     stats.getMessages += messages;
+    if (result.suggestPullingFromSlave) stats.readCold(entry.group, result.totalBytes);
     if (result.coldBytes > 0) coldData.add(entry.group, result.coldBytes);
   }
 

@@ -118,7 +118,7 @@ export class DiskGuard {
   probe(): DiskLevel {
     const { fs, folders, logger } = this.#options;
     this.used = Math.max(...folders.map((folder) => fs.usedFraction(folder)));
-    const { setting, full, forced, expired } = this.#limits();
+    const { setting, full, forced, expired } = this.limits();
     if (this.used > full) {
       this.#full = `the disk is full: ${percent(this.used)} of the partition is used, the limit ${setting} is ${percent(full)}`;
       this.#seldom.warn('full', `${this.#full}; sends are refused until there is space`);
@@ -144,7 +144,7 @@ export class DiskGuard {
   }
 
   /** The limits. As in RocketMQ, settings outside of certain bounds are moved to the nearest one. */
-  #limits(): { setting: string; full: number; forced: number; expired: number } {
+  limits(): { setting: string; full: number; forced: number; expired: number } {
     const { config } = this.#options;
     const own = config.gantryDiskFullRatio;
     return {

@@ -59,6 +59,9 @@ export interface MessageReaderOptions {
 }
 
 export class MessageReader {
+  /** Records that look-ups by key have read, and those of them that had another key. */
+  keyReads = 0;
+  keyStrangers = 0;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
   readonly #queues: ConsumeQueueStore;
@@ -258,7 +261,10 @@ export class MessageReader {
     for await (const { physicalOffset } of index.candidates(topic, key, begin, end, type)) {
       if (result.records.length >= most) break;
       const record = await this.recordAt(physicalOffset);
-      if (record !== undefined && hasKey(record, topic, key, type)) result.records.push(record);
+      if (record === undefined) continue;
+      this.keyReads++;
+      if (hasKey(record, topic, key, type)) result.records.push(record);
+      else this.keyStrangers++;
     }
     result.records.reverse();
     return result;

@@ -60,6 +60,8 @@ interface Move {
 
 export class Retention {
   readonly counts: RetentionCounts = { files: 0, forcedFiles: 0, queueFiles: 0, indexFiles: 0, lost: new Map() };
+  /** Why the last try left an expired file of the log on disk. */
+  obstacle: string | undefined;
   readonly #options: RetentionOptions;
   readonly #seldom: SeldomWarning;
   readonly #floors: RetentionFloor[] = [];
@@ -164,6 +166,7 @@ export class Retention {
     const requested = this.#requested > 0;
     if (requested) this.#requested--;
     if (this.#dying !== undefined && (clock.monotonic() < this.#dying.retryAt || !(await this.#endDying()))) return;
+    this.obstacle = undefined;
     const reason = requested || disk.probe() >= DiskLevel.EXPIRED || isTimeToDelete(config.deleteWhen, clock.now());
     if (!reason) return await this.#forecast();
     for (let n = 0; n < config.deleteFileBatchMax; n++) {
@@ -284,6 +287,7 @@ export class Retention {
       const needed = floor.needed(removal);
       if (needed <= 0) continue;
       if (!removal.forced) {
+        this.obstacle = `${needed} of its records are still needed by ${floor.name}`;
         this.#seldom.warn(
           `floor ${floor.name}`,
           `${where} is expired and stays: ${needed} are still needed by ${floor.name}`,
@@ -314,6 +318,7 @@ export class Retention {
     }
     const error = await new Promise<GantryError | undefined>((resolve) => fs.removeLater(file.path, resolve));
     if (error !== undefined) {
+      this.obstacle = error.message;
       dying.retryAt = clock.monotonic() + config.redeleteHangedFileInterval;
       this.#seldom.warn(
         'dying',

@@ -56,6 +56,10 @@ export class ReadCache {
     this.#maxBlocks = Math.max(4, Math.floor(budgetBytes / blockBytes));
   }
 
+  get size(): { bytes: number; limitBytes: number } {
+    return { bytes: this.#blocks.size * this.blockBytes, limitBytes: this.#maxBlocks * this.blockBytes };
+  }
+
   /**
    * Copies file bytes to `target[at...]`, and returns how many. Bytes below `limit` are final. If a block is missing,
    * it returns fewer than `length`, and calls `ready` once the block is cached or its read has failed.
