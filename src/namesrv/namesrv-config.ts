@@ -93,8 +93,8 @@ export class NamesrvSettings {
   /**
    * The settings of a name server and of its listening side, and all that were given, as `key=value` lines in alphabetical order.
    */
-  list(): string {
-    const own = new Set(NAMESRV_TABLES.filter((table) => OWN_PARTS.includes(table.part)).flatMap(keysOf));
+  list(parts: readonly string[] = OWN_PARTS): string {
+    const own = new Set(NAMESRV_TABLES.filter((table) => parts.includes(table.part)).flatMap(keysOf));
     const entries = this.#settings.entries().filter(([key]) => own.has(key) || this.#settings.isGiven(key));
     const all = { ...Object.fromEntries(entries), ...this.#shown };
     return Object.entries(all)
@@ -131,7 +131,7 @@ export class NamesrvSettings {
   }
 
   #change(key: string, text: string, before: Map<string, string>): void {
-    const old = this.config[key as keyof NamesrvConfig];
+    const old = this.#settings.knows(key) ? this.#settings.value(key) : undefined;
     const value = this.#settings.change(key, text, 'a command');
     before.set(key, String(old));
     if (Object.hasOwn(this.config, key)) (this.config as unknown as Record<string, unknown>)[key] = value;

@@ -1,6 +1,7 @@
 // The configuration tables of all roles. A door of its own, apart from common's, so that a library user does not load them.
 
 export { nearestName } from './nearest.ts';
+export { parsePeers } from './peers.ts';
 export { decodeProperties, editProperties, escapeValue, type PropertyEntry, parseProperties } from './properties.ts';
 export {
   BROKER_TABLES,

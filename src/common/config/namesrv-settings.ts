@@ -1,6 +1,6 @@
 // RocketMQ: NamesrvConfig, and ControllerConfig with JraftConfig, which a name server reads from the same file.
 
-import { honoured, later, moot, mustBeOff, type SettingTable } from './setting.ts';
+import { honoured, later, moot, must, type SettingTable } from './setting.ts';
 
 export const NAMESRV_SETTINGS: SettingTable = {
   part: 'name server',
@@ -103,18 +103,12 @@ export const NAMESRV_SETTINGS: SettingTable = {
       'Remove a topic from the routes of a broker that no longer names it when it registers. Leave it off if brokers use enableSingleTopicRegister.',
       { live: true },
     ),
-    later(
+    honoured(
       'enableControllerInNamesrv',
       'bool',
       false,
       '',
-      'Whether this name server also works as a controller, which chooses masters.',
-      {
-        ...mustBeOff(
-          'Gantry has no controller yet, and nobody would choose masters',
-          'set it to false if no broker needs a controller, or keep RocketMQ for this name server',
-        ),
-      },
+      'Also run a controller, which elects masters. It needs controllerDLegerPeers and controllerDLegerSelfId.',
     ),
     later(
       'clusterTest',
@@ -168,42 +162,69 @@ export const NAMESRV_SETTINGS: SettingTable = {
 export const CONTROLLER_SETTINGS: SettingTable = {
   part: 'controller',
   settings: [
-    later('controllerType', 'text', 'DLedger', '', 'How controllers agree on a leader: DLedger or jRaft.'),
-    later('controllerDLegerGroup', 'text', null, '', 'Name of the group of controllers.'),
-    later('controllerDLegerPeers', 'text', null, '', 'Names and addresses of all controllers.'),
-    later('controllerDLegerSelfId', 'text', null, '', 'Name of this controller in its group.'),
-    later('controllerStorePath', 'text', '', '', 'Directory in which the controller keeps its data.'),
-    later('mappedFileSize', 'int', 1_073_741_824, 'bytes', "Size of one file of the controller's log."),
-    later(
+    honoured(
+      'controllerType',
+      'text',
+      'DLedger',
+      '',
+      'Which settings describe the group of controllers: DLedger or jRaft. Gantry runs its own Raft for both.',
+      must((type) => type === 'DLedger' || type === 'jRaft', 'there is no such type', 'use DLedger or jRaft'),
+    ),
+    honoured('controllerDLegerGroup', 'text', null, '', 'Name of the group of controllers.'),
+    honoured(
+      'controllerDLegerPeers',
+      'text',
+      null,
+      '',
+      'Names and addresses of all controllers, as in n0-host:9878;n1-host:9878;n2-host:9878.',
+    ),
+    honoured('controllerDLegerSelfId', 'text', null, '', 'Name of this controller in its group.'),
+    honoured(
+      'controllerStorePath',
+      'text',
+      '',
+      '',
+      'Directory in which the controller keeps its log. Without a value it is DLedgerController or jRaftController in the home directory.',
+    ),
+    moot('mappedFileSize', 'int', 1_073_741_824, 'bytes', "Size of one file of the controller's log."),
+    moot(
       'electMasterMaxRetryCount',
       'int',
       3,
       'times',
       'How often the controller tries to choose a master before it gives up.',
     ),
-    later('enableElectUncleanMaster', 'bool', false, '', 'Whether a replica that lacks messages may become master.'),
-    later(
+    honoured(
+      'enableElectUncleanMaster',
+      'bool',
+      false,
+      '',
+      'If no replica in sync is alive, elect one that is not in sync. This loses acknowledged messages.',
+      { live: true },
+    ),
+    moot(
       'isProcessReadEvent',
       'bool',
       false,
       '',
       'Whether the controller also puts read requests through its replicated log.',
     ),
-    later(
+    moot(
       'processReadEvent',
       'bool',
       false,
       '',
       'Whether the controller also puts read requests through its replicated log. RocketMQ reads isProcessReadEvent under this name.',
     ),
-    later(
+    honoured(
       'notifyBrokerRoleChanged',
       'bool',
       true,
       '',
-      'Whether the controller tells brokers at once when their role changes.',
+      'Tell brokers of a new master at once. Otherwise they learn of it at their next poll.',
+      { live: true },
     ),
-    later(
+    moot(
       'scanInactiveMasterInterval',
       'long',
       5000,
@@ -256,31 +277,32 @@ export const CONTROLLER_SETTINGS: SettingTable = {
       '',
       'Metrics: whether counters are reported as the difference since the last report.',
     ),
-    later(
+    honoured(
       'jRaftElectionTimeoutMs',
       'int',
       1000,
       'ms',
-      'How long a controller with jRaft waits for its leader before a new election.',
+      'How long controllers wait for a silent leader before they elect another. It applies to both types.',
+      { min: 100 },
     ),
-    later(
+    moot(
       'jRaftScanWaitTimeoutMs',
       'int',
       1000,
       'ms',
       'How long a controller with jRaft waits for a search for silent brokers.',
     ),
-    later('jRaftSnapshotIntervalSecs', 'int', 3600, 's', 'Time between two snapshots of a controller with jRaft.'),
-    later('jRaftGroupId', 'text', 'jRaft-Controller', '', 'Name of the group of controllers with jRaft.'),
-    later('jRaftServerId', 'text', 'localhost:9880', '', 'Address of this controller in its jRaft group.'),
-    later(
+    moot('jRaftSnapshotIntervalSecs', 'int', 3600, 's', 'Time between two snapshots of a controller with jRaft.'),
+    honoured('jRaftGroupId', 'text', 'jRaft-Controller', '', 'Name of the group of controllers with jRaft.'),
+    honoured('jRaftServerId', 'text', 'localhost:9880', '', 'Address of this controller in its jRaft group.'),
+    honoured(
       'jRaftInitConf',
       'text',
       'localhost:9880,localhost:9881,localhost:9882',
       '',
       'Addresses of all controllers when the jRaft group first starts.',
     ),
-    later(
+    honoured(
       'jRaftControllerRPCAddr',
       'text',
       'localhost:9770,localhost:9771,localhost:9772',

@@ -206,8 +206,8 @@ test('a name server file has its own defaults and guards', () => {
   const settings = readNamesrvSettings({ file: { path: 'namesrv.conf', text: 'controllerType=jRaft' } });
   assert.equal(settings.value('listenPort'), 9876);
   assert.throws(
-    () => readNamesrvSettings({ file: { path: 'namesrv.conf', text: 'enableControllerInNamesrv=true' } }),
-    /is not supported: Gantry has no controller yet/,
+    () => readNamesrvSettings({ file: { path: 'namesrv.conf', text: 'controllerType=Paxos' } }),
+    /is not supported: there is no such type/,
   );
 });
 

@@ -1,0 +1,257 @@
+// A running controller: one port for brokers, mqadmin and the other controllers of its group.
+
+import type { Settings } from '../common/config/index.ts';
+import { type Clock, errorText, type Logger, type Random, type Timer, toJsonBytes } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import { NamesrvSettings } from '../namesrv/index.ts';
+import { type Envelope, firstSaved, type Saved } from '../raft/index.ts';
+import {
+  addressText,
+  type Channel,
+  RemotingClient,
+  RemotingServer,
+  type Request,
+  RequestCode,
+  ResponseCode,
+  splitAddress,
+  withBodyLimit,
+} from '../remoting/index.ts';
+import { listConfig, updateConfig } from './config-requests.ts';
+import { ControllerCore, type Decision } from './controller-core.ts';
+import { DecisionQueue } from './decision-queue.ts';
+import { ELECTION_TICKS, GroupMember, type StateMachine } from './group-member.ts';
+import { checkMembers, folderOf, type GroupPlan, planGroup } from './group-plan.ts';
+import type { ControllerMetadata } from './protocol.ts';
+import { RaftFile, readRaftFile } from './raft-file.ts';
+import { CONTROLLER_RAFT_MESSAGE, decodeRaftMessage } from './raft-wire.ts';
+import { masterHeaderOf, type ReplicaSet, syncStateSetOf } from './replica-set.ts';
+import { LEADER_REQUESTS, readHeartbeat } from './requests.ts';
+
+export interface ControllerOptions {
+  /** From `readNamesrvSettings`: a controller has the same file as a name server. */
+  readonly settings: Settings;
+  readonly storePath: string;
+  /** Address to listen on. Default: its own address in the list of peers. */
+  readonly host?: string | undefined;
+  readonly deps: { readonly fs: FileSystem; readonly clock: Clock; readonly logger: Logger; readonly random: Random };
+}
+
+const BODY_LIMIT = 1 << 20;
+/** With more than this unsent, messages to a peer are dropped. Raft sends them again. */
+const UNSENT_LIMIT = 1 << 20;
+const STOP_GRACE_MS = 1_000;
+
+export class Controller {
+  /** `host:port` for the `controllerAddr` of brokers. */
+  readonly address: string;
+  readonly #options: ControllerOptions;
+  readonly #plan: GroupPlan;
+  readonly #server: RemotingServer;
+  readonly #client: RemotingClient;
+  readonly #core: ControllerCore;
+  readonly #member: GroupMember;
+  readonly #queue: DecisionQueue;
+  /** The connection on which each peer has sent last. */
+  readonly #peerChannels = new Map<string, Channel>();
+  readonly #timer: Timer;
+  #stopped: Promise<void> | undefined;
+
+  /** @throws GantryError CONFIG_VALUE, STORE_DAMAGED, PORT_TAKEN, ADDRESS or IO. */
+  static async start(options: ControllerOptions): Promise<Controller> {
+    const { fs, clock, logger } = options.deps;
+    const plan = planGroup(options.settings);
+    const folder = folderOf(options.storePath, plan);
+    const { host, port } = splitAddress(plan.peers[plan.selfId]!);
+    const server = new RemotingServer({ clock, logger });
+    const bound = await server.listen(options.host ?? host, port);
+    try {
+      const peers = { ...plan.peers, [plan.selfId]: addressText(host, bound) };
+      const saved = readRaftFile(fs, folder, logger) ?? firstSaved(peers, '[]');
+      checkMembers(plan, saved.entries.findLast((entry) => entry.members)?.members ?? saved.snapshot.members, logger);
+      const controller = new Controller(options, { ...plan, peers }, server, saved, new RaftFile(fs, folder, saved));
+      await controller.#member.catchUp();
+      return controller;
+    } catch (error) {
+      await server.close(0);
+      throw error;
+    }
+  }
+
+  private constructor(
+    options: ControllerOptions,
+    plan: GroupPlan,
+    server: RemotingServer,
+    saved: Saved,
+    file: RaftFile,
+  ) {
+    const { settings } = options;
+    const { clock, logger, random } = options.deps;
+    const rules = {
+      get enableElectUncleanMaster() {
+        return settings.value('enableElectUncleanMaster') === true;
+      },
+    };
+    this.address = plan.peers[plan.selfId]!;
+    this.#options = options;
+    this.#plan = plan;
+    this.#server = server;
+    this.#client = new RemotingClient({ clock, logger, connectTimeoutMs: 1_000 });
+    this.#core = new ControllerCore(rules, clock);
+    const send = (envelope: Envelope) => this.#sendToPeer(envelope);
+    this.#member = new GroupMember({
+      id: plan.selfId,
+      saved,
+      file,
+      machine: machineOf(this.#core),
+      random,
+      logger,
+      send,
+    });
+    this.#queue = new DecisionQueue(this.#core, this.#member, (set) => this.#announceMaster(set));
+    this.#timer = this.#startTicks(settings.number('jRaftElectionTimeoutMs') / ELECTION_TICKS);
+    this.#serveBrokersAndPeers();
+    this.#serveConfig();
+  }
+
+  get metadata(): ControllerMetadata {
+    const { leader, isLeader, members } = this.#member;
+    const peers = Object.keys(members).map((id) => `${id}:${this.#addressOf(id)};`);
+    const controllerLeaderAddress = leader === undefined ? undefined : this.#addressOf(leader);
+    return {
+      group: this.#plan.group,
+      controllerLeaderId: leader,
+      controllerLeaderAddress,
+      isLeader,
+      peers: peers.join(''),
+    };
+  }
+
+  stop(): Promise<void> {
+    this.#stopped ??= this.#stop();
+    return this.#stopped;
+  }
+
+  async #stop(): Promise<void> {
+    this.#timer.cancel();
+    // First, or the closing connections would look like dying masters.
+    await this.#member.close();
+    await Promise.all([this.#server.close(STOP_GRACE_MS), this.#client.close()]);
+  }
+
+  #startTicks(tickMs: number): Timer {
+    const { clock } = this.#options.deps;
+    let last = clock.monotonic();
+    return clock.every(tickMs, () => {
+      const late = clock.monotonic() - last - tickMs;
+      last = clock.monotonic();
+      if (late > tickMs) this.#core.liveness.paused(late);
+      this.#core.liveness.forgetDead();
+      this.#member.tick();
+      this.#queue.replaceDeadMasters();
+    });
+  }
+
+  #serveBrokersAndPeers(): void {
+    const server = this.#server;
+    for (const [code, read] of Object.entries(LEADER_REQUESTS)) {
+      this.#serve(Number(code), (request) => this.#queue.decide(read(request)));
+    }
+    server.register(RequestCode.CONTROLLER_GET_METADATA_INFO, (request) => {
+      request.respond(ResponseCode.SUCCESS, null, this.metadata);
+    });
+    server.register(RequestCode.BROKER_HEARTBEAT, (request) => {
+      const isBack = this.#core.liveness.heartbeat(readHeartbeat(request.header), request.channel.id);
+      request.respond(ResponseCode.SUCCESS);
+      if (isBack) this.#queue.replaceDeadMasters();
+    });
+    server.register(CONTROLLER_RAFT_MESSAGE, (request) => this.#receiveFromPeer(request));
+    server.onDisconnect((channel) => this.#disconnected(channel));
+  }
+
+  #serveConfig(): void {
+    const { fs, logger } = this.#options.deps;
+    const settings = new NamesrvSettings(this.#options.settings, fs, logger);
+    const isReachable = (address: string) => this.#client.connect(address).then(Boolean, () => false);
+    this.#server.register(RequestCode.GET_CONTROLLER_CONFIG, (request) => {
+      request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(listConfig(settings, this.#member)));
+    });
+    this.#serve(RequestCode.UPDATE_CONTROLLER_CONFIG, (request) =>
+      updateConfig(Buffer.from(request.bodyCopy()).toString(), settings, this.#member, isReachable),
+    );
+  }
+
+  #serve(requestCode: number, decide: (request: Request) => Promise<Decision>): void {
+    const handle = (request: Request): void => {
+      const decided = decide(request);
+      const responder = request.defer();
+      decided.then(
+        ({ code, remark, header, body }) => responder.respond(code, remark, header, body && toJsonBytes(body)),
+        (error) => responder.respond(ResponseCode.SYSTEM_ERROR, errorText(error)),
+      );
+    };
+    this.#server.register(requestCode, withBodyLimit(handle, BODY_LIMIT));
+  }
+
+  #disconnected(channel: Channel): void {
+    for (const [id, peerChannel] of this.#peerChannels) {
+      if (peerChannel !== channel) continue;
+      this.#peerChannels.delete(id);
+      this.#member.suspect(id);
+    }
+    this.#core.liveness.disconnected(channel.id);
+    this.#queue.replaceDeadMasters();
+  }
+
+  #receiveFromPeer(request: Request): void {
+    const { header, channel } = request;
+    const { group, selfId } = this.#plan;
+    const from = header.required('from');
+    request.respond(ResponseCode.SUCCESS);
+    if (header.get('group') !== group || header.get('to') !== selfId || from === selfId) {
+      channel.close(`its Raft message is not for ${selfId} of the group ${group}`);
+    } else if (this.#addressOf(from) !== undefined) {
+      this.#member.receive(from, decodeRaftMessage(request.bodyCopy()));
+      this.#peerChannels.set(from, channel);
+    }
+  }
+
+  #sendToPeer({ from, to, message }: Envelope): void {
+    const address = this.#addressOf(to);
+    if (address === undefined || (this.#client.channel(address)?.unsentBytes ?? 0) > UNSENT_LIMIT) return;
+    this.#client
+      .invokeOneway(address, CONTROLLER_RAFT_MESSAGE, { group: this.#plan.group, from, to }, toJsonBytes(message))
+      .catch((error) => this.#options.deps.logger.debug(`controller ${to}: ${errorText(error)}`));
+  }
+
+  /** The settings come first, so that a member can move to another address. */
+  #addressOf(id: string): string | undefined {
+    const { peers } = this.#plan;
+    const known = Object.hasOwn(peers, id) ? peers : this.#member.members;
+    return Object.hasOwn(known, id) ? known[id] : undefined;
+  }
+
+  #announceMaster(set: ReplicaSet): void {
+    const { logger } = this.#options.deps;
+    const { brokerName, masterBrokerId, masterEpoch } = set;
+    if (masterBrokerId === undefined) {
+      logger.warn(`${brokerName} has no master until one of the brokers [${set.syncStateSet}] is back`);
+      return;
+    }
+    const header = masterHeaderOf(set);
+    logger.info(`${brokerName}: broker ${masterBrokerId} at ${header.masterAddress} is master in epoch ${masterEpoch}`);
+    if (this.#options.settings.value('notifyBrokerRoleChanged') !== true) return;
+    for (const { address } of set.replicas.filter(({ id }) => this.#core.liveness.isAlive(brokerName, id))) {
+      this.#client
+        .invokeOneway(address, RequestCode.NOTIFY_BROKER_ROLE_CHANGED, header, toJsonBytes(syncStateSetOf(set)))
+        .catch((error) => logger.warn(`${address} learns of its master at its next poll: ${errorText(error)}`));
+    }
+  }
+}
+
+function machineOf(core: ControllerCore): StateMachine {
+  return {
+    apply: (command) => core.apply(JSON.parse(command)),
+    restore: (state) => core.restore(JSON.parse(state)),
+    snapshot: () => JSON.stringify([...core.sets.values()]),
+  };
+}

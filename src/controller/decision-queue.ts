@@ -1,0 +1,63 @@
+// Makes the leader's decisions one after the other, each on a state that holds all earlier ones.
+
+import { errorText } from '../common/index.ts';
+import { ResponseCode } from '../remoting/index.ts';
+import { type ControllerCore, type Decision, refusal } from './controller-core.ts';
+import type { GroupMember } from './group-member.ts';
+import type { ReplicaSet } from './replica-set.ts';
+import type { Decide } from './requests.ts';
+
+const MAX_WAITING = 10_000;
+
+export const NOT_LEADER: Decision = refusal('CONTROLLER_NOT_LEADER', 'this controller is not the leader of its group');
+
+export class DecisionQueue {
+  readonly #core: ControllerCore;
+  readonly #member: GroupMember;
+  readonly #masterChanged: (set: ReplicaSet) => void;
+  readonly #failovers = new Set<string>();
+  #last: Promise<unknown> = Promise.resolve();
+  #waiting = 0;
+
+  constructor(core: ControllerCore, member: GroupMember, masterChanged: (set: ReplicaSet) => void) {
+    this.#core = core;
+    this.#member = member;
+    this.#masterChanged = masterChanged;
+  }
+
+  /** Resolves once a majority has the decision on disk. Never rejects. */
+  async decide(decide: Decide): Promise<Decision> {
+    if (this.#waiting >= MAX_WAITING) return refusal('SYSTEM_BUSY', `${MAX_WAITING} requests wait already`);
+    this.#waiting++;
+    const decided = this.#last
+      .then(() => this.#run(decide))
+      .catch((error) => refusal('SYSTEM_ERROR', errorText(error)))
+      .finally(() => this.#waiting--);
+    this.#last = decided;
+    return decided;
+  }
+
+  /** Begins an election in each replica set that needs one. */
+  replaceDeadMasters(): void {
+    if (!this.#member.isLeader) return;
+    for (const name of this.#core.sets.keys()) {
+      if (this.#failovers.has(name) || this.#core.failover(name) === undefined) continue;
+      this.#failovers.add(name);
+      const decided = this.decide((core) => ({ code: ResponseCode.SUCCESS, change: core.failover(name) }));
+      void decided.then(() => this.#failovers.delete(name));
+    }
+  }
+
+  async #run(decide: Decide): Promise<Decision> {
+    if (!(await this.#member.catchUp())) return NOT_LEADER;
+    const decision = decide(this.#core);
+    if (decision.change === undefined) return decision;
+    const { brokerName, set } = decision.change;
+    const epochBefore = this.#core.sets.get(brokerName)?.masterEpoch ?? 0;
+    if (!(await this.#member.commit(JSON.stringify(decision.change)))) {
+      return refusal('SYSTEM_ERROR', 'this controller lost the lead; the change may or may not take effect');
+    }
+    if (set !== undefined && set.masterEpoch > epochBefore) this.#masterChanged(set);
+    return decision;
+  }
+}

@@ -1,0 +1,160 @@
+// Runs a RaftNode with a file and a network, and turns its output into promises.
+
+import { errorText, type Logger, type Random } from '../common/index.ts';
+import {
+  type Entry,
+  type Envelope,
+  type Members,
+  type Message,
+  RaftNode,
+  type Saved,
+  type Write,
+} from '../raft/index.ts';
+import type { RaftFile } from './raft-file.ts';
+
+export interface StateMachine {
+  apply(command: string): void;
+  restore(state: string): void;
+  snapshot(): string;
+}
+
+export interface GroupMemberOptions {
+  readonly id: string;
+  readonly saved: Saved;
+  readonly file: RaftFile;
+  readonly machine: StateMachine;
+  readonly random: Random;
+  readonly logger: Logger;
+  send(envelope: Envelope): void;
+}
+
+export const ELECTION_TICKS = 10;
+const ENTRIES_PER_APPEND = 64;
+const ENTRIES_PER_SNAPSHOT = 1_000;
+
+interface Waiter {
+  readonly term: number;
+  isDone(confirmedRead: number): boolean;
+  resolve(done: boolean): void;
+}
+
+export class GroupMember {
+  readonly #node: RaftNode;
+  readonly #options: GroupMemberOptions;
+  readonly #waiters = new Set<Waiter>();
+  #writing: Promise<void> | undefined;
+  #announced = 0;
+  #ended = false;
+
+  constructor(options: GroupMemberOptions) {
+    const { id, random, saved } = options;
+    this.#options = options;
+    this.#node = new RaftNode(
+      { id, random, electionTicks: ELECTION_TICKS, entriesPerAppend: ENTRIES_PER_APPEND },
+      saved,
+    );
+    if (Object.keys(this.members).length === 1) this.#node.election.campaign(true);
+    this.#drain();
+  }
+
+  get members(): Members {
+    return this.#node.members;
+  }
+
+  get leader(): string | undefined {
+    return this.#ended ? undefined : this.#node.election.leader;
+  }
+
+  get isLeader(): boolean {
+    return this.leader === this.#options.id;
+  }
+
+  tick(): void {
+    if (this.#ended) return;
+    this.#node.tick();
+    this.#drain();
+  }
+
+  receive(from: string, message: Message): void {
+    if (this.#ended) return;
+    this.#node.receive(from, message);
+    this.#drain();
+  }
+
+  suspect(id: string): void {
+    this.#node.election.suspect(id);
+  }
+
+  /** True once the state holds all that was committed before this call. False if this member does not lead. */
+  async catchUp(): Promise<boolean> {
+    const read = this.isLeader ? this.#node.startRead() : undefined;
+    return read !== undefined && this.#until((confirmed) => confirmed >= read);
+  }
+
+  /** True once the command is applied. After false, the next leader may still commit it. */
+  commit(command: string): Promise<boolean> {
+    return this.#untilCommitted(this.#node.propose(command));
+  }
+
+  changeMembers(members: Members): Promise<boolean> {
+    return this.#untilCommitted(this.#node.changeMembers(members));
+  }
+
+  async close(): Promise<void> {
+    this.#end();
+    await this.#writing;
+    this.#options.file.close();
+  }
+
+  async #untilCommitted(entry: Entry | undefined): Promise<boolean> {
+    return entry !== undefined && !this.#ended && this.#until(() => this.#node.log.commit >= entry.index);
+  }
+
+  #until(isDone: Waiter['isDone']): Promise<boolean> {
+    return new Promise((resolve) => {
+      this.#waiters.add({ term: this.#node.election.term, isDone, resolve });
+      this.#drain();
+    });
+  }
+
+  #drain(): void {
+    if (this.#ended) return;
+    const { machine, send, logger } = this.#options;
+    const { log, election } = this.#node;
+    const { write, messages, restore, committed, confirmedRead } = this.#node.takeOutput();
+    for (const envelope of messages) send(envelope);
+    if (restore !== undefined) machine.restore(restore.state);
+    for (const { command } of committed) if (command !== undefined) machine.apply(command);
+    if (log.commit - log.snapshot.index >= ENTRIES_PER_SNAPSHOT) this.#node.compact(machine.snapshot());
+    for (const waiter of this.#waiters) {
+      const done = waiter.term === election.term && waiter.isDone(confirmedRead);
+      if (!done && this.isLeader) continue;
+      this.#waiters.delete(waiter);
+      waiter.resolve(done);
+    }
+    if (election.leader !== undefined && this.#announced < election.term) {
+      this.#announced = election.term;
+      logger.info(`controller ${election.leader} leads in term ${election.term}`);
+    }
+    if (write !== undefined) this.#writing = this.#write(write);
+  }
+
+  async #write(write: Write): Promise<void> {
+    const { file, logger } = this.#options;
+    try {
+      await new Promise<void>((resolve, reject) => file.write(write, (error) => (error ? reject(error) : resolve())));
+      this.#node.written();
+      this.#drain();
+    } catch (error) {
+      // After a failed sync nobody knows what the file holds.
+      logger.error(`the controller cannot save its log, and decides nothing until a restart: ${errorText(error)}`);
+      this.#end();
+    }
+  }
+
+  #end(): void {
+    this.#ended = true;
+    for (const waiter of this.#waiters) waiter.resolve(false);
+    this.#waiters.clear();
+  }
+}

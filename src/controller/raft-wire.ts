@@ -1,0 +1,66 @@
+// Raft messages between Gantry's controllers: one-way requests with a JSON body (docs/formats/controller.md).
+
+import { GantryError } from '../common/index.ts';
+import type { Append, Message } from '../raft/index.ts';
+
+/** Gantry's own request code. */
+export const CONTROLLER_RAFT_MESSAGE = 32_100;
+
+type Check = (value: unknown) => boolean;
+
+const count: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
+const text: Check = (value) => typeof value === 'string';
+const flag: Check = (value) => typeof value === 'boolean';
+const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
+const members: Check = (value) => isObject(value) && Object.keys(value).length > 0 && Object.values(value).every(text);
+
+function optional(check: Check): Check {
+  return (value) => value === undefined || check(value);
+}
+
+function list(check: Check): Check {
+  return (value) => Array.isArray(value) && value.every(check);
+}
+
+function fields(checks: Record<string, Check>): Check {
+  return (value) => isObject(value) && Object.entries(checks).every(([name, check]) => check(value[name]));
+}
+
+function json(check: Check): Check {
+  return (value) => typeof value === 'string' && check(JSON.parse(value));
+}
+
+const replicaSet = fields({
+  clusterName: text,
+  brokerName: text,
+  replicas: list(fields({ id: count, address: text, registerCheckCode: text })),
+  nextBrokerId: count,
+  masterBrokerId: optional(count),
+  masterEpoch: count,
+  syncStateSet: list(count),
+  syncStateSetEpoch: count,
+});
+const command = json(fields({ brokerName: text, set: optional(replicaSet) }));
+const entry = fields({ index: count, term: count, command: optional(command), members: optional(members) });
+
+const SHAPES: Record<Message['type'], Check> = {
+  vote: fields({ pre: flag, lastIndex: count, lastTerm: count }),
+  voted: fields({ pre: flag, granted: flag }),
+  append: fields({ prevIndex: count, prevTerm: count, entries: list(entry), commit: count, read: count }),
+  accepted: fields({ index: count, read: count }),
+  rejected: fields({ prevIndex: count, hintIndex: count, hintTerm: count }),
+  snapshot: fields({ snapshot: fields({ index: count, term: count, members, state: json(list(replicaSet)) }) }),
+  'take-over': isObject,
+};
+
+/** Checks commands too: one that cannot be applied would stay in the log for good. @throws for any other body. */
+export function decodeRaftMessage(body: Uint8Array): Message {
+  const message: Message = JSON.parse(Buffer.from(body).toString());
+  const isKnown = fields({ term: count, type: text })(message) && Object.hasOwn(SHAPES, message.type);
+  if (isKnown && SHAPES[message.type](message) && (message.type !== 'append' || isGapless(message))) return message;
+  throw new GantryError('BODY', 'the body is not a Raft message');
+}
+
+function isGapless({ prevIndex, entries }: Append): boolean {
+  return entries.every(({ index }, at) => index === prevIndex + 1 + at);
+}

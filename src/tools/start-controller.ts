@@ -1,0 +1,68 @@
+// Starts a controller, by itself or inside a name server.
+
+import { homedir } from 'node:os';
+import { resolve } from 'node:path';
+import { type Override, readNamesrvSettings, type Settings } from '../common/config/index.ts';
+import { GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
+import { makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
+import { formatAddress } from './advertised-address.ts';
+import { readSettingsFile, type ServerOptions } from './server-settings.ts';
+import { lockStore } from './store-lock.ts';
+
+export interface ControllerCommandOptions extends ServerOptions {
+  store?: string;
+}
+
+type Undo = { push(step: () => Promise<void> | void): void };
+
+/** Without a file, the controller is a group of one on this machine. @throws as `readNamesrvSettings`. */
+export function controllerSettings({ configFile, host, port, store, strict }: ControllerCommandOptions): Settings {
+  const overrides: Override[] = [];
+  const add = (key: string, value: string | undefined, from: string) => value && overrides.push({ key, value, from });
+  if (configFile === undefined) {
+    if (host === '0.0.0.0' || host === '::') {
+      throw new GantryError(
+        'CONFIG_VALUE',
+        `--host ${host}: brokers are told this address, so name one that they reach`,
+      );
+    }
+    add('controllerDLegerPeers', `n0-${formatAddress(host ?? '127.0.0.1', Number(port ?? 9878))}`, '--host and --port');
+    add('controllerDLegerSelfId', 'n0', 'the default');
+    add('controllerStorePath', store ?? './gantry-controller', '--store');
+  } else {
+    if (port !== undefined)
+      throw new GantryError('CONFIG_VALUE', `--port: set it in the list of peers in ${configFile}`);
+    add('bindAddress', host, '--host');
+    add('controllerStorePath', store, '--store');
+  }
+  const file = configFile === undefined ? undefined : readSettingsFile(configFile);
+  return readNamesrvSettings({ file, overrides, strict: strict ?? false });
+}
+
+/** Returns the controller's address. */
+export async function openController(settings: Settings, running: Undo, logger: Logger): Promise<string> {
+  const { Controller, folderOf, planGroup } = await import('../controller/index.ts');
+  const fallback = `${homedir()}/${settings.text('controllerType')}Controller`;
+  const storePath = resolve(settings.text('controllerStorePath') ?? fallback);
+  const folder = folderOf(storePath, planGroup(settings));
+  makeDirectoryDurably(nodeFileSystem, folder);
+  const lock = lockStore(folder);
+  running.push(() => lock.release(false));
+  const controller = await Controller.start({
+    settings,
+    storePath,
+    host: settings.isGiven('bindAddress') ? settings.text('bindAddress') : undefined,
+    deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger },
+  });
+  running.push(() => controller.stop());
+  return controller.address;
+}
+
+/** Starts the controller that a name server's settings ask for, if they do. */
+export async function openEmbeddedController(
+  settings: Settings,
+  running: Undo,
+  logger: Logger,
+): Promise<string | undefined> {
+  return settings.value('enableControllerInNamesrv') === true ? openController(settings, running, logger) : undefined;
+}
