@@ -20,6 +20,7 @@ export interface ServerFacts {
   readonly seconds: number;
   /** host:port of the name server in this process. */
   readonly namesrv: string | undefined;
+  readonly controller?: string | undefined;
   readonly broker: BrokerFacts | undefined;
   /** host:port for gRPC clients. */
   readonly grpc?: string | undefined;
@@ -31,6 +32,7 @@ export function banner(facts: ServerFacts): string {
   const lines = [`Gantry ${facts.version} is ready after ${facts.seconds.toFixed(2)} s`];
   const add = (label: string, text: string): void => void lines.push(`  ${label.padEnd(14)}${text}`);
   if (namesrv !== undefined) add('name server', namesrv);
+  if (facts.controller !== undefined) add('controller', facts.controller);
   if (broker !== undefined) {
     add('broker', `${broker.name} in ${broker.cluster}, listening on ${broker.listening}`);
     add('clients', `connect to ${broker.advertised}, ${broker.address.why}`);
@@ -43,13 +45,24 @@ export function banner(facts: ServerFacts): string {
 }
 
 /** The same for a program that has started the server, as one line of JSON. */
-export function readyLine({ version, namesrv, broker, grpc }: ServerFacts): string {
+export function readyLine({ version, controller, namesrv, broker, grpc }: ServerFacts): string {
   const { advertised, store } = broker ?? {};
-  const facts = { version, pid: process.pid, namesrvAddr: namesrv, brokerAddr: advertised, grpcAddr: grpc, store };
+  const facts = {
+    version,
+    pid: process.pid,
+    namesrvAddr: namesrv,
+    controllerAddr: controller,
+    brokerAddr: advertised,
+    grpcAddr: grpc,
+    store,
+  };
   return `${JSON.stringify(facts)}\n`;
 }
 
-function suggestion({ namesrv, broker, grpc }: ServerFacts): string {
+function suggestion({ controller, namesrv, broker, grpc }: ServerFacts): string {
+  if (controller !== undefined && namesrv === undefined) {
+    return `brokers with enableControllerMode=true and controllerAddr=${controller}`;
+  }
   if (grpc !== undefined && broker === undefined)
     return 'a producer of rocketmq-client-nodejs, with this address as its endpoints';
   if (broker === undefined) return `npx gantry broker -n ${namesrv}`;

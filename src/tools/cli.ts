@@ -4,6 +4,7 @@ import { Command, CommanderError } from 'commander';
 import { addBroker } from './commands/broker.ts';
 import { addConfig } from './commands/config.ts';
 import { addConsume } from './commands/consume.ts';
+import { addController } from './commands/controller.ts';
 import type { Ends } from './commands/frame.ts';
 import { addHelp } from './commands/help.ts';
 import { addNamesrv } from './commands/namesrv.ts';
@@ -22,6 +23,7 @@ const COMMANDS: ReadonlyArray<(program: Command, ends: Ends) => void> = [
   addNamesrv,
   addBroker,
   addProxy,
+  addController,
   addProduce,
   addConsume,
   addTransactions,

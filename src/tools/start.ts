@@ -17,7 +17,7 @@ import {
   localAddresses,
   resolveHost,
 } from './advertised-address.ts';
-import { type BrokerFacts, banner, readyLine } from './banner.ts';
+import { type BrokerFacts, banner, readyLine, type ServerFacts } from './banner.ts';
 import { ExitCode } from './exit.ts';
 import { npmGone } from './npm-parent.ts';
 import { packageVersion } from './package-version.ts';
@@ -37,6 +37,12 @@ import {
   storeDirectory,
 } from './server-settings.ts';
 import { untilSignal } from './signals.ts';
+import {
+  type ControllerCommandOptions,
+  controllerSettings,
+  openController,
+  openEmbeddedController,
+} from './start-controller.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
 import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
 import { lockStore } from './store-lock.ts';
@@ -83,13 +89,14 @@ export async function start(options: StartOptions, environment: Environment): Pr
     const undoStore = takeStore(plan.store, running);
     const nameServer = await openNameServer({ settings: namesrv, host: namesrvHost, kvConfigPath, logger });
     running.push(() => nameServer.stop());
+    const controller = await openEmbeddedController(namesrv, running, logger);
     const own = nameServer.address;
     const others = namesrvAddresses(settings).filter((address) => address !== own);
     const { broker, facts } = await openBroker(plan, [own, ...others], running, logger);
     undoStore.keep();
     const withoutFiles = settings.file === undefined && proxy.file === undefined;
     const grpc = await openLocalProxy(proxy, host, broker, withoutFiles, running, logger);
-    return { namesrv: own, broker: { ...facts, namesrvAddrs: others }, grpc };
+    return { namesrv: own, controller, broker: { ...facts, namesrvAddrs: others }, grpc };
   });
 }
 
@@ -122,7 +129,17 @@ export async function startNamesrv(options: ServerOptions): Promise<number> {
   return run(options, [settings], async (running, logger) => {
     const nameServer = await openNameServer({ settings, host, kvConfigPath, logger });
     running.push(() => nameServer.stop());
-    return { namesrv: nameServer.address, broker: undefined };
+    const controller = await openEmbeddedController(settings, running, logger);
+    return { namesrv: nameServer.address, controller, broker: undefined };
+  });
+}
+
+/** gantry controller. */
+export async function startController(options: ControllerCommandOptions): Promise<number> {
+  const settings = controllerSettings(options);
+  if (printed(settings, options)) return ExitCode.OK;
+  return run(options, [settings], async (running, logger) => {
+    return { namesrv: undefined, broker: undefined, controller: await openController(settings, running, logger) };
   });
 }
 
@@ -311,7 +328,7 @@ function printBanner(text: string): void {
   }
 }
 
-type Opened = { namesrv: string | undefined; broker: BrokerFacts | undefined; grpc?: string | undefined };
+type Opened = Omit<ServerFacts, 'version' | 'seconds'>;
 
 /** Opens servers, prints the banner, waits for a signal, and stops in order. */
 async function run(
