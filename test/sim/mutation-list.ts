@@ -2,6 +2,8 @@
 // code, each of which must be there exactly once: production code carries no switch for it, and a mutation whose place has changed is
 // found out at once.
 
+import { RAFT_MUTATIONS } from './raft/mutation-list.ts';
+
 export interface Change {
   /** File below `src`, as compiled. */
   file: string;
@@ -15,7 +17,7 @@ export interface Mutation {
   name: string;
   changes: readonly Change[];
   /** Which histories are to notice; default: those of the engine. */
-  histories?: '--pop';
+  histories?: `--${string}`;
   /** The first of the seeds, where what it takes is rare among the first; default 0. */
   from?: number;
 }
@@ -231,4 +233,5 @@ export const MUTATIONS: readonly Mutation[] = [
     histories: '--pop',
     changes: [{ file: 'broker/pop/pop-queue.js', find: 'ranges[done].logEnd <= flushed', replace: 'true' }],
   },
+  ...RAFT_MUTATIONS,
 ];

@@ -1,7 +1,8 @@
 // Runs many simulated histories: `npm run sim -- --seeds 10000 --from 0`, or replays one: `npm run sim -- --seed 17`, which tells
 // each event. `--flush SYNC_FLUSH` or `ASYNC_FLUSH` instead of what the seed draws; `--segments mapped` (or another name in SEGMENTS).
 // `--damage refuse`, `cut` or `skip`: bits of durable records flip, too (implies --plain). `--kinds`: histories of all kinds of queues
-// instead, `--pop`: of pops, `--compaction`: of a compaction topic. Ends with exit code 1 if any seed fails, after naming each.
+// instead, `--pop`: of pops, `--compaction`: of a compaction topic, `--raft`: of a Raft group.
+// Ends with exit code 1 if any seed fails, after naming each.
 
 import { parseArgs } from 'node:util';
 import { runCompactionHistory } from './compaction-history.ts';
@@ -9,6 +10,7 @@ import { type HistoryOptions, SEGMENTS, type SegmentsUnderTest } from './history
 import { runKindsHistory } from './kinds-history.ts';
 import { runPopHistory } from './pop-history.ts';
 import { runHistory } from './power-cut.ts';
+import { runRaftHistory } from './raft/history.ts';
 
 const { values } = parseArgs({
   options: {
@@ -20,6 +22,7 @@ const { values } = parseArgs({
     kinds: { type: 'boolean', default: false },
     plain: { type: 'boolean', default: false },
     pop: { type: 'boolean', default: false },
+    raft: { type: 'boolean', default: false },
     'first-failure': { type: 'boolean', default: false },
     damage: { type: 'string' },
     segments: { type: 'string', default: 'buffered' },
@@ -47,8 +50,9 @@ const flags =
   (damage === undefined ? '' : ` --damage ${damage}`) +
   (segments === 'buffered' ? '' : ` --segments ${segments}`) +
   `${options.syncLies ? ' --sync-lies' : ''}${options.plain ? ' --plain' : ''}${options.retention ? ' --retention' : ''}` +
-  `${values.kinds ? ' --kinds' : ''}${values.pop ? ' --pop' : ''}${values.compaction ? ' --compaction' : ''}`;
+  (['kinds', 'pop', 'compaction', 'raft'] as const).map((kind) => (values[kind] ? ` --${kind}` : '')).join('');
 const run = async (seed: number, more: HistoryOptions): Promise<object> => {
+  if (values.raft) return runRaftHistory(seed, more.trace);
   if (values.kinds) return await runKindsHistory(seed);
   if (values.compaction) return await runCompactionHistory(seed, more);
   return values.pop ? await runPopHistory(seed, more) : await runHistory(seed, more);
