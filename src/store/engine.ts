@@ -16,6 +16,7 @@ import { MessageAppender, PutGuard, StageTimes } from './put/index.ts';
 import { MessageReader } from './read/message-reader.ts';
 import { markBoot } from './recovery/boot.ts';
 import type { TruncationOptions } from './recovery/truncation.ts';
+import { ReplicaState } from './replication/replica-state.ts';
 import { Retention, TopicDeletion } from './retention/index.ts';
 import { segmentMemory, warmFiles } from './segment/index.ts';
 import { Turns } from './turns.ts';
@@ -43,6 +44,7 @@ export class Engine {
   readonly times: StageTimes;
   readonly log: CommitLog;
   readonly acks: AckQueue;
+  readonly replicas: ReplicaState;
   /** The transient store pool, in which appended messages wait to be written; undefined: it is turned off. */
   readonly pool: PoolCommit | undefined;
   /** Runs the syncs that senders wait for; undefined with ASYNC_FLUSH. */
@@ -64,6 +66,7 @@ export class Engine {
     const { config, fs, clock, logger, kinds, checkpoint, dispatcher, index } = parts;
     this.#parts = parts;
     this.times = new StageTimes(clock);
+    this.replicas = new ReplicaState(config.enableControllerMode, parts.report.end);
     this.acks = new AckQueue(clock, config);
     this.lane = config.flushDiskType === 'SYNC_FLUSH' ? fs.openSyncLane(logger) : undefined;
     this.log = this.#openLog(parts);
@@ -84,7 +87,15 @@ export class Engine {
       config,
       storedBytes: () => storedBytes(this.log, kinds, index),
     });
-    this.guard = new PutGuard({ clock, config, log: this.log, disk: this.disk, dispatcher, pool: this.pool });
+    this.guard = new PutGuard({
+      clock,
+      config,
+      log: this.log,
+      disk: this.disk,
+      dispatcher,
+      pool: this.pool,
+      replicas: this.replicas,
+    });
     this.appender.refuseLight(this.guard.deleting);
     this.derived = this.#derivedFlush(parts);
     this.turns = this.#makeTurns(parts);
@@ -173,6 +184,7 @@ export class Engine {
       checkpoint,
       deleted,
       dispatcher,
+      replicas: this.replicas,
       mostLookedAt: config.gantryQueuesLookedAt,
       vouched,
       onVouched: () => this.turns.committedLater(),
@@ -197,6 +209,7 @@ export class Engine {
       kinds,
       derived,
       checkpoint,
+      replicas: this.replicas,
     });
   }
 
@@ -231,6 +244,7 @@ export class Engine {
       deleted,
       dispatcher,
       acks,
+      replicas: this.replicas,
       onCut: (offset) => this.#tellCut(offset, 'the log was cut'),
     };
   }

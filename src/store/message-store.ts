@@ -29,6 +29,7 @@ import type { DeletedTopics } from './recovery/deleted-topics.ts';
 import type { RecoveryReport } from './recovery/report.ts';
 import { scanSince } from './recovery/scan-since.ts';
 import { truncate } from './recovery/truncation.ts';
+import { Replication } from './replication/replication.ts';
 import type { Retention } from './retention/index.ts';
 import type { Ready } from './segment/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
@@ -55,6 +56,8 @@ export class MessageStore {
   readonly retention: Retention;
   /** How long appends, syncs, dispatch and waking take. */
   readonly times: StageTimes;
+  /** The confirm offset, and what else masters and slaves need. */
+  readonly replication: Replication;
 
   /** The logs of topics that are compacted by key; undefined if enableCompaction is off. */
   readonly compaction: CompactionStore | undefined;
@@ -82,6 +85,7 @@ export class MessageStore {
     this.recovery = parts.report;
     this.retention = engine.retention;
     this.times = engine.times;
+    this.replication = new Replication(parts, engine);
     this.compaction = engine.compaction;
     this.#engine = engine;
     this.#clock = parts.clock;
@@ -267,11 +271,11 @@ export class MessageStore {
   }
 
   /**
-   * Tells `target` when everything below `offset` is written; with SYNC_FLUSH and `flush`, when it is synced. With `replicas`, so
-   * many of them must have it, too. Offsets must not fall from call to call.
+   * Tells `target` when everything below `offset` is written. With `flush` it must also be synced (under SYNC_FLUSH)
+   * and on the replicas that are needed. Offsets must not fall from call to call.
    */
-  park(offset: number, flush: boolean, target: AckTarget, replicas = 0): void {
-    this.#acks.park(offset, flush && this.#syncFlush, target, replicas);
+  park(offset: number, flush: boolean, target: AckTarget): void {
+    this.#acks.park(offset, flush && this.#syncFlush, target, flush ? this.#engine.replicas.needed : 0);
   }
 
   /** Reports how far each connected replica has the log. Answers that wait for replicas depend on it. */
@@ -454,10 +458,7 @@ export class MessageStore {
    */
   async truncateTo(offset: number): Promise<boolean> {
     if (offset >= this.#log.wrote) return true;
-    await this.#turns.quiet(this.#guard.closing);
-    // After a failed sync or write nobody knows what the disk holds, so no cut would be certain to be durable.
-    const failure = this.#log.syncFailure ?? this.#log.writeDelayed;
-    if (failure !== undefined) throw failure;
+    await this.replication.settle();
     if (offset < this.#log.minimum || !(await this.#reader.isBoundary(offset))) return false;
     await truncate(this.#engine.truncation, offset);
     return true;

@@ -77,6 +77,31 @@ export interface MessageStoreConfig {
   syncFlushTimeout: number;
   /** Longest time that an answer waits for replicas, in ms. */
   slaveTimeout: number;
+  /** Whether masters are elected. Other brokers then have a say in the confirm offset. */
+  enableControllerMode: boolean;
+  /** null means `<root>/epochFileCheckpoint`. */
+  storePathEpochFile: string | null;
+  haListenPort: number;
+  /** The master's replication address; null: the name server tells it. */
+  haMasterAddress: string | null;
+  /** Milliseconds of silence until a heartbeat is sent, and until the peer counts as gone. */
+  haSendHeartbeatInterval: number;
+  haHousekeepingInterval: number;
+  /** Most bytes of the log in one frame. */
+  haTransferBatchSize: number;
+  /** A slave is out of sync when it is so many bytes behind, or, with elections, behind for so many ms. */
+  haMaxGapNotInSync: number;
+  haMaxTimeSlaveNotCatchup: number;
+  haFlowControlEnable: boolean;
+  maxHaTransferByteInSecond: number;
+  /** Copies that a SYNC_MASTER waits for, its own included, and the fewest with which it accepts messages. */
+  inSyncReplicas: number;
+  minInSyncReplicas: number;
+  enableAutoInSyncReplicas: boolean;
+  allAckInSyncStateSet: boolean;
+  /** With elections: an empty slave begins with the master's last file; a slave never joins the sync state set. */
+  syncFromLastFile: boolean;
+  asyncLearner: boolean;
   /** Sends are refused with OS_PAGE_CACHE_BUSY once the oldest unwritten message has waited so many ms. */
   osPageCacheBusyTimeOutMills: number;
   /** Largest body of one message, and of one batch as it is sent, in bytes. */
@@ -214,6 +239,23 @@ export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig
     flushLeastPagesWhenWarmMapedFile: 4096,
     syncFlushTimeout: 2500,
     slaveTimeout: 3000,
+    enableControllerMode: false,
+    storePathEpochFile: null,
+    haListenPort: 10_912,
+    haMasterAddress: null,
+    haSendHeartbeatInterval: 5000,
+    haHousekeepingInterval: 20_000,
+    haTransferBatchSize: 32_768,
+    haMaxGapNotInSync: 268_435_456,
+    haMaxTimeSlaveNotCatchup: 15_000,
+    haFlowControlEnable: false,
+    maxHaTransferByteInSecond: 104_857_600,
+    inSyncReplicas: 1,
+    minInSyncReplicas: 1,
+    enableAutoInSyncReplicas: false,
+    allAckInSyncStateSet: false,
+    syncFromLastFile: false,
+    asyncLearner: false,
     osPageCacheBusyTimeOutMills: 1000,
     maxMessageSize: 4_194_304,
     autoMessageVersionOnTopicLen: true,

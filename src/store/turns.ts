@@ -5,7 +5,7 @@
 //                                  a sync ends ─────────► release answers ─► dispatch what became visible
 //
 // Watermarks (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is flushed under SYNC_FLUSH, otherwise
-// committed.
+// committed. Replication can keep it lower (replication/replication.ts).
 
 import { type Clock, errorText, type Logger, SeldomWarning } from '../common/index.ts';
 import type { StoreCheckpoint } from './checkpoint/index.ts';
@@ -17,6 +17,7 @@ import type { DerivedFlush } from './flush/derived-flush.ts';
 import type { GroupCommit } from './flush/group-commit.ts';
 import type { PoolCommit } from './flush/pool-commit.ts';
 import type { MessageAppender, StageTimes } from './put/index.ts';
+import type { ReplicaState } from './replication/replica-state.ts';
 import type { MessageStoreConfig } from './store-config.ts';
 
 /** At so many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes beside it. */
@@ -41,6 +42,7 @@ export interface TurnsOptions {
   kinds: QueueKinds;
   derived: DerivedFlush;
   checkpoint: StoreCheckpoint;
+  replicas: ReplicaState;
 }
 
 export class Turns {
@@ -61,6 +63,7 @@ export class Turns {
   readonly #kinds: QueueKinds;
   readonly #derived: DerivedFlush;
   readonly #checkpoint: StoreCheckpoint;
+  readonly #replicas: ReplicaState;
   readonly #seldom: SeldomWarning;
   readonly #turn = (): void => {
     this.endTurn();
@@ -89,6 +92,7 @@ export class Turns {
     this.#kinds = options.kinds;
     this.#derived = options.derived;
     this.#checkpoint = options.checkpoint;
+    this.#replicas = options.replicas;
     this.#seldom = new SeldomWarning(options.clock, options.logger);
     this.#committedTimestamp = options.dispatcher.lastStoreTimestamp;
   }
@@ -137,6 +141,7 @@ export class Turns {
     }
     if (this.#group !== undefined) this.#group.committed();
     else if (this.#log.unflushed >= this.#flushAtBytes) this.#log.flush();
+    this.#replicas.onWritten?.();
   }
 
   /** Called when a write that ran in a thread has ended. */
@@ -149,7 +154,9 @@ export class Turns {
   flushEnded(): void {
     if (this.#log.flushed === this.#log.committed) this.#checkpoint.physicMsgTimestamp = this.#committedTimestamp;
     this.#times.flush.add(this.#log.lastSyncMs);
+    this.#noteConfirmed();
     if (this.#group === undefined) return;
+    this.#replicas.onWritten?.();
     this.#group.ended();
     this.progress();
   }
@@ -167,6 +174,7 @@ export class Turns {
     if (behind > 0) this.#times.beginDispatch();
     const budget = Math.max(DISPATCH_SLICE_BYTES, behind / 2);
     const more = !this.#log.isCut && this.#dispatcher.run(this.#log, this.confirmed, budget);
+    this.#noteConfirmed();
     this.#sweepQueues();
     this.#derived.logGrew();
     this.#log.dispatched = this.#dispatcher.doneOffset;
@@ -178,7 +186,15 @@ export class Turns {
 
   /** End of what dispatch and consumers may see. */
   get confirmed(): number {
-    return this.#syncFlush && !this.#config.readUnCommitted ? this.#log.flushed : this.#log.committed;
+    const local = this.#syncFlush && !this.#config.readUnCommitted ? this.#log.flushed : this.#log.committed;
+    return Math.min(local, this.#replicas.limit);
+  }
+
+  /** A Java broker continues its dispatch at the saved confirm offset, so that must be the end of a dispatched record. */
+  #noteConfirmed(): void {
+    const { isShared, limit } = this.#replicas;
+    const { dispatched } = this.#dispatcher;
+    if (isShared && dispatched <= limit) this.#checkpoint.confirmPhyOffset = Math.min(dispatched, this.#log.flushed);
   }
 
   #sweepQueues(): void {
@@ -213,7 +229,7 @@ export class Turns {
         this.#log.commit();
         this.#log.flush();
         const settled = this.#log.committed === this.#log.wrote && this.#log.flushed === this.#log.committed;
-        const dispatched = this.#dispatcher.dispatched >= this.confirmed;
+        const dispatched = this.#dispatcher.hasReached(this.confirmed);
         const { writeDelayed } = this.#log;
         const stuck = this.#log.syncFailure ?? (writeDelayed === before ? undefined : writeDelayed);
         if ((settled && dispatched) || stuck !== undefined) resolve();

@@ -138,6 +138,8 @@ export class LogDispatcher {
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
   #indexRetryAt = 0;
+  /** End of the next record, if dispatch has stopped before it. A Java slave confirms offsets inside of records. */
+  #waitsFor = 0;
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
@@ -150,12 +152,18 @@ export class LogDispatcher {
   startAt(offset: number): void {
     this.dispatched = offset;
     this.indexed = offset;
+    this.#waitsFor = 0;
     this.lastPhysicalOffset = Math.min(this.lastPhysicalOffset, offset);
   }
 
   /** Below this offset queues and index have everything. */
   get doneOffset(): number {
     return Math.min(this.dispatched, this.indexed);
+  }
+
+  /** Whether every whole record below `confirmed` is dispatched. */
+  hasReached(confirmed: number): boolean {
+    return this.dispatched >= confirmed || this.#waitsFor > confirmed;
   }
 
   /** Dispatches up to `confirmed`, at most about `budget` bytes. True if something is left. */
@@ -180,7 +188,10 @@ export class LogDispatcher {
           break;
         }
         assert(outcome === RecordOutcome.RECORD, 'a record that this process wrote cannot be read');
-        if (chunk.start + at + this.#record.totalSize > confirmed) return false;
+        if (chunk.start + at + this.#record.totalSize > confirmed) {
+          this.#waitsFor = chunk.start + at + this.#record.totalSize;
+          return false;
+        }
         this.dispatchRecord(chunk.bytes, this.#record, chunk.start + at === this.indexed);
         at += this.#record.totalSize;
         this.#advance(chunk.start + at);

@@ -241,8 +241,13 @@ export class AckQueue {
       }
     }
     // When the store closes, some answers wait for replicas only. Their messages are stored here.
+    this.abandonReplicas(committed, reason);
+  }
+
+  /** Ends the waits for replicas of everything above `offset`. */
+  abandonReplicas(offset: number, reason: string): void {
     for (const list of this.#replicated) {
-      for (const { target } of list.takeAbove(committed)) target.settle(PutMessageStatus.FLUSH_SLAVE_TIMEOUT, reason);
+      for (const { target } of list.takeAbove(offset)) target.settle(PutMessageStatus.FLUSH_SLAVE_TIMEOUT, reason);
     }
   }
 

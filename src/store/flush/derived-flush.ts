@@ -16,6 +16,7 @@ import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../recovery/deleted-topics.ts';
 import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../recovery/queue-bounds.ts';
 import { queueSums } from '../recovery/queue-sums.ts';
+import type { ReplicaState } from '../replication/replica-state.ts';
 
 /** If the log is so many files ahead of the checkpoint, a flush starts. With more than MAX_AHEAD_FILES the log waits for it. */
 const FLUSH_AHEAD_FILES = 2;
@@ -50,6 +51,7 @@ export interface DerivedFlushOptions {
   checkpoint: StoreCheckpoint;
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
+  replicas: ReplicaState;
   /** With more queues than this, a start does not look into their files. */
   mostLookedAt: number;
   /** Physical offset that the checkpoint on disk claims at the start. */
@@ -232,7 +234,9 @@ export class DerivedFlush {
 
   #filesAhead(offset: number): number {
     const { fileSize, minimum } = this.#options.log;
-    return Math.floor(offset / fileSize) - Math.floor(Math.max(this.#vouched, minimum) / fileSize);
+    // No flush can cover what is not confirmed.
+    const end = Math.min(offset, this.#options.replicas.limit);
+    return Math.floor(end / fileSize) - Math.floor(Math.max(this.#vouched, minimum) / fileSize);
   }
 
   /** Waits for the running flush, and keeps others from starting until the returned function is called. */
@@ -323,7 +327,7 @@ export class DerivedFlush {
   /** Writes the checkpoint if it has changed. `vouched` is the logicsPhysicalOffset that it then has on disk. */
   #writeCheckpoint(vouched: number = this.#vouched): void {
     const { checkpoint, log } = this.#options;
-    const values = `${checkpoint.physicMsgTimestamp} ${checkpoint.indexMsgTimestamp} ${checkpoint.logicsPhysicalOffset} ${log.flushed}`;
+    const values = `${checkpoint.physicMsgTimestamp} ${checkpoint.indexMsgTimestamp} ${checkpoint.logicsPhysicalOffset} ${checkpoint.confirmPhyOffset} ${log.flushed}`;
     if (values === this.#written) return;
     this.#written = values;
     checkpoint.flushAsync((error) => {

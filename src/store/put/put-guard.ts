@@ -6,6 +6,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { DiskGuard } from '../flush/disk-guard.ts';
 import type { PoolCommit } from '../flush/pool-commit.ts';
+import type { ReplicaState } from '../replication/replica-state.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from './put.ts';
 
@@ -17,6 +18,8 @@ const PRESSED_HELD_BYTES = 32 * 1024 * 1024;
 /** Why puts are refused. */
 export type RefusalCause =
   | 'closing'
+  | 'slave'
+  | 'tooFewReplicas'
   | 'syncFailed'
   | 'writeFailed'
   | 'diskFull'
@@ -32,6 +35,7 @@ export interface PutGuardOptions {
   disk: DiskGuard;
   dispatcher: LogDispatcher;
   pool: PoolCommit | undefined;
+  replicas: ReplicaState;
 }
 
 export class PutGuard {
@@ -47,14 +51,16 @@ export class PutGuard {
   readonly #disk: DiskGuard;
   readonly #dispatcher: LogDispatcher;
   readonly #pool: PoolCommit | undefined;
+  readonly #replicas: ReplicaState;
 
-  constructor({ clock, config, log, disk, dispatcher, pool }: PutGuardOptions) {
+  constructor({ clock, config, log, disk, dispatcher, pool, replicas }: PutGuardOptions) {
     this.#clock = clock;
     this.#config = config;
     this.#log = log;
     this.#disk = disk;
     this.#dispatcher = dispatcher;
     this.#pool = pool;
+    this.#replicas = replicas;
   }
 
   /** See `MessageStore.unwritableReason`. */
@@ -73,6 +79,11 @@ export class PutGuard {
 
   get #behind(): number {
     return this.#log.committed - this.#dispatcher.doneOffset;
+  }
+
+  /** Bytes that wait for dispatch. Those that wait for replicas don't count. */
+  get #undispatched(): number {
+    return Math.min(this.#log.wrote, this.#replicas.limit) - this.#dispatcher.dispatched;
   }
 
   #inWords(cause: RefusalCause): string {
@@ -97,8 +108,7 @@ export class PutGuard {
   /** See `MessageStore.pressed`. */
   get pressed(): boolean {
     const { wrote, committed } = this.#log;
-    if (wrote - committed <= PRESSED_UNCOMMITTED_BYTES && wrote - this.#dispatcher.dispatched <= PRESSED_HELD_BYTES)
-      return false;
+    if (wrote - committed <= PRESSED_UNCOMMITTED_BYTES && this.#undispatched <= PRESSED_HELD_BYTES) return false;
     return this.unwritableReason === undefined;
   }
 
@@ -109,8 +119,7 @@ export class PutGuard {
     if (unwritten > PRESSED_UNCOMMITTED_BYTES) {
       return `${unwritten} bytes wait to be written to the log, the limit is ${PRESSED_UNCOMMITTED_BYTES}`;
     }
-    const behind = wrote - this.#dispatcher.dispatched;
-    return `the queues are ${behind} bytes behind the log, the limit is ${PRESSED_HELD_BYTES}`;
+    return `the queues are ${this.#undispatched} bytes behind the log, the limit is ${PRESSED_HELD_BYTES}`;
   }
 
   /**
@@ -121,6 +130,13 @@ export class PutGuard {
     const unwritable = this.#unwritable();
     if (unwritable !== undefined) {
       return this.#refuse(unwritable, result, this.#inWords(unwritable), PutMessageStatus.SERVICE_NOT_AVAILABLE);
+    }
+    if (this.#config.brokerRole === 'SLAVE') {
+      return this.#refuse('slave', result, 'this broker is a slave', PutMessageStatus.SERVICE_NOT_AVAILABLE);
+    }
+    const { shortage } = this.#replicas;
+    if (shortage !== undefined && request.waitStoreMsgOK) {
+      return this.#refuse('tooFewReplicas', result, shortage, PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH);
     }
     const topicBytes = request.topicBytes.length;
     if (topicBytes === 0 || (topicBytes > MAX_TOPIC_BYTES && topicBytes > topicLimit(request.topic))) {

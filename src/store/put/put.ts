@@ -20,6 +20,7 @@ export const PutMessageStatus = {
   WHEEL_TIMER_FLOW_CONTROL: 11,
   WHEEL_TIMER_MSG_ILLEGAL: 12,
   WHEEL_TIMER_NOT_ENABLE: 13,
+  IN_SYNC_REPLICAS_NOT_ENOUGH: 14,
 } as const;
 export type PutMessageStatus = (typeof PutMessageStatus)[keyof typeof PutMessageStatus];
 

@@ -9,6 +9,7 @@ import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { AckQueue } from '../flush/ack-queue.ts';
 import type { DerivedFlush } from '../flush/derived-flush.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { ReplicaState } from '../replication/replica-state.ts';
 import { cutToLog } from './cut-queues.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 
@@ -24,6 +25,7 @@ export interface TruncationOptions {
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   acks: AckQueue;
+  replicas: ReplicaState;
   /** Called when the log is cut, before anything is dispatched from there again. */
   onCut: (offset: number) => void;
 }
@@ -34,10 +36,15 @@ export interface TruncationOptions {
  */
 export async function truncate(options: TruncationOptions, offset: number): Promise<void> {
   const { logger, log, kinds, index, cutIdleIndex, checkpoint, derived, deleted, dispatcher, acks, onCut } = options;
+  const { replicas } = options;
   const goOn = await derived.pause();
   try {
     // This comes first: no saved position may claim units or bytes that are about to go.
     checkpoint.mark?.lower(offset);
+    if (replicas.isShared) {
+      replicas.limit = Math.min(replicas.limit, offset);
+      checkpoint.confirmPhyOffset = Math.min(checkpoint.confirmPhyOffset, offset);
+    }
     await derived.logCutTo(offset);
     await derived.writeCheckpoint();
     for (const queue of kinds.all()) cutToLog(kinds, queue, offset, logger);
@@ -45,7 +52,7 @@ export async function truncate(options: TruncationOptions, offset: number): Prom
     await cutIdleIndex(offset);
     log.truncateTo(offset);
     onCut(offset);
-    dispatcher.startAt(offset);
+    dispatcher.startAt(Math.min(dispatcher.dispatched, offset));
     // So that senders from now on wait for a sync of their own bytes.
     acks.progress(log.committed, log.flushed);
     deleted.lowerTo(offset);

@@ -1,0 +1,18 @@
+/** What replication has decided, for the parts of the store that obey it. */
+export class ReplicaState {
+  /** Whether other brokers have a say in the confirm offset. */
+  readonly isShared: boolean;
+  /** Nothing above this offset is dispatched. Infinity: this broker's disk alone decides. */
+  limit: number;
+  /** Number of replicas that an answer waits for. */
+  needed = 0;
+  /** Why there are too few replicas to accept messages; undefined while there are enough. */
+  shortage: string | undefined;
+  /** Called as soon as more of the log is written or synced, before it is dispatched. */
+  onWritten: (() => void) | undefined;
+
+  constructor(isShared: boolean, confirmed: number) {
+    this.isShared = isShared;
+    this.limit = isShared ? confirmed : Number.POSITIVE_INFINITY;
+  }
+}

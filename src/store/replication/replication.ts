@@ -1,0 +1,86 @@
+// The store's door for replication (`MessageStore.replication`). The confirm offset follows one of three policies:
+//
+//   local              without enableControllerMode: what is written, or synced under SYNC_FLUSH
+//   in-sync replicas   a master calls `confirm` with the end of its slowest in-sync replica
+//   told               a slave calls `confirm` with the offset that its master sends
+//
+// The last two never go beyond the first.
+
+import { viewOf } from '../../common/index.ts';
+import { ConsumeQueue, CQ_UNIT_BYTES, unitOffset } from '../consume-queue/index.ts';
+import type { Engine } from '../engine.ts';
+import type { StoreParts } from '../load-store.ts';
+
+export class Replication {
+  readonly #parts: StoreParts;
+  readonly #engine: Engine;
+
+  constructor(parts: StoreParts, engine: Engine) {
+    this.#parts = parts;
+    this.#engine = engine;
+  }
+
+  /** Lets consumers see the log up to `offset`. A lower offset than before is ignored. Infinity: all, until `hold`. */
+  confirm(offset: number): void {
+    const { replicas, turns } = this.#engine;
+    if (offset <= replicas.limit) return;
+    replicas.limit = offset;
+    turns.ask();
+  }
+
+  /** Keeps the confirm offset where it is now, until the next `confirm`. */
+  hold(): void {
+    const { replicas, turns } = this.#engine;
+    if (replicas.isShared) replicas.limit = turns.confirmed;
+  }
+
+  /** Number of replicas that `park` waits for. */
+  set needed(count: number) {
+    this.#engine.replicas.needed = count;
+  }
+
+  /** While this has a text, messages whose senders wait are refused with IN_SYNC_REPLICAS_NOT_ENOUGH. */
+  set shortage(reason: string | undefined) {
+    this.#engine.replicas.shortage = reason;
+  }
+
+  /** Called as soon as more of the log is written or synced, before it is dispatched. */
+  set onWritten(listener: (() => void) | undefined) {
+    this.#engine.replicas.onWritten = listener;
+  }
+
+  /** Answers FLUSH_SLAVE_TIMEOUT to all that wait for replicas. */
+  abandonWaits(reason: string): void {
+    this.#engine.acks.abandonReplicas(-1, reason);
+    this.#engine.acks.replicated([]);
+  }
+
+  /** Start of a record near the log's end. Without a known one, the start of the last file that has bytes. */
+  get recentRecord(): number {
+    const { minimum, wrote, fileSize } = this.#engine.log;
+    const { lastPhysicalOffset } = this.#parts.dispatcher;
+    const known = lastPhysicalOffset < wrote ? lastPhysicalOffset : this.#lastInQueues();
+    return Math.max(minimum, known < wrote ? known : 0, Math.floor((wrote - 1) / fileSize) * fileSize);
+  }
+
+  #lastInQueues(): number {
+    const { plain } = this.#parts.kinds;
+    let last: ConsumeQueue | undefined;
+    for (const queue of plain.all()) if (queue.maxPhysicalEnd > (last?.maxPhysicalEnd ?? 0)) last = queue;
+    const unit = new Uint8Array(CQ_UNIT_BYTES);
+    if (last !== undefined) plain.readUnitsSync(last, last.maxOffset - 1, 1, unit);
+    return unitOffset(viewOf(unit), 0);
+  }
+
+  /**
+   * Resolves when the whole log is synced and its confirmed part is dispatched. Nothing may be stored meanwhile.
+   * @throws GantryError IO, DISK_FULL.
+   */
+  async settle(): Promise<void> {
+    const { turns, guard, log } = this.#engine;
+    await turns.quiet(guard.closing);
+    // After a failed sync or write nobody knows what the disk holds.
+    const failure = log.syncFailure ?? log.writeDelayed;
+    if (failure !== undefined) throw failure;
+  }
+}
