@@ -99,6 +99,7 @@ export class Engine {
     this.appender.refuseLight(this.guard.deleting);
     this.derived = this.#derivedFlush(parts);
     this.turns = this.#makeTurns(parts);
+    dispatcher.onRead = () => this.turns.ask();
     this.retention = new Retention({
       fs,
       clock,

@@ -25,6 +25,8 @@ const FLUSH_AT_BYTES = 32 * 1024 * 1024;
 const PAGE_BYTES = 4096;
 /** Dispatch handles at least so many bytes before other work gets a turn. */
 const DISPATCH_SLICE_BYTES = 2 * 1024 * 1024;
+/** Bytes that stay in memory while they wait for replicas. */
+const UNCONFIRMED_BYTES = 16 * 1024 * 1024;
 const ACK_SWEEP_MS = 50;
 
 export interface TurnsOptions {
@@ -177,7 +179,8 @@ export class Turns {
     this.#noteConfirmed();
     this.#sweepQueues();
     this.#derived.logGrew();
-    this.#log.dispatched = this.#dispatcher.doneOffset;
+    const keptFrom = this.#replicas.isShared ? this.#log.committed - UNCONFIRMED_BYTES : 0;
+    this.#log.dispatched = Math.max(this.#dispatcher.doneOffset, keptFrom);
     this.#log.trim();
     this.#times.endDispatch(more);
     if (more) this.ask();

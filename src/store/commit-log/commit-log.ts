@@ -14,7 +14,7 @@
 // Written and dispatched chunks stay in memory for readers, within a budget.
 
 import { assert, type Clock, type GantryError, type Logger } from '../../common/index.ts';
-import type { FileSystem, SyncLane } from '../../io/index.ts';
+import type { Done, FileSystem, SyncLane } from '../../io/index.ts';
 import { BLANK_BYTES, MAGIC_BLANK } from '../../message/index.ts';
 import {
   type Block,
@@ -22,7 +22,7 @@ import {
   type Chunk,
   cutSegments,
   type ReadCache,
-  type ReadLane,
+  ReadLane,
   type Ready,
   type SegmentFile,
   type SegmentMemory,
@@ -38,6 +38,8 @@ import { Tail } from './tail.ts';
 /** After a write that took longer than this, writes go through a thread for a while. */
 const SLOW_WRITE_MS = 25;
 const ASYNC_AFTER_SLOW_MS = 10_000;
+/** Bytes that `readUnpaced` may ask of the disk at the same time. */
+const UNPACED_BYTES = 2 * 1024 * 1024;
 
 export interface CommitLogOptions {
   fs: FileSystem;
@@ -104,6 +106,7 @@ export class CommitLog {
   #isCut = false;
   readonly #newFiles: NewFiles;
   readonly #sync: LogSync;
+  readonly #unpaced: ReadLane;
   #ownFrom: number;
   /** The block of the read cache that was copied from last, and its offset in the log. */
   #lastBlock: Block | undefined;
@@ -121,6 +124,7 @@ export class CommitLog {
     this.wrote = options.end;
     this.committed = options.end;
     this.#sync = new LogSync(options, this);
+    this.#unpaced = new ReadLane({ clock: options.clock, maxBytes: UNPACED_BYTES, bytesPerSecond: 0 });
     this.dispatched = options.end;
     this.#ownFrom = options.end;
     if (this.files.length === 0) {
@@ -155,6 +159,10 @@ export class CommitLog {
   /** True: another program shortened a mapped file, and bytes that were not dispatched are lost until the next start. */
   get isCut(): boolean {
     return this.#isCut;
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
   }
 
   /** Why the last write failed, if it will be repeated (see `onWriteDelayed`). */
@@ -280,9 +288,18 @@ export class CommitLog {
       target.set(chunk.bytes.subarray(from, Math.min(chunk.used, from + length)));
       return done(undefined);
     }
+    this.#readFile(this.#options.reads, offset, length, target, done);
+  }
+
+  /** Reads from the file without the rate limit of old messages, for those who must keep up with the senders. */
+  readUnpaced(offset: number, length: number, target: Uint8Array, done: Done): void {
+    this.#readFile(this.#unpaced, offset, length, target, done);
+  }
+
+  #readFile(lane: ReadLane, offset: number, length: number, target: Uint8Array, done: Done): void {
     const file = this.#fileOf(offset, length);
     const position = offset - file.base;
-    this.#options.reads.read(file, target, length, position, (error, got) => {
+    lane.read(file, target, length, position, (error, got) => {
       done(error ?? (got < length ? shortRead(file, position, length, got) : undefined));
     });
   }

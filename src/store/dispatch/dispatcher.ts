@@ -4,7 +4,8 @@
 //   |------ dispatched ------|·· to do ··| confirmed        indexed <= dispatched (the index may lag)
 //
 // After a fault of the disk the same record is tried again. A failed index does not hold up the queues. The log's bytes stay in
-// memory until queues and index have them; if too many wait, sends are refused.
+// memory until queues and index have them; if too many wait, sends are refused. Bytes that wait for replicas leave
+// the memory, and are read back from the disk (log-window.ts).
 
 import {
   assert,
@@ -42,6 +43,7 @@ import {
 } from '../consume-queue/index.ts';
 import { keyHash, topicSeeds } from '../index-file/index.ts';
 import { delayLevel, deliveryTime, SCHEDULE_TOPIC } from './delay-levels.ts';
+import { LogWindow } from './log-window.ts';
 import { furtherPlaces, innerRange, mayGoFurther } from './multi-dispatch.ts';
 import { RecordProperties } from './record-properties.ts';
 
@@ -127,7 +129,11 @@ export class LogDispatcher {
   onRecovered: ((queue: AnyQueue, ordinal: number, physicalOffset: number) => void) | undefined;
   /** During recovery: called for a record that no queue gets, because its topic is torn. */
   onSetAside: ((record: RecordView) => void) | undefined;
+  /** Called when records have been read from the disk, so that `run` can continue. */
+  onRead: () => void = () => {};
 
+  readonly #window: LogWindow;
+  readonly #indexWindow: LogWindow;
   readonly #options: DispatcherOptions;
   readonly #queues: ConsumeQueueStore;
   readonly #ext: ConsumeQueueExt | undefined;
@@ -145,6 +151,8 @@ export class LogDispatcher {
     this.#options = options;
     this.#queues = options.kinds.plain;
     this.#ext = options.kinds.ext;
+    this.#window = new LogWindow(options.clock, options.logger, () => this.onRead());
+    this.#indexWindow = new LogWindow(options.clock, options.logger, () => this.onRead());
     this.#seldom = new SeldomWarning(options.clock, options.logger);
   }
 
@@ -161,9 +169,9 @@ export class LogDispatcher {
     return Math.min(this.dispatched, this.indexed);
   }
 
-  /** Whether every whole record below `confirmed` is dispatched. */
+  /** Whether every whole record below `confirmed` is dispatched, as far as the disk can be read. */
   hasReached(confirmed: number): boolean {
-    return this.dispatched >= confirmed || this.#waitsFor > confirmed;
+    return this.dispatched >= confirmed || this.#waitsFor > confirmed || this.#window.hasFailed;
   }
 
   /** Dispatches up to `confirmed`, at most about `budget` bytes. True if something is left. */
@@ -171,12 +179,10 @@ export class LogDispatcher {
     const stopAt = Math.min(confirmed, this.dispatched + budget);
     if (this.indexed < this.dispatched) this.#catchUpIndex(log);
     while (this.dispatched < stopAt) {
-      const chunk = log.chunkAt(this.dispatched);
-      if (chunk === undefined) {
-        // Behind a filler, the rest of the file is empty.
-        const next = Math.floor(this.dispatched / log.fileSize + 1) * log.fileSize;
-        assert(next <= confirmed, 'bytes that are not dispatched left the memory');
-        this.#advance(next);
+      const chunk = this.#window.at(log, this.dispatched);
+      if (chunk === undefined) return false;
+      if (chunk.damagedTo !== undefined) {
+        this.#advance(chunk.damagedTo);
         continue;
       }
       let at = this.dispatched - chunk.start;
@@ -445,9 +451,10 @@ export class LogDispatcher {
     if (this.#options.clock.monotonic() < this.#indexRetryAt) return;
     this.#indexRetryAt = 0;
     while (this.indexed < this.dispatched) {
-      const chunk = log.chunkAt(this.indexed);
-      if (chunk === undefined) {
-        this.indexed = Math.floor(this.indexed / log.fileSize + 1) * log.fileSize;
+      const chunk = this.#indexWindow.at(log, this.indexed);
+      if (chunk === undefined) return;
+      if (chunk.damagedTo !== undefined) {
+        this.indexed = chunk.damagedTo;
         continue;
       }
       const at = this.indexed - chunk.start;

@@ -78,7 +78,9 @@ export class PutGuard {
   }
 
   get #behind(): number {
-    return this.#log.committed - this.#dispatcher.doneOffset;
+    // Bytes that wait for replicas hold no memory, so only an index that lags counts then.
+    const end = this.#replicas.isShared ? this.#dispatcher.dispatched : this.#log.committed;
+    return end - this.#dispatcher.doneOffset;
   }
 
   /** Bytes that wait for dispatch. Those that wait for replicas don't count. */
