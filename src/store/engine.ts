@@ -66,13 +66,13 @@ export class Engine {
     const { config, fs, clock, logger, kinds, checkpoint, dispatcher, index } = parts;
     this.#parts = parts;
     this.times = new StageTimes(clock);
-    this.replicas = new ReplicaState(config.enableControllerMode, parts.report.end);
+    this.replicas = new ReplicaState(config.enableControllerMode, parts.report.confirmed);
     this.acks = new AckQueue(clock, config);
     this.lane = config.flushDiskType === 'SYNC_FLUSH' ? fs.openSyncLane(logger) : undefined;
     this.log = this.#openLog(parts);
     this.pool = parts.segments.pool ? new PoolCommit(this.log, clock, config) : undefined;
     this.appender = new MessageAppender(this.log, kinds, config, clock, dispatcher.lastStoreTimestamp);
-    dispatcher.startAt(parts.report.end);
+    dispatcher.startAt(parts.report.confirmed);
     checkpoint.mark?.follow(() => ({
       flushed: this.log.flushed,
       newest: this.appender.lastStoreTimestamp,

@@ -215,8 +215,9 @@ async function load(
     phases,
   });
   if (index === undefined) await cutIdleIndex(indexOptions(clean), report.end);
-  if (report.lastRecord >= 0) checkpoint.confirmPhyOffset = report.lastRecord;
-  else dispatcher.lastStoreTimestamp = checkpoint.physicMsgTimestamp;
+  if (config.enableControllerMode) checkpoint.confirmPhyOffset = report.confirmed;
+  else if (report.lastRecord >= 0) checkpoint.confirmPhyOffset = report.lastRecord;
+  if (report.lastRecord < 0) dispatcher.lastStoreTimestamp = checkpoint.physicMsgTimestamp;
   return {
     config,
     fs,

@@ -12,8 +12,11 @@ export class ReservedOffsets {
   /** Names of topics by their bytes, so that a record makes no string. */
   readonly #names = new ByteTable<string>();
   readonly #properties = new RecordProperties();
+  readonly #livesFrom: (topic: string) => number;
 
-  constructor(kinds: QueueKinds) {
+  /** Records below `livesFrom` belong to a deleted topic of the same name. */
+  constructor(kinds: QueueKinds, livesFrom: (topic: string) => number = () => 0) {
+    this.#livesFrom = livesFrom;
     this.#kinds = kinds;
   }
 
@@ -25,16 +28,18 @@ export class ReservedOffsets {
     const { queueId, queueOffset } = record;
     this.#properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
     const isBatch = this.#kinds.isBatch(topic) ?? (record.sysFlag & SysFlag.INNER_BATCH) !== 0;
-    if (!isBatch) reserve(this.#kinds.plain.findOrCreate(topic, queueId), queueOffset + 1);
+    const lives = record.physicalOffset >= this.#livesFrom(topic);
+    if (!isBatch && lives) reserve(this.#kinds.plain.findOrCreate(topic, queueId), queueOffset + 1);
     if (!isBatch && !this.#properties.hasInner) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     if (isBatch) {
       const { base, count } = innerRange(properties, queueOffset);
-      reserve(this.#kinds.batch.findOrCreate(topic, queueId), base + count);
+      if (lives) reserve(this.#kinds.batch.findOrCreate(topic, queueId), base + count);
     } else if (mayGoFurther(topic)) {
       for (const { name, queueId: id, ordinal } of furtherPlaces(properties, queueId)?.places ?? []) {
         const hasPlace = ordinal >= 0 && isLightQueue(name) && canBeFolder(name);
-        if (hasPlace) reserve(this.#kinds.plain.findOrCreate(name, id), ordinal + 1);
+        if (hasPlace && record.physicalOffset >= this.#livesFrom(name))
+          reserve(this.#kinds.plain.findOrCreate(name, id), ordinal + 1);
       }
     }
   }

@@ -27,6 +27,7 @@ import { continueExpiredQueues, type QueueEnds, recoverQueueStart } from './reco
 import { describeRecovery, emptyReport, type RecoveryReport } from './report.ts';
 import { type ScanResult, scanLog, scanProgress } from './scan-log.ts';
 import type { ShareParser } from './share-parser.ts';
+import { reserveOffsets, savedConfirmOffset } from './unconfirmed.ts';
 
 export interface RecoverInput {
   fs: FileSystem;
@@ -73,6 +74,8 @@ interface Start {
 interface Recovery extends RecoverInput {
   /** Queues whose records are dispatched again. None of their old units is trusted. */
   readonly rebuilt: Set<AnyQueue>;
+  /** Records that end above this offset are not dispatched. */
+  readonly confirmed: number;
 }
 
 /** @throws GantryError STORE_DAMAGED, IO, DISK_FULL. When it throws, all reads and syncs of the log have ended. */
@@ -93,7 +96,9 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
   let start = await lookForDamage(given, chooseStart(given, logger));
   // If damaged records were replaced, nothing that was derived from the old ones is trusted.
   const clean = given.clean && damage.mendedFrom === Number.POSITIVE_INFINITY;
-  const input: Recovery = { ...given, clean, rebuilt: new Set() };
+  const isShared = given.config.enableControllerMode;
+  const confirmed = isShared ? savedConfirmOffset(given.checkpoint, kinds) : Number.POSITIVE_INFINITY;
+  const input: Recovery = { ...given, clean, confirmed, rebuilt: new Set() };
   const report = emptyReport(clean);
   const durable = clean ? undefined : syncs;
   durable?.also(start.first);
@@ -115,6 +120,7 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
   report.scannedFrom = start.scanFrom;
   report.dispatchedFrom = start.dispatchFrom;
   report.end = scan.end;
+  report.confirmed = Math.min(report.confirmed, scan.end);
   report.scannedBytes = scan.scannedBytes;
   report.records = scan.records;
   report.reason = start.reason;
@@ -167,6 +173,7 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
   await index?.truncateTo(scan.end);
   input.deleted.lowerTo(scan.end);
   dispatcher.livesChanged();
+  if (isShared) await reserveOffsets(input, files, report.confirmed, scan.end);
   report.tookMs = clock.monotonic() - input.started;
   logger.info(describeRecovery(report));
   return report;
@@ -235,6 +242,7 @@ async function scanFrom(
   let gap: AnyQueue | undefined;
   const told = scanProgress(clock, logger, total, start.reason);
   report.dispatched = 0;
+  report.confirmed = Number.POSITIVE_INFINITY;
   dispatcher.onRecovered = (queue, ordinal, physicalOffset) => {
     if (rebuilt.has(queue)) return;
     rebuilt.add(queue);
@@ -261,6 +269,10 @@ async function scanFrom(
     visit: (bytes, record) => {
       if (record.physicalOffset < damage.checked.to) again++;
       if (record.physicalOffset < dispatchFrom) return dispatcher.skipRecord(record);
+      if (record.physicalOffset + record.totalSize > input.confirmed) {
+        report.confirmed = Math.min(report.confirmed, record.physicalOffset);
+        return;
+      }
       dispatcher.dispatchRecord(bytes, record, record.physicalOffset >= indexFrom);
       report.dispatched++;
     },
@@ -351,7 +363,11 @@ function sync(file: SegmentFile): Promise<void> {
  * The log ends before the offset that the checkpoint and the saved bounds name. They must not claim new bytes that are appended
  * there.
  */
-function takeBackClaims({ fs, root, checkpoint, bounds }: RecoverInput, end: number): void {
+function takeBackClaims({ fs, root, checkpoint, bounds, config }: RecoverInput, end: number): void {
+  if (config.enableControllerMode && checkpoint.confirmPhyOffset > end) {
+    checkpoint.confirmPhyOffset = end;
+    checkpoint.flush(true);
+  }
   if (checkpoint.logicsPhysicalOffset <= end) {
     // The index may have been durable further than the queues.
     if ((bounds.index?.durableOffset ?? 0) > end) dropIndexBound(fs, root);

@@ -9,6 +9,8 @@ export interface RecoveryReport {
   scannedFrom: number;
   dispatchedFrom: number;
   end: number;
+  /** Records from here to the end wait for other brokers to confirm them. */
+  confirmed: number;
   scannedBytes: number;
   /** Number of sound records, and of those that were dispatched again. */
   records: number;
@@ -35,6 +37,7 @@ export function emptyReport(clean: boolean): RecoveryReport {
     scannedFrom: 0,
     dispatchedFrom: 0,
     end: 0,
+    confirmed: 0,
     scannedBytes: 0,
     records: 0,
     dispatched: 0,

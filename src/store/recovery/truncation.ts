@@ -12,6 +12,7 @@ import type { IndexService } from '../index-file/index.ts';
 import type { ReplicaState } from '../replication/replica-state.ts';
 import { cutToLog } from './cut-queues.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
+import { reserveOffsets } from './unconfirmed.ts';
 
 export interface TruncationOptions {
   logger: Logger;
@@ -58,6 +59,7 @@ export async function truncate(options: TruncationOptions, offset: number): Prom
     deleted.lowerTo(offset);
     dispatcher.livesChanged();
     derived.saveBounds();
+    await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
   } finally {
     checkpoint.mark?.release();
     goOn();

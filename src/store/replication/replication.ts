@@ -10,6 +10,7 @@ import { viewOf } from '../../common/index.ts';
 import { ConsumeQueue, CQ_UNIT_BYTES, unitOffset } from '../consume-queue/index.ts';
 import type { Engine } from '../engine.ts';
 import type { StoreParts } from '../load-store.ts';
+import { reserveOffsets } from '../recovery/unconfirmed.ts';
 
 export class Replication {
   readonly #parts: StoreParts;
@@ -82,5 +83,12 @@ export class Replication {
     // After a failed sync or write nobody knows what the disk holds.
     const failure = log.syncFailure ?? log.writeDelayed;
     if (failure !== undefined) throw failure;
+  }
+
+  /** As `settle`, before a slave becomes a master: new messages get queue offsets behind all that the log holds. */
+  async prepareToLead(): Promise<void> {
+    const { log } = this.#engine;
+    await this.settle();
+    await reserveOffsets(this.#parts, log.files, this.#parts.dispatcher.dispatched, log.wrote);
   }
 }

@@ -1,0 +1,36 @@
+// Records above the confirm offset are in the log and in no queue. They keep their queue offsets.
+
+import { Verify } from '../../message/index.ts';
+import type { StoreCheckpoint } from '../checkpoint/index.ts';
+import type { QueueKinds } from '../consume-queue/index.ts';
+import { ReservedOffsets } from '../put/reserved-offsets.ts';
+import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import type { DeletedTopics } from './deleted-topics.ts';
+import { scanLog } from './scan-log.ts';
+
+/** The confirm offset at a start. The checkpoint may be old, but whatever is in a queue was confirmed. */
+export function savedConfirmOffset(checkpoint: StoreCheckpoint, kinds: QueueKinds): number {
+  let offset = Math.max(checkpoint.confirmPhyOffset, checkpoint.logicsPhysicalOffset);
+  for (const queue of kinds.all()) offset = Math.max(offset, queue.maxPhysicalEnd);
+  return offset;
+}
+
+/** Sets the next offset of every queue, given that the records in [from, to) are not dispatched. */
+export async function reserveOffsets(
+  { kinds, deleted }: { kinds: QueueKinds; deleted: DeletedTopics },
+  files: readonly SegmentFile[],
+  from: number,
+  to: number,
+): Promise<void> {
+  for (const queue of kinds.all()) queue.nextOffset = queue.maxOffset;
+  if (from >= to) return;
+  const offsets = new ReservedOffsets(kinds, (topic) => deleted.endOf(topic));
+  await scanLog({
+    files: files.filter((file) => file.base < to),
+    first: files.indexOf(segmentAt(files, from)!),
+    from,
+    to,
+    verify: Verify.STRUCTURE,
+    visit: (bytes, record) => offsets.add(bytes, record),
+  });
+}
