@@ -410,9 +410,10 @@ export class MessageStore {
    * Copies the log's bytes from `offset` on to `target`, for a replica. Returns their number: as many as fit, are written and lie in
    * memory; 0 if there is nothing new. -1: they must be read from disk, and `done` gets their number. Leave `target` alone until then.
    * `done` gets the error REMOVED if the log begins later, or was cut meanwhile.
+   * `isPaced`: the read keeps to `gantryColdReadBytesPerSecond`.
    */
-  readRaw(offset: number, target: Uint8Array, done: RawRead): number {
-    return this.#raw.read(offset, target, done);
+  readRaw(offset: number, target: Uint8Array, done: RawRead, isPaced = true): number {
+    return this.#raw.read(offset, target, done, isPaced);
   }
 
   /** RocketMQ: queryMessage. `indexType` is K, U or T. The key itself is compared; RocketMQ compares only its hash. */

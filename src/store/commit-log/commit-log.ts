@@ -24,7 +24,7 @@ import {
   type ReadCache,
   ReadLane,
   type Ready,
-  type SegmentFile,
+  SegmentFile,
   type SegmentMemory,
   segmentAt,
   shortRead,
@@ -414,7 +414,7 @@ export class CommitLog {
     this.#tail.cutTo(offset);
     for (const file of this.files) if (file.end > offset) this.#memory.forget(file);
     this.#newFiles.drop();
-    cutSegments(this.#fs, this.#options.folder, this.files, offset);
+    cutSegments(this.#fs, this.#options.folder, this.files, offset, true);
     if (this.files.length === 0 || this.#last().end === offset) this.#addFile(offset - (offset % this.fileSize));
     this.cuts++;
     this.wrote = offset;
@@ -423,6 +423,41 @@ export class CommitLog {
     this.#sync.cutTo(offset);
     this.dispatched = Math.min(this.dispatched, offset);
     this.#newFiles.prepare(this.#last().end);
+  }
+
+  /** Whether a file is still being made. */
+  get makesFiles(): boolean {
+    return this.#newFiles.isBusy;
+  }
+
+  /** Lets an empty log begin at `base`. Its file is renamed, so that no crash leaves the store without one. */
+  moveTo(base: number): void {
+    assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use');
+    const { folder, cache } = this.#options;
+    this.#newFiles.drop();
+    cutSegments(this.#fs, folder, this.files, this.wrote, true);
+    const old = this.#last();
+    const file = new SegmentFile(this.#fs, folder, base, this.fileSize, true);
+    this.#tail.cutTo(0);
+    this.#memory.forget(old);
+    cache.forget(old);
+    old.close();
+    this.#fs.rename(old.path, file.path);
+    this.files[0] = file;
+    this.cuts++;
+    this.wrote = base;
+    this.committed = base;
+    this.dispatched = base;
+    this.#ownFrom = base;
+    this.#sync.flushed = base;
+    try {
+      this.#fs.syncDirectory(folder);
+    } catch (error) {
+      this.#sync.fail(error as GantryError);
+      this.#options.onSyncFailed(error as GantryError);
+      return;
+    }
+    this.#newFiles.prepare(file.end);
   }
 
   /**

@@ -43,6 +43,10 @@ export class NewFiles {
     return this.#ahead;
   }
 
+  get isBusy(): boolean {
+    return this.#creating.length > 0;
+  }
+
   /** Makes the file that begins at `base`, unless that was begun already. */
   prepare(base: number): void {
     if (this.#ahead?.base !== base) this.#ahead = this.#create(base);

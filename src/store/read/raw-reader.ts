@@ -15,10 +15,10 @@ export class RawReader {
   }
 
   /** See `MessageStore.readRaw`. */
-  read(offset: number, target: Uint8Array, done: RawRead): number {
+  read(offset: number, target: Uint8Array, done: RawRead, isPaced = true): number {
     const copied = this.#copyFromMemory(offset, target);
     if (copied > 0 || offset >= this.#log.committed || target.length === 0) return copied;
-    this.#readFromDisk(offset, target, done);
+    this.#readFromDisk(offset, target, done, isPaced);
     return -1;
   }
 
@@ -36,7 +36,7 @@ export class RawReader {
     return at - offset;
   }
 
-  #readFromDisk(offset: number, target: Uint8Array, done: RawRead): void {
+  #readFromDisk(offset: number, target: Uint8Array, done: RawRead, isPaced: boolean): void {
     const log = this.#log;
     const { fileSize, cuts } = log;
     if (offset < log.minimum) {
@@ -46,11 +46,13 @@ export class RawReader {
     }
     const fileEnd = (Math.floor(offset / fileSize) + 1) * fileSize;
     const length = Math.min(target.length, fileEnd - offset, log.committed - offset);
-    log.read(offset, length, target, (error) => {
+    const ended = (error: GantryError | undefined): void => {
       // The bytes may be those from before the cut. No replica may get them.
       const isCut = log.cuts !== cuts;
       const reason = isCut ? new GantryError('REMOVED', `the log was cut while it was read at ${offset}`) : error;
       done(reason, reason === undefined ? length : 0);
-    });
+    };
+    if (isPaced) log.read(offset, length, target, ended);
+    else log.readUnpaced(offset, length, target, ended);
   }
 }

@@ -1,7 +1,8 @@
 // Saves the bytes that are about to be cut off the log, in a file named after their offset.
 
-import type { Clock, Logger } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { type Done, type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
 const STEP_BYTES = 1024 * 1024;
@@ -26,7 +27,7 @@ export function keepAside(
   offset: number,
   folder: string,
 ): Aside | undefined {
-  const path = `${folder}/commitlog-${String(offset).padStart(20, '0')}-${clock.now()}`;
+  const path = asidePath(folder, offset, clock);
   const step = new Uint8Array(STEP_BYTES);
   let out: ReturnType<FileSystem['open']> | undefined;
   let kept = 0;
@@ -56,4 +57,43 @@ export function keepAside(
   fs.syncDirectory(folder);
   logger.warn(`${kept} bytes of the log from offset ${offset} on are kept aside in ${path}`);
   return { path, bytes: kept };
+}
+
+/** As `keepAside`, for an open log: copies from `offset` to its end without blocking. Returns the path of the copy. */
+export async function copyAside(
+  fs: FileSystem,
+  clock: Clock,
+  log: CommitLog,
+  offset: number,
+  folder: string,
+): Promise<string> {
+  const path = asidePath(folder, offset, clock);
+  const step = new Uint8Array(Math.min(STEP_BYTES, log.committed - offset));
+  makeDirectoryDurably(fs, folder);
+  const out = fs.open(path, 'create');
+  try {
+    for (let at = offset; at < log.committed; ) {
+      if (at < log.minimum) throw new GantryError('REMOVED', `the log at ${at} has expired while it was copied`);
+      const length = Math.min(step.length, log.committed - at, log.fileSize - (at % log.fileSize));
+      await finished((done) => log.readUnpaced(at, length, step, done));
+      await finished((done) => out.write(step, 0, length, at - offset, done));
+      at += length;
+    }
+    await finished((done) => out.sync(done));
+  } catch (error) {
+    fs.remove(path);
+    throw error;
+  } finally {
+    out.close();
+  }
+  fs.syncDirectory(folder);
+  return path;
+}
+
+function finished(work: (done: Done) => void): Promise<void> {
+  return new Promise((resolve, reject) => work((error) => (error === undefined ? resolve() : reject(error))));
+}
+
+function asidePath(folder: string, offset: number, clock: Clock): string {
+  return `${folder}/commitlog-${String(offset).padStart(20, '0')}-${clock.now()}`;
 }

@@ -34,8 +34,9 @@ export interface TruncationOptions {
 /**
  * Cuts the log at a record boundary, durably. Everything must be written, synced and dispatched. @throws GantryError IO,
  * DISK_FULL: some of the end may be gone.
+ * With `base`, the log is empty and `offset` is 0: all that is known of earlier bytes goes, and the log moves to `base`.
  */
-export async function truncate(options: TruncationOptions, offset: number): Promise<void> {
+export async function truncate(options: TruncationOptions, offset: number, base?: number): Promise<void> {
   const { logger, log, kinds, index, cutIdleIndex, checkpoint, derived, deleted, dispatcher, acks, onCut } = options;
   const { replicas } = options;
   const goOn = await derived.pause();
@@ -51,9 +52,10 @@ export async function truncate(options: TruncationOptions, offset: number): Prom
     for (const queue of kinds.all()) cutToLog(kinds, queue, offset, logger);
     await index?.truncateTo(offset);
     await cutIdleIndex(offset);
-    log.truncateTo(offset);
+    if (base === undefined) log.truncateTo(offset);
+    else moveEmptyLog(options, base);
     onCut(offset);
-    dispatcher.startAt(Math.min(dispatcher.dispatched, offset));
+    dispatcher.startAt(base ?? Math.min(dispatcher.dispatched, offset));
     // So that senders from now on wait for a sync of their own bytes.
     acks.progress(log.committed, log.flushed);
     deleted.lowerTo(offset);
@@ -64,4 +66,11 @@ export async function truncate(options: TruncationOptions, offset: number): Prom
     checkpoint.mark?.release();
     goOn();
   }
+}
+
+function moveEmptyLog({ log, kinds, replicas }: TruncationOptions, base: number): void {
+  for (const queue of kinds.plain.all()) if (queue.maxOffset > 0) kinds.plain.clear(queue);
+  for (const queue of kinds.batch.all()) if (queue.maxOffset > 0) kinds.batch.clear(queue);
+  log.moveTo(base);
+  if (replicas.isShared) replicas.limit = base;
 }

@@ -6,11 +6,16 @@
 //
 // The last two never go beyond the first.
 
-import { viewOf } from '../../common/index.ts';
-import { ConsumeQueue, CQ_UNIT_BYTES, unitOffset } from '../consume-queue/index.ts';
+import { GantryError, viewOf } from '../../common/index.ts';
+import { type ConsumeQueue, CQ_UNIT_BYTES, unitOffset } from '../consume-queue/index.ts';
 import type { Engine } from '../engine.ts';
 import type { StoreParts } from '../load-store.ts';
+import { copyAside } from '../recovery/keep-aside.ts';
+import { truncate } from '../recovery/truncation.ts';
 import { reserveOffsets } from '../recovery/unconfirmed.ts';
+
+/** How long a move of the log waits for files that are being made. */
+const NEW_FILES_MS = 5000;
 
 export class Replication {
   readonly #parts: StoreParts;
@@ -90,5 +95,33 @@ export class Replication {
     const { log } = this.#engine;
     await this.settle();
     await reserveOffsets(this.#parts, log.files, this.#parts.dispatcher.dispatched, log.wrote);
+  }
+
+  /** Whether a record or a filler starts at `offset`. */
+  isBoundary(offset: number): Promise<boolean> {
+    return this.#engine.reader.isBoundary(offset);
+  }
+
+  /**
+   * Copies the log from `offset` on to a file in `gantry/cut`, and then cuts it there, both durably. Returns the path
+   * of the copy. `offset` must be the end of a record or a file. @throws GantryError IO, DISK_FULL, REMOVED.
+   */
+  async cutAndKeep(offset: number): Promise<string> {
+    const { fs, clock, config } = this.#parts;
+    await this.settle();
+    const path = await copyAside(fs, clock, this.#engine.log, offset, `${config.storePathRootDir}/gantry/cut`);
+    await truncate(this.#engine.truncation, offset);
+    return path;
+  }
+
+  /** Lets an empty log begin at `base`, the start of one of the master's files. @throws GantryError IO, DISK_FULL. */
+  async beginAt(base: number): Promise<void> {
+    const { clock } = this.#parts;
+    const deadline = clock.monotonic() + NEW_FILES_MS;
+    while (this.#engine.log.makesFiles) {
+      if (clock.monotonic() > deadline) throw new GantryError('IO', 'the first files of the log are not made yet');
+      await new Promise<void>((resolve) => clock.after(1, resolve));
+    }
+    await truncate(this.#engine.truncation, 0, base);
   }
 }
