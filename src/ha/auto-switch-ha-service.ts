@@ -1,0 +1,156 @@
+// Replication with elections: a controller says who is the master, and each election begins a new epoch.
+
+import { assert } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import { type EpochEntry, EpochFile, withEnds } from './epochs.ts';
+import { type HAOptions, HAService } from './ha-service.ts';
+import type { SlaveFeed } from './slave-feed.ts';
+import { type AlterSyncStateSet, SyncState, type SyncStateSet } from './sync-state.ts';
+
+export interface AutoSwitchOptions extends HAOptions {
+  fs: FileSystem;
+  alterSyncStateSet: AlterSyncStateSet;
+}
+
+export class AutoSwitchHAService extends HAService {
+  readonly #options: AutoSwitchOptions;
+  readonly #epochs: EpochFile;
+  /** Set while this broker is the master. */
+  #state: SyncState | undefined;
+  /** Its own id, while this broker is a slave. */
+  #slaveId: number | undefined;
+  /** The newest epoch that the controller has named. */
+  #masterEpoch = -1;
+  #confirmsAll = false;
+  #lastChange: Promise<unknown> = Promise.resolve();
+
+  /** @throws GantryError IO, DISK_FULL. */
+  constructor(options: AutoSwitchOptions) {
+    const { config, watermarks } = options.store;
+    assert(config.enableControllerMode, 'elections need a store that was opened with enableControllerMode');
+    const path = config.storePathEpochFile || `${config.storePathRootDir}/epochFileCheckpoint`;
+    const epochs = new EpochFile(options.fs, options.logger, path, watermarks.wrote);
+    super(options, epochs);
+    this.#options = options;
+    this.#epochs = epochs;
+  }
+
+  /** undefined unless this broker is the master. */
+  get syncStateSet(): SyncStateSet | undefined {
+    return this.#state?.set;
+  }
+
+  /** The last epoch in the log; -1 if there is none. */
+  get lastEpoch(): number {
+    return this.#epochs.lastEpoch;
+  }
+
+  get epochEntries(): EpochEntry[] {
+    return withEnds(this.#epochs.epochs, this.store.watermarks.wrote);
+  }
+
+  /**
+   * Makes this broker the master, or keeps it so in a new epoch. False if a newer epoch is known. A slave's store must
+   * refuse messages until this resolves. @throws GantryError IO, DISK_FULL.
+   */
+  changeToMaster(masterEpoch: number, brokerId: number, set: SyncStateSet): Promise<boolean> {
+    return this.#change(masterEpoch, async () => {
+      const wasMaster = this.isMaster;
+      if (wasMaster && masterEpoch === this.lastEpoch) return this.setSyncStateSet(set);
+      this.#slaveId = undefined;
+      await this.follow(undefined);
+      if (!wasMaster) await this.store.replication.prepareToLead();
+      const { minimum, committed } = this.store.watermarks;
+      // The first epoch covers what was stored before elections were turned on, or a Java slave could not copy it.
+      const startOffset = this.lastEpoch < 0 ? minimum : committed;
+      if (masterEpoch > this.lastEpoch) this.#epochs.begin({ epoch: masterEpoch, startOffset }, minimum);
+      this.#state = new SyncState({ ...this.#options, masterEpoch, brokerId, onAnswer: () => this.update() }, set);
+      this.update();
+      if (!wasMaster) await this.store.replication.settle();
+    });
+  }
+
+  /** Makes this broker a slave that waits for `setMaster`. Its store must refuse messages already. */
+  changeToSlave(masterEpoch: number, brokerId: number): Promise<boolean> {
+    return this.#change(masterEpoch, async () => {
+      this.#resign('this broker is not the master any more');
+      await this.follow(undefined);
+      this.#slaveId = brokerId;
+    });
+  }
+
+  override setMaster(address: string | undefined): void {
+    if (this.#slaveId !== undefined) void this.follow(address, { epochs: this.#epochs, brokerId: this.#slaveId });
+  }
+
+  /** Takes the set as the controller has it. Call this after every answer, also if nothing has changed. */
+  setSyncStateSet(set: SyncStateSet): void {
+    this.#state?.adopt(set);
+    this.update();
+  }
+
+  override async close(): Promise<void> {
+    this.#masterEpoch = Number.POSITIVE_INFINITY;
+    await this.#lastChange;
+    // The slaves stay in the set, so that one of them can be elected.
+    this.#state = undefined;
+    await super.close();
+  }
+
+  /** Changes of the role run one after the other. */
+  #change(masterEpoch: number, work: () => Promise<void>): Promise<boolean> {
+    const change = this.#lastChange.then(async () => {
+      if (masterEpoch < Math.max(this.#masterEpoch, this.lastEpoch)) return false;
+      this.#masterEpoch = masterEpoch;
+      await work();
+      return true;
+    });
+    this.#lastChange = change.catch(() => {});
+    return change;
+  }
+
+  #resign(reason: string): void {
+    this.#state = undefined;
+    this.#confirmsAll = false;
+    this.store.replication.hold();
+    this.dropSlaves(reason);
+  }
+
+  protected override get isMaster(): boolean {
+    return this.#state !== undefined;
+  }
+
+  protected override isInSync({ hello }: SlaveFeed): boolean {
+    return this.#state?.set.members.includes(hello!.brokerId) === true;
+  }
+
+  protected override update(): void {
+    const state = this.#state;
+    if (state === undefined) return;
+    state.update(this.slaves);
+    const { config, replication } = this.store;
+    const { allAckInSyncStateSet, inSyncReplicas, minInSyncReplicas } = config;
+    const inSync = state.set.members.length;
+    const isShort = inSync < minInSyncReplicas;
+    replication.shortage = isShort
+      ? `the sync state set has ${inSync} of ${minInSyncReplicas} brokers (minInSyncReplicas)`
+      : undefined;
+    if (!allAckInSyncStateSet) {
+      this.#confirm(Number.POSITIVE_INFINITY);
+      replication.needed = inSyncReplicas - 1;
+      return this.store.replicated(this.slaves.filter(({ hello }) => !hello!.asyncLearner).map(({ acked }) => acked));
+    }
+    const { acked } = state;
+    this.#confirm(acked);
+    // For the store, the whole set is one replica. A set that has become too small acknowledges nothing.
+    replication.needed = 1;
+    this.store.replicated([isShort ? 0 : acked]);
+  }
+
+  #confirm(offset: number): void {
+    const confirmsAll = offset === Number.POSITIVE_INFINITY;
+    if (this.#confirmsAll && !confirmsAll) this.store.replication.hold();
+    this.#confirmsAll = confirmsAll;
+    this.store.replication.confirm(offset);
+  }
+}

@@ -1,0 +1,111 @@
+// An epoch is the time of one elected master. The epoch file says where each begins in the log
+// (docs/formats/replication.md). RocketMQ: EpochFileCache.
+
+import { dirname } from 'node:path';
+import { crc32, type Logger } from '../common/index.ts';
+import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../io/index.ts';
+
+export interface Epoch {
+  readonly epoch: number;
+  readonly startOffset: number;
+}
+
+export type EpochEntry = { epoch: number; startOffset: number; endOffset: number };
+
+export function withEnds(epochs: readonly Epoch[], end: number): EpochEntry[] {
+  return epochs.map((entry, i) => ({ ...entry, endOffset: epochs[i + 1]?.startOffset ?? end }));
+}
+
+/** Where the last epoch that two logs share ends in the shorter of them; undefined if their epochs don't tell. */
+export function commonEnd(ours: readonly EpochEntry[], theirs: readonly EpochEntry[]): number | undefined {
+  const byEpoch = new Map(theirs.map((entry) => [entry.epoch, entry]));
+  const own = ours.findLast(({ epoch }) => byEpoch.has(epoch));
+  if (own === undefined) return undefined;
+  const other = byEpoch.get(own.epoch)!;
+  // A restarted Java master moves the start of its epoch to the end of its log, although the bytes before it stay.
+  return other.startOffset === own.startOffset ? Math.min(own.endOffset, other.endOffset) : undefined;
+}
+
+export class EpochFile {
+  readonly #fs: FileSystem;
+  readonly #path: string;
+  #epochs: readonly Epoch[] = [];
+
+  /** Reads the file, or else its `.bak`. Epochs that begin behind `logEnd` were lost with the end of the log. */
+  constructor(fs: FileSystem, logger: Logger, path: string, logEnd: number) {
+    this.#fs = fs;
+    this.#path = path;
+    for (const candidate of [path, `${path}.bak`]) {
+      const bytes = readWhole(fs, candidate);
+      if (bytes === undefined) continue;
+      const found = parse(Buffer.from(bytes).toString('latin1'));
+      if (typeof found === 'string') {
+        logger.warn(`${candidate} is damaged and ignored: ${found}`);
+        continue;
+      }
+      this.#epochs = found;
+      this.cutTo(logEnd);
+      break;
+    }
+  }
+
+  /** Oldest first. An epoch without messages has the same start as the next one. */
+  get epochs(): readonly Epoch[] {
+    return this.#epochs;
+  }
+
+  /** -1 if there is none. */
+  get lastEpoch(): number {
+    return this.#epochs.at(-1)?.epoch ?? -1;
+  }
+
+  /** The epoch of the byte at `offset`. Bytes from before the first election count for the first epoch. */
+  at(offset: number): Epoch | undefined {
+    return this.#epochs.findLast(({ startOffset }) => startOffset <= offset) ?? this.#epochs[0];
+  }
+
+  /** Start of the first epoch behind `offset`. */
+  nextStart(offset: number): number {
+    return this.#epochs.find(({ startOffset }) => startOffset > offset)?.startOffset ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Adds an epoch, and drops those that ended before the log's first byte. */
+  begin(epoch: Epoch, logMinimum: number): void {
+    const all = [...this.#epochs, epoch];
+    this.save(all.filter((_, i) => (all[i + 1]?.startOffset ?? logMinimum) >= logMinimum));
+  }
+
+  cutTo(offset: number): void {
+    this.save(this.#epochs.filter(({ startOffset }) => startOffset <= offset));
+  }
+
+  /** Replaces all epochs, durably. @throws GantryError IO, DISK_FULL. */
+  save(epochs: readonly Epoch[]): void {
+    const lines = linesOf(epochs);
+    if (lines === linesOf(this.#epochs)) return;
+    makeDirectoryDurably(this.#fs, dirname(this.#path));
+    saveDurably(this.#fs, this.#path, `${epochs.length}\n${crc32(Buffer.from(lines))}\n${lines}`);
+    this.#epochs = epochs;
+  }
+}
+
+function linesOf(epochs: readonly Epoch[]): string {
+  return epochs.map(({ epoch, startOffset }) => `${epoch}-${startOffset}\n`).join('');
+}
+
+/** Returns the epochs, or what is wrong with the text. */
+function parse(text: string): Epoch[] | string {
+  const [count, sum, ...lines] = text.trimEnd().split(/\r?\n/);
+  if (count !== String(lines.length)) return `line 1 must be the number of epochs, ${lines.length}`;
+  const epochs: Epoch[] = [];
+  for (const [i, line] of lines.entries()) {
+    const match = /^(\d{1,10})-(\d{1,16})$/.exec(line);
+    if (match === null) return `line ${i + 3} is not EPOCH-OFFSET`;
+    const entry = { epoch: Number(match[1]), startOffset: Number(match[2]) };
+    const last = epochs.at(-1) ?? { epoch: -1, startOffset: 0 };
+    if (entry.epoch <= last.epoch || entry.startOffset < last.startOffset) return `line ${i + 3} is out of order`;
+    epochs.push(entry);
+  }
+  const covered = linesOf(epochs).replaceAll('\n', text.includes('\r') ? '\r\n' : '\n');
+  return sum === '0' || sum === String(crc32(Buffer.from(covered))) ? epochs : 'the checksum in line 2 is wrong';
+}

@@ -1,0 +1,253 @@
+// A slave that follows one master. RocketMQ: DefaultHAClient, AutoSwitchHAClient.
+//
+//   connect ─► with elections: cut by epoch ─► ask for our last record ─► compare ─► append what follows
+//
+// RocketMQ: asks for the end of its log, and so appends to a log that may not be the master's. A record holds its
+// place, its store time and its id, so one equal record shows that both logs have the same history. If the first
+// record differs, the next connection asks for an earlier place. That works with a Java master, too.
+
+import { type Clock, GantryError, type Logger, SeldomWarning } from '../common/index.ts';
+import type { MessageStore } from '../store/index.ts';
+import { commonEnd, type Epoch, type EpochFile, withEnds } from './epochs.ts';
+import { LogComparer } from './log-comparer.ts';
+import { MasterLink, type Piece } from './master-link.ts';
+import type { HANetwork } from './network.ts';
+
+/** Pauses between connections double from the first value up to the second. */
+const FIRST_PAUSE_MS = 25;
+const LONGEST_PAUSE_MS = 1000;
+
+export interface FollowerOptions {
+  store: MessageStore;
+  clock: Clock;
+  logger: Logger;
+  network: HANetwork;
+  /** Only with elections. */
+  election: { epochs: EpochFile; brokerId: number } | undefined;
+}
+
+/** What one connection tells the next about the search for the place where both logs agree. */
+interface Search {
+  /** Where to compare. Default: at our last record. */
+  from?: number | 'where the master likes';
+  /** The lowest record that is known to differ. */
+  differsAt?: number;
+}
+
+export class Follower {
+  readonly address: string;
+  link: MasterLink | undefined;
+  /** Why this slave does not follow; undefined while it does. */
+  problem: string | undefined;
+  readonly #options: FollowerOptions;
+  readonly #store: MessageStore;
+  readonly #seldom: SeldomWarning;
+  readonly #ended: Promise<void>;
+  #isStopped = false;
+  #isAppending = false;
+  #pauseMs = FIRST_PAUSE_MS;
+  #endPause: () => void = () => {};
+  #masterEpochs: Epoch[] = [];
+  /** Number of the master's epochs that are in our epoch file; -1 before the first save of a connection. */
+  #savedEpochs = -1;
+
+  /** Begins when `ready` resolves. */
+  constructor(options: FollowerOptions, address: string, ready: Promise<void>) {
+    this.#options = options;
+    this.#store = options.store;
+    this.#seldom = new SeldomWarning(options.clock, options.logger);
+    this.address = address;
+    this.#ended = ready.then(() => this.#run());
+  }
+
+  /** Resolves when this follower changes the store no more. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    this.link?.closed('this slave has stopped following');
+    this.#endPause();
+    return this.#ended;
+  }
+
+  /** Reports what is safe here, and lets the master wait while the store lags. */
+  progressed(): void {
+    if (!this.#isAppending) return;
+    const { flushed, committed } = this.#store.watermarks;
+    // RocketMQ: reports bytes that are not synced, also with SYNC_FLUSH.
+    this.link?.acknowledge(this.#store.config.flushDiskType === 'SYNC_FLUSH' ? flushed : committed);
+    this.link?.pause(this.#store.pressed);
+  }
+
+  async #run(): Promise<void> {
+    let search: Search = {};
+    while (!this.#isStopped) {
+      try {
+        search = await this.#connect(search);
+      } catch (error) {
+        if (!(error instanceof GantryError)) throw error;
+        if (this.#isStopped) return;
+        this.#complain(error.code, `cannot follow the master ${this.address}: ${error.message}`);
+        search = {};
+        await this.#pause();
+      }
+    }
+  }
+
+  #complain(kind: string, text: string): void {
+    this.problem = text;
+    this.#seldom.warn(kind, text);
+  }
+
+  async #pause(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#endPause = resolve;
+      this.#options.clock.after(this.#pauseMs, resolve);
+    });
+    this.#pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * this.#pauseMs);
+  }
+
+  /** One connection. It ends with an error, or with what the next one should do. */
+  async #connect(search: Search): Promise<Search> {
+    const { network, clock, election } = this.#options;
+    const { config, replication } = this.#store;
+    await replication.settle();
+    if (this.#isStopped) return {};
+    const link = new MasterLink({ network, clock, config, elected: election !== undefined }, this.address);
+    this.link = link;
+    try {
+      if (election !== undefined) await this.#cutByEpoch(link, election.epochs, election.brokerId);
+      const { minimum, wrote } = this.#store.watermarks;
+      return await (wrote === minimum ? this.#beginEmpty(link) : this.#locate(link, search));
+    } finally {
+      this.#isAppending = false;
+      link.closed('this slave connects again');
+    }
+  }
+
+  async #cutByEpoch(link: MasterLink, own: EpochFile, brokerId: number): Promise<void> {
+    const { syncFromLastFile, asyncLearner } = this.#store.config;
+    const master = await link.handshake({ brokerId, syncFromLastFile, asyncLearner });
+    this.#masterEpochs = master.epochs;
+    this.#savedEpochs = -1;
+    const { minimum, wrote } = this.#store.watermarks;
+    const masterEpoch = master.epochs.at(-1)!.epoch;
+    const newest = own.epochs.findLast(({ startOffset }) => startOffset < wrote)?.epoch ?? -1;
+    if (masterEpoch < newest) {
+      throw new GantryError('RESPONSE', `it is in epoch ${masterEpoch}, and this log has messages of epoch ${newest}`);
+    }
+    const common = commonEnd(withEnds(own.epochs, wrote), withEnds(master.epochs, master.end));
+    if (common === undefined) return;
+    const offset = Math.max(minimum, common);
+    if (offset < wrote && (await this.#store.replication.isBoundary(offset))) await this.#cut(offset);
+  }
+
+  async #cut(offset: number): Promise<Search> {
+    if (this.#isStopped) return {};
+    const { wrote } = this.#store.watermarks;
+    const path = await this.#store.replication.cutAndKeep(offset);
+    this.#options.logger.warn(
+      `this log has diverged from the master ${this.address} at ${offset} and was cut there; ` +
+        `the ${wrote - offset} bytes behind are kept in ${path}`,
+    );
+    this.#options.election?.epochs.cutTo(offset);
+    return {};
+  }
+
+  async #beginEmpty(link: MasterLink): Promise<never> {
+    const piece = await this.#askForAnyFile(link);
+    if (piece.offset !== this.#store.watermarks.wrote) {
+      await this.#store.replication.beginAt(piece.offset);
+      this.#options.logger.warn(
+        `the master ${this.address} sends its log from ${piece.offset} on: this slave gets no older messages`,
+      );
+    }
+    return await this.#append(link, piece);
+  }
+
+  async #askForAnyFile(link: MasterLink): Promise<Piece> {
+    link.ask(0);
+    const piece = await link.next();
+    if (piece.offset % this.#store.config.mappedFileSizeCommitLog === 0) return piece;
+    const hint = 'both brokers need the same mappedFileSizeCommitLog';
+    throw new GantryError('FRAME', `it begins at ${piece.offset}, where no file begins; ${hint}`);
+  }
+
+  /** Gets the master to send bytes that this log has, too. */
+  async #locate(link: MasterLink, { from, differsAt }: Search): Promise<Search> {
+    const { minimum, wrote } = this.#store.watermarks;
+    if (from === 'where the master likes') {
+      const piece = await this.#askForAnyFile(link);
+      if (piece.offset <= wrote) return await this.#compare(link, piece, Math.max(minimum, piece.offset));
+      const advice = "stop this slave, empty its store or copy the master's, and start it again";
+      throw new GantryError('REMOVED', `this log ends at ${wrote}, and the master has removed that part; ${advice}`);
+    }
+    const start = from !== undefined && from < wrote ? from : this.#store.replication.recentRecord;
+    // 0 would mean that this log is empty.
+    const asked = Math.max(1, start);
+    link.ask(asked);
+    const piece = await link.next();
+    if (piece.bytes.length === 0) {
+      // The master's log ends before that place, or begins behind it.
+      return differsAt === undefined ? { from: 'where the master likes' } : await this.#cut(minimum);
+    }
+    if (piece.offset !== asked) throw new GantryError('FRAME', `it sends from ${piece.offset} instead of ${asked}`);
+    return await this.#compare(link, piece, start);
+  }
+
+  async #compare(link: MasterLink, first: Piece, from: number): Promise<Search> {
+    const { wrote } = this.#store.watermarks;
+    const comparer = new LogComparer(this.#store, from);
+    for (let piece = first; ; piece = await link.next()) {
+      const { offset, bytes, header } = piece;
+      const known = bytes.subarray(0, wrote - offset);
+      if (!(await comparer.matches(offset, known))) return await this.#differs(comparer);
+      if (offset + known.length === wrote) {
+        return await this.#append(link, { offset: wrote, bytes: bytes.subarray(known.length), header });
+      }
+      if (comparer.agreed > from) link.acknowledge(comparer.agreed);
+      if (bytes.length > 0) continue;
+      this.#complain(
+        'ahead',
+        `this log ends at ${wrote}, and the master ${this.address} has nothing behind ${offset}; ` +
+          'when the master writes something else there, the rest is cut and kept aside',
+      );
+    }
+  }
+
+  async #differs({ from, agreed }: LogComparer): Promise<Search> {
+    if (agreed > from || from <= this.#store.watermarks.minimum) return await this.#cut(agreed);
+    const fileSize = this.#store.config.mappedFileSizeCommitLog;
+    return { from: Math.floor((from - 1) / fileSize) * fileSize, differsAt: from };
+  }
+
+  #append(link: MasterLink, first: Piece): Promise<never> {
+    this.#take(first);
+    this.#isAppending = true;
+    this.problem = undefined;
+    this.#options.logger.info(`following the master ${this.address} from offset ${first.offset}`);
+    const endRead = (): void => {
+      this.#store.endTurn();
+      this.progressed();
+    };
+    return link.stream({ take: (piece) => this.#take(piece), endRead });
+  }
+
+  #take({ offset, bytes, header }: Piece): void {
+    if (header.epoch !== undefined) this.#saveEpochs(header.epoch, offset + bytes.length);
+    const refusal = this.#store.appendRaw(offset, bytes);
+    if (refusal !== undefined) throw new GantryError('MESSAGE', refusal);
+    const { wrote } = this.#store.watermarks;
+    if (wrote > offset) this.#pauseMs = FIRST_PAUSE_MS;
+    this.#store.replication.confirm(Math.min(header.confirmOffset, wrote));
+  }
+
+  /** Saves the master's epochs up to `end`. That comes before their bytes, so no byte ever counts for a wrong epoch. */
+  #saveEpochs(named: Epoch, end: number): void {
+    const known = this.#masterEpochs;
+    const last = known.at(-1)!;
+    if (named.epoch > last.epoch && named.startOffset >= last.startOffset) known.push(named);
+    const count = known.findLastIndex(({ startOffset }) => startOffset <= end) + 1;
+    if (count === this.#savedEpochs) return;
+    this.#options.election?.epochs.save(known.slice(0, count));
+    this.#savedEpochs = count;
+  }
+}

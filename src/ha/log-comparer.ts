@@ -1,0 +1,60 @@
+// Compares the bytes that a master sends with those that this slave has at the same place, record by record.
+
+import { BLANK_BYTES } from '../message/index.ts';
+import type { MessageStore } from '../store/index.ts';
+
+export class LogComparer {
+  /** Start of the first record that is compared. */
+  readonly from: number;
+  /** End of the records that are equal. */
+  agreed: number;
+  readonly #store: MessageStore;
+  /** End of the record at `agreed`; equal to `agreed` while its size is not read. */
+  #recordEnd: number;
+
+  constructor(store: MessageStore, from: number) {
+    this.#store = store;
+    this.from = from;
+    this.agreed = from;
+    this.#recordEnd = from;
+  }
+
+  /**
+   * Takes the master's next bytes, which must end within this log. False if the record at `agreed` differs.
+   * @throws GantryError IO, REMOVED.
+   */
+  async matches(offset: number, theirs: Uint8Array): Promise<boolean> {
+    const end = offset + theirs.length;
+    if (end <= this.from) return true;
+    const start = this.#recordEnd === this.agreed ? this.agreed : offset;
+    // The size of a record may reach beyond the master's piece.
+    const ours = await this.#read(start, end + 4);
+    for (let at = Math.max(offset, this.from); at < end; at = this.#recordEnd) {
+      if (this.#recordEnd === this.agreed) {
+        const size = ours.readInt32BE(this.agreed - start);
+        if (size < BLANK_BYTES) return false;
+        this.#recordEnd += size;
+      }
+      // Only a filler reaches the end of a file. Java leaves arbitrary bytes behind its head.
+      const isFiller = this.#recordEnd % this.#store.config.mappedFileSizeCommitLog === 0;
+      const to = Math.min(end, isFiller ? this.agreed + BLANK_BYTES : this.#recordEnd);
+      if (to > at && ours.compare(theirs, at - offset, to - offset, at - start, to - start) !== 0) return false;
+      if (this.#recordEnd <= end) this.agreed = this.#recordEnd;
+    }
+    return true;
+  }
+
+  /** Bytes behind the end of the log read as zeros. */
+  async #read(start: number, end: number): Promise<Buffer> {
+    const bytes = Buffer.alloc(end - start);
+    for (let at = 0, got = -1; got !== 0; at += got) {
+      got = await new Promise<number>((resolve, reject) => {
+        const copied = this.#store.readRaw(start + at, bytes.subarray(at), (error, length) =>
+          error === undefined ? resolve(length) : reject(error),
+        );
+        if (copied >= 0) resolve(copied);
+      });
+    }
+    return bytes;
+  }
+}

@@ -1,0 +1,229 @@
+// A master's end of the connection to one slave: sends the log, and reads how far the slave has it.
+// RocketMQ: DefaultHAConnection, AutoSwitchHAConnection.
+//
+// One read of the log or one write to the socket runs at a time, so a slow slave holds a single buffer.
+
+import { type Clock, GantryError, viewOf } from '../common/index.ts';
+import type { MessageStore } from '../store/index.ts';
+import type { EpochFile } from './epochs.ts';
+import { FlowMonitor } from './flow-monitor.ts';
+import {
+  decodeHello,
+  decodeReport,
+  encodeWelcome,
+  Gatherer,
+  HELLO_BYTES,
+  type Hello,
+  headerBytes,
+  reportBytes,
+  writeHeader,
+} from './frames.ts';
+import type { HAReceiver, HASocket } from './network.ts';
+
+/** Limits of one write. */
+const WRITE_BYTES = 1024 * 1024;
+const WRITE_FRAMES = 32;
+/** Limit of `#credit`. */
+const MOST_CREDIT = 64 * 1024 * 1024;
+
+export interface FeedOptions {
+  store: MessageStore;
+  clock: Clock;
+  /** Only with elections. */
+  epochs: EpochFile | undefined;
+  /** Called when the transfer begins, and for each report. */
+  onReport(feed: SlaveFeed, isFirst: boolean): void;
+  /** `isRefused`: the slave has asked for something impossible. */
+  onClosed(feed: SlaveFeed, reason: string, isRefused: boolean): void;
+}
+
+export class SlaveFeed implements HAReceiver {
+  readonly address: string;
+  readonly flow: FlowMonitor;
+  hello: Hello | undefined;
+  /** Offset of the next byte to send; -1 before the slave's first report. */
+  next = -1;
+  /** The slave's highest report. */
+  reported = 0;
+  /** The slave has this master's log up to here. The first report only asks for a place, and proves nothing. */
+  acked = 0;
+  readonly #options: FeedOptions;
+  readonly #socket: HASocket;
+  readonly #elected: boolean;
+  #input: Gatherer;
+  #buffer = new Uint8Array(0);
+  #view = viewOf(this.#buffer);
+  #isBusy = false;
+  #isClosed = false;
+  #readAt: number;
+  #wroteAt = Number.NEGATIVE_INFINITY;
+  #toldConfirm = 0;
+  /** Bytes that may be read without the rate limit of old messages. It grows with the log, so a slave catches up. */
+  #credit = 0;
+  #creditedTo: number;
+
+  constructor(options: FeedOptions, socket: HASocket) {
+    this.#options = options;
+    this.#socket = socket;
+    this.address = socket.address;
+    this.flow = new FlowMonitor(options.clock);
+    this.#elected = options.epochs !== undefined;
+    this.#input = new Gatherer(this.#elected ? HELLO_BYTES : reportBytes(false));
+    this.#readAt = options.clock.monotonic();
+    this.#creditedTo = options.store.watermarks.committed;
+  }
+
+  received(bytes: Uint8Array): void {
+    try {
+      for (let at = 0; at < bytes.length && !this.#isClosed; ) {
+        at += this.#input.take(bytes.subarray(at));
+        if (!this.#input.isWhole) return;
+        this.#readAt = this.#options.clock.monotonic();
+        if (this.#elected && this.hello === undefined) this.#welcome();
+        else this.#report(decodeReport(this.#input.view, this.#elected));
+      }
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      this.closed(error.message, true);
+    }
+  }
+
+  closed(reason: string, isRefused = false): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#socket.close();
+    this.#options.onClosed(this, reason, isRefused);
+  }
+
+  /** Notices a silent slave, and sends what is due. */
+  tick(): void {
+    const { clock, store } = this.#options;
+    const { haHousekeepingInterval, haSendHeartbeatInterval } = store.config;
+    const now = clock.monotonic();
+    if (now - this.#readAt >= haHousekeepingInterval) {
+      return this.closed(`it was silent for haHousekeepingInterval, ${haHousekeepingInterval} ms`);
+    }
+    this.send();
+    if (this.#isBusy || this.next < 0) return;
+    const hasNews = this.#elected && store.watermarks.confirmed > this.#toldConfirm;
+    if (hasNews || now - this.#wroteAt >= haSendHeartbeatInterval) this.#heartbeat(this.next, this.#written);
+  }
+
+  #welcome(): void {
+    const { epochs, store } = this.#options;
+    this.hello = decodeHello(this.#input.view);
+    this.#input = new Gatherer(reportBytes(true));
+    this.#socket.write(encodeWelcome(epochs!.epochs, store.watermarks.committed));
+  }
+
+  #report(offset: number): void {
+    const { committed } = this.#options.store.watermarks;
+    if (this.next < 0) return this.#begin(offset);
+    if (offset > committed) return this.closed(divergedText(offset, committed), true);
+    this.acked = Math.max(this.acked, offset);
+    this.reported = Math.max(this.reported, offset);
+    this.#options.onReport(this, false);
+  }
+
+  #begin(offset: number): void {
+    const { config, watermarks } = this.#options.store;
+    const { minimum, committed } = watermarks;
+    if (this.#isBusy) return;
+    if (offset > committed) return this.#refuse(offset, divergedText(offset, committed));
+    if (offset > 0 && offset < minimum) {
+      return this.#refuse(offset, `it is too far behind: it asks for ${offset}, and this log begins at ${minimum}`);
+    }
+    const lastFile = committed - (committed % config.mappedFileSizeCommitLog);
+    const first = (this.hello?.syncFromLastFile ?? true) ? lastFile : minimum;
+    this.next = offset === 0 ? first : offset;
+    this.reported = offset;
+    // A Java slave that has everything would not report again before its next heartbeat. Its epochs vouch for it.
+    if (this.#elected && offset === committed) this.acked = offset;
+    const most = Math.min(WRITE_BYTES, WRITE_FRAMES * config.haTransferBatchSize);
+    this.#buffer = new Uint8Array(this.#headroom + most);
+    this.#view = viewOf(this.#buffer);
+    this.#options.onReport(this, true);
+    this.tick();
+  }
+
+  /** The stream has no refusal. A heartbeat in place of bytes tells the slave that there are none. */
+  #refuse(offset: number, reason: string): void {
+    this.#heartbeat(offset, () => this.closed(reason, true));
+  }
+
+  /** The log is read to this place in the buffer, which leaves room for the headers. */
+  get #headroom(): number {
+    return WRITE_FRAMES * headerBytes(this.#elected);
+  }
+
+  /** Sends what is new in the log, unless a read or a write is running. */
+  send(): void {
+    if (this.#isBusy || this.#isClosed || this.next < 0) return;
+    const { store, epochs } = this.#options;
+    const { committed } = store.watermarks;
+    const { haFlowControlEnable, maxHaTransferByteInSecond } = store.config;
+    let length = Math.min(committed - this.next, this.#buffer.length - this.#headroom);
+    if (epochs !== undefined) length = Math.min(length, epochs.nextStart(this.next) - this.next);
+    if (haFlowControlEnable) length = Math.min(length, maxHaTransferByteInSecond - this.flow.thisSecond);
+    if (length <= 0) return;
+    this.#credit = Math.min(MOST_CREDIT, this.#credit + committed - this.#creditedTo);
+    this.#creditedTo = committed;
+    const isPaced = this.#credit < length && committed - this.next > MOST_CREDIT;
+    if (this.#credit >= length) this.#credit -= length;
+    this.#isBusy = true;
+    const target = this.#buffer.subarray(this.#headroom, this.#headroom + length);
+    const copied = store.readRaw(this.next, target, this.#read, isPaced);
+    if (copied >= 0) this.#writeFrames(copied);
+  }
+
+  readonly #read = (error: GantryError | undefined, length: number): void => {
+    if (error !== undefined) this.closed(error.message, true);
+    else if (!this.#isClosed) this.#writeFrames(length);
+  };
+
+  readonly #written = (): void => {
+    this.#isBusy = false;
+    this.send();
+  };
+
+  /** Splits the bytes in the buffer into frames. The last one stays where it is, and the others move to the front. */
+  #writeFrames(length: number): void {
+    const { store, epochs } = this.#options;
+    const { haTransferBatchSize: most, mappedFileSizeCommitLog: fileSize } = store.config;
+    // A Java slave cannot take a frame that runs over the end of a file.
+    const total = Math.min(length, fileSize - (this.next % fileSize));
+    const header = headerBytes(this.#elected);
+    const epoch = epochs?.at(this.next);
+    const confirmOffset = store.watermarks.confirmed;
+    const start = this.#headroom - Math.ceil(total / most) * header;
+    for (let done = 0, at = start; done < total; done += most, at += header + most) {
+      const size = Math.min(most, total - done);
+      const from = this.#headroom + done;
+      writeHeader(this.#view, at, { offset: this.next + done, size, epoch, confirmOffset });
+      if (from > at + header) this.#buffer.copyWithin(at + header, from, from + size);
+    }
+    this.next += total;
+    this.flow.add(total);
+    this.#write(this.#buffer.subarray(start, this.#headroom + total), confirmOffset, this.#written);
+  }
+
+  #heartbeat(offset: number, done: () => void): void {
+    const { store, epochs } = this.#options;
+    const bytes = new Uint8Array(headerBytes(this.#elected));
+    const confirmOffset = store.watermarks.confirmed;
+    // It names the epoch of the last byte: a Java slave that knows an empty epoch would ignore the next one.
+    writeHeader(viewOf(bytes), 0, { offset, size: 0, epoch: epochs?.at(Math.max(0, offset - 1)), confirmOffset });
+    this.#write(bytes, confirmOffset, done);
+  }
+
+  #write(bytes: Uint8Array, confirmOffset: number, done: () => void): void {
+    this.#isBusy = true;
+    this.#toldConfirm = confirmOffset;
+    this.#wroteAt = this.#options.clock.monotonic();
+    this.#socket.write(bytes, done);
+  }
+}
+
+function divergedText(offset: number, end: number): string {
+  return `it has diverged: it reports ${offset}, and this log ends at ${end}`;
+}
