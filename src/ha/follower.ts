@@ -60,6 +60,10 @@ export class Follower {
     this.#ended = ready.then(() => this.#run());
   }
 
+  get isAppending(): boolean {
+    return this.#isAppending;
+  }
+
   /** Resolves when this follower changes the store no more. */
   stop(): Promise<void> {
     this.#isStopped = true;

@@ -59,6 +59,11 @@ export abstract class HAService {
   /** Sets the replication address of the master to follow. A master ignores it. */
   abstract setMaster(address: string | undefined): void;
 
+  /** Whether this slave is connected, and its whole log is known to be the master's. */
+  get isFollowing(): boolean {
+    return this.#follower?.isAppending ?? false;
+  }
+
   /** Opens the port for slaves, and returns its number. @throws GantryError PORT_TAKEN, ADDRESS. */
   async listen(host: string | undefined, port: number): Promise<number> {
     this.#listener = await this.#options.network.listen(host, port, (socket) => this.#accept(socket));

@@ -488,6 +488,13 @@ export class MessageStore {
     this.#turns.endTurn();
   }
 
+  /** Syncs what is written of the log now. @throws GantryError IO, DISK_FULL. */
+  flushLog(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#log.syncTo(this.#log.committed, (error) => (error === undefined ? resolve() : reject(error)));
+    });
+  }
+
   /** Makes queues and index durable now, instead of at the next interval. */
   flushDerived(done?: (error: GantryError | undefined) => void): void {
     this.#engine.derived.flush(done);
