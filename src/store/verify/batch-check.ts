@@ -4,7 +4,7 @@
 import { peekI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { BATCH_UNIT_BYTES } from '../consume-queue/index.ts';
-import type { DamagedRuns, Fault } from './fault.ts';
+import { type DamagedRuns, type Fault, noFilesFault } from './fault.ts';
 import { FileBytes } from './file-bytes.ts';
 import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 
@@ -18,6 +18,8 @@ export class BatchCheck {
   units = 0;
   /** Records behind the last unit: the queue lags. */
   lacks = 0;
+  /** Physical offset of the first of them. */
+  lacksFrom = 0;
   readonly #bytes: FileBytes;
   readonly #damaged: DamagedRuns;
   readonly #logStart: number;
@@ -56,7 +58,8 @@ export class BatchCheck {
     for (;;) {
       const at = this.#bytes.at(this.#at, BATCH_UNIT_BYTES);
       if (at < 0 || this.#bytes.isZero(at, BATCH_UNIT_BYTES)) {
-        this.lacks++;
+        if (!isInner) return;
+        if (this.lacks++ === 0) this.lacksFrom = record.offset;
         this.#at += BATCH_UNIT_BYTES;
         return;
       }
@@ -85,6 +88,13 @@ export class BatchCheck {
         this.#fault(this.#at, `it names ${size} bytes at ${offset}, where no record of this queue lies`);
       this.#at += BATCH_UNIT_BYTES;
     }
+  }
+
+  /** The units that the queue lacks at its end had been written. */
+  lost(): void {
+    const reason = `the last ${this.lacks} units are missing`;
+    if (this.#bytes.files.length > 0) this.#fault(this.#at - this.lacks * BATCH_UNIT_BYTES, reason);
+    else this.faults.push(noFilesFault(this.#bytes.folder, this.lacks));
   }
 
   #compare(at: number, record: UnitOf, base: number, count: number): void {

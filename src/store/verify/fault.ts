@@ -1,9 +1,9 @@
-// What is found where it must not be, and which bytes of the log nothing can be said of.
+// The faults that a check finds.
 
 /** A place of a file that is not what it must be. */
 export interface Fault {
-  /** Whose file it is: of the log, or of what is derived from it. */
-  readonly of: 'log' | 'queue' | 'index' | 'timer' | 'compaction';
+  /** The part of the store that the file belongs to. */
+  readonly of: 'log' | 'queue' | 'index' | 'timer' | 'compaction' | 'pop' | 'config' | 'other';
   readonly file: string;
   readonly byte: number;
   readonly reason: string;
@@ -26,4 +26,23 @@ export class DamagedRuns {
     }
     return low < this.#runs.length && this.#runs[low]!.start <= offset;
   }
+}
+
+const PARTS: ReadonlyArray<[RegExp, Fault['of']]> = [
+  [/^(batch)?consumequeue/, 'queue'],
+  [/^index/, 'index'],
+  [/^(timer|config\/timercheck)/, 'timer'],
+  [/^compaction/, 'compaction'],
+  [/^config/, 'config'],
+];
+
+/** A fault of a whole file or folder. */
+export function faultOfPath(root: string, logFolder: string, file: string, reason: string): Fault {
+  const part = PARTS.find(([pattern]) => pattern.test(file.slice(root.length + 1)))?.[1] ?? 'other';
+  return { of: file.startsWith(logFolder) ? 'log' : part, file, byte: 0, reason };
+}
+
+export function noFilesFault(folder: string, records: number): Fault {
+  const reason = `the queue has no files, and the log has ${records} records for it`;
+  return { of: 'queue', file: folder, byte: 0, reason };
 }

@@ -13,6 +13,8 @@ const MOST_FAULTS = 1000;
 export class IndexCheck {
   readonly faults: Fault[] = [];
   units = 0;
+  /** Messages with keys before the first unit or behind the last one. */
+  lag = 0;
   /** Bytes of the log behind the last record and before here are damaged. */
   damagedTo = 0;
   readonly files: readonly string[];
@@ -83,15 +85,24 @@ export class IndexCheck {
   }
 
   /** The log has a record with these keys. `hasTag`: the last one is its tag. `logStart`: where the log begins. */
-  record(offset: number, storeTimestamp: number, hashes: readonly number[], hasTag: boolean, logStart: number): void {
-    if (hashes.length === 0) return;
+  record(
+    offset: number,
+    storeTimestamp: number,
+    hashes: Int32Array,
+    count: number,
+    hasTag: boolean,
+    logStart: number,
+  ): void {
+    if (count === 0) return;
     if (this.#from < 0) {
-      if (!this.#toUnit()) return;
-      while (this.#peek() < logStart && this.#next());
+      if (this.#toUnit()) while (this.#peek() < logStart && this.#next());
       this.#from = this.#handle === undefined ? Number.POSITIVE_INFINITY : this.#peek();
     }
     // An index that was turned on later.
-    if (offset < this.#from) return;
+    if (offset < this.#from || this.#handle === undefined) {
+      this.lag++;
+      return;
+    }
     while (this.#handle !== undefined && this.#peek() < offset) {
       const place = this.#peek();
       // A Java broker adds the last message's keys once more after a crash; of damaged records the log says nothing.
@@ -100,7 +111,7 @@ export class IndexCheck {
       this.#next();
     }
     this.#last = offset;
-    for (let i = 0; i < hashes.length; i++) {
+    for (let i = 0; i < count; i++) {
       // The index lags, and goes on from here at the next start.
       if (this.#handle === undefined) return;
       if (this.#peek() === offset) {
@@ -111,12 +122,12 @@ export class IndexCheck {
         if (found !== hashes[i]) this.#unitFault(`its hash is ${found}, that of the key ${hashes[i]}`);
         else this.#checkTimes(storeTimestamp);
         this.#next();
-      } else if (this.#isStray(offset, i === hashes.length - 1)) {
+      } else if (this.#isStray(offset, i === count - 1)) {
         this.#unitFault(`it names ${this.#peek()}, and stands where ${offset} must be named`);
         this.#next();
       } else {
         // RocketMQ before 5.4 puts no tags into the index.
-        if (!hasTag || i < hashes.length - 1) this.#unitFault(`a key of the message at ${offset} is missing before it`);
+        if (!hasTag || i < count - 1) this.#unitFault(`a key of the message at ${offset} is missing before it`);
         return;
       }
     }
@@ -182,6 +193,7 @@ export class IndexCheck {
       this.#unit = 1;
       this.#header = readHeader(this.#handle);
       this.#end = Math.min(this.#layout.units, this.#header.indexCount);
+      if (this.#handle.size() !== this.#layout.fileBytes) this.#end = 1;
       if (this.#at === this.files.length - 1) this.#end = Math.min(this.#end, this.#newestEnd);
     }
     return true;
@@ -192,7 +204,8 @@ export class IndexCheck {
   }
 
   #fault(file: string, byte: number, reason: string): void {
+    if (this.faults.length >= MOST_FAULTS) return;
     const isKnown = this.faults.some((fault) => fault.byte === byte && fault.file === file);
-    if (!isKnown && this.faults.length < MOST_FAULTS) this.faults.push({ of: 'index', file, byte, reason });
+    if (!isKnown) this.faults.push({ of: 'index', file, byte, reason });
   }
 }

@@ -1,3 +1,17 @@
+// For src/offline: reading and building the files of a store that is not open.
+export { canBeFolder } from '../consume-queue/index.ts';
+export { furtherPlaces } from '../dispatch/multi-dispatch.ts';
+export { type BuildInput, buildDerived } from './build-derived.ts';
+export { buildTimer, type TimerSettings } from './build-timer.ts';
 export type { Fault } from './fault.ts';
+export { faultOfPath } from './fault.ts';
+export { commonSize, FileBytes, readAt } from './file-bytes.ts';
+export { guessIndexSizes, keyCandidates, listIndexFiles } from './index-files.ts';
+export { type Damage, LogCursor } from './log-cursor.ts';
+export { LogFiles } from './log-files.ts';
+export { hasRocksDbQueues, listQueues, type QueueFiles, type QueueUnit } from './queue-files.ts';
+export { IS_FOLDER, ReadingDisk } from './reading-disk.ts';
 export { repairStore } from './repair.ts';
+export { fillerBytes, planReplacements } from './replacements.ts';
+export { readMarks, type SavedMarks } from './saved-marks.ts';
 export { type StoreReport, verifyStore } from './verify-store.ts';

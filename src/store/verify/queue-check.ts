@@ -12,11 +12,14 @@ import {
   unitSize,
 } from '../consume-queue/index.ts';
 import { ExtCheck } from './ext-check.ts';
-import type { DamagedRuns, Fault } from './fault.ts';
+import { type DamagedRuns, type Fault, noFilesFault } from './fault.ts';
 import { FileBytes } from './file-bytes.ts';
 import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 
 const BLOCK_UNITS = 128;
+/** A queue that turns out to be long is read in larger blocks. */
+const LONG_UNITS = 20_000;
+const LONG_BLOCK_UNITS = 1600;
 /** Faults of one queue that are named. */
 const MOST_FAULTS = 100;
 
@@ -34,6 +37,8 @@ export class QueueCheck {
   #extLacks: { position: number; count: number; reason: string } | undefined;
   /** Ordinal behind the last one that was compared. */
   #next = 0;
+  /** Physical offset of the first record that `lacks` counts. */
+  lacksFrom = 0;
 
   constructor(fs: FileSystem, root: string, topic: string, queueId: number) {
     this.#bytes = new FileBytes(
@@ -63,21 +68,26 @@ export class QueueCheck {
     return this.#ext.units;
   }
 
+  /** Whether a record breaks the order of the queue, and has no unit that confirms it. */
+  isStray(ordinal: number, record: UnitOf): boolean {
+    if (ordinal === this.#next) return false;
+    const at = this.#bytes.at(ordinal * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
+    return at < 0 || unitOffset(this.#bytes.view, at) !== record.offset;
+  }
+
   /** The log has this record for the queue. */
   record(ordinal: number, record: UnitOf): void {
     if (ordinal < this.#next) {
-      // A repeat; or the topic was made anew, and the queue is that of its later life.
+      // A repeat, or the topic was deleted and created again.
       if (ordinal > 0) return;
       this.#begin();
     }
     this.#next = ordinal + 1;
     const position = ordinal * CQ_UNIT_BYTES;
-    const { first, view } = this.#bytes;
-    // Its file was removed as old.
-    if (position < first) return;
     const at = this.#bytes.at(position, CQ_UNIT_BYTES);
-    if (at < 0 || this.#bytes.isZero(at, CQ_UNIT_BYTES)) {
-      this.lacks++;
+    const { view } = this.#bytes;
+    if (at < 0 || (unitSize(view, at) === 0 && this.#bytes.isZero(at, CQ_UNIT_BYTES))) {
+      if (this.lacks++ === 0) this.lacksFrom = record.offset;
       this.#ext.skip();
       return;
     }
@@ -86,8 +96,9 @@ export class QueueCheck {
       this.#fault(position - this.lacks * CQ_UNIT_BYTES, `${this.lacks} units are missing`);
       this.lacks = 0;
     }
-    this.units++;
-    const [offset, size] = [unitOffset(view, at), unitSize(view, at)];
+    if (++this.units === LONG_UNITS) this.#bytes.widen(LONG_BLOCK_UNITS * CQ_UNIT_BYTES);
+    const offset = unitOffset(view, at);
+    const size = unitSize(view, at);
     const isExt = isExtAddress(view, at);
     const tags = isExt
       ? this.#checkExt(ordinal, extPosition(view, at), record)
@@ -104,6 +115,13 @@ export class QueueCheck {
       this.#settleExt();
       if (tags !== undefined) this.#fault(position, tags);
     }
+  }
+
+  /** The units that the queue lacks at its end had been written. */
+  lost(): void {
+    const reason = `the last ${this.lacks} units are missing`;
+    if (this.#bytes.files.length > 0) this.#fault((this.#next - this.lacks) * CQ_UNIT_BYTES, reason);
+    else this.#faults.push(noFilesFault(this.#bytes.folder, this.lacks));
   }
 
   #checkExt(ordinal: number, position: number, record: UnitOf): string | undefined {

@@ -17,7 +17,12 @@ export interface Repair {
  *   the timer's files   the wheel; the timer log only with the wheel. The checkpoint says what was delivered, and stays
  *   compaction logs     queue files whose log file is whole. A damaged record is mended when it is met, if the CommitLog still has it
  */
-export function repairStore(fs: FileSystem, root: string, { faults }: { faults: readonly Fault[] }): Repair {
+export function repairStore(
+  fs: FileSystem,
+  root: string,
+  { faults }: { faults: readonly Fault[] },
+  rename: (from: string, to: string) => void = (from, to) => fs.rename(from, to),
+): Repair {
   const repair: Repair = { moved: [], left: faults.filter((fault) => !isRebuilt(root, fault, faults)) };
   const aside = `${root}/gantry/derived-damaged`;
   const move = (from: string, name: string): void => {
@@ -25,7 +30,7 @@ export function repairStore(fs: FileSystem, root: string, { faults }: { faults: 
     makeDirectoryDurably(fs, aside);
     let to = `${aside}/${name}`;
     for (let n = 2; fs.stat(to) !== undefined; n++) to = `${aside}/${name}.${n}`;
-    fs.rename(from, to);
+    rename(from, to);
     fs.syncDirectory(aside);
     fs.syncDirectory(from.slice(0, from.lastIndexOf('/')));
     repair.moved.push({ from, to });
@@ -65,7 +70,8 @@ function moveQueues(fs: FileSystem, root: string, files: readonly string[], move
     ),
   );
   for (const folder of [...folders]) {
-    const [kind, topic, queueId] = folder.split('/') as [string, string, string];
+    const [kind, topic, queueId] = folder.split('/') as [string, string?, string?];
+    if (queueId === undefined) continue;
     if (kind === 'batchconsumequeue') {
       move(`${root}/${folder}`, `${topic}-${queueId}`);
       makeDirectoryDurably(fs, `${root}/${folder}`);

@@ -94,7 +94,7 @@ export class TimerCheck {
     if (!(this.#tick(Number(this.#properties.get(TIMER_OUT_MS))) >= this.#readMs)) return;
     if (this.#ordinals < 0) this.#ordinals = queueOffset;
     const bit = queueOffset - this.#ordinals;
-    if (bit < 0) return;
+    if (bit < 0 || bit >= 2 ** 30) return;
     if (bit >= this.#waiting.length * 8) {
       const larger = new Uint8Array(Math.max(this.#waiting.length * 2, (bit >> 3) + 1));
       larger.set(this.#waiting);

@@ -41,6 +41,9 @@ export function compareWheel(
   const { precisionMs } = made;
   const block = new Uint8Array(BLOCK_SLOTS * SLOT_BYTES);
   const view = viewOf(block);
+  const zeros = Buffer.alloc(block.length);
+  const usedBlocks = new Set<number>();
+  for (const timeMs of made.from(readMs)) usedBlocks.add(Math.floor(((timeMs / precisionMs) % SLOTS) / BLOCK_SLOTS));
   const slot = new TimerSlot();
   const unit = new TimerUnit();
   const fault = (index: number, reason: string): void => {
@@ -50,8 +53,8 @@ export function compareWheel(
   try {
     for (let first = 0; first < SLOTS; first += BLOCK_SLOTS) {
       const count = Math.min(BLOCK_SLOTS, SLOTS - first);
-      block.fill(0);
-      file.readSync(block, 0, count * SLOT_BYTES, first * SLOT_BYTES);
+      block.fill(0, file.readSync(block, 0, count * SLOT_BYTES, first * SLOT_BYTES));
+      if (!usedBlocks.has(first / BLOCK_SLOTS) && zeros.equals(block)) continue;
       for (let i = 0, at = 0; i < count; i++, at += SLOT_BYTES) {
         const index = first + i;
         const tick = peekI64(view, at);

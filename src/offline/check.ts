@@ -1,0 +1,89 @@
+// The whole check of a store: `verifyStore` compares log and derived files, and this adds the files around them.
+
+import { type Fault, hasRocksDbQueues, listIndexFiles, type StoreReport, verifyStore } from '../store/index.ts';
+import { readConfigFiles } from './config-files.ts';
+import { limitedOffsets, offsetsPath } from './consumer-offsets.ts';
+import { settingsOf } from './settings.ts';
+import type { Progress, StoreDirectory } from './store-directory.ts';
+
+const CHECKPOINT_BYTES = 4096;
+
+export async function checkStore(
+  store: StoreDirectory,
+  options: { progress?: Progress; thorough?: boolean } = {},
+): Promise<StoreReport> {
+  const { log } = store;
+  const report = await verifyStore(store.writableFs, store.root, {
+    ...settingsOf(store),
+    ...options,
+    commitLog: log.folder,
+    mappedFileSizeCommitLog: log.fileBytes,
+    hasTopic: (topic) => store.hasTopic(topic),
+    isBatchTopic: (topic) => store.isBatchTopic(topic),
+  });
+  const faults = distinct([...report.faults, ...fileFaults(store, report.end)]);
+  const notes = [...report.notes, ...store.foreignFiles().map((path) => `${path} does not belong there`)];
+  if (!store.looksLikeStore) notes.push(`${store.root} has no files of a store`);
+  if (report.indexLag > 0) notes.push(`the keys of ${report.indexLag} messages are not in the index`);
+  if (report.lag === 0 && !hasRocksDbQueues(store.fs, store.root)) {
+    for (const { group, topic, queueId, offset } of limitedOffsets(store).beyond)
+      notes.push(`${offsetsPath(store)}: offset ${offset} of ${group} is beyond the end of ${topic} queue ${queueId}`);
+  }
+  return { ...report, faults, notes };
+}
+
+/** The faults that names, lengths and small files show. */
+export function fileFaults(store: StoreDirectory, logEnd: number): Fault[] {
+  const { fs, root, log, marks } = store;
+  const faults = [...log.faults, ...derivedFaults(store, logEnd)];
+  const fault = (path: string, reason: string): unknown => faults.push(store.fault(path, reason));
+  for (const file of readConfigFiles(fs, root)) {
+    // While a broker saves a file, there is a moment with only its .bak.
+    const isBeingSaved = !marks.isClean && file.json !== undefined && fs.stat(file.path) === undefined;
+    if (file.fault !== undefined && !isBeingSaved) fault(file.path, file.fault);
+  }
+  for (const path of log.foreign) if (/\/\d{20}$/.test(path)) fault(path, 'it is no file of this log');
+  const size = fs.stat(marks.checkpoint.path)?.size || CHECKPOINT_BYTES;
+  if (size < CHECKPOINT_BYTES) fault(marks.checkpoint.path, `it has ${size} bytes, not ${CHECKPOINT_BYTES}`);
+  if (log.files.length === 0 && marks.checkpoint.physicMsgTimestamp > 0)
+    fault(log.folder, 'it has no files, but the store had messages');
+  else if (marks.knownEnd > logEnd)
+    fault(marks.checkpoint.path, `the log had reached ${marks.knownEnd}, and ends at ${logEnd} now`);
+  fs.stat(`${root}/lock`);
+  return distinct([...store.unreadable, ...faults]);
+}
+
+function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
+  const { fs, root, marks } = store;
+  const settings = settingsOf(store);
+  const faults: Fault[] = [];
+  const fault = (path: string, reason: string): unknown => faults.push(store.fault(path, reason));
+  for (const { bytes, isBatch, physicalEnd } of store.queues) {
+    const wanted = isBatch
+      ? settings.mapperFileSizeBatchConsumeQueue
+      : Math.ceil(settings.mappedFileSizeConsumeQueue / 20) * 20;
+    for (const { file, reason } of bytes.odd) fault(file, reason);
+    const isComparable =
+      store.queues.length > 1 && (!isBatch || store.given.mapperFileSizeBatchConsumeQueue !== undefined);
+    for (const { path, size } of bytes.files)
+      if (isComparable && size !== wanted) fault(path, `it has ${size} bytes, not ${wanted}`);
+    if (marks.isClean && physicalEnd > logEnd)
+      fault(bytes.folder, `it reaches to ${physicalEnd}, and the log to ${logEnd}`);
+  }
+  for (const { path, header } of listIndexFiles(fs, root)) {
+    if (marks.isClean && header.unitCount > 0 && header.endPhyOffset >= logEnd)
+      fault(path, `it reaches to ${header.endPhyOffset}, and the log to ${logEnd}`);
+  }
+  if (marks.timer.lastTimerLogFlushPos > 0) {
+    if (!fs.list(`${root}/timerlog`).some((name) => /^\d{20}$/.test(name)))
+      fault(`${root}/timerlog`, 'its files are missing');
+    if (!fs.list(root).some((name) => /^timerwheel(\.\d+)?$/.test(name))) fault(`${root}/timerwheel`, 'it is missing');
+  }
+  return faults;
+}
+
+/** The first fault of each place. */
+function distinct(faults: readonly Fault[]): Fault[] {
+  const seen = new Set<string>();
+  return faults.filter(({ file, byte }) => seen.size < seen.add(`${byte} ${file}`).size);
+}

@@ -1,0 +1,129 @@
+// Reads and checks the tables in `config/` (docs/formats/config-files.md), without the broker that owns them.
+
+import {
+  CollectingLogger,
+  errorText,
+  GantryError,
+  type JsonObject,
+  type JsonValue,
+  type PrettyValue,
+  prettyJson,
+} from '../common/index.ts';
+import { type FileSystem, findSaved } from '../io/index.ts';
+
+type EntryCheck = (entry: JsonValue, key: string) => boolean;
+
+const isWhole = (value: JsonValue | undefined): boolean =>
+  /^-?\d+$/.test(typeof value === 'object' ? '' : String(value));
+const isOffsets: EntryCheck = (entry) => isObject(entry) && Object.entries(entry).flat().every(isWhole);
+const hasNumbers =
+  (...fields: string[]): EntryCheck =>
+  (entry) =>
+    isObject(entry) && fields.every((field) => isWhole(entry[field] ?? 0));
+
+/** For each file: its table, and what a valid entry is. A broker fills a `renewed` file again by itself. */
+const FILES: Readonly<Record<string, { table: string; isEntry: EntryCheck; renewed?: true }>> = {
+  'topics.json': { table: 'topicConfigTable', isEntry: hasNumbers('readQueueNums', 'writeQueueNums', 'perm') },
+  'subscriptionGroup.json': { table: 'subscriptionGroupTable', isEntry: hasNumbers('retryQueueNums', 'retryMaxTimes') },
+  'consumerOffset.json': { table: 'offsetTable', isEntry: isOffsets },
+  'lmqConsumerOffset.json': { table: 'offsetTable', isEntry: isOffsets },
+  'delayOffset.json': { table: 'offsetTable', isEntry: (offset, level) => isWhole(offset) && isWhole(level) },
+  'messageRequestMode.json': { table: 'messageRequestModeMap', isEntry: isObject },
+  'topicQueueMapping.json': { table: 'topicQueueMappingInfoMap', isEntry: isObject },
+  'consumerFilter.json': { table: 'filterDataByTopic', isEntry: isObject, renewed: true },
+  'consumerOrderInfo.json': {
+    table: 'table',
+    isEntry: (entry) => isObject(entry) && Object.values(entry).every(isObject),
+    renewed: true,
+  },
+  timermetrics: { table: 'timingCount', isEntry: hasNumbers('count'), renewed: true },
+  transactionMetrics: { table: 'transactionCounts', isEntry: hasNumbers('count'), renewed: true },
+};
+
+export interface ConfigFile {
+  readonly path: string;
+  /** From the file, or else from its `.bak`; undefined if neither can be used. */
+  readonly json: JsonObject | undefined;
+  /** What is wrong with the file itself. */
+  readonly fault: string | undefined;
+  readonly isRenewed: boolean;
+}
+
+export function isObject(value: JsonValue | undefined): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Map);
+}
+
+export function readConfigFiles(fs: FileSystem, root: string): ConfigFile[] {
+  const names = new Set([...Object.keys(FILES), ...fs.list(`${root}/config`).filter((name) => name.endsWith('.json'))]);
+  const others = ['gantry/deleted-topics.json', 'compaction/position-checkpoint'];
+  return [...[...names].map((name) => `config/${name}`), ...others].map((name) =>
+    readConfigFile(fs, `${root}/${name}`),
+  );
+}
+
+export function readConfigFile(fs: FileSystem, path: string): ConfigFile {
+  const shape = FILES[path.slice(path.lastIndexOf('/') + 1)];
+  const logger = new CollectingLogger();
+  let json: JsonObject | undefined;
+  let fault: string | undefined;
+  try {
+    const { source } = findSaved(fs, logger, path, (found) => {
+      if (shape !== undefined) checkTable(found, shape.table, shape.isEntry);
+      json = found;
+      return undefined;
+    });
+    if (source === 'backup')
+      fault = logger.texts('warn').at(-1)!.replace(`: ${path}.bak is used instead`, '; its .bak is sound');
+  } catch (error) {
+    fault = errorText(error).split(': nothing is started')[0]!.replace(`${path}.bak`, 'its .bak');
+  }
+  return { path, json, fault: fault?.replace(path, 'it'), isRenewed: shape?.renewed === true };
+}
+
+function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
+  // A table may be left out. But other fields in its place mean that this is another file.
+  const table =
+    json[name] ?? (Object.keys(json).every((key) => key === 'dataVersion' || key === name) ? {} : undefined);
+  if (!isObject(table)) throw new GantryError('CONFIG_FILE', `it has no table ${name}`);
+  for (const [key, entry] of Object.entries(table)) {
+    if (!isEntry(entry, key)) throw new GantryError('CONFIG_FILE', `the entry ${JSON.stringify(key)} is not valid`);
+  }
+}
+
+/** The entries of a file's table that are objects. */
+export function savedTable(fs: FileSystem, path: string, name: string): Map<string, JsonObject> {
+  const table = readConfigFile(fs, path).json?.[name];
+  const entries = isObject(table) ? Object.entries(table) : [];
+  return new Map(entries.filter((entry): entry is [string, JsonObject] => isObject(entry[1])));
+}
+
+/** The text of a file with another table. Its other fields stay. */
+export function withTable(fs: FileSystem, path: string, name: string, table: ReadonlyMap<string, unknown>): string {
+  const dataVersion = { counter: 0, stateVersion: 0, timestamp: 0 };
+  return prettyJson({ dataVersion, ...readConfigFile(fs, path).json, [name]: table } as PrettyValue);
+}
+
+/** The text of `topics.json` with entries for all these queues. `models` has settings for topics that are new. */
+export function topicsWith(
+  fs: FileSystem,
+  path: string,
+  queues: Iterable<{ topic: string; queueId: number; isBatch: boolean }>,
+  models?: ReadonlyMap<string, JsonObject>,
+): string {
+  const table = savedTable(fs, path, 'topicConfigTable');
+  for (const { topic, queueId, isBatch } of queues) {
+    const attributes = isBatch ? { 'queue.type': 'BatchCQ' } : {};
+    const plain = {
+      attributes,
+      order: false,
+      perm: 6,
+      topicFilterType: 'SINGLE_TAG',
+      topicName: topic,
+      topicSysFlag: 0,
+    };
+    const entry: JsonObject = { ...(table.get(topic) ?? models?.get(topic) ?? plain) };
+    if (queueId >= Number(entry['readQueueNums'] ?? 0)) entry['readQueueNums'] = entry['writeQueueNums'] = queueId + 1;
+    table.set(topic, entry);
+  }
+  return withTable(fs, path, 'topicConfigTable', table);
+}

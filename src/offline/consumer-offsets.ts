@@ -1,0 +1,129 @@
+// The saved progress of consumer groups, and what the log can tell of it.
+
+import { GantryError } from '../common/index.ts';
+import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, REVIVE_GROUP, toMessage } from '../message/index.ts';
+import { isLightQueue, LogCursor, type QueueFiles } from '../store/index.ts';
+import { savedTable, withTable } from './config-files.ts';
+import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+
+export interface GroupOffset {
+  readonly topic: string;
+  readonly group: string;
+  readonly queueId: number;
+  readonly offset: number;
+}
+
+export interface OffsetWishes {
+  /** More readers than the store knows of, as `topic@group`. */
+  readers?: readonly string[] | undefined;
+  /** A group whose offset is unknown goes on with the messages stored since then. The default is the oldest one. */
+  since?: number | undefined;
+}
+
+const RETRY = '%RETRY%';
+
+export function offsetsPath({ fs, root }: StoreDirectory): string {
+  const light = `${root}/config/lmqConsumerOffset.json`;
+  return (fs.stat(light) ?? fs.stat(`${light}.bak`)) ? light : `${root}/config/consumerOffset.json`;
+}
+
+export function savedOffsets(store: StoreDirectory): GroupOffset[] {
+  return [...savedTable(store.fs, offsetsPath(store), 'offsetTable')].flatMap(([key, queues]) =>
+    Object.entries(queues).map(([id, offset]) => ({
+      ...splitReader(key),
+      queueId: Number(id),
+      offset: Number(offset),
+    })),
+  );
+}
+
+function splitReader(key: string): { topic: string; group: string } {
+  const at = key.lastIndexOf('@');
+  return { topic: key.slice(0, at), group: key.slice(at + 1) };
+}
+
+export function queuesByTopic(store: StoreDirectory): Map<string, Map<number, QueueFiles>> {
+  const topics = new Map<string, Map<number, QueueFiles>>();
+  for (const queue of store.queues)
+    topics.set(queue.topic, (topics.get(queue.topic) ?? new Map()).set(queue.queueId, queue));
+  return topics;
+}
+
+/** The saved offsets, none of them beyond the end of its queue. There, a group would miss the next messages. */
+export function limitedOffsets(store: StoreDirectory): { offsets: GroupOffset[]; beyond: GroupOffset[] } {
+  const queues = queuesByTopic(store);
+  const beyond: GroupOffset[] = [];
+  const offsets = savedOffsets(store).map((saved) => {
+    const end = queues.get(saved.topic)?.get(saved.queueId)?.maxOffset ?? 0;
+    if (saved.offset <= end || isLightQueue(saved.topic) || !store.hasTopic(saved.topic)) return saved;
+    beyond.push(saved);
+    // The revive group saves the last record that is done, not the next one.
+    return { ...saved, offset: saved.group === REVIVE_GROUP ? end - 1 : end };
+  });
+  return { offsets, beyond };
+}
+
+/** The text of the offsets file. Of two offsets for the same queue and group, the later one counts. */
+export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset[]): string {
+  const table = new Map<string, Map<number, number>>();
+  for (const { topic, group, queueId, offset } of offsets) {
+    const key = `${topic}@${group}`;
+    table.set(key, (table.get(key) ?? new Map()).set(queueId, offset));
+  }
+  return withTable(store.fs, offsetsPath(store), 'offsetTable', table);
+}
+
+/**
+ * Saved offsets stay. The log has check points of pop consumers, which tell their offsets. Of other consumers it has
+ * only retries, which tell that a group reads a topic.
+ */
+export function rebuiltOffsets(store: StoreDirectory, wishes: OffsetWishes, progress?: Progress): GroupOffset[] {
+  const queues = queuesByTopic(store);
+  for (const reader of wishes.readers ?? []) {
+    if (!queues.has(splitReader(reader).topic))
+      throw new GantryError('CONFIG_VALUE', `${reader}: the store has no queue of this topic`);
+  }
+  const { readers, popped } = tracesInLog(store, progress);
+  const from = store.offsetAt(wishes.since ?? 0);
+  const guessed = [...readers, ...(wishes.readers ?? [])]
+    .map(splitReader)
+    .flatMap(({ topic, group }) =>
+      [...(queues.get(topic)?.values() ?? [])].map((queue) => ({
+        topic,
+        group,
+        queueId: queue.queueId,
+        offset: queue.minOffset(from),
+      })),
+    );
+  const possible = popped.filter(
+    ({ topic, queueId, offset }) => offset <= (queues.get(topic)?.get(queueId)?.maxOffset ?? -1),
+  );
+  return [...guessed, ...possible, ...limitedOffsets(store).offsets];
+}
+
+function tracesInLog({ log }: StoreDirectory, progress?: Progress): { readers: Set<string>; popped: GroupOffset[] } {
+  const readers = new Set<string>();
+  const popped = new Map<string, GroupOffset>();
+  const cursor = new LogCursor(log);
+  cursor.onRead = (position) => progress?.(position - log.start, log.limit - log.start);
+  while (cursor.next()) {
+    const stored = cursor.topic;
+    if (!stored.startsWith(RETRY) && !isInternalTopic(stored)) continue;
+    const { properties, body } = toMessage(cursor.bytes, cursor.record);
+    const origin = properties.get(PropertyName.RETRY_TOPIC);
+    if (stored.startsWith(RETRY) && origin !== undefined) {
+      for (const topic of [origin, stored]) readers.add(`${topic}@${stored.slice(RETRY.length)}`);
+    }
+    const isCheckPoint =
+      isInternalTopic(properties.get(PropertyName.REAL_TOPIC) ?? stored) &&
+      properties.get(PropertyName.TAGS) === CK_TAG;
+    const point = isCheckPoint ? decodeCheckPoint(Buffer.from(body).toString()) : undefined;
+    if (point === undefined || point.num < 1) continue;
+    const { topic, group, queueId } = point;
+    const key = `${topic}@${group}@${queueId}`;
+    const offset = Math.max(popped.get(key)?.offset ?? 0, offsetByIndex(point, point.num - 1) + 1);
+    popped.set(key, { topic, group, queueId, offset });
+    readers.add(`${topic}@${group}`);
+  }
+  return { readers, popped: [...popped.values()] };
+}

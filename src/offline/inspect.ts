@@ -1,0 +1,129 @@
+// What a store holds, from the ends of its files. The time it takes does not grow with the length of the log.
+
+import { type Fault, FileBytes, hasRocksDbQueues, LogCursor, listIndexFiles, type QueueFiles } from '../store/index.ts';
+import { fileFaults } from './check.ts';
+import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
+import { defaultSettings } from './settings.ts';
+import type { StoreDirectory } from './store-directory.ts';
+
+const SAMPLED_UNITS = 32;
+const HOUR_MS = 3_600_000;
+
+export interface QueueSummary {
+  readonly topic: string;
+  readonly queueId: number;
+  readonly minOffset: number;
+  readonly maxOffset: number;
+  /** Of its records in the log. For a long queue this is an estimate from the newest ones. */
+  readonly bytes: number;
+}
+
+export interface Inspection {
+  readonly root: string;
+  /** False if the file `abort` is there: a broker runs, or has crashed. */
+  readonly isClean: boolean;
+  readonly isDLedger: boolean;
+  readonly hasRocksDbQueues: boolean;
+  readonly log: {
+    start: number;
+    end: number;
+    files: number;
+    firstTime: number | undefined;
+    lastTime: number | undefined;
+  };
+  /** Physical offsets; undefined where the files don't tell. Files below `expired` are older than fileReservedTime. */
+  readonly watermarks: Record<'minimum' | 'expired' | 'wrote', number> &
+    Record<'flushed' | 'dispatched' | 'indexed', number | undefined>;
+  readonly checkpoint: Readonly<Record<string, number>> | undefined;
+  /** `bytes` are the lengths of the files. They use less of the disk while they are not full. */
+  readonly parts: ReadonlyArray<{ name: string; files: number; bytes: number }>;
+  readonly queues: readonly QueueSummary[];
+  readonly groups: ReadonlyArray<{ group: string; topic: string; lag: number }>;
+  /** Timers before this time are delivered. */
+  readonly timerReadTime: number | undefined;
+  /** Fraction of the log's partition. */
+  readonly diskUsed: number | undefined;
+  /** What shows without reading the whole log. */
+  readonly problems: readonly Fault[];
+}
+
+export function inspectStore(store: StoreDirectory): Inspection {
+  const { fs, root, log, marks } = store;
+  const { end, time: lastTime } = store.logEnd();
+  const first = new LogCursor(log);
+  const firstTime = first.next() ? first.record.storeTimestamp : undefined;
+  const numbers = Object.entries(marks.checkpoint).filter(([, value]) => typeof value === 'number');
+  const diskUsed = store.writableFs.usedFraction(log.folder);
+  return {
+    root,
+    isClean: marks.isClean,
+    isDLedger: log.headBytes > 0,
+    hasRocksDbQueues: hasRocksDbQueues(fs, root),
+    log: { start: log.start, end, files: log.files.length, firstTime, lastTime },
+    watermarks: watermarksOf(store, end),
+    checkpoint: marks.checkpoint.isAbsent ? undefined : Object.fromEntries(numbers),
+    parts: partsOf(store),
+    queues: store.queues.map((queue) => summaryOf(queue, log.start)),
+    groups: groupsOf(store),
+    timerReadTime: marks.timer.lastReadTimeMs || undefined,
+    diskUsed: diskUsed < 0 ? undefined : diskUsed,
+    problems: fileFaults(store, end),
+  };
+}
+
+function watermarksOf(store: StoreDirectory, wrote: number): Inspection['watermarks'] {
+  const { fs, root, log, marks, queues } = store;
+  const keptFrom = store.clock.now() - { ...defaultSettings(root), ...store.given }.fileReservedTime * HOUR_MS;
+  const oldestKept = log.files.find(({ base, modifiedMs }) => modifiedMs >= keptFrom || base + log.fileBytes >= wrote);
+  const syncedTime = marks.checkpoint.physicMsgTimestamp;
+  const newestKey = listIndexFiles(fs, root).findLast(({ header }) => header.unitCount > 0)?.header.endPhyOffset;
+  const cursor = new LogCursor(log);
+  return {
+    minimum: log.start,
+    expired: oldestKept?.base ?? log.start,
+    wrote,
+    flushed: marks.flushed ?? (syncedTime > 0 ? store.offsetAt(syncedTime + 1) : undefined),
+    dispatched: hasRocksDbQueues(fs, root)
+      ? undefined
+      : queues.reduce((most, queue) => Math.max(most, queue.physicalEnd), log.start),
+    indexed: newestKey !== undefined && cursor.at(newestKey) ? cursor.position : undefined,
+  };
+}
+
+function partsOf({ fs, root, log, queues }: StoreDirectory): Inspection['parts'] {
+  const parts = {
+    log: log.files,
+    queues: queues.flatMap(({ bytes }) => bytes.files),
+    index: listIndexFiles(fs, root),
+    timer: [...new FileBytes(fs, `${root}/timerlog`, 1, 0).files, fs.stat(`${root}/timerwheel`) ?? []].flat(),
+    config: fs.list(`${root}/config`).flatMap((name) => fs.stat(`${root}/config/${name}`) ?? []),
+  };
+  return Object.entries<ReadonlyArray<{ size: number }>>(parts).map(([name, files]) => ({
+    name,
+    files: files.length,
+    bytes: files.reduce((sum, { size }) => sum + size, 0),
+  }));
+}
+
+function summaryOf(queue: QueueFiles, logStart: number): QueueSummary {
+  const { topic, queueId, maxOffset, end } = queue;
+  const first = queue.firstFrom(logStart);
+  const minOffset = queue.unit(first)?.queueOffset ?? maxOffset;
+  const sampled = Math.min(end - first, SAMPLED_UNITS);
+  let bytes = 0;
+  for (let n = end - sampled; n < end; n++) bytes += queue.unit(n)?.size ?? 0;
+  return { topic, queueId, minOffset, maxOffset, bytes: Math.round((bytes * (end - first)) / Math.max(1, sampled)) };
+}
+
+function groupsOf(store: StoreDirectory): Inspection['groups'] {
+  const queues = queuesByTopic(store);
+  const groups = new Map<string, { group: string; topic: string; lag: number }>();
+  for (const { topic, group, queueId, offset } of savedOffsets(store)) {
+    const queue = queues.get(topic)?.get(queueId);
+    if (queue === undefined || group.startsWith('CID_RMQ_SYS_')) continue;
+    const lag = offset >= queue.maxOffset ? 0 : queue.maxOffset - Math.max(offset, queue.minOffset(store.log.start));
+    const key = `${topic}@${group}`;
+    groups.set(key, { group, topic, lag: lag + (groups.get(key)?.lag ?? 0) });
+  }
+  return [...groups.values()].sort((a, b) => b.lag - a.lag);
+}

@@ -1,0 +1,143 @@
+// A store directory as the tools read it. Each part is read once, when it is first needed.
+
+import { type Clock, GantryError, type JsonObject, systemClock } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import {
+  type Fault,
+  faultOfPath,
+  isLightQueue,
+  LogCursor,
+  LogFiles,
+  listQueues,
+  type QueueFiles,
+  ReadingDisk,
+  readMarks,
+  type SavedMarks,
+} from '../store/index.ts';
+import { isObject, savedTable } from './config-files.ts';
+import type { StoreSettings } from './settings.ts';
+
+export type Progress = (done: number, total: number) => void;
+
+/** Topics in which a broker keeps messages that wait, and its own records. */
+export function isInternalTopic(topic: string): boolean {
+  return /^(rmq_sys_|RMQ_SYS_\w*HALF_TOPIC$|SCHEDULE_TOPIC_XXXX$)/.test(topic);
+}
+
+export class StoreDirectory {
+  readonly root: string;
+  /** For reading. It can't write, and notes what it can't read in `unreadable`. */
+  readonly fs: FileSystem;
+  readonly writableFs: FileSystem;
+  readonly clock: Clock;
+  /** The settings that the user has stated. */
+  readonly given: Partial<StoreSettings>;
+  readonly log: LogFiles;
+  readonly marks: SavedMarks;
+  readonly #disk: ReadingDisk;
+  readonly #foreign: string[] = [];
+  #queues: QueueFiles[] | undefined;
+  #queueKinds: Map<string, boolean> | undefined;
+  #topics: Map<string, JsonObject> | undefined;
+
+  /** @throws GantryError IO if there is no such directory. */
+  constructor(fs: FileSystem, root: string, given: Partial<StoreSettings> = {}, clock: Clock = systemClock) {
+    if (fs.stat(root)?.isDirectory !== true) throw new GantryError('IO', `${root} is no directory`);
+    this.root = root.replace(/(?<=.)\/+$/, '');
+    this.writableFs = fs;
+    this.clock = clock;
+    this.given = given;
+    this.#disk = new ReadingDisk(fs);
+    this.fs = this.#disk.fs;
+    this.marks = readMarks(this.fs, this.root);
+    this.log = new LogFiles(this.fs, this.root, { ...given, commitLog: given.storePathCommitLog ?? undefined });
+    this.log.knownEnd = this.marks.knownEnd;
+  }
+
+  /** The directory as it is now. */
+  reread(settings: Partial<StoreSettings> = {}): StoreDirectory {
+    return new StoreDirectory(this.writableFs, this.root, { ...this.given, ...settings }, this.clock);
+  }
+
+  get looksLikeStore(): boolean {
+    return [this.log.folder, `${this.root}/checkpoint`, `${this.root}/config/topics.json`].some((path) =>
+      this.fs.stat(path),
+    );
+  }
+
+  /** Whether a controller or DLedger keeps the same log on other brokers, or the settings say that a slave does. */
+  get isReplicated(): boolean {
+    const hasEpochs = this.fs.stat(`${this.root}/epochFileCheckpoint`) !== undefined;
+    return hasEpochs || this.log.headBytes > 0 || (this.given.brokerRole ?? 'ASYNC_MASTER') !== 'ASYNC_MASTER';
+  }
+
+  get queues(): readonly QueueFiles[] {
+    this.#queues ??= [...listQueues(this.fs, this.root, { onForeign: (path) => this.#foreign.push(path) })];
+    return this.#queues;
+  }
+
+  /** The entries of `topics.json`; none if it can't be read. */
+  get topics(): ReadonlyMap<string, JsonObject> {
+    this.#topics ??= savedTable(this.fs, `${this.root}/config/topics.json`, 'topicConfigTable');
+    return this.#topics;
+  }
+
+  /** False for a topic that was deleted. Its messages stay in the log until they expire. */
+  hasTopic(topic: string): boolean {
+    if (this.topics.has(topic) || this.#kinds.has(topic) || isInternalTopic(topic)) return true;
+    return this.topics.size === 0 && !isLightQueue(topic) && this.queues.length === 0;
+  }
+
+  isBatchTopic(topic: string): boolean | undefined {
+    const attributes = this.topics.get(topic)?.['attributes'];
+    return isObject(attributes) ? attributes['queue.type'] === 'BatchCQ' : this.#kinds.get(topic);
+  }
+
+  get #kinds(): ReadonlyMap<string, boolean> {
+    this.#queueKinds ??= new Map(this.queues.map(({ topic, isBatch }) => [topic, isBatch]));
+    return this.#queueKinds;
+  }
+
+  /** What could not be read so far. */
+  get unreadable(): Fault[] {
+    return [...this.#disk.problems].map(([path, reason]) => this.fault(path, reason));
+  }
+
+  /** Files among those of log, queues, index and timer that don't belong there. */
+  foreignFiles(): string[] {
+    void this.queues;
+    const others = (folder: string, name: RegExp): string[] =>
+      this.fs
+        .list(`${this.root}/${folder}`)
+        .filter((one) => !name.test(one))
+        .map((one) => `${this.root}/${folder}/${one}`);
+    const all = [
+      ...this.log.foreign,
+      ...this.#foreign,
+      ...others('index', /^\d{17}$/),
+      ...others('timerlog', /^\d{20}$/),
+    ];
+    return all.filter((path) => !path.endsWith('/lost+found'));
+  }
+
+  fault(path: string, reason: string): Fault {
+    return faultOfPath(this.root, this.log.folder, path, reason);
+  }
+
+  /** Where the log ends, and the store time of its last record. It reads only a few blocks. */
+  logEnd(): { end: number; time: number | undefined } {
+    const cursor = new LogCursor(this.log);
+    let time: number | undefined;
+    for (cursor.seek(() => false); cursor.next(); ) time = cursor.record.storeTimestamp;
+    return { end: cursor.position, time };
+  }
+
+  /** Where the records begin that were stored at `time` or later. */
+  offsetAt(time: number): number {
+    const cursor = new LogCursor(this.log);
+    for (cursor.seek((record) => record.storeTimestamp >= time); cursor.next(); ) {
+      if (cursor.record.storeTimestamp >= time) return cursor.record.physicalOffset;
+    }
+    return cursor.position;
+  }
+}

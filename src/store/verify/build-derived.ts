@@ -1,0 +1,189 @@
+// Builds queues and index from the log into a new folder, with the broker's own dispatcher.
+
+import { type Clock, CollectingLogger, GantryError, silentLogger } from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { Verify } from '../../message/index.ts';
+import {
+  type AnyQueue,
+  ConsumeQueueStore,
+  CQ_UNIT_BYTES,
+  isLightQueue,
+  type QueueKinds,
+} from '../consume-queue/index.ts';
+import { parseDelayLevels } from '../dispatch/delay-levels.ts';
+import { LogDispatcher } from '../dispatch/dispatcher.ts';
+import { IndexLayout, IndexService } from '../index-file/index.ts';
+import { loadQueueBounds } from '../recovery/queue-bounds.ts';
+import { openQueueKinds } from '../recovery/recover-kinds.ts';
+import { continueExpiredQueues } from '../recovery/recover-queues.ts';
+import { ReadCache, ReadLane } from '../segment/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import { startCrcThread } from './crc-thread.ts';
+import { LogCursor } from './log-cursor.ts';
+import type { LogFiles } from './log-files.ts';
+import { findMisfiled, MOST_SUSPECTS } from './misfiled.ts';
+import { listQueues } from './queue-files.ts';
+import { ReadingDisk } from './reading-disk.ts';
+import { readMarks } from './saved-marks.ts';
+
+/** After so many bytes of the log, what was built from them is written. */
+const SLICE_BYTES = 512 * 1024;
+/** A longer jump of queue offsets is damage, and its fillers could fill the disk. */
+const MAX_GAP = 1_000_000;
+const SYNC_LANES = 16;
+const NO_QUEUE = Number.MAX_SAFE_INTEGER;
+
+export interface BuildInput {
+  fs: FileSystem;
+  clock: Clock;
+  /** Of the store that is read. */
+  config: MessageStoreConfig;
+  log: LogFiles;
+  /** The folder in which the new files are made. */
+  target: string;
+  progress?: ((done: number, total: number) => void) | undefined;
+}
+
+export interface DerivedChoice {
+  queues: boolean;
+  index: boolean;
+  /** A topic for which this is false gets no queues. */
+  hasTopic: (topic: string) => boolean;
+  isBatchTopic: (topic: string) => boolean | undefined;
+}
+
+/** Everything is durable on return. @throws GantryError STORE_DAMAGED if the log is not sound; IO, DISK_FULL. */
+export async function buildDerived(
+  input: BuildInput,
+  choice: DerivedChoice,
+): Promise<{ records: number; notes: string[] }> {
+  const { clock, config, log, target } = input;
+  const root = config.storePathRootDir;
+  const { fs } = new ReadingDisk(input.fs);
+  const marks = readMarks(fs, root);
+  const logger = new CollectingLogger();
+  if (choice.queues) makeDirectoryDurably(input.fs, `${target}/consumequeue`);
+  const kinds = openQueues(input, choice);
+  const index = choice.index ? openIndex(input) : undefined;
+  try {
+    const dispatcher = new LogDispatcher({
+      clock,
+      logger,
+      kinds,
+      index,
+      multiDispatch: config.enableMultiDispatch,
+      livesFrom: (topic) => (choice.queues && choice.hasTopic(topic) ? marks.deleted.endOf(topic) : NO_QUEUE),
+      delayLevels: parseDelayLevels(config.messageDelayLevel),
+      onArrival: () => {},
+    });
+    const suspects = watchOrder(dispatcher, log);
+    const records = await dispatchAll(input, dispatcher, kinds);
+    for (const [start, reason] of findMisfiled(log, listQueues(fs, root), suspects))
+      refuseDamage(log, { start, reason });
+    if (choice.queues && log.start > 0) {
+      continueExpiredQueues(
+        kinds,
+        loadQueueBounds({ fs, root, ...marks, isOurs: false, logger: silentLogger }),
+        log.start,
+        silentLogger,
+      );
+      keepExpiredQueues(fs, root, kinds, log.start);
+    }
+    kinds.syncLanes = SYNC_LANES;
+    const flushed = new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
+    await index?.close().finally(() => flushed);
+    const failure = (await flushed)?.message ?? index?.standstill ?? logger.texts('error')[0];
+    if (failure !== undefined) throw new GantryError('IO', failure);
+    return { records, notes: logger.texts('warn').slice(0, 20) };
+  } finally {
+    index?.release();
+    kinds.close();
+  }
+}
+
+export function refuseDamage(log: LogFiles, { start, reason }: { start: number; reason: string }): never {
+  const { file, byte } = log.faultAt(start, reason);
+  throw new GantryError('STORE_DAMAGED', `${file}: byte ${byte}: ${reason}; run gantry store repair --dry-run first`);
+}
+
+function openQueues({ fs, clock, config, target }: BuildInput, choice: DerivedChoice): QueueKinds {
+  const cache = new ReadCache(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), CQ_UNIT_BYTES, CQ_UNIT_BYTES);
+  const common = { fs, clock, logger: silentLogger, cache };
+  const plain = new ConsumeQueueStore({
+    ...common,
+    root: `${target}/consumequeue`,
+    fileSize: config.mappedFileSizeConsumeQueue,
+  });
+  return openQueueKinds(plain, { ...config, storePathRootDir: target }, common, choice.isBatchTopic);
+}
+
+function openIndex({ fs, clock, config, target }: BuildInput): IndexService {
+  const path = `${target}/index`;
+  makeDirectoryDurably(fs, path);
+  const layout = new IndexLayout(config.maxHashSlotNum, config.maxIndexNum);
+  return IndexService.open({
+    fs,
+    clock,
+    logger: silentLogger,
+    path,
+    layout,
+    lastExitClean: true,
+    indexMsgTimestamp: 0,
+  });
+}
+
+/** Collects the records that don't follow the end of their queue. */
+function watchOrder(dispatcher: LogDispatcher, log: LogFiles): number[] {
+  const suspects: number[] = [];
+  dispatcher.onRecovered = (queue: AnyQueue, ordinal, start) => {
+    const { maxOffset } = queue;
+    if (ordinal === maxOffset || isLightQueue(queue.topic)) return;
+    // After retention, every queue begins in the middle.
+    if ((maxOffset > 0 || log.start === 0) && suspects.length < MOST_SUSPECTS) suspects.push(start);
+    if (maxOffset > 0 && Math.abs(ordinal - maxOffset) > MAX_GAP && ordinal > 0)
+      refuseDamage(log, { start, reason: `its queue offset is ${ordinal}, and ${maxOffset} is expected` });
+  };
+  return suspects;
+}
+
+async function dispatchAll(input: BuildInput, dispatcher: LogDispatcher, kinds: QueueKinds): Promise<number> {
+  const { fs, clock, config, log, progress } = input;
+  const total = new LogCursor(log).seek(() => false) - log.start;
+  const thread = startCrcThread(fs, config.storePathRootDir, log, total);
+  try {
+    const cursor = new LogCursor(log);
+    if (thread !== undefined) cursor.verify = Verify.STRUCTURE;
+    cursor.onDamage = (damage) => refuseDamage(log, damage);
+    let records = 0;
+    for (let count = -1; count !== 0; records += count) {
+      count = dispatchSlice(cursor, dispatcher);
+      while (kinds.sweep());
+      progress?.(Math.min(total, cursor.position - log.start), total);
+      await new Promise<void>((resolve) => clock.soon(resolve));
+    }
+    for (const damage of (await thread?.result())?.damage ?? []) refuseDamage(log, damage);
+    return records;
+  } finally {
+    await thread?.stop();
+  }
+}
+
+function dispatchSlice(cursor: LogCursor, dispatcher: LogDispatcher): number {
+  let count = 0;
+  for (const end = cursor.position + SLICE_BYTES; cursor.position < end && cursor.next(); count++)
+    dispatcher.dispatchRecord(cursor.bytes, cursor.record, true);
+  return count;
+}
+
+/** A queue whose messages have all expired must go on at its old offset, which the log no longer tells. */
+function keepExpiredQueues(fs: FileSystem, root: string, kinds: QueueKinds, logStart: number): void {
+  for (const old of listQueues(fs, root)) {
+    const { topic, queueId } = old;
+    const last = old.unit(old.firstFrom(logStart) - 1);
+    if (last === undefined || (kinds.find(topic, queueId)?.maxOffset ?? 0) > 0) continue;
+    const { physicalOffset, size, queueOffset, count } = last;
+    if (old.isBatch)
+      kinds.batch.put(kinds.batch.findOrCreate(topic, queueId), physicalOffset, size, 0, 0, queueOffset, count);
+    else kinds.plain.beginAt(kinds.plain.findOrCreate(topic, queueId), queueOffset + 1);
+  }
+}

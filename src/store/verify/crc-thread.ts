@@ -1,0 +1,46 @@
+// The CRCs of a log take about as long as all other work on it. On a real disk a thread checks them meanwhile.
+
+import { Worker } from 'node:worker_threads';
+import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import { type Damage, LogCursor } from './log-cursor.ts';
+import type { LogFiles, LogOptions } from './log-files.ts';
+
+/** A shorter log is checked sooner than a thread starts. */
+const LEAST_BYTES = 64 * 1024 * 1024;
+
+export interface CrcTask extends LogOptions {
+  root: string;
+  knownEnd: number;
+}
+
+export interface CrcResult {
+  damage: Damage[];
+  records: number;
+  end: number;
+}
+
+export interface CrcThread {
+  result(): Promise<CrcResult>;
+  stop(): Promise<unknown>;
+}
+
+export function checkCrcs(log: LogFiles): CrcResult {
+  const cursor = new LogCursor(log);
+  const damage: Damage[] = [];
+  cursor.onDamage = (found) => damage.push(found);
+  let records = 0;
+  while (cursor.next()) records++;
+  return { damage, records, end: cursor.position };
+}
+
+/** Undefined if a thread would not help: the caller then checks the CRCs itself. */
+export function startCrcThread(fs: FileSystem, root: string, log: LogFiles, bytes: number): CrcThread | undefined {
+  if (fs !== nodeFileSystem || bytes < LEAST_BYTES || log.rejected.size > 0) return undefined;
+  const task: CrcTask = { root, commitLog: log.folder, mappedFileSizeCommitLog: log.fileBytes, knownEnd: log.knownEnd };
+  const worker = new Worker(new URL('./crc-worker.js', import.meta.url), { execArgv: [], workerData: task });
+  const answer = new Promise<CrcResult | undefined>((resolve) => {
+    worker.once('message', resolve);
+    worker.once('error', () => resolve(undefined));
+  });
+  return { result: async () => (await answer) ?? checkCrcs(log), stop: () => worker.terminate() };
+}

@@ -1,0 +1,226 @@
+// Reads the sound records of a log in order, and steps over whatever lies between them.
+
+import { peekI64, viewOf } from '../../common/index.ts';
+import {
+  BLANK_BYTES,
+  CRC_PROPERTY_BYTES,
+  MAGIC_BLANK,
+  PHYSICAL_OFFSET_AT,
+  RecordOutcome,
+  RecordView,
+  readRecord,
+  Verify,
+} from '../../message/index.ts';
+import type { LogFiles } from './log-files.ts';
+
+const FIRST_WINDOW_BYTES = 4096;
+/** Small enough to stay in the processor's cache. */
+const WINDOW_BYTES = 256 * 1024;
+/** A larger size field counts as damage, so that a flipped bit can't ask for a gigabyte of memory. */
+const MAX_RECORD_BYTES = 128 * 1024 * 1024;
+/** So many zeros in a row end the log, unless it is known to go on. Twice the largest message by default. */
+const END_ZEROS = 8 * 1024 * 1024;
+const STEP_BYTES = 64 * 1024;
+const RECORD_MAGIC = Buffer.from([0xda, 0xa3, 0x20]);
+/** `__CR`, the beginning of the property CRC. */
+const CRC_NAME = 0x5f5f4352;
+const ZEROS = 'zeros';
+const FILLER = 'filler';
+
+/** Bytes of the log that are no record. */
+export interface Damage {
+  readonly start: number;
+  readonly end: number;
+  readonly reason: string;
+  /** No sound record lies behind it. */
+  readonly isTail: boolean;
+}
+
+export class LogCursor {
+  /** The record that `next` has found. Its ranges point into `bytes`. Both are used again by the next call. */
+  readonly record: RecordView = new RecordView();
+  bytes: Buffer = Buffer.alloc(0);
+  /** Behind the last record. At the end of the log this is where the next one will be appended. */
+  position: number;
+  verify: Verify = Verify.BODY_CRC;
+  onDamage: (damage: Damage) => void = () => {};
+  /** Called before each read from disk. */
+  onRead: (position: number) => void = () => {};
+  readonly #log: LogFiles;
+  #view = viewOf(this.bytes);
+  /** `bytes` hold the log from `#from` on, for `#have` bytes. */
+  #from = 0;
+  #have = 0;
+  #hadPropertyCrc = false;
+
+  /** `from` must be the start of a file, or the start or end of a record. */
+  constructor(log: LogFiles, from: number = log.start) {
+    this.#log = log;
+    this.position = from;
+  }
+
+  /** The bytes of the present record. */
+  get recordBytes(): Buffer {
+    const { propertiesEnd, totalSize } = this.record;
+    return this.bytes.subarray(propertiesEnd - totalSize, propertiesEnd);
+  }
+
+  get topic(): string {
+    return this.bytes.toString('utf8', this.record.topicStart, this.record.topicEnd);
+  }
+
+  /** Moves to the next sound record. False at the end of the log; a later call finds what was appended since. */
+  next(): boolean {
+    const log = this.#log;
+    for (;;) {
+      if (this.at(this.position + log.headBytes)) return true;
+      if (log.headBytes > 0 && this.at(this.position)) return true;
+      if (!this.#stepOver()) return false;
+    }
+  }
+
+  /** Moves to the record at exactly this offset. False if there is no sound one. */
+  at(offset: number): boolean {
+    if (this.#read(offset) !== undefined) return false;
+    this.position = offset + this.record.totalSize;
+    return true;
+  }
+
+  /**
+   * A record boundary shortly before the first record for which `isReached` holds, by binary search.
+   * It must hold for all later records, too.
+   */
+  seek(isReached: (record: RecordView) => boolean): number {
+    let low = this.#log.start;
+    for (let high = this.#log.limit; high - low > STEP_BYTES; ) {
+      const middle = Math.floor((low + high) / 2);
+      const { found } = this.#search(middle, high, this.#log.limit - this.#log.fileBytes, STEP_BYTES);
+      if (found >= 0 && !isReached(this.record)) low = found;
+      else high = middle;
+    }
+    this.position = low;
+    return low;
+  }
+
+  /** Why there is no sound record at an offset; undefined if there is one. */
+  #read(offset: number): string | undefined {
+    const { record } = this;
+    if (offset < this.#from || offset + BLANK_BYTES > this.#from + this.#have) this.#fill(offset, 0);
+    let outcome = readRecord(this.bytes, this.#view, (offset - this.#from) | 0, this.#have, this.verify, record);
+    if (outcome === RecordOutcome.SHORT) {
+      const rest = this.#restOfFile(offset);
+      const size = rest < BLANK_BYTES ? BLANK_BYTES : this.#view.getInt32(offset - this.#from);
+      if (size > Math.min(rest, MAX_RECORD_BYTES)) return `a record of ${size} bytes is too long for its place`;
+      this.#fill(offset, size);
+      outcome = readRecord(this.bytes, this.#view, 0, this.#have, this.verify, record);
+    }
+    if (outcome === RecordOutcome.BLANK) return `a filler of ${record.totalSize} bytes does not end with its file`;
+    if (outcome !== RecordOutcome.RECORD) return record.reason;
+    if (record.physicalOffset !== offset) return `the record says that it lies at ${record.physicalOffset}`;
+    if (record.queueId < 0 || record.queueOffset < 0 || record.queueOffset > 2 ** 48)
+      return `no queue has the id ${record.queueId} and the offset ${record.queueOffset}`;
+    const { rejected } = this.#log;
+    return this.#checkProperties() ?? (rejected.size > 0 ? rejected.get(offset) : undefined);
+  }
+
+  #checkProperties(): string | undefined {
+    const { propertiesStart: start, propertiesEnd: end, topicEnd, totalSize, physicalOffset } = this.record;
+    if (this.bytes[(end > start ? end : topicEnd) - 1] === 0) {
+      const behind = this.#log.read(physicalOffset + totalSize, new Uint8Array(4));
+      if (behind.every((byte) => byte === 0)) return 'the record ends with zeros: it was written in part';
+    }
+    // A copied message may carry the CRC of its original, so the CRC counts only if the previous record's was right.
+    const isExpected = this.#hadPropertyCrc;
+    this.#hadPropertyCrc = false;
+    if (end - start < CRC_PROPERTY_BYTES || this.#view.getInt32(end - CRC_PROPERTY_BYTES) !== CRC_NAME)
+      return undefined;
+    const outcome = readRecord(this.bytes, this.#view, end - totalSize, end, Verify.PROPERTY_CRC, this.record);
+    this.#hadPropertyCrc = isExpected || outcome === RecordOutcome.RECORD;
+    return isExpected && outcome !== RecordOutcome.RECORD ? 'the property CRC is wrong' : undefined;
+  }
+
+  /** Reads more at a time while the reader goes straight on, and little after a jump. */
+  #fill(offset: number, atLeast: number): void {
+    this.onRead(offset);
+    const goesOn = offset >= this.#from && offset <= this.#from + this.#have + FIRST_WINDOW_BYTES;
+    const wanted = Math.max(atLeast, FIRST_WINDOW_BYTES, goesOn ? Math.min(WINDOW_BYTES, 2 * this.#have) : 0);
+    if (wanted > this.bytes.length) {
+      this.bytes = Buffer.allocUnsafeSlow(wanted);
+      this.#view = viewOf(this.bytes);
+    }
+    this.#from = offset;
+    this.#have = Math.min(wanted, this.#restOfFile(offset)) | 0;
+    this.#log.read(offset, this.bytes.subarray(0, this.#have));
+  }
+
+  #restOfFile(offset: number): number {
+    return this.#log.fileBytes - (offset % this.#log.fileBytes);
+  }
+
+  /** As `#read` for the present position, but from fresh bytes: a running broker may have written since. */
+  #judge(): string | undefined {
+    const { position } = this;
+    const head = this.#log.read(position, Buffer.alloc(BLANK_BYTES));
+    const [first, second, rest] = [head.readInt32BE(0), head.readInt32BE(4), this.#restOfFile(position)];
+    const { headBytes } = this.#log;
+    if (headBytes === 0 ? first === rest && second === MAGIC_BLANK : first === -1 && second === rest) return FILLER;
+    this.#have = 0;
+    return this.#read(position + headBytes);
+  }
+
+  /** Moves over a filler or damaged bytes. False if the log ends here. */
+  #stepOver(): boolean {
+    const log = this.#log;
+    const start = this.position;
+    if (this.#judge() === FILLER) {
+      this.position += this.#restOfFile(start);
+      return true;
+    }
+    const hadPropertyCrc = this.#hadPropertyCrc;
+    this.#hadPropertyCrc = false;
+    const known = Math.max(log.knownEnd, log.limit - log.fileBytes);
+    const { found, usedTo } = this.#search(start + 1, Number.POSITIVE_INFINITY, known, END_ZEROS);
+    this.#hadPropertyCrc = hadPropertyCrc;
+    const reason = this.#judge();
+    if (reason === undefined || reason === FILLER) return true;
+    this.#hadPropertyCrc = false;
+    if (found < 0) {
+      if (reason !== ZEROS) this.onDamage({ start, end: Math.max(usedTo, start + 1), reason, isTail: true });
+      return false;
+    }
+    // A new leader of a DLedger group writes an entry without a record.
+    const isEmptyEntry = log.headBytes > 0 && log.read(start, Buffer.alloc(8)).readInt32BE(4) === log.headBytes;
+    this.position = isEmptyEntry ? start + log.headBytes : found;
+    if (!isEmptyEntry) this.onDamage({ start, end: found, reason, isTail: false });
+    return true;
+  }
+
+  /**
+   * Finds the first sound record in [from, to), or -1. Behind `known` it gives up after `mostZeros` zeros in a row.
+   * The bytes that it has seen behind `usedTo` are zeros.
+   */
+  #search(from: number, to: number, known: number, mostZeros: number): { found: number; usedTo: number } {
+    const log = this.#log;
+    const step = Buffer.alloc(STEP_BYTES + PHYSICAL_OFFSET_AT + 8);
+    const zeros = Buffer.alloc(step.length);
+    let usedTo = from;
+    for (const { base, size } of log.files) {
+      const end = Math.min(to, base + Math.min(size, log.fileBytes));
+      for (let at = Math.max(from, base); at < end; at += STEP_BYTES) {
+        if (at - Math.max(usedTo, known) >= mostZeros) return { found: -1, usedTo };
+        if (log.read(at, step).equals(zeros)) continue;
+        for (
+          let i = step.indexOf(RECORD_MAGIC, 4);
+          i >= 0 && i - 4 < STEP_BYTES;
+          i = step.indexOf(RECORD_MAGIC, i + 1)
+        ) {
+          const found = at + i - 4;
+          const namesItself = peekI64(viewOf(step), i - 4 + PHYSICAL_OFFSET_AT) === found;
+          if (namesItself && found < end && this.#read(found) === undefined) return { found, usedTo };
+        }
+        usedTo = Math.min(end, at + step.findLastIndex((byte) => byte !== 0) + 1);
+      }
+    }
+    return { found: -1, usedTo };
+  }
+}

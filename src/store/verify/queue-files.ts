@@ -1,0 +1,135 @@
+// Reads the files of plain, light and batch queues without opening the store.
+
+import { peekI64 } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import {
+  BATCH_UNIT_BYTES,
+  CQ_UNIT_BYTES,
+  canBeFolder,
+  FILLER_SIZE,
+  isUnit,
+  unitOffset,
+  unitSize,
+} from '../consume-queue/index.ts';
+import { FileBytes } from './file-bytes.ts';
+
+const BLOCK_UNITS = 64;
+const BATCH_BASE_AT = 28;
+const BATCH_COUNT_AT = 36;
+
+export interface QueueUnit {
+  /** Of the record; -1 for a filler. */
+  readonly physicalOffset: number;
+  readonly size: number;
+  readonly queueOffset: number;
+  /** Messages in the record. */
+  readonly count: number;
+}
+
+/** Units are addressed by their number. Except in a batch queue, that is the queue offset. */
+export class QueueFiles {
+  readonly topic: string;
+  readonly queueId: number;
+  readonly isBatch: boolean;
+  readonly bytes: FileBytes;
+  readonly first: number;
+  /** Behind the last unit. */
+  readonly end: number;
+  readonly last: QueueUnit | undefined;
+  readonly #unitBytes: number;
+
+  constructor(fs: FileSystem, folder: string, topic: string, queueId: number, isBatch: boolean) {
+    this.topic = topic;
+    this.queueId = queueId;
+    this.isBatch = isBatch;
+    this.#unitBytes = isBatch ? BATCH_UNIT_BYTES : CQ_UNIT_BYTES;
+    this.bytes = new FileBytes(fs, folder, this.#unitBytes, BLOCK_UNITS * this.#unitBytes);
+    const starts = this.bytes.files.map(({ base }) => Math.ceil(base / this.#unitBytes));
+    this.first = starts[0] ?? 0;
+    const from = starts.findLast((n) => this.unit(n) !== undefined) ?? this.first;
+    // Most queues are short, and end within the block that was just read.
+    const span = this.unit(from + BLOCK_UNITS - 1)
+      ? Math.floor(this.bytes.fileBytes / this.#unitBytes)
+      : BLOCK_UNITS - 1;
+    this.end = this.#bisect(from, from + span, () => false);
+    this.last = this.unit(this.end - 1);
+  }
+
+  get maxOffset(): number {
+    return this.last === undefined ? (this.isBatch ? 0 : this.end) : this.last.queueOffset + this.last.count;
+  }
+
+  /** End of the last unit's record. */
+  get physicalEnd(): number {
+    return this.last === undefined ? 0 : Math.max(0, this.last.physicalOffset + this.last.size);
+  }
+
+  minOffset(logStart: number): number {
+    return this.unit(this.firstFrom(logStart))?.queueOffset ?? this.maxOffset;
+  }
+
+  unit(n: number): QueueUnit | undefined {
+    const at = n < 0 ? -1 : this.bytes.at(n * this.#unitBytes, this.#unitBytes);
+    const { view } = this.bytes;
+    if (at < 0 || !isUnit(view, at)) return undefined;
+    const size = unitSize(view, at);
+    if (size === FILLER_SIZE) return { physicalOffset: -1, size: 0, queueOffset: n, count: 1 };
+    const queueOffset = this.isBatch ? peekI64(view, at + BATCH_BASE_AT) : n;
+    const count = this.isBatch ? view.getInt16(at + BATCH_COUNT_AT) : 1;
+    return { physicalOffset: unitOffset(view, at), size, queueOffset, count };
+  }
+
+  /** The first unit whose record lies at or behind a physical offset. */
+  firstFrom(offset: number): number {
+    return this.find((unit) => unit.physicalOffset >= offset);
+  }
+
+  /** The first unit for which `isReached` holds; `end` if there is none. */
+  find(isReached: (unit: QueueUnit) => boolean): number {
+    const first = this.unit(this.first);
+    return first === undefined || isReached(first) ? this.first : this.#bisect(this.first, this.end, isReached);
+  }
+
+  #bisect(from: number, to: number, isReached: (unit: QueueUnit) => boolean): number {
+    let [low, high] = [from, to];
+    while (low < high) {
+      const middle = low + Math.floor((high - low) / 2);
+      const unit = this.unit(middle);
+      if (unit === undefined || isReached(unit)) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+}
+
+/** Whether the queues lie in a RocksDB, which these tools can't read. */
+export function hasRocksDbQueues(fs: FileSystem, root: string): boolean {
+  return fs.stat(`${root}/consumequeue/CURRENT`)?.isDirectory === false;
+}
+
+/** The queues of one topic, or of all. `onForeign` gets each path that is no part of a queue. */
+export function* listQueues(
+  fs: FileSystem,
+  root: string,
+  { topic: only, onForeign }: { topic?: string | undefined; onForeign?: (path: string) => void } = {},
+): Generator<QueueFiles> {
+  if (hasRocksDbQueues(fs, root)) return;
+  for (const kind of ['consumequeue', 'batchconsumequeue']) {
+    for (const topic of only === undefined ? fs.list(`${root}/${kind}`).sort() : [only].filter(canBeFolder)) {
+      const folder = `${root}/${kind}/${topic}`;
+      if (fs.stat(folder)?.isDirectory === false) {
+        onForeign?.(folder);
+        continue;
+      }
+      for (const id of fs.list(folder).sort((a, b) => Number(a) - Number(b))) {
+        if (!/^\d{1,10}$/.test(id)) {
+          onForeign?.(`${folder}/${id}`);
+          continue;
+        }
+        const queue = new QueueFiles(fs, `${folder}/${id}`, topic, Number(id), kind !== 'consumequeue');
+        for (const path of queue.bytes.foreign) onForeign?.(path);
+        yield queue;
+      }
+    }
+  }
+}

@@ -1,0 +1,78 @@
+// The disk as tools see it: nothing can be written, and no bad file ends the work. What can't be read is noted and
+// counts as empty. A folder that has the name of a file is noted and counts as missing.
+
+import { assert, errorText } from '../../common/index.ts';
+import type { FileHandle, FileStat, FileSystem } from '../../io/index.ts';
+
+const DATA_FILE = /^(\d{17}|\d{20})$/;
+const FILE_PATH = /(\/(\d{17}|\d{20}|abort|lock|durable|timerwheel|timercheck)|checkpoint|[mM]etrics|\.json|\.bak)$/;
+/** A topic may be called like a file. */
+const TOPIC_PATH = /\/(\w*consumequeue\w*|compactionLog|compactionCq)\/[^/]+$/;
+export const IS_FOLDER = 'it is a folder where a file should be';
+
+export class ReadingDisk {
+  /** For each path that could not be read, the reason. */
+  readonly problems: Map<string, string> = new Map();
+  readonly fs: FileSystem;
+  readonly #real: FileSystem;
+  /** The data files of the last listing. Callers ask for them next. */
+  readonly #listed = new Map<string, FileStat>();
+
+  constructor(real: FileSystem) {
+    this.#real = real;
+    this.fs = only<FileSystem>({
+      stat: (path) => this.#stat(path),
+      list: (path) => this.#list(path),
+      open: (path) => this.#open(path),
+    });
+  }
+
+  #attempt<T>(path: string, otherwise: T, action: () => T): T {
+    try {
+      return action();
+    } catch (error) {
+      this.problems.set(path, `it cannot be read (${errorText(error).split(': ').at(-1)})`);
+      return otherwise;
+    }
+  }
+
+  #stat(path: string): FileStat | undefined {
+    const stat = this.#listed.get(path) ?? this.#attempt(path, undefined, () => this.#real.stat(path));
+    if (!stat?.isDirectory || !FILE_PATH.test(path) || TOPIC_PATH.test(path)) return stat;
+    this.problems.set(path, IS_FOLDER);
+    return undefined;
+  }
+
+  #list(folder: string): string[] {
+    this.#listed.clear();
+    return this.#attempt(folder, [], () => this.#real.list(folder)).filter((name) => {
+      if (!DATA_FILE.test(name)) return true;
+      const path = `${folder}/${name}`;
+      const stat = this.#stat(path);
+      if (stat !== undefined) this.#listed.set(path, stat);
+      return this.#listed.has(path);
+    });
+  }
+
+  #open(path: string): FileHandle {
+    const size = this.#stat(path)?.size ?? 0;
+    // A named pipe has no size either, and opening it would block.
+    const file = size === 0 ? undefined : this.#attempt(path, undefined, () => this.#real.open(path, 'read'));
+    return only<FileHandle>({
+      path,
+      size: () => (file === undefined ? 0 : file.size()),
+      readSync: (...args) => this.#attempt(path, 0, () => file?.readSync(...args) ?? 0),
+      close: () => file?.close(),
+    });
+  }
+}
+
+/** An object with these members. Using any other one is a fault of the program. */
+export function only<T extends object>(members: Partial<T>): T {
+  return new Proxy(members as T, {
+    get(target, name) {
+      assert(name in target, 'a tool that only reads has tried something else');
+      return Reflect.get(target, name);
+    },
+  });
+}

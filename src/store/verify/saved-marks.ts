@@ -1,0 +1,34 @@
+// What a store's small files say about how far it had come.
+
+import { FakeClock, silentLogger } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
+import { DeletedTopics } from '../recovery/deleted-topics.ts';
+import { TimerCheckpoint } from '../timer/timer-checkpoint.ts';
+
+export interface SavedMarks {
+  /** False while a broker runs, and after a crash. */
+  readonly isClean: boolean;
+  readonly checkpoint: StoreCheckpoint;
+  /** How far the log is synced; undefined if a Java broker wrote last. */
+  readonly flushed: number | undefined;
+  /** The log has been at least so long. */
+  readonly knownEnd: number;
+  readonly deleted: DeletedTopics;
+  readonly timer: TimerCheckpoint;
+}
+
+export function readMarks(fs: FileSystem, root: string): SavedMarks {
+  const checkpoint = StoreCheckpoint.load(fs, `${root}/checkpoint`);
+  const { found } = DurableMark.load(fs, new FakeClock(), root, checkpoint.isAbsent ? undefined : checkpoint.values);
+  const timer = new TimerCheckpoint(fs, root);
+  timer.load();
+  return {
+    isClean: fs.stat(`${root}/abort`) === undefined,
+    checkpoint,
+    flushed: found?.flushed,
+    knownEnd: Math.max(found?.flushed ?? 0, checkpoint.logicsPhysicalOffset),
+    deleted: DeletedTopics.load(fs, root, silentLogger),
+    timer,
+  };
+}
