@@ -8,7 +8,12 @@ import { type BuildOptions, build } from 'esbuild';
 
 const SRC = 'dist/src';
 const DOORS = ['client', 'testing', 'store', 'remoting', 'namesrv', 'broker', 'proxy'];
-const THREADS = ['io/sync-lane-worker', 'store/index-file/scan-worker', 'store/recovery/share-worker'];
+const THREADS = [
+  'io/sync-lane-worker',
+  'store/index-file/scan-worker',
+  'store/recovery/share-worker',
+  'store/verify/crc-worker',
+];
 
 const shared: BuildOptions = {
   bundle: true,

@@ -45,4 +45,4 @@ export {
   TimerUnit,
   type TimerWheel,
 } from './timer/index.ts';
-export { type Fault, repairStore, type StoreReport, verifyStore } from './verify/index.ts';
+export * from './verify/index.ts';
