@@ -62,7 +62,6 @@ const BAD: Array<[name: string, bytes: Buffer, reason: RegExp]> = [
   ['a header that is no JSON', jsonFrame('hello'), /the header is not JSON/],
   ['a torn binary header', frame(0x01000005, '12345'), /the binary header is malformed/],
   ['an HTTP GET', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'), /the bytes are "GET ": not a RocketMQ client/],
-  ['a TLS hello', Buffer.from('16030100c4010000c00303', 'hex'), /TLS hello, and TLS is not supported/],
   ['a PROXY line without end', Buffer.from(`PROXY TCP4 ${'1'.repeat(120)}`), /PROXY line does not end/],
   ['a PROXY line that says nothing', Buffer.from('PROXY TCP4 x y z w\r\n'), /PROXY line cannot be read/],
   [

@@ -15,6 +15,8 @@ import type { FrameWriter } from './frame-writer.ts';
 import { KeptBody } from './kept-body.ts';
 import { PendingCalls } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
+import { type Credentials, signedFields } from './signing.ts';
+import { TLS_HELLO, type Tls } from './tls.ts';
 import type { SlabPool } from './slab-pool.ts';
 import type { ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
 
@@ -29,6 +31,10 @@ export interface ChannelOptions {
   preamble?: Preamble | undefined;
   /** How the headers of our own requests are encoded. Default JSON. */
   serializeType?: SerializeType;
+  /** Decides by its first byte whether an accepted connection is encrypted. */
+  tls?: Tls | undefined;
+  /** Signs our own requests. */
+  credentials?: Credentials | undefined;
 }
 
 export class SocketChannel implements ServedChannel {
@@ -38,14 +44,17 @@ export class SocketChannel implements ServedChannel {
   languageCode: number = LanguageCode.JAVA;
   version = 0;
   readonly #hub: ConnectionHub;
-  readonly #socket: Socket;
+  #socket: Socket;
   readonly #handler: FrameHandler;
   readonly #reader: FrameReader;
-  readonly #output: ChannelOutput;
+  #output: ChannelOutput;
   readonly #serializeType: SerializeType;
   #remoteAddress: string;
   #remoteHost: Uint8Array;
   #preamble: Preamble | undefined;
+  /** Set until the first byte behind the preamble has come. */
+  #tls: Tls | undefined;
+  readonly #credentials: Credentials | undefined;
 
   #open = true;
   #gone = false;
@@ -89,6 +98,8 @@ export class SocketChannel implements ServedChannel {
     this.#socket = socket;
     this.#handler = options.handler;
     this.#preamble = options.preamble;
+    this.#tls = options.tls;
+    this.#credentials = options.credentials;
     this.#serializeType = options.serializeType ?? SerializeType.JSON;
     this.#calls = new PendingCalls(hub.clock, () => this.#remoteAddress);
     this.#reader = new FrameReader(hub.limits.frameLimit, hub.frameSlabs);
@@ -146,6 +157,7 @@ export class SocketChannel implements ServedChannel {
       return false;
     }
     if (this.#preamble !== undefined) return this.#firstInput(buffer, length);
+    if (this.#tls !== undefined) return this.#chooseTransport(this.#tls, buffer.subarray(0, length));
     if (this.#waitedMs === 0) this.#consume(buffer, 0, length);
     else this.#consumeLate(buffer, length);
     if (length >= CHUNK_BYTES) this.#queueInput();
@@ -248,13 +260,41 @@ export class SocketChannel implements ServedChannel {
         this.#remoteAddress = addressText(preamble.peer.ip, preamble.peer.port);
         this.#remoteHost = hostBytes(preamble.peer.ip, preamble.peer.port);
       }
-      if (bytes.length > 0) this.#consume(bytes, 0, bytes.length);
+      if (bytes.length > 0) return this.input(bytes, bytes.length);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       this.#fault(error.message);
     }
     if (this.#inputQueued || this.#stopped) this.#reading = false;
     return this.#reading;
+  }
+
+  #chooseTransport(tls: Tls, bytes: Buffer): boolean {
+    this.#tls = undefined;
+    const refusal = tls.refusal(bytes[0]);
+    if (refusal !== undefined) this.#fault(refusal);
+    else if (bytes[0] !== TLS_HELLO) return this.input(bytes, bytes.length);
+    else {
+      this.#socket.removeAllListeners('data').pause().unshift(Buffer.from(bytes));
+      tls.handshake(this.#socket, (secure) => this.#secured(secure));
+    }
+    return true;
+  }
+
+  /** The plain socket still reports the close. */
+  #secured(socket: Socket): void {
+    this.#socket = socket;
+    this.#output = new ChannelOutput(this.#hub, socket, () => this.#onTaken());
+    socket.on('end', () => this.#onEnd());
+    socket.on('error', (error) => this.#onError(error));
+    this.readData();
+  }
+
+  /** Takes input from the socket's 'data' events, for sockets without `onread`. */
+  readData(): void {
+    this.#socket.on('data', (data: Buffer) => {
+      if (!this.input(data, data.length)) this.#socket.pause();
+    });
   }
 
   get now(): number {
@@ -441,9 +481,10 @@ export class SocketChannel implements ServedChannel {
     code: number,
     opaque: number,
     flag: number,
-    ext: ExtFields | null | undefined,
+    fields: ExtFields | null | undefined,
     body: Uint8Array | null | undefined,
   ): void {
+    const ext = this.#credentials === undefined ? fields : signedFields(this.#credentials, fields, body);
     if (this.#serializeType === SerializeType.ROCKETMQ) {
       this.send(encodeBinaryFrame(code, opaque, flag, ext, body));
       return;

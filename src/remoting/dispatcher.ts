@@ -8,8 +8,8 @@ import { decodeFrame } from './frame.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { HeaderView } from './header-view.ts';
 import type { KeptBody } from './kept-body.ts';
-import { frameOf } from './loopback-channel.ts';
-import type { Channel, ExtFields, HeldRequest, Request, RequestGate, RequestHandler, Responder } from './types.ts';
+import { frameOf, LoopbackChannel } from './loopback-channel.ts';
+import type { Channel, ExtFields, HeldRequest, Request, RequestGate, RequestGuard, RequestHandler, Responder } from './types.ts';
 
 const EMPTY = Buffer.alloc(0);
 /** Codes below have their place in an array. */
@@ -179,6 +179,7 @@ class HeldFrame extends DeferredResponder implements HeldRequest {
 /** The table of handlers by request code. */
 export class FrameDispatcher {
   gate: RequestGate | undefined;
+  guard: RequestGuard | undefined;
   readonly #logger: Logger;
   readonly #request: FrameRequest = new FrameRequest(this);
   readonly #dense: Array<RequestHandler | undefined> = new Array(DENSE_CODES).fill(undefined);
@@ -215,8 +216,10 @@ export class FrameDispatcher {
     request.state = OPEN;
     const handler = (code >= 0 && code < DENSE_CODES ? this.#dense[code] : this.#others.get(code)) ?? this.#fallback;
     try {
+      if (this.guard === undefined || channel instanceof LoopbackChannel || this.guard.admits(request)) {
       if (this.gate === undefined) handler(request);
       else this.gate(request, handler);
+}
       if (request.state === OPEN && !request.oneway) {
         this.#logger.error(`the handler of request ${code} gave no answer`);
         request.respond(ResponseCode.SYSTEM_ERROR, `no answer to request ${code}`);

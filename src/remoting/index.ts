@@ -43,7 +43,13 @@ export type {
   RemotingResponse,
   Request,
   RequestGate,
+  RequestGuard,
   RequestHandler,
   Responder,
   ResponseCallback,
 } from './types.ts';
+export { selfSignedCertificate } from './certificate.ts';
+export { dial } from './dial.ts';
+export { type Credentials, signedFields } from './signing.ts';
+export { TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
+export type { TlsPaths } from './tls-files.ts';

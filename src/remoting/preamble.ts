@@ -1,10 +1,8 @@
-// The first bytes of a connection that we accepted: a PROXY header of a load balancer (versions 1 and 2), a TLS hello, or already
-// a frame, whose first byte is 0 or 1. The port serves plain remoting; TLS is refused with a reason that a person can act on.
+// Takes a load balancer's PROXY header (versions 1 and 2) off the first bytes of an accepted connection.
 
 import { GantryError } from '../common/index.ts';
 import { ipBytes, plainIp } from './address.ts';
 
-const TLS_HELLO = 0x16;
 const V2_SIGNATURE = Buffer.from([0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a]);
 const V1_SIGNATURE = Buffer.from('PROXY ');
 /** The longest line of version 1, its end included. */
@@ -30,6 +28,12 @@ export class Preamble {
   #bytes: Buffer = Buffer.alloc(0);
   /** The real peer, once a PROXY header has named it. */
   peer: ProxiedPeer | undefined;
+  readonly #isTrusted: boolean;
+
+  /** The header of a peer that is not trusted is skipped without being believed. */
+  constructor(isTrusted = true) {
+    this.#isTrusted = isTrusted;
+  }
 
   /** Bytes that wait for more. */
   get carried(): number {
@@ -38,15 +42,13 @@ export class Preamble {
 
   /**
    * Takes the next bytes. Returns those from which frames begin, or undefined if more are needed to tell.
-   * @throws GantryError FRAME if it is TLS, or a PROXY header that cannot be read.
+   * @throws GantryError FRAME for a PROXY header that cannot be read.
    */
   take(chunk: Buffer): Buffer | undefined {
     const bytes = this.#bytes.length === 0 ? chunk : Buffer.concat([this.#bytes, chunk]);
     const first = bytes[0];
     let length: number;
-    if (first === TLS_HELLO) {
-      throw new GantryError('FRAME', 'it began with a TLS hello, and TLS is not supported on this port');
-    } else if (first === V1_SIGNATURE[0] && beginsAlike(bytes, V1_SIGNATURE)) {
+    if (first === V1_SIGNATURE[0] && beginsAlike(bytes, V1_SIGNATURE)) {
       length = this.#version1(bytes);
     } else if (first === V2_SIGNATURE[0] && beginsAlike(bytes, V2_SIGNATURE)) {
       length = this.#version2(bytes);
@@ -58,6 +60,7 @@ export class Preamble {
       return undefined;
     }
     this.#bytes = Buffer.alloc(0);
+    if (!this.#isTrusted) this.peer = undefined;
     return bytes.subarray(length);
   }
 
@@ -74,6 +77,7 @@ export class Preamble {
     if ((words[1] !== 'TCP4' && words[1] !== 'TCP6') || words.length !== 6 || !/^[0-9]{1,5}$/.test(words[4]!)) {
       throw new GantryError('FRAME', 'its PROXY line cannot be read');
     }
+    if (Number(words[4]) > 65_535) throw new GantryError('FRAME', 'its PROXY line cannot be read');
     ipBytes(words[2]!);
     this.peer = { ip: plainIp(words[2]!), port: Number(words[4]) };
     return end + 2;

@@ -1,12 +1,15 @@
 // Outgoing connections, one for each address, opened on demand. Requests from the peer go to registered handlers.
 
-import { createConnection, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { type Clock, GantryError, type Logger } from '../common/index.ts';
 import { splitAddress } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ResponseCode, SerializeType } from './codes.ts';
 import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
 import { FrameDispatcher } from './dispatcher.ts';
+import { dial } from './dial.ts';
+import type { Credentials } from './signing.ts';
+import type { TlsDialer } from './tls.ts';
 import type { Channel, ExtFields, RemotingResponse, RequestHandler } from './types.ts';
 
 export interface RemotingClientOptions {
@@ -18,6 +21,9 @@ export interface RemotingClientOptions {
   serializeType?: SerializeType;
   /** Default: DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
+  tls?: TlsDialer | undefined;
+  /** Signs every request. */
+  credentials?: Credentials | undefined;
 }
 
 /**
@@ -34,6 +40,8 @@ export class RemotingClient {
   readonly #dispatcher: FrameDispatcher;
   readonly #connectTimeoutMs: number;
   readonly #serializeType: SerializeType;
+  readonly #tls: TlsDialer | undefined;
+  readonly #credentials: Credentials | undefined;
   readonly #channels = new Map<string, SocketChannel>();
   readonly #connecting = new Map<string, Promise<SocketChannel>>();
   readonly #connectListeners: Array<(address: string, channel: Channel) => void> = [];
@@ -42,6 +50,8 @@ export class RemotingClient {
 
   constructor(options: RemotingClientOptions) {
     this.#clock = options.clock;
+    this.#tls = options.tls;
+    this.#credentials = options.credentials;
     this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {});
     this.#dispatcher = new FrameDispatcher(options.logger);
     this.#connectTimeoutMs = options.connectTimeoutMs ?? 3_000;
@@ -144,7 +154,12 @@ export class RemotingClient {
       let channel: SocketChannel | undefined;
       const { chunk } = this.#hub;
       const onread = { buffer: chunk, callback: (length: number) => channel?.input(chunk, length) ?? true };
-      const socket = createConnection({ host, port, onread, allowHalfOpen: true, noDelay: true });
+      const socket = dial({ host, port, onread, allowHalfOpen: true, noDelay: true }, this.#tls, () => {
+        timer.cancel();
+        socket.off('error', onError);
+        channel = this.#open(address, socket);
+        resolve(channel);
+      });
       const fail = (reason: string, cause?: Error): void => {
         timer.cancel();
         socket.destroy();
@@ -153,12 +168,6 @@ export class RemotingClient {
       const timer = this.#clock.after(this.#connectTimeoutMs, () => fail(`no answer in ${this.#connectTimeoutMs} ms`));
       const onError = (error: NodeJS.ErrnoException): void => fail(error.code ?? error.message, error);
       socket.once('error', onError);
-      socket.once('connect', () => {
-        timer.cancel();
-        socket.off('error', onError);
-        channel = this.#open(address, socket);
-        resolve(channel);
-      });
     }).finally(() => this.#connecting.delete(address));
   }
 
@@ -168,6 +177,7 @@ export class RemotingClient {
       socket,
       handler: (from, header, buffer, bodyStart, end) => this.#dispatcher.handle(from, header, buffer, bodyStart, end),
       serializeType: this.#serializeType,
+      credentials: this.#credentials,
     });
     this.#channels.set(address, channel);
     channel.onClose(() => {

@@ -5,13 +5,14 @@
 
 import { createServer, type Server, Socket } from 'node:net';
 import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
-import { addressText } from './address.ts';
+import { addressText, plainIp } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
 import { FrameDispatcher, type FrameHandler } from './dispatcher.ts';
 import { LoopbackChannel, type LoopbackPeer } from './loopback-channel.ts';
 import { Preamble } from './preamble.ts';
-import type { Channel, RequestGate, RequestHandler } from './types.ts';
+import { Tls } from './tls.ts';
+import type { Channel, RequestGate, RequestGuard, RequestHandler } from './types.ts';
 
 export interface RemotingServerOptions {
   clock: Clock;
@@ -20,6 +21,8 @@ export interface RemotingServerOptions {
   reading?: 'onread' | 'data';
   /** Default: DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
+  /** Default: clients may use TLS, and get a self-signed certificate. */
+  tls?: Tls | undefined;
 }
 
 /** Input that waited for the owner. */
@@ -49,6 +52,7 @@ interface AcceptedSocket {
  * ```
  */
 export class RemotingServer {
+  readonly tls: Tls;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #hub: ConnectionHub;
@@ -63,6 +67,7 @@ export class RemotingServer {
     this.#dispatcher.handle(channel, header, buffer, bodyStart, end);
 
   constructor(options: RemotingServerOptions) {
+    this.tls = options.tls ?? new Tls({}, options);
     this.#clock = options.clock;
     this.#logger = options.logger;
     this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {});
@@ -88,6 +93,10 @@ export class RemotingServer {
   /** Passes every request through `gate`, so that tests can inject faults. Undefined removes the gate. */
   setGate(gate: RequestGate | undefined): void {
     this.#dispatcher.gate = gate;
+  }
+
+  setGuard(guard: RequestGuard): void {
+    this.#dispatcher.guard = guard;
   }
 
   /**
@@ -223,14 +232,14 @@ export class RemotingServer {
 
   #readByData(socket: Socket): SocketChannel {
     const channel = this.#open(socket);
-    socket.on('data', (data: Buffer) => {
-      if (!channel.input(data, data.length)) socket.pause();
-    });
+    channel.readData();
     return channel;
   }
 
   #open(socket: Socket): SocketChannel {
-    const channel = new SocketChannel({ hub: this.#hub, socket, handler: this.#handler, preamble: new Preamble() });
+    const preamble = new Preamble(this.#dispatcher.guard?.trustsProxy(plainIp(socket.remoteAddress ?? '')));
+    const tls = 'encrypted' in socket ? undefined : this.tls;
+    const channel = new SocketChannel({ hub: this.#hub, socket, handler: this.#handler, preamble, tls });
     this.#channels.add(channel);
     channel.onClose(() => {
       this.#channels.delete(channel);

@@ -69,6 +69,14 @@ export type RequestHandler = (request: Request) => void;
 /** Stands between a server's requests and their handlers: it hands a request on, answers it itself, or does neither. */
 export type RequestGate = (request: Request, handle: RequestHandler) => void;
 
+/** Access control. It sees every request from the network; clients in this process are checked where they come in. */
+export interface RequestGuard {
+  /** Returns false if it has answered or held the request. */
+  admits(request: Request): boolean;
+  /** Whether a PROXY header from this address is believed. */
+  trustsProxy(ip: string): boolean;
+}
+
 /** What a peer answered. */
 export interface RemotingResponse {
   code: number;

@@ -3,10 +3,11 @@
 import { homedir, networkInterfaces } from 'node:os';
 import { type Clock, GantryError, type Logger, type Random, systemClock, systemRandom } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import { type ClientSecurity, clientSecurity, type SecurityOptions } from './client-security.ts';
 import { stderrLogger } from './stderr-logger.ts';
 
 /** Settings of every producer, consumer and admin client. */
-export interface ClientOptions {
+export interface ClientOptions extends SecurityOptions {
   /** Name servers as `host:port;host:port`, with or without `http://`. Default: the environment's NAMESRV_ADDR. */
   namesrvAddr?: string;
   /**
@@ -35,7 +36,7 @@ export interface ClientOptions {
   fs?: FileSystem;
 }
 
-export interface ClientSettings {
+export interface ClientSettings extends ClientSecurity {
   namesrvAddrs: string[];
   instanceName: string | undefined;
   clientIp: string;
@@ -96,6 +97,7 @@ export function clientSettings(options: ClientOptions): ClientSettings {
     clock: options.clock ?? systemClock,
     random: options.random ?? systemRandom,
     fs: options.fs ?? nodeFileSystem,
+    ...clientSecurity(options),
   };
   for (const [name, value] of Object.entries(settings)) {
     if (name.endsWith('Ms') && !(typeof value === 'number' && Number.isFinite(value) && value >= 1)) {

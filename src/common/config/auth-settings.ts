@@ -1,88 +1,51 @@
-// RocketMQ: AuthConfig. Nothing of it is built, so that each of its switches refuses the start.
+// RocketMQ: AuthConfig. A broker keeps all users in memory, so the sizes and times of caches decide nothing.
 
-import { IF_TRUSTED } from './advice.ts';
-import { later, mustBeOff, type SettingTable } from './setting.ts';
-
-const ALLOWS_ALL = 'Gantry cannot check permissions yet, and every client could do everything';
+import { honoured, moot, type SettingTable } from './setting.ts';
 
 export const AUTH_SETTINGS: SettingTable = {
   part: 'access control',
   settings: [
-    later('authenticationEnabled', 'bool', false, '', 'Whether clients must prove who they are.', {
-      ...mustBeOff('Gantry cannot check users yet, and anybody could connect', IF_TRUSTED),
-    }),
-    later('authorizationEnabled', 'bool', false, '', 'Whether clients may do only what they were allowed to.', {
-      ...mustBeOff(ALLOWS_ALL, IF_TRUSTED),
-    }),
-    later(
-      'migrateAuthFromV1Enabled',
-      'bool',
-      false,
-      '',
-      'Whether users and permissions are taken over from the old file plain_acl.yml.',
-      {
-        ...mustBeOff(ALLOWS_ALL, IF_TRUSTED),
-      },
-    ),
-    later('authConfigPath', 'text', null, '', 'Directory in which users and permissions are stored.'),
-    later('configName', 'text', null, '', 'Name of the broker for access control. RocketMQ fills it in by itself.'),
-    later('clusterName', 'text', null, '', 'Name of the cluster for access control. RocketMQ fills it in by itself.'),
-    later('authenticationProvider', 'text', null, '', 'Java class that checks who a client is.'),
-    later('authenticationMetadataProvider', 'text', null, '', 'Java class that stores the users.'),
-    later(
-      'authenticationStrategy',
-      'text',
-      null,
-      '',
-      'Java class that decides which requests are checked for the user.',
-    ),
-    later('authenticationWhitelist', 'text', null, '', 'Requests that are accepted from unknown users.'),
-    later('initAuthenticationUser', 'text', null, '', 'First user, which is created at the first start.'),
-    later(
-      'innerClientAuthenticationCredentials',
-      'text',
-      null,
-      '',
-      'User with which the brokers of a cluster talk to each other.',
-    ),
-    later('authorizationProvider', 'text', null, '', 'Java class that checks permissions.'),
-    later('authorizationMetadataProvider', 'text', null, '', 'Java class that stores permissions.'),
-    later(
-      'authorizationStrategy',
-      'text',
-      null,
-      '',
-      'Java class that decides which requests are checked for permissions.',
-    ),
-    later('authorizationWhitelist', 'text', null, '', 'Requests that need no permission.'),
-    later('userCacheMaxNum', 'int', 1000, 'users', 'How many users are kept in memory.'),
-    later('userCacheExpiredSecond', 'int', 600, 's', 'How long an unused user is kept in memory.'),
-    later('userCacheRefreshSecond', 'int', 60, 's', 'Time after which a user in memory is read again.'),
-    later('aclCacheMaxNum', 'int', 1000, 'users', 'For how many users permissions are kept in memory.'),
-    later('aclCacheExpiredSecond', 'int', 600, 's', 'How long unused permissions are kept in memory.'),
-    later('aclCacheRefreshSecond', 'int', 60, 's', 'Time after which permissions in memory are read again.'),
-    later(
+    honoured('authenticationEnabled', 'bool', false, '', 'Whether clients must prove who they are.'),
+    honoured('authorizationEnabled', 'bool', false, '', 'Whether clients may do only what they were allowed to.'),
+    honoured('initAuthenticationUser', 'text', null, '', 'A super user that is created if it does not exist: {"username":"NAME","password":"PASSWORD"}.', { secret: true }),
+    honoured('innerClientAuthenticationCredentials', 'text', null, '', 'The super user with which brokers and proxies sign their requests: {"accessKey":"NAME","secretKey":"PASSWORD"}.', { secret: true }),
+    honoured('migrateAuthFromV1Enabled', 'bool', false, '', 'Whether each start adds the new users of plain_acl.yml.'),
+    honoured('gantryPlainAclDir', 'text', null, '', 'Folder of plain_acl.yml. Default: conf in ROCKETMQ_HOME, or else the folder of this file.'),
+    honoured('authenticationWhitelist', 'text', null, '', 'Request codes and gRPC requests that need no signature.'),
+    honoured('authorizationWhitelist', 'text', null, '', 'Request codes and gRPC requests that need no permission.'),
+    honoured('authenticationStrategy', 'text', null, '', 'By default every signature is checked. StatefulAuthenticationStrategy trusts a connection after a good one.'),
+    honoured('statefulAuthenticationCacheExpiredSecond', 'int', 60, 's', 'How long it trusts that connection.', { min: 0 }),
+    honoured('gantrySignatureMaxAgeSecond', 'int', 0, 's', 'Refuses gRPC calls whose signed time is further from ours than this. 0 accepts any time, like RocketMQ.', { min: 0 }),
+    honoured('gantryTrustedProxies', 'text', null, '', 'Addresses or ranges of load balancers. With access control, only their PROXY headers are believed.'),
+    honoured('authenticationMetadataProvider', 'text', null, '', "Not needed. Naming RocketMQ's class makes a broker keep users even while access control is off."),
+    honoured('authenticationProvider', 'text', null, '', "Not needed. Only RocketMQ's own class is accepted."),
+    honoured('authorizationProvider', 'text', null, '', "Not needed. Only RocketMQ's own class is accepted."),
+    honoured('authorizationMetadataProvider', 'text', null, '', "Not needed. Only RocketMQ's own classes are accepted."),
+    honoured('authorizationStrategy', 'text', null, '', "Not needed. Only RocketMQ's own classes are accepted."),
+    moot('authConfigPath', 'text', null, '', 'RocketMQ replaces it with the folder config of the store.'),
+    moot('configName', 'text', null, '', 'RocketMQ replaces it with the name of the broker.'),
+    moot('clusterName', 'text', null, '', 'RocketMQ replaces it with the name of the cluster.'),
+    moot('userCacheMaxNum', 'int', 1000, 'users', 'How many users are kept in memory.'),
+    moot('userCacheExpiredSecond', 'int', 600, 's', 'How long an unused user is kept in memory.'),
+    moot('userCacheRefreshSecond', 'int', 60, 's', 'Time after which a user in memory is read again.'),
+    moot('aclCacheMaxNum', 'int', 1000, 'users', 'For how many users permissions are kept in memory.'),
+    moot('aclCacheExpiredSecond', 'int', 600, 's', 'How long unused permissions are kept in memory.'),
+    moot('aclCacheRefreshSecond', 'int', 60, 's', 'Time after which permissions in memory are read again.'),
+    moot(
       'statefulAuthenticationCacheMaxNum',
       'int',
       10_000,
       'connections',
       'For how many connections the result of the user check is kept in memory.',
     ),
-    later(
-      'statefulAuthenticationCacheExpiredSecond',
-      'int',
-      60,
-      's',
-      'How long the result of the user check of a connection is kept in memory.',
-    ),
-    later(
+    moot(
       'statefulAuthorizationCacheMaxNum',
       'int',
       10_000,
       'connections',
       'For how many connections the result of the permission check is kept in memory.',
     ),
-    later(
+    moot(
       'statefulAuthorizationCacheExpiredSecond',
       'int',
       60,

@@ -392,15 +392,5 @@ export const SENDS_AND_PULLS: readonly Setting[] = [
   ),
 
   // Who may connect.
-  later(
-    'aclEnable',
-    'bool',
-    false,
-    '',
-    'Whether clients must sign their requests with an access key (access control before RocketMQ 5.3).',
-    {
-      important: true,
-      ...mustBeOff('Gantry cannot check access keys yet, and anybody could connect', IF_TRUSTED),
-    },
-  ),
+  honoured('aclEnable', 'bool', false, '', 'The switch of RocketMQ 4.x. It turns on authenticationEnabled, authorizationEnabled and migrateAuthFromV1Enabled.', { important: true }),
 ];

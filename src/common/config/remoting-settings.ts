@@ -1,11 +1,7 @@
-// RocketMQ: NettyServerConfig, NettyClientConfig and TlsSystemConfig. RocketMQ takes the tls.* keys from system properties or a
-// file of their own; here they may stand in the configuration file too, so that nobody believes in encryption that is not there.
+// RocketMQ: NettyServerConfig, NettyClientConfig and TlsSystemConfig. RocketMQ takes the tls.* keys from system
+// properties or from tls.properties. Here the configuration file takes the place of system properties.
 
 import { honoured, later, moot, must, mustBeEmpty, mustBeOff, type SettingTable } from './setting.ts';
-
-const NO_TLS = 'Gantry cannot encrypt connections yet';
-const NO_CERTIFICATES = 'Gantry cannot check certificates yet, and anybody could connect';
-const IF_SAFE_NETWORK = 'remove the TLS settings if the network is trusted, or keep RocketMQ for this broker';
 
 export const SERVER_SETTINGS: SettingTable = {
   part: 'listening side',
@@ -184,9 +180,7 @@ export const CLIENT_SETTINGS: SettingTable = {
       '',
       'Whether a connection is opened anew if the other server asks for it before it stops.',
     ),
-    later('useTLS', 'bool', false, '', 'Whether connections to other servers are encrypted with TLS.', {
-      ...mustBeOff(NO_TLS, IF_SAFE_NETWORK),
-    }),
+    honoured('useTLS', 'bool', false, '', 'The same as tls.enable.'),
     later(
       'socksProxyConfig',
       'text',
@@ -235,82 +229,22 @@ export const CLIENT_SETTINGS: SettingTable = {
 export const TLS_SETTINGS: SettingTable = {
   part: 'TLS',
   settings: [
-    later(
-      'tls.server.mode',
-      ['disabled', 'permissive', 'enforcing'],
-      'permissive',
-      '',
-      'Whether clients may or must use TLS. disabled refuses TLS, permissive allows it, enforcing requires it.',
-      must((value) => value !== 'enforcing', NO_TLS, IF_SAFE_NETWORK),
-    ),
-    later(
-      'tls.server.need.client.auth',
-      ['none', 'optional', 'require'],
-      'none',
-      '',
-      'Whether clients must show a certificate.',
-      must((value) => value !== 'require', NO_CERTIFICATES, IF_SAFE_NETWORK),
-    ),
-    later('tls.server.authClient', 'bool', false, '', 'Whether the certificates of clients are checked.', {
-      ...mustBeOff(NO_CERTIFICATES, IF_SAFE_NETWORK),
-    }),
-    later('tls.enable', 'bool', false, '', 'Whether connections to other servers are encrypted with TLS.', {
-      ...mustBeOff(NO_TLS, IF_SAFE_NETWORK),
-    }),
-    later(
-      'tls.test.mode.enable',
-      'bool',
-      true,
-      '',
-      'Whether the server makes a certificate for tests if none is configured.',
-    ),
-    later(
-      'tls.config.file',
-      'text',
-      '/etc/rocketmq/tls.properties',
-      '',
-      'File with further TLS settings.',
-      must((value) => value === '/etc/rocketmq/tls.properties', NO_TLS, IF_SAFE_NETWORK),
-    ),
-    later(
-      'tls.server.keyPath',
-      'text',
-      null,
-      '',
-      'File with the private key of this server.',
-      mustBeEmpty(NO_TLS, IF_SAFE_NETWORK),
-    ),
-    later('tls.server.keyPassword', 'text', null, '', 'Password of the file in tls.server.keyPath.'),
-    later(
-      'tls.server.certPath',
-      'text',
-      null,
-      '',
-      'File with the certificate of this server.',
-      mustBeEmpty(NO_TLS, IF_SAFE_NETWORK),
-    ),
-    later(
-      'tls.server.trustCertPath',
-      'text',
-      null,
-      '',
-      'File with the certificates that must have signed those of clients.',
-      {
-        ...mustBeEmpty(NO_CERTIFICATES, IF_SAFE_NETWORK),
-      },
-    ),
-    later('tls.client.keyPath', 'text', null, '', 'File with the private key for connections to other servers.'),
-    later('tls.client.keyPassword', 'text', null, '', 'Password of the file in tls.client.keyPath.'),
-    later('tls.client.certPath', 'text', null, '', 'File with the certificate for connections to other servers.'),
-    later('tls.client.authServer', 'bool', false, '', 'Whether the certificates of other servers are checked.'),
-    later(
-      'tls.client.trustCertPath',
-      'text',
-      null,
-      '',
-      'File with the certificates that must have signed those of other servers.',
-    ),
-    later('tls.ciphers', 'text', null, '', 'TLS ciphers that may be used.'),
-    later('tls.protocols', 'text', null, '', 'TLS versions that may be used.'),
+    honoured('tls.server.mode', ['disabled', 'permissive', 'enforcing'], 'permissive', '', 'Whether clients may or must use TLS. disabled refuses TLS, permissive allows it, enforcing requires it.'),
+    honoured('tls.server.need.client.auth', ['none', 'optional', 'require'], 'none', '', 'Whether clients must show a certificate.'),
+    honoured('tls.server.authClient', 'bool', false, '', 'Whether the certificates of clients are checked. If unset, tls.server.trustCertPath turns it on.'),
+    honoured('tls.enable', 'bool', false, '', 'Whether connections to other servers use TLS. If unset, tls.server.mode=enforcing turns it on.'),
+    honoured('tls.test.mode.enable', 'bool', true, '', 'Whether a server that enforces TLS may make its own certificate. A configured one is always used.'),
+    honoured('tls.config.file', 'text', '/etc/rocketmq/tls.properties', '', 'File with further TLS settings.'),
+    honoured('tls.server.keyPath', 'text', null, '', 'PEM file with the private key of this server.'),
+    honoured('tls.server.keyPassword', 'text', null, '', 'Password of tls.server.keyPath.', { secret: true }),
+    honoured('tls.server.certPath', 'text', null, '', 'PEM file with the certificate of this server.'),
+    honoured('tls.server.trustCertPath', 'text', null, '', 'PEM file of the authorities that sign clients.'),
+    honoured('tls.client.keyPath', 'text', null, '', 'PEM file with the key for connections to other servers.'),
+    honoured('tls.client.keyPassword', 'text', null, '', 'Password of tls.client.keyPath.', { secret: true }),
+    honoured('tls.client.certPath', 'text', null, '', 'PEM file with the certificate shown to other servers.'),
+    honoured('tls.client.authServer', 'bool', false, '', 'Whether the certificates of other servers are checked. If unset, tls.client.trustCertPath turns it on.'),
+    honoured('tls.client.trustCertPath', 'text', null, '', 'PEM file of the authorities that sign other servers.'),
+    honoured('tls.ciphers', 'text', null, '', 'Ciphers that may be used, by the names of Java or OpenSSL, with commas.'),
+    honoured('tls.protocols', 'text', null, '', 'Versions that may be used: TLSv1.2, TLSv1.3 or both.'),
   ],
 };

@@ -38,6 +38,8 @@ export interface Setting {
   readonly live?: boolean;
   /** Of the few that `-m` prints. */
   readonly important?: boolean;
+  /** Holds a password, so it is never listed. */
+  readonly secret?: boolean;
 }
 
 export interface Guard {
@@ -55,7 +57,7 @@ export interface SettingTable {
   readonly settings: readonly Setting[];
 }
 
-type Extra = Partial<Pick<Setting, 'rocketmq' | 'min' | 'max' | 'guard' | 'live' | 'important'>>;
+type Extra = Partial<Pick<Setting, 'rocketmq' | 'min' | 'max' | 'guard' | 'live' | 'important' | 'secret'>>;
 type Row = (
   key: string,
   type: SettingType,

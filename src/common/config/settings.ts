@@ -113,13 +113,13 @@ export class Settings {
     return result;
   }
 
-  /** Every key with its value in force, in the order of the tables; those without a value are left out. */
+  /** Every key with its value in force, in the order of the tables; secrets and empty keys are left out. */
   entries(which: 'all' | 'important' = 'all'): Array<[key: string, value: string]> {
     const result: Array<[string, string]> = [];
     const seen = new Set<string>();
     for (const table of this.#tables) {
-      for (const { key, important } of table.settings) {
-        if (seen.has(key) || (which === 'important' && important !== true)) continue;
+      for (const { key, important, secret } of table.settings) {
+        if (secret || seen.has(key) || (which === 'important' && important !== true)) continue;
         seen.add(key);
         const value = this.value(key);
         if (value !== null) result.push([key, String(value)]);

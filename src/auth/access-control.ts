@@ -1,0 +1,114 @@
+// Decides who a caller is and what the caller may do, for every protocol. Refusals have RocketMQ's wording.
+
+import type { Clock, Logger } from '../common/index.ts';
+import type { Account, Accounts } from './account.ts';
+import { addressMatcher } from './address-ranges.ts';
+import { AuditLog, quoted } from './audit-log.ts';
+import type { AuthConfig } from './auth-config.ts';
+import type { Action, Need } from './model.ts';
+import { SigningKey, sameSecret } from './signature.ts';
+
+/** A request, whatever its protocol. */
+export interface Attempt {
+  /** The name that the caller claims; empty if none. */
+  readonly username: string;
+  readonly sourceIp: string;
+  /** Its name in whitelists and in the audit log. */
+  readonly request: string;
+  isSignedBy(key: SigningKey): boolean;
+  /** Called only after the signature has passed, since it may parse a body. */
+  needs(): readonly Need[];
+}
+
+const CHANGES: readonly Action[] = ['Create', 'Update', 'Delete'];
+
+/** Whether the audit log names the request even if it is allowed. */
+export function isChange(need: Need): boolean {
+  return CHANGES.includes(need.actions[0]!);
+}
+
+export class AccessControl {
+  readonly enabled: boolean;
+  readonly config: AuthConfig;
+  readonly accounts: Accounts;
+  readonly audit: AuditLog;
+  readonly clock: Clock;
+  /** Whether a peer may name the real client in a PROXY header. A forged one would get around `sourceIps`. */
+  readonly trustsProxy: (ip: string) => boolean;
+
+  constructor(config: AuthConfig, accounts: Accounts, deps: { clock: Clock; logger: Logger }) {
+    this.enabled = config.authentication.enabled || config.authorization.enabled;
+    this.config = config;
+    this.accounts = accounts;
+    this.clock = deps.clock;
+    this.audit = new AuditLog(deps.clock, deps.logger);
+    this.trustsProxy = this.enabled ? addressMatcher(config.trustedProxies) : () => true;
+  }
+
+  /** Returns why the request is refused, or undefined if it may go on. */
+  check(attempt: Attempt): string | undefined {
+    const { authentication, authorization } = this.config;
+    const { request, sourceIp, username } = attempt;
+    const isAnonymous = authentication.whitelist.has(request);
+    const failure = authentication.enabled && !isAnonymous ? this.#authenticate(attempt) : undefined;
+    if (failure !== undefined || !authorization.enabled || authorization.whitelist.has(request)) return failure;
+    const needs = attempt.needs();
+    if (needs.length === 0) return undefined;
+    // RocketMQ would grant the permissions of whatever name the caller claims.
+    const unproven = authentication.enabled && isAnonymous ? this.#authenticate(attempt) : undefined;
+    return unproven ?? this.refusal(username, needs, sourceIp, request);
+  }
+
+  /** Checks a password that a person has typed. */
+  login(username: string, password: string, sourceIp: string): boolean {
+    const given = new SigningKey(password).sign('hex', password);
+    const expected = this.accounts.get(username)?.user.password ?? '';
+    const isSignedBy = (key: SigningKey): boolean => sameSecret(key.sign('hex', expected), given);
+    if (this.#authenticate({ username, sourceIp, request: 'login', isSignedBy }) !== undefined) return false;
+    this.audit.loggedIn(username, sourceIp);
+    return true;
+  }
+
+  /** Returns why an authenticated user may not do this, or undefined. Refusals and changes go to the audit log. */
+  refusal(username: string, needs: readonly Need[], sourceIp: string, request: string): string | undefined {
+    if (!this.enabled) return undefined;
+    const account = this.#usable(username);
+    if (typeof account === 'string') {
+      this.audit.notAuthenticated(username, sourceIp, request, account);
+      return account;
+    }
+    for (const need of this.config.authorization.enabled ? needs : []) {
+      const decision = account.decide(need, sourceIp);
+      if (decision === 'Allow') continue;
+      this.audit.decided('Deny', username, need, sourceIp, request);
+      const why = decision === 'Deny' ? 'the decision is deny.' : 'no matched policies.';
+      return `User:${username} has no permission to access ${need.type}:${quoted(need.name)} from ${sourceIp}, ${why}`;
+    }
+    for (const need of needs) if (isChange(need)) this.audit.decided('Allow', username, need, sourceIp, request);
+    return undefined;
+  }
+
+  /** Like `refusal`, but without the audit log. For filtering lists. */
+  allows(username: string, need: Need, sourceIp: string): boolean {
+    if (!this.enabled) return true;
+    const account = this.#usable(username);
+    if (typeof account === 'string') return false;
+    return !this.config.authorization.enabled || account.decide(need, sourceIp) === 'Allow';
+  }
+
+  #authenticate(attempt: Omit<Attempt, 'needs'>): string | undefined {
+    const account = this.#usable(attempt.username);
+    if (typeof account !== 'string' && attempt.isSignedBy(account.key)) return undefined;
+    const reason = typeof account === 'string' ? account : 'check signature failed.';
+    this.audit.notAuthenticated(attempt.username, attempt.sourceIp, attempt.request, reason);
+    return reason;
+  }
+
+  /** The account, or why it can't be used. */
+  #usable(username: string): Account | string {
+    if (username === '') return 'username cannot be null.';
+    const account = this.accounts.get(username);
+    if (account === undefined) return `User:${quoted(username)} is not found.`;
+    return account.user.userStatus === 'disable' ? `User:${quoted(username)} is disabled.` : account;
+  }
+}

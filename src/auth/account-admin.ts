@@ -1,0 +1,146 @@
+// The ten requests with which mqadmin manages users and ACLs. RocketMQ: AdminBrokerProcessor.
+
+import { GantryError } from '../common/index.ts';
+import { type RemotingServer, type Request, RequestCode, ResponseCode, withBodyLimit } from '../remoting/index.ts';
+import type { AccessControl } from './access-control.ts';
+import { Account } from './account.ts';
+import { aclInfo, choice, readAclInfo, readUserInfo } from './account-info.ts';
+import type { AccountStore } from './account-store.ts';
+import { parseObject, refuse, textIn } from './fields.ts';
+import { mergeEntries, POLICY_TYPES, type PolicyEntry, parseResource, resourceKey, type User, usernameOf } from './model.ts';
+
+interface Call {
+  readonly request: Request;
+  readonly store: AccountStore;
+  /** Whether the caller is a super user. Without access control everybody is. */
+  readonly isSuper: boolean;
+  changed(what: string): void;
+}
+
+const BODY_LIMIT = 1024 * 1024;
+const ONLY_SUPER = 'The super user can only be update by super user';
+const OFF = 'this broker keeps no users: set authenticationEnabled=true, or name an authenticationMetadataProvider';
+
+/** Each returns the body of its answer, if there is one. */
+const HANDLERS: ReadonlyArray<[number, (call: Call) => unknown]> = [
+  [RequestCode.AUTH_CREATE_USER, createUser],
+  [RequestCode.AUTH_UPDATE_USER, updateUser],
+  [RequestCode.AUTH_DELETE_USER, deleteUser],
+  [RequestCode.AUTH_GET_USER, getUser],
+  [RequestCode.AUTH_LIST_USER, listUsers],
+  [RequestCode.AUTH_CREATE_ACL, updateAcl],
+  [RequestCode.AUTH_UPDATE_ACL, updateAcl],
+  [RequestCode.AUTH_DELETE_ACL, deleteAcl],
+  [RequestCode.AUTH_GET_ACL, getAcl],
+  [RequestCode.AUTH_LIST_ACL, listAcls],
+];
+
+export function registerAccountAdmin(server: RemotingServer, access: AccessControl, store: AccountStore | undefined): void {
+  for (const [code, handle] of HANDLERS) {
+    const answer = (request: Request): void => {
+      const caller = request.header.get('AccessKey') ?? '';
+      const result = handle({
+        request,
+        store: store ?? fail(ResponseCode.SYSTEM_ERROR, OFF),
+        isSuper: !access.enabled || store?.get(caller)?.isSuper === true,
+        changed: (what) => access.audit.changed(caller, request.channel.remoteAddress, what),
+      });
+      const isEmpty = result === undefined || (Array.isArray(result) && result.length === 0);
+      request.respond(ResponseCode.SUCCESS, null, null, isEmpty ? null : Buffer.from(JSON.stringify(result)));
+    };
+    server.register(code, withBodyLimit(answer, BODY_LIMIT));
+  }
+}
+
+function fail(responseCode: number, remark: string): never {
+  throw new GantryError('HEADER', remark, { responseCode });
+}
+
+function usernameIn({ header }: Request): string {
+  return header.get('username') || fail(ResponseCode.INVALID_PARAMETER, 'The username is blank');
+}
+
+function createUser({ changed, isSuper, request, store }: Call): void {
+  const user = readUserInfo(usernameIn(request), parseObject(request.bodyCopy()));
+  if (user.userType === 'Super' && !isSuper) {
+    fail(ResponseCode.SYSTEM_ERROR, 'The super user can only be create by super user');
+  }
+  if (store.get(user.username) !== undefined) refuse('The user is existed');
+  store.put(new Account(user, []));
+  changed(`created User:${user.username} (${user.userType})`);
+}
+
+function updateUser({ changed, isSuper, request, store }: Call): void {
+  const old = store.get(usernameIn(request)) ?? refuse('The user is not exist');
+  const user = readUserInfo(old.user.username, parseObject(request.bodyCopy()), old.user);
+  if (old.isSuper && !isSuper) refuse(ONLY_SUPER);
+  if (user.userType === 'Super' && !isSuper) fail(ResponseCode.SYSTEM_ERROR, ONLY_SUPER);
+  store.put(new Account(user, old.entries));
+  const password = user.password === old.user.password ? '' : ', new password';
+  changed(`updated User:${user.username} (${user.userType}, ${user.userStatus}${password})`);
+}
+
+function deleteUser({ changed, isSuper, request, store }: Call): void {
+  const username = request.header.get('username') || refuse('username can not be blank');
+  if (store.get(username)?.isSuper && !isSuper) refuse(ONLY_SUPER);
+  store.delete(username);
+  changed(`deleted User:${username}`);
+}
+
+/** RocketMQ shows passwords to everybody who may read the cluster, who could then act as a super user. */
+function shown(user: User, isSuper: boolean): object {
+  return isSuper ? user : { ...user, password: undefined };
+}
+
+function getUser({ isSuper, request, store }: Call): object | undefined {
+  const account = store.get(usernameIn(request));
+  return account && shown(account.user, isSuper);
+}
+
+function listUsers({ isSuper, request, store }: Call): object[] {
+  const filter = request.header.get('filter')?.trim() ?? '';
+  return store.list().flatMap(({ user }) => (user.username.includes(filter) ? [shown(user, isSuper)] : []));
+}
+
+function subjectIn({ header }: Request): string {
+  return usernameOf(header.get('subject')) ?? refuse('The subject is null.');
+}
+
+function updateAcl({ changed, request, store }: Call): void {
+  const json = parseObject(request.bodyCopy());
+  const username = usernameOf(textIn(json, 'subject')) ?? subjectIn(request);
+  const entries = readAclInfo(json);
+  if (entries.length === 0) refuse('The policies is empty.');
+  const old = store.get(username) ?? refuse(`The subject of User:${username} is not exist.`);
+  store.put(new Account(old.user, mergeEntries([...old.entries, ...entries])));
+  for (const { actions, decision, resource, sourceIps } of entries) {
+    const from = sourceIps.join() || 'anywhere';
+    changed(`set ${decision} ${actions} on ${resourceKey(resource)} from ${from} for User:${username}`);
+  }
+}
+
+function deleteAcl({ changed, request, store }: Call): void {
+  const { entries, user } = store.get(subjectIn(request)) ?? refuse('The subject is not exist.');
+  if (entries.length === 0) refuse('The acl is not exist.');
+  const policyType = choice(POLICY_TYPES, request.header.get('policyType'), 'Custom');
+  const text = request.header.get('resource')?.trim() ?? '';
+  // RocketMQ deletes the whole ACL if the resource is misspelt.
+  const key = text === '' ? undefined : resourceKey(parseResource(text) ?? refuse('The resource is null.'));
+  const stays = (entry: PolicyEntry): boolean => entry.policyType !== policyType || resourceKey(entry.resource) !== key;
+  store.put(new Account(user, key === undefined ? [] : entries.filter(stays)));
+  changed(`deleted ${key ?? 'all entries'} from the ACL of User:${user.username}`);
+}
+
+function getAcl({ request, store }: Call): object | undefined {
+  const { entries, user } = store.get(subjectIn(request)) ?? refuse('The subject is not exist.');
+  return entries.length === 0 ? undefined : aclInfo(user.username, entries);
+}
+
+function listAcls({ request, store }: Call): object[] {
+  const subject = request.header.get('subjectFilter')?.trim() ?? '';
+  const resource = request.header.get('resourceFilter')?.trim() ?? '';
+  return store.list().flatMap(({ entries, user }) => {
+    const found = entries.filter((entry) => resourceKey(entry.resource).includes(resource));
+    return found.length > 0 && `User:${user.username}`.includes(subject) ? [aclInfo(user.username, found)] : [];
+  });
+}

@@ -1,0 +1,128 @@
+// A broker's users and ACLs, in the folders and the JSON of RocketMQ's Local...MetadataProvider classes.
+
+import { errorText } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import { Account, type Accounts } from './account.ts';
+import { isAddressRange } from './address-ranges.ts';
+import { type Fields, listIn, objectOf, objectsIn, parseObject, refuse, textIn, textsIn } from './fields.ts';
+import { ACTIONS, DECISIONS, named, PATTERNS, POLICY_TYPES, type PolicyEntry, policiesOf, RESOURCE_TYPES, subjectOf, USER_STATES, USER_TYPES, type User } from './model.ts';
+import { RocksFolder, unreadable } from './rocksdb/folder.ts';
+
+const SUBJECT_TYPE_USER = 1;
+
+/** Changes are durable on return. If one throws, the accounts in memory stay as they were. */
+export class AccountStore implements Accounts {
+  readonly #users: RocksFolder;
+  readonly #acls: RocksFolder;
+  readonly #accounts = new Map<string, Account>();
+
+  /** @throws GantryError CONFIG_FILE unless everything can be read. */
+  constructor(fs: FileSystem, folder: string) {
+    this.#users = new RocksFolder(fs, `${folder}/users`);
+    this.#acls = new RocksFolder(fs, `${folder}/acls`);
+    for (const username of this.#users.entries.keys()) {
+      const user = read(this.#users, username, (json) => readUser(username, json));
+      this.#accounts.set(username, new Account(user, read(this.#acls, subjectOf(username), readAcl)));
+    }
+  }
+
+  get(username: string): Account | undefined {
+    return this.#accounts.get(username);
+  }
+
+  /** Ordered by name. */
+  list(): Account[] {
+    return [...this.#accounts.keys()].sort().map((username) => this.#accounts.get(username)!);
+  }
+
+  /** Adds or replaces accounts. ACLs are saved first: after a crash, no new user has the ACL of a deleted one. */
+  put(...accounts: Account[]): void {
+    saveChanged(this.#acls, accounts.map((account) => [subjectOf(account.user.username), aclJson(account)]));
+    saveChanged(this.#users, accounts.map(({ user }) => [user.username, userJson(user)]));
+    for (const account of accounts) this.#accounts.set(account.user.username, account);
+  }
+
+  delete(username: string): void {
+    saveChanged(this.#users, [[username, undefined]]);
+    this.#accounts.delete(username);
+    saveChanged(this.#acls, [[subjectOf(username), undefined]]);
+  }
+}
+
+function saveChanged(folder: RocksFolder, changes: Array<[string, string | undefined]>): void {
+  if (folder.isInDoubt || changes.some(([key, value]) => folder.entries.get(key) !== value)) folder.save(changes);
+}
+
+function read<T>(folder: RocksFolder, key: string, convert: (json: Fields) => T): T {
+  try {
+    return convert(parseObject(folder.entries.get(key) ?? ''));
+  } catch (error) {
+    throw unreadable(folder.path, `in the entry ${JSON.stringify(key)}, ${errorText(error)}`);
+  }
+}
+
+function nameOf<T extends string>(names: readonly T[], value: unknown): T {
+  const name = typeof value === 'number' ? names[value - 1] : named(names, value);
+  return name ?? refuse(`${value} stands for none of ${names.join(', ')}`);
+}
+
+function numberOf<T>(names: readonly T[], name: T): number {
+  return names.indexOf(name) + 1;
+}
+
+function readUser(username: string, json: Fields): User {
+  return {
+    username,
+    password: textIn(json, 'password') || refuse('the password is missing'),
+    userType: nameOf(USER_TYPES, json['userType'] ?? 'Normal'),
+    userStatus: nameOf(USER_STATES, json['userStatus'] ?? 'enable'),
+  };
+}
+
+function userJson({ password, username, userStatus, userType }: User): string {
+  return JSON.stringify({
+    password,
+    subjectType: SUBJECT_TYPE_USER,
+    userStatus: numberOf(USER_STATES, userStatus),
+    userType: numberOf(USER_TYPES, userType),
+    username,
+  });
+}
+
+function readAcl(json: Fields): PolicyEntry[] {
+  return objectsIn(json, 'policies').flatMap((policy) =>
+    objectsIn(policy, 'entries').map((entry) => {
+      const resource = objectOf(entry['resource'], 'resource');
+      const sourceIps = textsIn(objectOf(entry['environment'], 'environment'), 'sourceIps');
+      return {
+        policyType: nameOf(POLICY_TYPES, policy['policyType']),
+        resource: {
+          type: nameOf(RESOURCE_TYPES, resource['resourceType']),
+          pattern: nameOf(PATTERNS, resource['resourcePattern']),
+          name: textIn(resource, 'resourceName'),
+        },
+        actions: listIn(entry, 'actions').map((action) => nameOf(ACTIONS, action)),
+        sourceIps: sourceIps.map((ip) => (isAddressRange(ip) ? ip : refuse(`${ip} is no address range`))),
+        decision: nameOf(DECISIONS, entry['decision']),
+      };
+    }),
+  );
+}
+
+function aclJson(account: Account): string | undefined {
+  if (account.entries.length === 0) return undefined;
+  const policies = policiesOf(account.entries).map(([type, entries]) => ({
+    entries: entries.map(({ actions, decision, resource, sourceIps }) => ({
+      actions: actions.map((action) => numberOf(ACTIONS, action)),
+      decision: numberOf(DECISIONS, decision),
+      environment: sourceIps.length === 0 ? {} : { sourceIps },
+      resource: {
+        resourceName: resource.pattern === 'ANY' ? undefined : resource.name,
+        resourcePattern: numberOf(PATTERNS, resource.pattern),
+        resourceType: numberOf(RESOURCE_TYPES, resource.type),
+      },
+    })),
+    policyType: numberOf(POLICY_TYPES, type),
+  }));
+  return JSON.stringify({ policies, subject: { subjectType: SUBJECT_TYPE_USER, username: account.user.username } });
+}

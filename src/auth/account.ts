@@ -1,0 +1,70 @@
+// A user with an ACL, ready to decide. RocketMQ: AclAuthorizationHandler.
+
+import { addressMatcher } from './address-ranges.ts';
+import type { Need, PolicyEntry, User } from './model.ts';
+import { SigningKey } from './signature.ts';
+
+/** Where accounts come from: a broker's files, or for a proxy the brokers. */
+export interface Accounts {
+  /** Returns the same object until the user or the ACL changes. */
+  get(username: string): Account | undefined;
+  /** Returns a promise if `get` can't answer yet. */
+  load?(username: string): Promise<void> | undefined;
+}
+
+interface Rule extends PolicyEntry {
+  readonly isFrom: ((ip: string) => boolean) | undefined;
+}
+
+export class Account {
+  readonly user: User;
+  readonly entries: readonly PolicyEntry[];
+  readonly key: SigningKey;
+  /** Rules for one name, so that a long ACL costs no more than a short one. */
+  readonly #byName = new Map<string, Rule[]>();
+  readonly #wildcards: Rule[] = [];
+
+  constructor(user: User, entries: readonly PolicyEntry[]) {
+    this.user = user;
+    this.entries = entries;
+    this.key = new SigningKey(user.password);
+    for (const entry of entries) {
+      const { name, pattern, type } = entry.resource;
+      const rule = { ...entry, isFrom: entry.sourceIps.length === 0 ? undefined : addressMatcher(entry.sourceIps) };
+      if (pattern !== 'LITERAL' || type === 'Any') this.#wildcards.push(rule);
+      else this.#byName.set(name, [...(this.#byName.get(name) ?? []), rule]);
+    }
+  }
+
+  get isSuper(): boolean {
+    return this.user.userType === 'Super';
+  }
+
+  /** Returns undefined if no entry matches. */
+  decide(need: Need, sourceIp: string): PolicyEntry['decision'] | undefined {
+    if (this.isSuper) return 'Allow';
+    let best: Rule | undefined;
+    for (const rules of [this.#byName.get(need.name) ?? [], this.#wildcards]) {
+      for (const rule of rules) {
+        if (matches(rule, need, sourceIp) && (best === undefined || outranks(rule, best))) best = rule;
+      }
+    }
+    return best?.decision;
+  }
+}
+
+function matches({ actions, isFrom, resource }: Rule, need: Need, sourceIp: string): boolean {
+  if (resource.type !== 'Any' && (resource.type !== need.type || !need.name.startsWith(resource.name))) return false;
+  return actions.some((action) => action === 'All' || need.actions.includes(action)) && (isFrom?.(sourceIp) ?? true);
+}
+
+/** Custom comes before default, then the more exact resource, then Deny before Allow. */
+function outranks(a: Rule, b: Rule): boolean {
+  if (a.policyType !== b.policyType) return a.policyType === 'Custom';
+  return exactness(a) === exactness(b) ? a.decision === 'Deny' : exactness(a) > exactness(b);
+}
+
+function exactness({ resource }: Rule): number {
+  if (resource.type === 'Any') return -1;
+  return resource.pattern === 'LITERAL' ? Number.POSITIVE_INFINITY : resource.name.length;
+}

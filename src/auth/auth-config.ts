@@ -1,0 +1,91 @@
+// The settings of access control, checked and parsed. RocketMQ: AuthConfig.
+
+import type { Settings } from '../common/config/index.ts';
+import { GantryError } from '../common/index.ts';
+import type { Credentials } from '../remoting/index.ts';
+import { isAddressRange } from './address-ranges.ts';
+import { parseObject, textIn } from './fields.ts';
+
+/** One of the two checks: who the caller is, or what the caller may do. */
+export interface Stage {
+  readonly enabled: boolean;
+  /** Request codes and full names of gRPC requests that skip the check. */
+  readonly whitelist: ReadonlySet<string>;
+}
+
+export interface AuthConfig {
+  readonly authentication: Stage;
+  readonly authorization: Stage;
+  /** For how long one good signature vouches for its connection. With 0 every signature is checked. */
+  readonly statefulMs: number;
+  /** How far the time in a gRPC signature may be from ours. 0 means any time. */
+  readonly signatureAgeMs: number;
+  readonly trustedProxies: readonly string[];
+}
+
+/** The Java classes whose work Gantry does, by the end of the setting's name. */
+const BUILT_IN = { Provider: 'Default', MetadataProvider: '(Local|Proxy)', Strategy: '(Stateless|Stateful)' };
+
+/** Without settings, access control is off. @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED */
+export function authConfigOf(settings: Settings | undefined): AuthConfig {
+  if (settings === undefined) {
+    const off = { enabled: false, whitelist: new Set<string>() };
+    return { authentication: off, authorization: off, statefulMs: 0, signatureAgeMs: 0, trustedProxies: [] };
+  }
+  const trustedProxies = listOf(settings.text('gantryTrustedProxies'));
+  if (!trustedProxies.every(isAddressRange)) {
+    throw notAllowed(settings, 'gantryTrustedProxies', 'use IP addresses or ranges such as 10.0.0.0/8, with commas');
+  }
+  const isStateful = settings.text('authenticationStrategy')?.includes('Stateful');
+  return {
+    authentication: stageOf(settings, 'authentication'),
+    authorization: stageOf(settings, 'authorization'),
+    statefulMs: isStateful ? 1000 * settings.number('statefulAuthenticationCacheExpiredSecond') : 0,
+    signatureAgeMs: 1000 * settings.number('gantrySignatureMaxAgeSecond'),
+    trustedProxies,
+  };
+}
+
+/** Whether the file has the switch of RocketMQ 4.x. */
+export function hasOldSwitch(settings: Settings): boolean {
+  return ['aclEnable', 'enableACL'].some((key) => settings.knows(key) && settings.value(key) === true);
+}
+
+function stageOf(settings: Settings, stage: string): Stage {
+  const enabled = settings.value(`${stage}Enabled`) === true || hasOldSwitch(settings);
+  for (const [suffix, prefix] of enabled ? Object.entries(BUILT_IN) : []) {
+    const key = stage + suffix;
+    const name = settings.text(key);
+    if (name === undefined || new RegExp(`^(org\\.apache\\.rocketmq\\..*)?${prefix}${key}$`, 'i').test(name)) continue;
+    const why = "Gantry cannot load Java classes; remove the setting to use RocketMQ's built-in behaviour";
+    throw new GantryError('CONFIG_UNSUPPORTED', `${key}=${name} (${settings.origin(key)}) is not supported: ${why}`);
+  }
+  return { enabled, whitelist: new Set(listOf(settings.text(`${stage}Whitelist`))) };
+}
+
+export function listOf(text: string | undefined): string[] {
+  return (text ?? '').split(/[\s,;]+/).filter((item) => item !== '');
+}
+
+/** The user with which this server signs its own requests. @throws GantryError CONFIG_VALUE */
+export function innerCredentials(settings: Settings | undefined): Credentials | undefined {
+  return settings && credentialsIn(settings, 'innerClientAuthenticationCredentials', 'accessKey', 'secretKey');
+}
+
+/** Reads a setting that holds a name and a password as JSON. @throws GantryError CONFIG_VALUE */
+export function credentialsIn(settings: Settings, key: string, name: string, secret: string): Credentials | undefined {
+  const text = settings.text(key);
+  if (text === undefined) return undefined;
+  try {
+    const json = parseObject(text);
+    const credentials = { accessKey: textIn(json, name), secretKey: textIn(json, secret) };
+    if (credentials.accessKey.trim() !== '' && credentials.secretKey.trim() !== '') return credentials;
+  } catch {
+    // The parser's message could quote the password.
+  }
+  throw notAllowed(settings, key, `use {"${name}":"NAME","${secret}":"PASSWORD"}`);
+}
+
+export function notAllowed(settings: Settings, key: string, advice: string): GantryError {
+  return new GantryError('CONFIG_VALUE', `${key} (${settings.origin(key)}) is not allowed: ${advice}`);
+}

@@ -1,0 +1,74 @@
+// Sets up a broker's access control from its settings and its files.
+
+import { dirname } from 'node:path';
+import type { Settings } from '../common/config/index.ts';
+import { type Clock, GantryError, type Logger } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import type { RemotingServer } from '../remoting/index.ts';
+import { AccessControl } from './access-control.ts';
+import { Account } from './account.ts';
+import { registerAccountAdmin } from './account-admin.ts';
+import { AccountStore } from './account-store.ts';
+import { authConfigOf, credentialsIn, hasOldSwitch, innerCredentials } from './auth-config.ts';
+import { RemotingGuard, type TopicAt } from './remoting-guard.ts';
+
+export interface BrokerAccessOptions {
+  readonly settings: Settings | undefined;
+  readonly cluster: string;
+  /** The store's folder `config`. */
+  readonly folder: string;
+  readonly topicAt: TopicAt;
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * Loads users and ACLs, and guards the server. To be called before the server listens.
+ * @throws GantryError CONFIG_FILE, CONFIG_VALUE or CONFIG_UNSUPPORTED
+ */
+export async function protectBroker(server: RemotingServer, options: BrokerAccessOptions): Promise<AccessControl> {
+  const { cluster, logger, settings, topicAt } = options;
+  const config = authConfigOf(settings);
+  const { authentication, authorization } = config;
+  const store = settings && (await openAccounts(settings, authentication.enabled || authorization.enabled, options));
+  const access = new AccessControl(config, store ?? new Map(), options);
+  if (authorization.enabled && !authentication.enabled) {
+    logger.warn('clients can claim to be any user, because passwords are not checked: set authenticationEnabled=true');
+  }
+  if (access.enabled) server.setGuard(new RemotingGuard(access, cluster, topicAt));
+  registerAccountAdmin(server, access, store);
+  return access;
+}
+
+async function openAccounts(
+  settings: Settings,
+  enabled: boolean,
+  { folder, fs, logger }: BrokerAccessOptions,
+): Promise<AccountStore | undefined> {
+  const migrates = settings.value('migrateAuthFromV1Enabled') === true || hasOldSwitch(settings);
+  // A broker may keep users without checking them: for its proxies, or to prepare the switch.
+  if (!enabled && !migrates && settings.text('authenticationMetadataProvider') === undefined) return undefined;
+  const store = new AccountStore(fs, folder);
+  const first = [credentialsIn(settings, 'initAuthenticationUser', 'username', 'password'), innerCredentials(settings)];
+  for (const { accessKey: username, secretKey: password } of first.filter((user) => user !== undefined)) {
+    if (store.get(username) !== undefined) continue;
+    store.put(new Account({ username, password, userType: 'Super', userStatus: 'enable' }, []));
+  }
+  if (migrates) {
+    const { migratePlainAcl } = await import('./plain-acl.ts');
+    migratePlainAcl(fs, plainAclFolder(settings), store, logger);
+  }
+  if (enabled && store.list().length === 0) {
+    const advice = migrates
+      ? `put plain_acl.yml into ${plainAclFolder(settings)}, or set gantryPlainAclDir`
+      : 'set initAuthenticationUser={"username":"NAME","password":"PASSWORD"}';
+    throw new GantryError('CONFIG_VALUE', `access control is on, but there is no user in ${folder}/users: ${advice}`);
+  }
+  return store;
+}
+
+function plainAclFolder(settings: Settings): string {
+  const home = process.env['ROCKETMQ_HOME'];
+  return settings.text('gantryPlainAclDir') ?? (home ? `${home}/conf` : dirname(settings.file?.path ?? '.'));
+}

@@ -1,0 +1,40 @@
+// Reads parsed JSON or YAML of an unknown shape. A value of the wrong type is refused, never skipped.
+
+import { GantryError, parseJson } from '../common/index.ts';
+import { ResponseCode } from '../remoting/index.ts';
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** Throws what is answered with NO_PERMISSION. RocketMQ uses that code for invalid users and ACLs, too. */
+export function refuse(reason: string): never {
+  throw new GantryError('BODY', reason, { responseCode: ResponseCode.NO_PERMISSION });
+}
+
+export function objectOf(value: unknown, name: string): Fields {
+  if (value === undefined || value === null) return {};
+  const isObject = typeof value === 'object' && !Array.isArray(value) && !(value instanceof Map);
+  return isObject ? (value as Fields) : refuse(`${name} is not an object`);
+}
+
+export function parseObject(json: Uint8Array | string): Fields {
+  return json.length === 0 ? {} : objectOf(parseJson(json), 'the JSON text');
+}
+
+export function listIn(fields: Fields, name: string): readonly unknown[] {
+  const value = fields[name] ?? [];
+  return Array.isArray(value) ? value : refuse(`${name} is not a list`);
+}
+
+export function objectsIn(fields: Fields, name: string): Fields[] {
+  return listIn(fields, name).map((value) => objectOf(value, `an item of ${name}`));
+}
+
+/** Empty if the field is missing. */
+export function textIn(fields: Fields, name: string): string {
+  const value = fields[name] ?? '';
+  return typeof value === 'object' ? refuse(`${name} is not a text`) : String(value);
+}
+
+export function textsIn(fields: Fields, name: string): string[] {
+  return listIn(fields, name).map((value) => textIn({ [name]: value }, name));
+}

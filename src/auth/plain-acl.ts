@@ -1,0 +1,111 @@
+// Reads plain_acl.yml, the file of access control in RocketMQ 4.x. RocketMQ: AuthMigrator.
+
+import { isDeepStrictEqual } from 'node:util';
+import { parseDocument } from 'yaml';
+import { decodeProperties } from '../common/config/index.ts';
+import { errorText, GantryError, lineAt, type Logger } from '../common/index.ts';
+import { type FileSystem, readWhole } from '../io/index.ts';
+import { Account } from './account.ts';
+import { choice, readUserInfo } from './account-info.ts';
+import type { AccountStore } from './account-store.ts';
+import { type Fields, objectOf, objectsIn, refuse, textIn, textsIn } from './fields.ts';
+import { type Action, mergeEntries, type PolicyEntry, type Resource } from './model.ts';
+
+const PERMISSIONS = new Map<string, Action[]>([
+  ['PUB', ['Pub']],
+  ['SUB', ['Sub']],
+  ['PUB|SUB', ['Pub', 'Sub']],
+  ['SUB|PUB', ['Pub', 'Sub']],
+  ['ANY', ['Pub', 'Sub']],
+  ['DENY', ['All']],
+]);
+const ACCOUNT_KEYS = /^(accessKey|secretKey|whiteRemoteAddress|admin|default(Topic|Group)Perm|(topic|group)Perms)$/;
+
+/**
+ * Adds the accounts of `folder/plain_acl.yml` and of the files below `folder/acl` that the store doesn't have yet.
+ * @throws GantryError CONFIG_FILE if a file has an error. Nothing is added then.
+ */
+export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountStore, logger: Logger): void {
+  const paths = [...yamlFiles(fs, `${folder}/acl`), ...yamlFiles(fs, `${folder}/plain_acl.yml`)];
+  if (paths.length === 0) logger.warn(`no users are migrated: there is no ${folder}/plain_acl.yml`);
+  const added = new Map<string, Account>();
+  for (const path of paths) {
+    for (const account of readPlainAcl(readWhole(fs, path)!, path, logger)) {
+      const { username } = account.user;
+      const known = store.get(username) ?? added.get(username);
+      if (known === undefined) added.set(username, account);
+      else if (!isDeepStrictEqual([known.user, known.entries], [account.user, account.entries])) {
+        logger.warn(`${path}: ${username} exists already with other settings, which stay; change them with mqadmin`);
+      }
+    }
+  }
+  store.put(...added.values());
+  if (added.size > 0) logger.info(`migrated from ${paths.join(', ')}: ${[...added.keys()].join(', ')}`);
+}
+
+function yamlFiles(fs: FileSystem, path: string): string[] {
+  const stat = fs.stat(path);
+  if (stat?.isDirectory) return fs.list(path).sort().flatMap((name) => yamlFiles(fs, `${path}/${name}`));
+  return stat !== undefined && /(?<!\/tools)\.ya?ml$/.test(path) ? [path] : [];
+}
+
+/** @throws GantryError CONFIG_FILE */
+export function readPlainAcl(bytes: Uint8Array, path: string, logger: Logger): Account[] {
+  return within(path, () => {
+    const file = parseYaml(bytes);
+    const accounts = objectsIn(file, 'accounts');
+    const unknown = Object.keys(file).find((key) => !/^(accounts|globalWhiteRemoteAddresses|dataVersion)$/.test(key));
+    if (unknown !== undefined) refuse(`${unknown} is not a known key`);
+    if (file['globalWhiteRemoteAddresses'] || accounts.some((account) => account['whiteRemoteAddress'])) {
+      logger.warn(`${path}: white addresses are not migrated; clients there must sign their requests like all others`);
+    }
+    return accounts.map((account, i) => within(`account ${i + 1}`, () => readAccount(account)));
+  });
+}
+
+function within<T>(place: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new GantryError('CONFIG_FILE', `${place}: ${errorText(error)}`);
+  }
+}
+
+function parseYaml(bytes: Uint8Array): Fields {
+  const text = decodeProperties(bytes).text.replace(/^\ufeff/, '').replace(/\r\n?/g, '\n');
+  // All values are text, so that the password 012345 stays as it is. Pretty errors would quote passwords.
+  const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'], merge: true, prettyErrors: false });
+  const [error] = document.errors;
+  if (error !== undefined) refuse(`line ${lineAt(text, error.pos[0])}: ${error.message}`);
+  return objectOf(document.toJS(), 'its content');
+}
+
+function readAccount(account: Fields): Account {
+  const unknown = Object.keys(account).find((key) => !ACCOUNT_KEYS.test(key));
+  if (unknown !== undefined) refuse(`${unknown} is not a known key`);
+  const isAdmin = /true|yes|on/.test(choice(['true', 'false', 'yes', 'no', 'on', 'off'], account['admin'], 'false'));
+  const user = readUserInfo(textIn(account, 'accessKey') || refuse('accessKey is missing'), {
+    password: textIn(account, 'secretKey') || refuse('secretKey is missing'),
+    userType: isAdmin ? 'Super' : 'Normal',
+  });
+  const types = ['Topic', 'Group'] as const;
+  const custom = types.flatMap((type) =>
+    textsIn(account, `${type.toLowerCase()}Perms`).map((line) => {
+      const [, name, permission] = /^\s*([^=\s]+)\s*=(.*)$/.exec(line) ?? refuse(`"${line}" is not NAME=PERMISSION`);
+      const bare = type === 'Group' ? name!.replace(/^%RETRY%/, '') : name!;
+      return entryOf('Custom', { type, pattern: 'LITERAL', name: bare }, permission!);
+    }),
+  );
+  const defaults = types.flatMap((type) => {
+    const permission = textIn(account, `default${type}Perm`);
+    return permission === '' ? [] : [entryOf('Default', { type, pattern: 'ANY', name: '' }, permission)];
+  });
+  return new Account(user, mergeEntries([...custom, ...defaults]));
+}
+
+/** An unknown word denies everything in RocketMQ 4.x, and allows everything in its migration. Here it is an error. */
+function entryOf(policyType: PolicyEntry['policyType'], resource: Resource, text: string): PolicyEntry {
+  const word = text.trim();
+  const actions = PERMISSIONS.get(word) ?? refuse(`"${word}" is no permission: use PUB, SUB, PUB|SUB or DENY`);
+  return { policyType, resource, actions, sourceIps: [], decision: word === 'DENY' ? 'Deny' : 'Allow' };
+}

@@ -1,0 +1,95 @@
+// Turns the tls.* settings of a server, and its tls.properties, into a Tls.
+
+import type { SecureVersion } from 'node:tls';
+import { decodeProperties, Settings, TLS_SETTINGS } from '../common/config/index.ts';
+import { type Clock, GantryError, type Logger } from '../common/index.ts';
+import { type FileSystem, readWhole } from '../io/index.ts';
+import { Tls, type TlsConfig, type TlsMode, type TlsPaths } from '../remoting/index.ts';
+import { listOf, notAllowed } from './auth-config.ts';
+
+interface Dependencies {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const VERSIONS: readonly SecureVersion[] = ['TLSv1.2', 'TLSv1.3'];
+
+/** @throws GantryError CONFIG_FILE or CONFIG_VALUE */
+export function tlsOf(settings: Settings | undefined, { clock, fs, logger }: Dependencies): Tls {
+  const read = (path: string): string => {
+    const bytes = readWhole(fs, path);
+    if (bytes === undefined) throw new GantryError('CONFIG_FILE', `TLS needs ${path}, but there is no such file`);
+    return decodeProperties(bytes).text;
+  };
+  if (settings === undefined) return new Tls({}, { clock, logger, read });
+  const path = settings.text('tls.config.file');
+  // A server that runs without a file of its own doesn't pick up the machine's.
+  const hasFile = path !== undefined && (settings.isGiven('tls.config.file') || (settings.file && fs.stat(path)));
+  const overrides = TLS_SETTINGS.settings
+    .filter(({ key }) => settings.isGiven(key))
+    .map(({ key }) => ({ key, value: settings.text(key) ?? '', from: settings.origin(key) }));
+  const tls = new Settings({ tables: [TLS_SETTINGS], file: hasFile ? { path, text: read(path) } : undefined, overrides });
+  for (const warning of tls.warnings) logger.warn(warning);
+  const config = configOf(tls, settings.knows('useTLS') && settings.value('useTLS') === true);
+  if (config.clientAuth === 'require' && config.mode !== 'enforcing') {
+    logger.warn('clients without TLS need no certificate: set tls.server.mode=enforcing to keep them out');
+  }
+  return new Tls(config, { clock, logger, read });
+}
+
+/** Whether the settings say anything about TLS. */
+export function hasTlsSettings(settings: Settings): boolean {
+  return TLS_SETTINGS.settings.some(({ key }) => settings.isGiven(key));
+}
+
+function configOf(tls: Settings, useTls: boolean): TlsConfig {
+  const flag = (key: string, fallback: boolean): boolean => (tls.isGiven(key) ? tls.value(key) === true : fallback);
+  const mode = tls.value('tls.server.mode') as TlsMode;
+  const server = pathsOf(tls, 'tls.server');
+  const client = pathsOf(tls, 'tls.client');
+  const clientAuth = tls.value('tls.server.need.client.auth') as NonNullable<TlsConfig['clientAuth']>;
+  const checksClients = flag('tls.server.authClient', true) && server.trustCertPath !== undefined;
+  if (clientAuth === 'require' && !checksClients) {
+    const advice = 'any certificate would pass; set tls.server.trustCertPath and tls.server.authClient=true';
+    throw notAllowed(tls, 'tls.server.need.client.auth', advice);
+  }
+  if (mode === 'enforcing' && server.keyPath === undefined && tls.value('tls.test.mode.enable') === false) {
+    throw notAllowed(tls, 'tls.test.mode.enable', 'set tls.server.keyPath and tls.server.certPath, too');
+  }
+  return {
+    mode,
+    server,
+    clientAuth: checksClients ? clientAuth : 'none',
+    outgoing: useTls || flag('tls.enable', mode === 'enforcing'),
+    client: client.keyPath === undefined && checksClients ? { ...server, trustCertPath: client.trustCertPath } : client,
+    authServer: flag('tls.client.authServer', client.trustCertPath !== undefined),
+    limits: { ...versionsOf(tls), ciphers: listOf(tls.text('tls.ciphers')).map(opensslName).join(':') || undefined },
+  };
+}
+
+function pathsOf(tls: Settings, side: string): TlsPaths {
+  const [keyPath, certPath, keyPassword, trustCertPath] = ['keyPath', 'certPath', 'keyPassword', 'trustCertPath'].map(
+    (name) => tls.text(`${side}.${name}`),
+  );
+  if (keyPath && !certPath) throw notAllowed(tls, `${side}.keyPath`, `set ${side}.certPath, too`);
+  if (certPath && !keyPath) throw notAllowed(tls, `${side}.certPath`, `set ${side}.keyPath, too`);
+  return { keyPath, certPath, keyPassword, trustCertPath };
+}
+
+/** Older versions in the list are left out. */
+function versionsOf(tls: Settings): NonNullable<TlsConfig['limits']> {
+  const names = listOf(tls.text('tls.protocols'));
+  if (names.length === 0) return {};
+  const versions = VERSIONS.filter((version) => names.includes(version));
+  if (versions.length === 0) throw notAllowed(tls, 'tls.protocols', 'use TLSv1.2, TLSv1.3 or both');
+  return { minVersion: versions[0], maxVersion: versions.at(-1) };
+}
+
+/** Java's TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 is OpenSSL's ECDHE-RSA-AES128-GCM-SHA256. TLS 1.3 has one spelling. */
+function opensslName(cipher: string): string {
+  if (!cipher.includes('_WITH_')) return cipher;
+  return cipher
+    .replace(/^TLS_(RSA_)?|WITH_|CBC_|(?<=POLY1305)_SHA256|(?<=AES)_/g, '')
+    .replaceAll('_', '-');
+}

@@ -1,0 +1,63 @@
+// How a client signs and encrypts its requests: by its options, or else by the environment.
+
+import type { ConnectionOptions } from 'node:tls';
+import { GantryError } from '../../common/index.ts';
+import { type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
+import type { Credentials, TlsDialer } from '../../remoting/index.ts';
+
+export interface SecurityOptions {
+  /** The user who signs all requests. Default: the environment's ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. */
+  credentials?: Credentials | undefined;
+  /**
+   * Encrypts all connections. `true` checks servers as Node does; an object is passed to `tls.connect`.
+   * Default: the environment's GANTRY_TLS, GANTRY_TLS_CA, GANTRY_TLS_CERT and GANTRY_TLS_KEY.
+   */
+  tls?: boolean | ConnectionOptions | TlsDialer | undefined;
+}
+
+/** Options of a RemotingClient. */
+export interface ClientSecurity {
+  credentials: Credentials | undefined;
+  tls: TlsDialer | undefined;
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** @throws GantryError CONFIG_VALUE */
+export function clientSecurity(
+  options: SecurityOptions & { fs?: FileSystem } = {},
+  environment: Environment = process.env,
+): ClientSecurity {
+  const credentials = options.credentials ?? credentialsIn(environment);
+  if (credentials !== undefined && !(credentials.accessKey && credentials.secretKey)) {
+    const names = options.credentials ? 'accessKey and secretKey' : 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';
+    throw new GantryError('CONFIG_VALUE', `credentials need both ${names}`);
+  }
+  const tls = options.tls ?? tlsIn(environment, options.fs ?? nodeFileSystem);
+  if (tls === false) return { credentials, tls: undefined };
+  const given = tls === true ? {} : tls;
+  return { credentials, tls: 'clientOptions' in given ? given : { clientOptions: () => given } };
+}
+
+function credentialsIn(environment: Environment): Credentials | undefined {
+  const { ROCKETMQ_ACCESS_KEY: accessKey = '', ROCKETMQ_SECRET_KEY: secretKey = '' } = environment;
+  return accessKey === '' && secretKey === '' ? undefined : { accessKey, secretKey };
+}
+
+function tlsIn(environment: Environment, fs: FileSystem): ConnectionOptions | false {
+  const mode = environment['GANTRY_TLS'] || String(Boolean(environment['GANTRY_TLS_CA'] || environment['GANTRY_TLS_CERT']));
+  if (mode === 'false') return false;
+  if (mode !== 'true' && mode !== 'insecure') {
+    throw new GantryError('CONFIG_VALUE', `GANTRY_TLS=${mode} is not allowed: use true, false or insecure`);
+  }
+  const [ca, cert, key] = ['GANTRY_TLS_CA', 'GANTRY_TLS_CERT', 'GANTRY_TLS_KEY'].map((name) => {
+    const path = environment[name];
+    if (!path) return undefined;
+    const bytes = readWhole(fs, path);
+    if (bytes === undefined) throw new GantryError('CONFIG_VALUE', `${name}=${path}: there is no such file`);
+    return Buffer.from(bytes);
+  });
+  const options = { ca, cert, key, rejectUnauthorized: mode === 'true' };
+  // Like tls.client.trustCertPath: any server that this authority has signed is accepted, whatever its name.
+  return ca === undefined ? options : { ...options, checkServerIdentity: () => undefined };
+}

@@ -1,0 +1,78 @@
+// A self-signed certificate for servers that have none. RocketMQ's clients accept any by default.
+// node:crypto makes key and signature; the certificate around them is a few nested lists in DER (RFC 5280).
+
+import { generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto';
+
+export interface KeyAndCertificate {
+  /** Both as PEM. */
+  readonly key: string;
+  readonly cert: string;
+}
+
+const INTEGER = 0x02;
+const BIT_STRING = 0x03;
+const OID = 0x06;
+const UTF8 = 0x0c;
+const SEQUENCE = 0x30;
+const SET = 0x31;
+const UTC_TIME = 0x17;
+const EXPLICIT_0 = 0xa0;
+/** 2.5.4.3 and 1.2.840.10045.4.3.2 (ecdsa-with-SHA256). */
+const COMMON_NAME = Buffer.from([0x55, 0x04, 0x03]);
+const ECDSA_SHA256 = Buffer.from([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03, 0x02]);
+const VERSION_3 = 2;
+const VALID_YEARS = 10;
+
+/** Valid from the day before `nowMs` for ten years. */
+export function selfSignedCertificate(nowMs: number): KeyAndCertificate {
+  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const name = der(SEQUENCE, der(SET, der(SEQUENCE, der(OID, COMMON_NAME), der(UTF8, Buffer.from('gantry')))));
+  const algorithm = der(SEQUENCE, der(OID, ECDSA_SHA256));
+  // The first bit of the number is 0: it is positive.
+  const serial = randomBytes(16);
+  serial[0] = (serial[0]! & 0x7f) | 0x40;
+  const day = 86_400_000;
+  const content = der(
+    SEQUENCE,
+    der(EXPLICIT_0, der(INTEGER, Buffer.from([VERSION_3]))),
+    der(INTEGER, serial),
+    algorithm,
+    name,
+    der(SEQUENCE, time(nowMs - day), time(nowMs + VALID_YEARS * 365 * day)),
+    name,
+    publicKey.export({ type: 'spki', format: 'der' }),
+  );
+  const cert = der(SEQUENCE, content, algorithm, bits(signature(content, privateKey)));
+  return { key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string, cert: pem(cert) };
+}
+
+function signature(content: Buffer, key: KeyObject): Buffer {
+  return sign('sha256', content, key);
+}
+
+function bits(bytes: Buffer): Buffer {
+  return der(BIT_STRING, Buffer.from([0]), bytes);
+}
+
+/** The year in two digits, which is what certificates have until 2049. */
+function time(ms: number): Buffer {
+  const text = new Date(ms)
+    .toISOString()
+    .slice(2)
+    .replace(/[-:T]|\.\d+/g, '');
+  return der(UTC_TIME, Buffer.from(text));
+}
+
+/** Tag, length, content. */
+function der(tag: number, ...parts: Buffer[]): Buffer {
+  const content = Buffer.concat(parts);
+  const { length } = content;
+  const head =
+    length < 0x80 ? [tag, length] : length < 0x100 ? [tag, 0x81, length] : [tag, 0x82, length >> 8, length & 0xff];
+  return Buffer.concat([Buffer.from(head), content]);
+}
+
+function pem(bytes: Buffer): string {
+  const lines = bytes.toString('base64').match(/.{1,64}/g)!;
+  return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`;
+}

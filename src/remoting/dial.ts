@@ -1,0 +1,11 @@
+import { createConnection, isIP, type Socket, type TcpNetConnectOpts } from 'node:net';
+import type { TlsDialer } from './tls.ts';
+import { nodeTls } from './tls-files.ts';
+
+/** Opens a connection, with TLS if `tls` asks for it. `connected` is called once the peer has been accepted. */
+export function dial(options: TcpNetConnectOpts, tls: TlsDialer | undefined, connected: () => void): Socket {
+  const secure = tls?.clientOptions();
+  if (secure === undefined) return createConnection(options, connected);
+  const servername = isIP(options.host ?? '') === 0 ? options.host : undefined;
+  return nodeTls().connect({ servername, ...secure, ...options }, connected).setNoDelay(options.noDelay ?? false);
+}

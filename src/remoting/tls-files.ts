@@ -1,0 +1,120 @@
+// The key and certificates of one side of a TLS connection. They are read again while the process runs.
+
+import { X509Certificate } from 'node:crypto';
+import type { SecureContext, SecureContextOptions } from 'node:tls';
+import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
+
+/** Paths of PEM files. */
+export interface TlsPaths {
+  readonly keyPath?: string | undefined;
+  readonly keyPassword?: string | undefined;
+  readonly certPath?: string | undefined;
+  /** Certificates that must have signed the peer's. */
+  readonly trustCertPath?: string | undefined;
+}
+
+export interface TlsDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Returns the text of a file, or throws. Needed only if paths are given. */
+  readonly read?: (path: string) => string;
+}
+
+export interface LoadedTls {
+  readonly options: SecureContextOptions;
+  readonly context: SecureContext;
+}
+
+/** New connections make us look at the files, but not more often than this. */
+const RELOAD_MS = 1_000;
+
+/** Loads node:tls on first use. Most processes never need it. */
+export function nodeTls(): typeof import('node:tls') {
+  return process.getBuiltinModule('node:tls');
+}
+
+export class TlsFiles {
+  readonly #paths: TlsPaths;
+  readonly #base: SecureContextOptions;
+  readonly #deps: TlsDependencies;
+  #loaded: LoadedTls;
+  #readAt: number;
+  #lastFailure = '';
+
+  /** `base` holds the options that don't come from files. @throws GantryError CONFIG_FILE */
+  constructor(paths: TlsPaths, base: SecureContextOptions, deps: TlsDependencies) {
+    this.#paths = paths;
+    this.#base = base;
+    this.#deps = deps;
+    this.#readAt = deps.clock.monotonic();
+    this.#loaded = this.#load(this.#read());
+    // Clients that don't check certificates still work, so this doesn't prevent the start.
+    const fault = this.#dateFault(this.#loaded.options);
+    if (fault !== undefined) deps.logger.warn(`${fault}: peers that check it will not connect`);
+  }
+
+  /** The newest usable content. It is the same object until a file changes. */
+  current(): LoadedTls {
+    const now = this.#deps.clock.monotonic();
+    if (now - this.#readAt >= RELOAD_MS) {
+      this.#readAt = now;
+      this.#reload();
+    }
+    return this.#loaded;
+  }
+
+  #reload(): void {
+    const { logger } = this.#deps;
+    try {
+      const options = this.#read();
+      if (JSON.stringify(options) === JSON.stringify(this.#loaded.options)) return;
+      const loaded = this.#load(options);
+      const fault = options.cert === this.#loaded.options.cert ? undefined : this.#dateFault(options);
+      if (fault !== undefined) throw new GantryError('CONFIG_FILE', fault);
+      this.#loaded = loaded;
+      this.#lastFailure = '';
+      logger.info(`new TLS connections use the changed ${this.#names()}`);
+    } catch (error) {
+      const failure = errorText(error);
+      if (failure !== this.#lastFailure) logger.warn(`${failure}; the previous certificates stay in use`);
+      this.#lastFailure = failure;
+    }
+  }
+
+  #read(): SecureContextOptions {
+    const { certPath, keyPassword, keyPath, trustCertPath } = this.#paths;
+    const options = { ...this.#base, passphrase: keyPassword };
+    if (keyPath !== undefined) options.key = this.#pem(keyPath, 'PRIVATE KEY');
+    if (certPath !== undefined) options.cert = this.#pem(certPath, 'CERTIFICATE');
+    if (trustCertPath !== undefined) options.ca = this.#pem(trustCertPath, 'CERTIFICATE');
+    return options;
+  }
+
+  #pem(path: string, kind: string): string {
+    const text = this.#deps.read?.(path) ?? '';
+    if (new RegExp(`-----END [A-Z ]*${kind}-----`).test(text)) return text;
+    throw new GantryError('CONFIG_FILE', `${path} holds no ${kind.toLowerCase()} in PEM format`);
+  }
+
+  #load(options: SecureContextOptions): LoadedTls {
+    try {
+      return { options, context: nodeTls().createSecureContext(options) };
+    } catch (error) {
+      throw new GantryError('CONFIG_FILE', `TLS cannot use ${this.#names()}: ${errorText(error)}`, { cause: error });
+    }
+  }
+
+  #dateFault({ cert }: SecureContextOptions): string | undefined {
+    const { certPath } = this.#paths;
+    if (certPath === undefined) return undefined;
+    const { validFrom, validTo } = new X509Certificate(String(cert));
+    const now = this.#deps.clock.now();
+    if (now > Date.parse(validTo)) return `the certificate ${certPath} expired on ${validTo}`;
+    return now < Date.parse(validFrom) ? `the certificate ${certPath} is not valid before ${validFrom}` : undefined;
+  }
+
+  #names(): string {
+    const { certPath, keyPath, trustCertPath } = this.#paths;
+    return [keyPath, certPath, trustCertPath].filter((path) => path !== undefined).join(', ') || 'its settings';
+  }
+}
