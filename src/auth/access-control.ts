@@ -6,7 +6,7 @@ import { addressMatcher } from './address-ranges.ts';
 import { AuditLog, quoted } from './audit-log.ts';
 import type { AuthConfig } from './auth-config.ts';
 import type { Action, Need } from './model.ts';
-import { SigningKey, sameSecret } from './signature.ts';
+import { type SigningKey, sameSecret } from './signature.ts';
 
 /** A request, whatever its protocol. */
 export interface Attempt {
@@ -61,12 +61,18 @@ export class AccessControl {
 
   /** Checks a password that a person has typed. */
   login(username: string, password: string, sourceIp: string): boolean {
-    const given = new SigningKey(password).sign('hex', password);
-    const expected = this.accounts.get(username)?.user.password ?? '';
-    const isSignedBy = (key: SigningKey): boolean => sameSecret(key.sign('hex', expected), given);
+    const isSignedBy = (): boolean => this.hasPassword(username, password);
     if (this.#authenticate({ username, sourceIp, request: 'login', isSignedBy }) !== undefined) return false;
     this.audit.loggedIn(username, sourceIp);
     return true;
+  }
+
+  /** Like `login`, but without the audit log. */
+  hasPassword(username: string, password: string): boolean {
+    const account = this.#usable(username);
+    if (typeof account === 'string') return false;
+    // Signatures have one length, so the comparison doesn't tell the length of the password.
+    return sameSecret(account.key.sign('hex', account.user.password), account.key.sign('hex', password));
   }
 
   /** Returns why an authenticated user may not do this, or undefined. Refusals and changes go to the audit log. */

@@ -7,7 +7,15 @@ import { Account } from './account.ts';
 import { aclInfo, choice, readAclInfo, readUserInfo } from './account-info.ts';
 import type { AccountStore } from './account-store.ts';
 import { parseObject, refuse, textIn } from './fields.ts';
-import { mergeEntries, POLICY_TYPES, type PolicyEntry, parseResource, resourceKey, type User, usernameOf } from './model.ts';
+import {
+  mergeEntries,
+  POLICY_TYPES,
+  type PolicyEntry,
+  parseResource,
+  resourceKey,
+  type User,
+  usernameOf,
+} from './model.ts';
 
 interface Call {
   readonly request: Request;
@@ -35,7 +43,11 @@ const HANDLERS: ReadonlyArray<[number, (call: Call) => unknown]> = [
   [RequestCode.AUTH_LIST_ACL, listAcls],
 ];
 
-export function registerAccountAdmin(server: RemotingServer, access: AccessControl, store: AccountStore | undefined): void {
+export function registerAccountAdmin(
+  server: RemotingServer,
+  access: AccessControl,
+  store: AccountStore | undefined,
+): void {
   for (const [code, handle] of HANDLERS) {
     const answer = (request: Request): void => {
       const caller = request.header.get('AccessKey') ?? '';

@@ -2,7 +2,20 @@
 
 import { isAddressRange } from './address-ranges.ts';
 import { type Fields, listIn, objectsIn, refuse, textIn, textsIn } from './fields.ts';
-import { ACTIONS, DECISIONS, named, POLICY_TYPES, type PolicyEntry, parseResource, policiesOf, resourceKey, subjectOf, USER_STATES, USER_TYPES, type User } from './model.ts';
+import {
+  ACTIONS,
+  DECISIONS,
+  named,
+  POLICY_TYPES,
+  type PolicyEntry,
+  parseResource,
+  policiesOf,
+  resourceKey,
+  subjectOf,
+  USER_STATES,
+  USER_TYPES,
+  type User,
+} from './model.ts';
 
 /** Most characters in a user's name or password. */
 export const NAME_LIMIT = 1024;
@@ -39,7 +52,13 @@ export function readAclInfo(json: Fields): PolicyEntry[] {
       const sourceIps = textsIn(entry, 'sourceIps').map((ip) => ip.trim());
       if (!sourceIps.every(isAddressRange)) refuse('The source ip is invalid.');
       const decision = named(DECISIONS, entry['decision']) ?? refuse('The decision is null or illegal.');
-      return { policyType: choice(POLICY_TYPES, policy['policyType'], 'Custom'), resource, actions, sourceIps, decision };
+      return {
+        policyType: choice(POLICY_TYPES, policy['policyType'], 'Custom'),
+        resource,
+        actions,
+        sourceIps,
+        decision,
+      };
     }),
   );
 }

@@ -5,7 +5,20 @@ import type { FileSystem } from '../io/index.ts';
 import { Account, type Accounts } from './account.ts';
 import { isAddressRange } from './address-ranges.ts';
 import { type Fields, listIn, objectOf, objectsIn, parseObject, refuse, textIn, textsIn } from './fields.ts';
-import { ACTIONS, DECISIONS, named, PATTERNS, POLICY_TYPES, type PolicyEntry, policiesOf, RESOURCE_TYPES, subjectOf, USER_STATES, USER_TYPES, type User } from './model.ts';
+import {
+  ACTIONS,
+  DECISIONS,
+  named,
+  PATTERNS,
+  POLICY_TYPES,
+  type PolicyEntry,
+  policiesOf,
+  RESOURCE_TYPES,
+  subjectOf,
+  USER_STATES,
+  USER_TYPES,
+  type User,
+} from './model.ts';
 import { RocksFolder, unreadable } from './rocksdb/folder.ts';
 
 const SUBJECT_TYPE_USER = 1;
@@ -37,8 +50,14 @@ export class AccountStore implements Accounts {
 
   /** Adds or replaces accounts. ACLs are saved first: after a crash, no new user has the ACL of a deleted one. */
   put(...accounts: Account[]): void {
-    saveChanged(this.#acls, accounts.map((account) => [subjectOf(account.user.username), aclJson(account)]));
-    saveChanged(this.#users, accounts.map(({ user }) => [user.username, userJson(user)]));
+    saveChanged(
+      this.#acls,
+      accounts.map((account) => [subjectOf(account.user.username), aclJson(account)]),
+    );
+    saveChanged(
+      this.#users,
+      accounts.map(({ user }) => [user.username, userJson(user)]),
+    );
     for (const account of accounts) this.#accounts.set(account.user.username, account);
   }
 

@@ -16,8 +16,8 @@ export function objectOf(value: unknown, name: string): Fields {
   return isObject ? (value as Fields) : refuse(`${name} is not an object`);
 }
 
-export function parseObject(json: Uint8Array | string): Fields {
-  return json.length === 0 ? {} : objectOf(parseJson(json), 'the JSON text');
+export function parseObject(json: Uint8Array | string, references = true): Fields {
+  return json.length === 0 ? {} : objectOf(parseJson(json, { references }), 'the JSON text');
 }
 
 export function listIn(fields: Fields, name: string): readonly unknown[] {

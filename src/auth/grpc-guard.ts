@@ -70,7 +70,8 @@ export class GrpcGuard {
 }
 
 function needsOf(type: string, message: Message): Need[] {
-  const topic = (named: Named, ...actions: Action[]): Need => topicNeed(named?.name ?? '', actions, message.group?.name);
+  const topic = (named: Named, ...actions: Action[]): Need =>
+    topicNeed(named?.name ?? '', actions, message.group?.name);
   const group = (named: Named): Need => groupNeed(named?.name ?? '', ['Sub']);
   switch (type) {
     case 'SendMessageRequest':

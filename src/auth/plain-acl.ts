@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parseDocument } from 'yaml';
 import { decodeProperties } from '../common/config/index.ts';
-import { errorText, GantryError, lineAt, type Logger } from '../common/index.ts';
+import { errorText, GantryError, type Logger, lineAt } from '../common/index.ts';
 import { type FileSystem, readWhole } from '../io/index.ts';
 import { Account } from './account.ts';
 import { choice, readUserInfo } from './account-info.ts';
@@ -45,7 +45,11 @@ export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountSt
 
 function yamlFiles(fs: FileSystem, path: string): string[] {
   const stat = fs.stat(path);
-  if (stat?.isDirectory) return fs.list(path).sort().flatMap((name) => yamlFiles(fs, `${path}/${name}`));
+  if (stat?.isDirectory)
+    return fs
+      .list(path)
+      .sort()
+      .flatMap((name) => yamlFiles(fs, `${path}/${name}`));
   return stat !== undefined && /(?<!\/tools)\.ya?ml$/.test(path) ? [path] : [];
 }
 
@@ -72,7 +76,9 @@ function within<T>(place: string, read: () => T): T {
 }
 
 function parseYaml(bytes: Uint8Array): Fields {
-  const text = decodeProperties(bytes).text.replace(/^\ufeff/, '').replace(/\r\n?/g, '\n');
+  const text = decodeProperties(bytes)
+    .text.replace(/^\ufeff/, '')
+    .replace(/\r\n?/g, '\n');
   // All values are text, so that the password 012345 stays as it is. Pretty errors would quote passwords.
   const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'], merge: true, prettyErrors: false });
   const [error] = document.errors;

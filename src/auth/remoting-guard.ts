@@ -4,7 +4,17 @@
 // the signature is checked. A grant ends as soon as the user or the ACL changes.
 
 import { errorText, sameBytes } from '../common/index.ts';
-import { type Channel, type HeaderLayout, type HeaderView, type HeldRequest, type Request, RequestCode, type RequestGuard, ResponseCode, splitAddress } from '../remoting/index.ts';
+import {
+  type Channel,
+  type HeaderLayout,
+  type HeaderView,
+  type HeldRequest,
+  type Request,
+  RequestCode,
+  type RequestGuard,
+  ResponseCode,
+  splitAddress,
+} from '../remoting/index.ts';
 import { type AccessControl, isChange } from './access-control.ts';
 import type { Account } from './account.ts';
 import { type Fields, parseObject, refuse } from './fields.ts';
@@ -131,7 +141,11 @@ export class RemotingGuard implements RequestGuard {
 
   #waitsForAccount(request: Request): boolean {
     const loading = this.#resumed ? undefined : this.#access.accounts.load?.(request.header.get('AccessKey') ?? '');
-    if (loading !== undefined) this.#hold(request, loading.then(() => undefined));
+    if (loading !== undefined)
+      this.#hold(
+        request,
+        loading.then(() => undefined),
+      );
     return loading !== undefined;
   }
 
@@ -174,9 +188,10 @@ export class RemotingGuard implements RequestGuard {
   }
 }
 
-function bodyOf({ bodyEnd, bodyStart, buffer }: Request): Fields {
+function bodyOf({ bodyEnd, bodyStart, buffer, code }: Request): Fields {
   if (bodyEnd - bodyStart > BODY_LIMIT) refuse(`the body has ${bodyEnd - bodyStart} bytes, the limit is ${BODY_LIMIT}`);
-  return parseObject(buffer.subarray(bodyStart, bodyEnd));
+  // The guard must see what the handler will see, and the one for batches doesn't follow `$ref`.
+  return parseObject(buffer.subarray(bodyStart, bodyEnd), code !== RequestCode.BATCH_ACK_MESSAGE);
 }
 
 function grantedTo(grants: readonly Grant[], header: HeaderView): Account | undefined {

@@ -35,7 +35,10 @@ export function topicNeed(name: string, actions: Actions, group = ''): Need {
   const end = RETRY.length + group.length;
   const isPopRetry = group !== '' && name.startsWith(group, RETRY.length) && (name[end] === '_' || name[end] === '+');
   if (isPopRetry) return { type: 'Topic', name: name.slice(end + 1), actions };
-  return groupNeed(name, actions.map((action) => (action === 'Pub' ? 'Sub' : action)));
+  return groupNeed(
+    name,
+    actions.map((action) => (action === 'Pub' ? 'Sub' : action)),
+  );
 }
 
 function consuming(group: string, topics: readonly string[], actions: Actions = SUB): Need[] {
@@ -70,7 +73,10 @@ function all(...rules: Rule[]): Rule {
 }
 
 function each(name: string, separator: string, need: typeof groupNeed): Rule {
-  return ({ field }) => field(name).split(separator).flatMap((item) => (item === '' ? [] : [need(item, GET)]));
+  return ({ field }) =>
+    field(name)
+      .split(separator)
+      .flatMap((item) => (item === '' ? [] : [need(item, GET)]));
 }
 
 function inBody(list: string, needs: (item: Fields) => Need | Need[]): Rule {
@@ -116,8 +122,15 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   [ifGiven('consumerGroup', group(SUB)), 'UNREGISTER_CLIENT'],
   // RocketMQ asks for Get, so that a consumer with only Sub can't find where to start.
   [topic(SUB_OR_GET), 'GET_MAX_OFFSET', 'GET_MIN_OFFSET', 'SEARCH_OFFSET_BY_TIMESTAMP'],
-  [inBody('consumerDataSet', (data) => consuming(textIn(data, 'groupName'), topicsIn(data, 'subscriptionDataSet'))), 'HEART_BEAT'],
-  [({ body }) => consuming(textIn(body(), 'consumerGroup'), topicsIn(body(), 'mqSet')), 'LOCK_BATCH_MQ', 'UNLOCK_BATCH_MQ'],
+  [
+    inBody('consumerDataSet', (data) => consuming(textIn(data, 'groupName'), topicsIn(data, 'subscriptionDataSet'))),
+    'HEART_BEAT',
+  ],
+  [
+    ({ body }) => consuming(textIn(body(), 'consumerGroup'), topicsIn(body(), 'mqSet')),
+    'LOCK_BATCH_MQ',
+    'UNLOCK_BATCH_MQ',
+  ],
   [({ body }) => pairIn(body(), 'consumerGroup'), 'QUERY_ASSIGNMENT'],
   [({ body }) => pairIn(body(), 'consumerGroup', ['Update', 'Sub']), 'SET_MESSAGE_REQUEST_MODE'],
   [inBody('subscriptionSet', (item) => pairIn(item, 'group')), 'LITE_SUBSCRIPTION_CTL'],
@@ -138,7 +151,10 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
 
   // Groups
   [({ body }) => [groupNeed(textIn(body(), 'groupName'), CREATE)], 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP'],
-  [inBody('groupConfigList', (item) => groupNeed(textIn(item, 'groupName'), CREATE)), 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST'],
+  [
+    inBody('groupConfigList', (item) => groupNeed(textIn(item, 'groupName'), CREATE)),
+    'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST',
+  ],
   [group(['Delete'], 'groupName'), 'DELETE_SUBSCRIPTIONGROUP'],
   [groupAndTopic(UPDATE, 'group'), 'INVOKE_BROKER_TO_RESET_OFFSET', 'UPDATE_AND_GET_GROUP_FORBIDDEN'],
   [groupAndTopic(UPDATE, 'destGroup'), 'CLONE_GROUP_OFFSET'],
@@ -160,7 +176,9 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   [cluster(GET), 'AUTH_GET_USER', 'AUTH_LIST_USER', 'AUTH_GET_ACL', 'AUTH_LIST_ACL'],
 ];
 
-const RULES = new Map<number, Rule>(TABLE.flatMap(([rule, ...names]) => names.map((name) => [RequestCode[name], rule] as const)));
+const RULES = new Map<number, Rule>(
+  TABLE.flatMap(([rule, ...names]) => names.map((name) => [RequestCode[name], rule] as const)),
+);
 
 export function needsOf(code: number, request: RequestFacts): Need[] {
   return (RULES.get(code) ?? cluster(UPDATE))(request);

@@ -29,7 +29,11 @@ export function tlsOf(settings: Settings | undefined, { clock, fs, logger }: Dep
   const overrides = TLS_SETTINGS.settings
     .filter(({ key }) => settings.isGiven(key))
     .map(({ key }) => ({ key, value: settings.text(key) ?? '', from: settings.origin(key) }));
-  const tls = new Settings({ tables: [TLS_SETTINGS], file: hasFile ? { path, text: read(path) } : undefined, overrides });
+  const tls = new Settings({
+    tables: [TLS_SETTINGS],
+    file: hasFile ? { path, text: read(path) } : undefined,
+    overrides,
+  });
   for (const warning of tls.warnings) logger.warn(warning);
   const config = configOf(tls, settings.knows('useTLS') && settings.value('useTLS') === true);
   if (config.clientAuth === 'require' && config.mode !== 'enforcing') {
@@ -89,7 +93,5 @@ function versionsOf(tls: Settings): NonNullable<TlsConfig['limits']> {
 /** Java's TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 is OpenSSL's ECDHE-RSA-AES128-GCM-SHA256. TLS 1.3 has one spelling. */
 function opensslName(cipher: string): string {
   if (!cipher.includes('_WITH_')) return cipher;
-  return cipher
-    .replace(/^TLS_(RSA_)?|WITH_|CBC_|(?<=POLY1305)_SHA256|(?<=AES)_/g, '')
-    .replaceAll('_', '-');
+  return cipher.replace(/^TLS_(RSA_)?|WITH_|CBC_|(?<=POLY1305)_SHA256|(?<=AES)_/g, '').replaceAll('_', '-');
 }

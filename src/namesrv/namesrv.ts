@@ -1,5 +1,6 @@
 // A name server: it listens, answers requests, and removes brokers that no longer send heartbeats.
 
+import { tlsOf } from '../auth/index.ts';
 import { readNamesrvSettings, type Settings } from '../common/config/index.ts';
 import { type Clock, errorText, type Logger, type Timer } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -10,6 +11,7 @@ import {
   RemotingServer,
   RequestCode,
   type RequestGate,
+  type Tls,
 } from '../remoting/index.ts';
 import { KvConfig } from './kv-config.ts';
 import { type NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
@@ -33,6 +35,8 @@ export interface NameServerOptions {
   readonly settings?: Settings;
   /** Values in place of `settings`, for a name server without a file. */
   readonly config?: Partial<NamesrvConfig>;
+  /** Where the tls.* settings come from. Default: `settings`. */
+  readonly tlsSettings?: Settings | undefined;
   readonly deps: NameServerDeps;
 }
 
@@ -63,7 +67,8 @@ export class NameServer {
     const settings = new NamesrvSettings(settingsOf(options), fs, logger);
     const kvConfigPath = settings.path('kvConfigPath') ?? options.kvConfigPath;
     const kvConfig = KvConfig.open(kvConfigPath, { fs, logger });
-    const notifier = new MinBrokerNotifier(clock, logger);
+    const tls = tlsOf(options.tlsSettings ?? options.settings, options.deps);
+    const notifier = new MinBrokerNotifier(clock, logger, tls);
     const processor = new NamesrvProcessor({
       routes: new RouteInfo(settings.config),
       kvConfig,
@@ -72,7 +77,7 @@ export class NameServer {
       logger,
       notifyBroker: (address, ext) => notifier.notify(address, ext),
     });
-    const server = new RemotingServer({ clock, logger });
+    const server = new RemotingServer({ clock, logger, tls });
     server.setDefault((request) => processor.handle(request));
     const port = await server.listen(options.host, options.port);
     settings.show({ bindAddress: options.host, listenPort: String(port), kvConfigPath });
@@ -124,15 +129,22 @@ export class NameServer {
 class MinBrokerNotifier {
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #tls: Tls;
   #client: RemotingClient | undefined;
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(clock: Clock, logger: Logger, tls: Tls) {
+    this.#tls = tls;
     this.#clock = clock;
     this.#logger = logger;
   }
 
   notify(address: string, ext: ExtFields): void {
-    this.#client ??= new RemotingClient({ clock: this.#clock, logger: this.#logger, connectTimeoutMs: 300 });
+    this.#client ??= new RemotingClient({
+      clock: this.#clock,
+      logger: this.#logger,
+      connectTimeoutMs: 300,
+      tls: this.#tls,
+    });
     this.#client.invokeOneway(address, RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE, ext, null).catch((error) => {
       this.#logger.warn(`cannot tell ${address} of the new smallest broker id: ${errorText(error)}`);
     });

@@ -16,8 +16,8 @@ import { KeptBody } from './kept-body.ts';
 import { PendingCalls } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
 import { type Credentials, signedFields } from './signing.ts';
-import { TLS_HELLO, type Tls } from './tls.ts';
 import type { SlabPool } from './slab-pool.ts';
+import { TLS_HELLO, type Tls } from './tls.ts';
 import type { ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
 
 /** A peer that does not end its side after we ended ours is cut off after so long. */

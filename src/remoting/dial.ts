@@ -7,5 +7,7 @@ export function dial(options: TcpNetConnectOpts, tls: TlsDialer | undefined, con
   const secure = tls?.clientOptions();
   if (secure === undefined) return createConnection(options, connected);
   const servername = isIP(options.host ?? '') === 0 ? options.host : undefined;
-  return nodeTls().connect({ servername, ...secure, ...options }, connected).setNoDelay(options.noDelay ?? false);
+  return nodeTls()
+    .connect({ servername, ...secure, ...options }, connected)
+    .setNoDelay(options.noDelay ?? false);
 }

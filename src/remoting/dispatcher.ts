@@ -9,7 +9,16 @@ import { FrameWriter } from './frame-writer.ts';
 import { HeaderView } from './header-view.ts';
 import type { KeptBody } from './kept-body.ts';
 import { frameOf, LoopbackChannel } from './loopback-channel.ts';
-import type { Channel, ExtFields, HeldRequest, Request, RequestGate, RequestGuard, RequestHandler, Responder } from './types.ts';
+import type {
+  Channel,
+  ExtFields,
+  HeldRequest,
+  Request,
+  RequestGate,
+  RequestGuard,
+  RequestHandler,
+  Responder,
+} from './types.ts';
 
 const EMPTY = Buffer.alloc(0);
 /** Codes below have their place in an array. */
@@ -217,9 +226,9 @@ export class FrameDispatcher {
     const handler = (code >= 0 && code < DENSE_CODES ? this.#dense[code] : this.#others.get(code)) ?? this.#fallback;
     try {
       if (this.guard === undefined || channel instanceof LoopbackChannel || this.guard.admits(request)) {
-      if (this.gate === undefined) handler(request);
-      else this.gate(request, handler);
-}
+        if (this.gate === undefined) handler(request);
+        else this.gate(request, handler);
+      }
       if (request.state === OPEN && !request.oneway) {
         this.#logger.error(`the handler of request ${code} gave no answer`);
         request.respond(ResponseCode.SYSTEM_ERROR, `no answer to request ${code}`);

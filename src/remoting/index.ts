@@ -10,6 +10,7 @@ export {
 export { addressText, hostBytes, ipBytes, plainIp, splitAddress } from './address.ts';
 export { decodeBinaryHeader, encodeBinaryHeader } from './binary-header.ts';
 export { refuseBody, withBodyLimit } from './body-limit.ts';
+export { selfSignedCertificate } from './certificate.ts';
 export { COPY_LIMIT } from './channel-output.ts';
 export {
   FLAG_ONEWAY,
@@ -24,6 +25,7 @@ export {
   SerializeType,
 } from './codes.ts';
 export { type ConnectionLimits, DEFAULT_LIMITS } from './connection-hub.ts';
+export { dial } from './dial.ts';
 export { decodeFrame } from './frame.ts';
 export { FrameWriter } from './frame-writer.ts';
 export { type HeaderLayout, HeaderLayouts } from './header-layouts.ts';
@@ -35,7 +37,10 @@ export type { LoopbackChannel, LoopbackPeer } from './loopback-channel.ts';
 export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
+export { type Credentials, signedFields } from './signing.ts';
 export { SlabPool } from './slab-pool.ts';
+export { TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
+export type { TlsPaths } from './tls-files.ts';
 export type {
   Channel,
   ExtFields,
@@ -48,8 +53,3 @@ export type {
   Responder,
   ResponseCallback,
 } from './types.ts';
-export { selfSignedCertificate } from './certificate.ts';
-export { dial } from './dial.ts';
-export { type Credentials, signedFields } from './signing.ts';
-export { TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
-export type { TlsPaths } from './tls-files.ts';

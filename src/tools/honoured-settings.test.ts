@@ -12,6 +12,8 @@ const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/tools$/,
 
 /** Read by the command line itself; the last two are settled by the checks of the tables. */
 const OWN = [
+  'aclEnable',
+  'useTLS',
   'configStorePath',
   'namesrvAddr',
   'gantryAdvertisedPort',
@@ -23,7 +25,11 @@ const OWN = [
 ];
 
 function honoured(tables: readonly SettingTable[]): Map<string, Setting> {
-  const settings = tables.flatMap((table) => table.settings).filter((setting) => setting.state === 'honoured');
+  // src/auth reads these by name, and has its own tests.
+  const settings = tables
+    .filter(({ part }) => part !== 'TLS' && part !== 'access control')
+    .flatMap((table) => table.settings)
+    .filter((setting) => setting.state === 'honoured');
   return new Map(settings.map((setting) => [setting.key, setting]));
 }
 

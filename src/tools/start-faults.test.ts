@@ -166,8 +166,6 @@ describe('a start fails with one line', { concurrency: 3 }, () => {
     ['enableDLegerCommitLog', 'true'],
     ['enableControllerMode', 'true'],
     ['storeType', 'defaultRocksDB'],
-    ['authenticationEnabled', 'true'],
-    ['tls.server.mode', 'enforcing'],
   ] as const) {
     test(`${key}=${value} is not supported and may not be ignored`, async () => {
       const where = newCase({ [key]: value });

@@ -1,8 +1,10 @@
 // The proxy, beside a broker or alone.
 
+import { authConfigOf, exposureWarning, hasTlsSettings, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { errorText, GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
 import type { GrpcProxy } from '../proxy/index.ts';
 import { formatAddress } from './advertised-address.ts';
 import type { ProcessLogger } from './pino-logger.ts';
@@ -25,11 +27,14 @@ export async function openLocalProxy(
 ): Promise<string | undefined> {
   const { localBrokers, GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
   const parts = { clock: systemClock, random: systemRandom, logger };
+  expectBrokerChecks(settings, broker);
+  const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...parts, fs: nodeFileSystem }) : broker.server.tls;
   const creates = settings.isGiven('gantryCreateTopics') ? settings.value('gantryCreateTopics') === true : createTopics;
   try {
     const proxy = await GrpcProxy.start({
       config: proxyConfigOf(settings),
       host,
+      tls,
       brokers: () => localBrokers(broker, creates),
       ...parts,
     });
@@ -43,6 +48,16 @@ export async function openLocalProxy(
       throw error;
     logger.warn(`${errorText(error)}: gRPC clients are not served; --proxy-port names another one`);
     return undefined;
+  }
+}
+
+/** A proxy beside a broker checks what the broker checks. Its own file must not promise more. */
+function expectBrokerChecks(settings: Settings, broker: Broker): void {
+  const wanted = authConfigOf(settings);
+  for (const stage of ['authentication', 'authorization'] as const) {
+    if (!wanted[stage].enabled || broker.access.config[stage].enabled) continue;
+    const advice = `set ${stage}Enabled=true in the broker's file, which counts for both`;
+    throw new GantryError('CONFIG_VALUE', `${settings.file?.path} turns on ${stage} for the proxy alone: ${advice}`);
   }
 }
 
@@ -66,15 +81,23 @@ export async function openClusterProxy(
   }
   const { clusterBrokers, GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
   const parts = { clock: systemClock, random: systemRandom, logger };
+  const auth = authConfigOf(settings);
+  const credentials = innerCredentials(settings);
+  const tls = tlsOf(settings, { ...parts, fs: nodeFileSystem });
+  const exposure = exposureWarning(host, auth.authentication.enabled);
+  if (exposure !== undefined) logger.warn(exposure);
   const brokers = (): ReturnType<typeof clusterBrokers> =>
     clusterBrokers({
       namesrvAddr,
+      auth,
+      credentials,
+      tls,
       clusterName: String(settings.value('rocketMQClusterName')),
       refreshMs: settings.number('topicRouteServiceCacheRefreshSeconds') * 1000,
       heartbeatMs: settings.number('transactionHeartbeatPeriodSecond') * 1000,
       ...parts,
     });
-  const proxy = await GrpcProxy.start({ config: proxyConfigOf(settings), host, brokers, ...parts });
+  const proxy = await GrpcProxy.start({ config: proxyConfigOf(settings), host, brokers, tls, ...parts });
   running.push(() => proxy.close());
   await openSecondPort(proxy, settings, logger);
   return formatAddress(host, proxy.port);

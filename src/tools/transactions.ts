@@ -2,7 +2,7 @@
 // client may ask, so it serves RocketMQ's brokers too: the half messages from the saved position on, less those that the records of ended ones
 // name. Ends of the last seconds stand in no record yet.
 
-import { AdminClient } from '../client/index.ts';
+import { AdminClient, clientSecurity } from '../client/index.ts';
 import { systemClock } from '../common/index.ts';
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../message/index.ts';
 import { type ExtFields, RemotingClient, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';
@@ -41,7 +41,7 @@ export async function transactions(
   options: TransactionOptions,
 ): Promise<number> {
   const namesrvAddr = clientAddress(options.namesrvAddr);
-  const client = new RemotingClient({ clock: systemClock, logger: quietLogger });
+  const client = new RemotingClient({ clock: systemClock, logger: quietLogger, ...clientSecurity() });
   try {
     return await withHints(namesrvAddr, async () => {
       const brokers = options.broker === undefined ? await masters(namesrvAddr) : [options.broker];

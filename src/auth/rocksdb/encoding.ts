@@ -70,7 +70,8 @@ export function readRecords(file: Buffer): Buffer[] {
     const end = at + HEAD > file.length ? Number.POSITIVE_INFINITY : at + HEAD + file.readUInt16LE(at + 4);
     if (end > file.length) throw new Error(`the record at byte ${at} is cut off`);
     const type = file[at + 6];
-    const expected: unknown[] = parts.length === 0 ? [Fragment.WHOLE, Fragment.FIRST] : [Fragment.MIDDLE, Fragment.LAST];
+    const expected: unknown[] =
+      parts.length === 0 ? [Fragment.WHOLE, Fragment.FIRST] : [Fragment.MIDDLE, Fragment.LAST];
     if (!expected.includes(type) || checksum(file.subarray(at + 6, end)) !== file.readUInt32LE(at)) {
       throw new Error(`the record at byte ${at} is damaged`);
     }

@@ -45,7 +45,6 @@ test('a master without replicas says so', async () => {
 test('what is not there is refused by its name', async () => {
   const broker = await open();
   for (const [name, thing] of [
-    ['AUTH_LIST_USER', 'access control yet'],
     ['GET_BROKER_EPOCH_CACHE', 'controller mode yet'],
     ['ADD_BROKER', 'broker containers'],
   ] as const) {

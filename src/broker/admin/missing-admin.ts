@@ -6,18 +6,6 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 type Name = keyof typeof RequestCode;
 
 const MISSING: Readonly<Record<string, readonly Name[]>> = {
-  'access control yet': [
-    'AUTH_CREATE_USER',
-    'AUTH_UPDATE_USER',
-    'AUTH_DELETE_USER',
-    'AUTH_GET_USER',
-    'AUTH_LIST_USER',
-    'AUTH_CREATE_ACL',
-    'AUTH_UPDATE_ACL',
-    'AUTH_DELETE_ACL',
-    'AUTH_GET_ACL',
-    'AUTH_LIST_ACL',
-  ],
   'controller mode yet': ['GET_BROKER_EPOCH_CACHE', 'NOTIFY_BROKER_ROLE_CHANGED'],
   'replicas yet': ['EXCHANGE_BROKER_HA_INFO'],
   'broker containers': ['ADD_BROKER', 'REMOVE_BROKER'],

@@ -45,7 +45,8 @@ function credentialsIn(environment: Environment): Credentials | undefined {
 }
 
 function tlsIn(environment: Environment, fs: FileSystem): ConnectionOptions | false {
-  const mode = environment['GANTRY_TLS'] || String(Boolean(environment['GANTRY_TLS_CA'] || environment['GANTRY_TLS_CERT']));
+  const mode =
+    environment['GANTRY_TLS'] || String(Boolean(environment['GANTRY_TLS_CA'] || environment['GANTRY_TLS_CERT']));
   if (mode === 'false') return false;
   if (mode !== 'true' && mode !== 'insecure') {
     throw new GantryError('CONFIG_VALUE', `GANTRY_TLS=${mode} is not allowed: use true, false or insecure`);

@@ -1,7 +1,4 @@
-// RocketMQ: BrokerConfig, what producers and consumers meet.
-
-import { IF_TRUSTED } from './advice.ts';
-import { honoured, later, moot, mustBeOff, type Setting } from './setting.ts';
+import { honoured, later, moot, type Setting } from './setting.ts';
 
 export const SENDS_AND_PULLS: readonly Setting[] = [
   // Sends.
@@ -392,5 +389,12 @@ export const SENDS_AND_PULLS: readonly Setting[] = [
   ),
 
   // Who may connect.
-  honoured('aclEnable', 'bool', false, '', 'The switch of RocketMQ 4.x. It turns on authenticationEnabled, authorizationEnabled and migrateAuthFromV1Enabled.', { important: true }),
+  honoured(
+    'aclEnable',
+    'bool',
+    false,
+    '',
+    'The switch of RocketMQ 4.x. It turns on authenticationEnabled, authorizationEnabled and migrateAuthFromV1Enabled.',
+    { important: true },
+  ),
 ];

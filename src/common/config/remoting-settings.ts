@@ -1,7 +1,7 @@
 // RocketMQ: NettyServerConfig, NettyClientConfig and TlsSystemConfig. RocketMQ takes the tls.* keys from system
 // properties or from tls.properties. Here the configuration file takes the place of system properties.
 
-import { honoured, later, moot, must, mustBeEmpty, mustBeOff, type SettingTable } from './setting.ts';
+import { honoured, later, moot, type SettingTable } from './setting.ts';
 
 export const SERVER_SETTINGS: SettingTable = {
   part: 'listening side',
@@ -229,11 +229,41 @@ export const CLIENT_SETTINGS: SettingTable = {
 export const TLS_SETTINGS: SettingTable = {
   part: 'TLS',
   settings: [
-    honoured('tls.server.mode', ['disabled', 'permissive', 'enforcing'], 'permissive', '', 'Whether clients may or must use TLS. disabled refuses TLS, permissive allows it, enforcing requires it.'),
-    honoured('tls.server.need.client.auth', ['none', 'optional', 'require'], 'none', '', 'Whether clients must show a certificate.'),
-    honoured('tls.server.authClient', 'bool', false, '', 'Whether the certificates of clients are checked. If unset, tls.server.trustCertPath turns it on.'),
-    honoured('tls.enable', 'bool', false, '', 'Whether connections to other servers use TLS. If unset, tls.server.mode=enforcing turns it on.'),
-    honoured('tls.test.mode.enable', 'bool', true, '', 'Whether a server that enforces TLS may make its own certificate. A configured one is always used.'),
+    honoured(
+      'tls.server.mode',
+      ['disabled', 'permissive', 'enforcing'],
+      'permissive',
+      '',
+      'Whether clients may or must use TLS. disabled refuses TLS, permissive allows it, enforcing requires it.',
+    ),
+    honoured(
+      'tls.server.need.client.auth',
+      ['none', 'optional', 'require'],
+      'none',
+      '',
+      'Whether clients must show a certificate.',
+    ),
+    honoured(
+      'tls.server.authClient',
+      'bool',
+      false,
+      '',
+      'Whether the certificates of clients are checked. If unset, tls.server.trustCertPath turns it on.',
+    ),
+    honoured(
+      'tls.enable',
+      'bool',
+      false,
+      '',
+      'Whether connections to other servers use TLS. If unset, tls.server.mode=enforcing turns it on.',
+    ),
+    honoured(
+      'tls.test.mode.enable',
+      'bool',
+      true,
+      '',
+      'Whether a server that enforces TLS may make its own certificate. A configured one is always used.',
+    ),
     honoured('tls.config.file', 'text', '/etc/rocketmq/tls.properties', '', 'File with further TLS settings.'),
     honoured('tls.server.keyPath', 'text', null, '', 'PEM file with the private key of this server.'),
     honoured('tls.server.keyPassword', 'text', null, '', 'Password of tls.server.keyPath.', { secret: true }),
@@ -242,9 +272,21 @@ export const TLS_SETTINGS: SettingTable = {
     honoured('tls.client.keyPath', 'text', null, '', 'PEM file with the key for connections to other servers.'),
     honoured('tls.client.keyPassword', 'text', null, '', 'Password of tls.client.keyPath.', { secret: true }),
     honoured('tls.client.certPath', 'text', null, '', 'PEM file with the certificate shown to other servers.'),
-    honoured('tls.client.authServer', 'bool', false, '', 'Whether the certificates of other servers are checked. If unset, tls.client.trustCertPath turns it on.'),
+    honoured(
+      'tls.client.authServer',
+      'bool',
+      false,
+      '',
+      'Whether the certificates of other servers are checked. If unset, tls.client.trustCertPath turns it on.',
+    ),
     honoured('tls.client.trustCertPath', 'text', null, '', 'PEM file of the authorities that sign other servers.'),
-    honoured('tls.ciphers', 'text', null, '', 'Ciphers that may be used, by the names of Java or OpenSSL, with commas.'),
+    honoured(
+      'tls.ciphers',
+      'text',
+      null,
+      '',
+      'Ciphers that may be used, by the names of Java or OpenSSL, with commas.',
+    ),
     honoured('tls.protocols', 'text', null, '', 'Versions that may be used: TLSv1.2, TLSv1.3 or both.'),
   ],
 };
