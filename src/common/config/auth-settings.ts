@@ -23,6 +23,7 @@ export const AUTH_SETTINGS: SettingTable = {
       'The super user with which brokers and proxies sign their requests: {"accessKey":"NAME","secretKey":"PASSWORD"}.',
       { secret: true },
     ),
+    honoured('enableACL', 'bool', false, '', 'The switch of older proxies. It works like aclEnable.'),
     honoured('migrateAuthFromV1Enabled', 'bool', false, '', 'Whether each start adds the new users of plain_acl.yml.'),
     honoured(
       'gantryPlainAclDir',

@@ -232,7 +232,6 @@ export const PROXY_SETTINGS: SettingTable = {
     later('namesrvDomainSubgroup', 'text', '', '', 'Group of name servers there.'),
     moot('tlsCertWatchIntervalMs', 'int', 3_600_000, 'ms', 'Gantry uses a new certificate within a second.'),
     moot('enableAclRpcHookForClusterMode', 'bool', false, '', 'Set innerClientAuthenticationCredentials instead.'),
-    honoured('enableACL', 'bool', false, '', 'The older switch for authenticationEnabled and authorizationEnabled.'),
     later('enableBatchAck', 'bool', false, '', 'Acknowledge several messages by one request.'),
     later('metricCollectorMode', 'text', 'off', '', 'Whether clients report metrics, and where: off, on or proxy.'),
     later('metricCollectorAddress', 'text', '', '', 'Address of their collector.'),
