@@ -3,6 +3,7 @@
 // Order matters. Tables are loaded before a request can change them. A stop first sends clients to other brokers, and saves
 // consumer offsets after the messages that they refer to. RocketMQ: BrokerController.
 
+import { type AccessControl, exposureWarning, innerCredentials, protectBroker, tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
   type Clock,
@@ -43,6 +44,7 @@ import { registerRequestProcessors } from './request-processors.ts';
 import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
 import { SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
 import { TopicConfigManager } from './topic/topic-config-manager.ts';
+import { topicAt } from './topic-at.ts';
 
 export interface BrokerOptions {
   /** Completed with RocketMQ's defaults. `brokerIP1` must be a literal IP address: clients are told to connect to it. */
@@ -96,6 +98,7 @@ type Environment = BrokerDependencies &
 
 /** What a running broker consists of. */
 interface BrokerParts {
+  readonly access: AccessControl;
   readonly context: BrokerContext;
   readonly server: RemotingServer;
   readonly client: RemotingClient;
@@ -161,10 +164,22 @@ export class Broker {
     const { clock, peerClock, logger } = environment;
     const config: BrokerConfig = { ...defaultBrokerConfig(), ...options.config };
     const host = options.host ?? '0.0.0.0';
-    const server = new RemotingServer({ clock: peerClock, logger });
-    const client = new RemotingClient({ clock: peerClock, logger });
+    const { settings } = options;
+    const tls = tlsOf(settings, { ...environment, clock: peerClock });
+    const server = new RemotingServer({ clock: peerClock, logger, tls });
+    const client = new RemotingClient({ clock: peerClock, logger, tls, credentials: innerCredentials(settings) });
     const undo: Array<() => Promise<unknown>> = [() => client.close(), () => server.close(0)];
     try {
+      const access = await protectBroker(server, {
+        ...environment,
+        clock: peerClock,
+        settings,
+        cluster: config.brokerClusterName,
+        folder: `${options.storeConfig.storePathRootDir}/config`,
+        topicAt: async (offset) => topicAt(store, offset),
+      });
+      const exposure = exposureWarning(host, access.config.authentication.enabled);
+      if (exposure !== undefined) logger.warn(exposure);
       // Stored messages contain the broker's port. With port 0 the system chooses it, so the server must listen first.
       const early = config.listenPort === 0 ? await server.listen(host, 0) : undefined;
       const port = early ?? config.listenPort;
@@ -212,12 +227,12 @@ export class Broker {
       await registerRequestProcessors(server, context, { hold, waits, routes, processId });
       connectServer(server, context);
 
-      const broker = new Broker(port, { context, server, client, registration, spread, routes, hold, waits });
+      const broker = new Broker(port, { access, context, server, client, registration, spread, routes, hold, waits });
       context.watch.network = () => ({
         listenHost: host,
         connections: server.channels.size,
         nameServers: broker.registration.states(),
-        exposure: undefined,
+        exposure,
       });
       broker.#startServices();
       undo.push(() => broker.#stopServices());
@@ -245,6 +260,11 @@ export class Broker {
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
+  }
+
+  /** Checks logins and permissions. Requests through `connectLoopback` must be checked with it first. */
+  get access(): AccessControl {
+    return this.#parts.access;
   }
 
   /** The server that clients connect to. */

@@ -16,6 +16,7 @@ export { deadLetterCopy, type ReplayOptions, replayDeadLetters } from './admin/d
 export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';
+export { clientSecurity, type SecurityOptions } from './connection/client-security.ts';
 export type { ConsumeFromWhere, MessageModel } from './connection/heartbeat.ts';
 export type { BrokerData, QueueData, TopicRoute } from './connection/route.ts';
 export { stderrLogger } from './connection/stderr-logger.ts';

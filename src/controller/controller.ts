@@ -1,5 +1,6 @@
 // A running controller: one port for brokers, mqadmin and the other controllers of its group.
 
+import { tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { type Clock, errorText, type Logger, type Random, type Timer, toJsonBytes } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -62,7 +63,7 @@ export class Controller {
     const plan = planGroup(options.settings);
     const folder = folderOf(options.storePath, plan);
     const { host, port } = splitAddress(plan.peers[plan.selfId]!);
-    const server = new RemotingServer({ clock, logger });
+    const server = new RemotingServer({ clock, logger, tls: tlsOf(options.settings, options.deps) });
     const bound = await server.listen(options.host ?? host, port);
     try {
       const peers = { ...plan.peers, [plan.selfId]: addressText(host, bound) };
@@ -95,7 +96,7 @@ export class Controller {
     this.#options = options;
     this.#plan = plan;
     this.#server = server;
-    this.#client = new RemotingClient({ clock, logger, connectTimeoutMs: 1_000 });
+    this.#client = new RemotingClient({ clock, logger, connectTimeoutMs: 1_000, tls: server.tls });
     this.#core = new ControllerCore(rules, clock);
     const send = (envelope: Envelope) => this.#sendToPeer(envelope);
     this.#member = new GroupMember({

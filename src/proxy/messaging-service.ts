@@ -1,5 +1,6 @@
 // Maps each gRPC method to its decoder, handler and encoder. RocketMQ: GrpcMessagingApplication.
 
+import { GrpcGuard } from '../auth/index.ts';
 import { errorText } from '../common/index.ts';
 import { ackMessage, changeInvisibleDuration, forwardMessageToDeadLetterQueue } from './calls/acks.ts';
 import { heartbeat, notifyClientTermination, telemetry } from './calls/clients.ts';
@@ -11,9 +12,10 @@ import { queryAssignment, queryRoute } from './calls/routes.ts';
 import { sendMessage } from './calls/send-message.ts';
 import { endTransaction } from './calls/transactions.ts';
 import { type Codec, codecOf } from './protocol/codec.ts';
+import { Code } from './protocol/codes.ts';
 import { SERVICE_NAME } from './protocol/definition.ts';
 import type { Status, StatusResponse, TelemetryCommand } from './protocol/types.ts';
-import { isUnexpected, statusOf } from './proxy-error.ts';
+import { isUnexpected, ProxyError, statusOf } from './proxy-error.ts';
 import type { Caller, ProxyParts } from './proxy-parts.ts';
 import { callerOf, clientIdOf } from './transport/caller.ts';
 import type { GrpcCall } from './transport/grpc-call.ts';
@@ -38,10 +40,12 @@ type Streaming<Request, Response> = (
 
 export class MessagingService {
   readonly #parts: ProxyParts;
+  readonly #guard: GrpcGuard | undefined;
   readonly #handlers = new Map<string, CallHandler>();
 
   constructor(parts: ProxyParts) {
     this.#parts = parts;
+    this.#guard = parts.brokers.access.enabled ? new GrpcGuard(parts.brokers.access) : undefined;
     this.#unary('QueryRoute', queryRoute);
     this.#unary('QueryAssignment', queryAssignment);
     this.#unary('SendMessage', sendMessage);
@@ -89,6 +93,7 @@ export class MessagingService {
         if (message === undefined) return;
         let answer: StatusResponse;
         try {
+          if (this.#guard !== undefined) await admit(this.#guard, call, `${name}Request`, message as object);
           answer = await handle(this.#parts, this.#callerOf(call), message);
         } catch (error) {
           answer = { status: this.#statusOf(error, call) };
@@ -106,6 +111,7 @@ export class MessagingService {
         const message = decode(call, request, bytes);
         if (message === undefined) return;
         try {
+          if (this.#guard !== undefined) await admit(this.#guard, call, `${name}Request`, message as object);
           await handle(this.#parts, this.#callerOf(call), message, (answer) => call.write(response.encode(answer)));
         } catch (error) {
           call.write(response.encode({ status: this.#statusOf(error, call) }));
@@ -127,6 +133,7 @@ export class MessagingService {
       const command = decode(call, codec, bytes);
       if (command === undefined) return;
       try {
+        if (this.#guard !== undefined) await admit(this.#guard, call, 'TelemetryCommand', command);
         caller ??= this.#callerOf(call);
         await telemetry(this.#parts, caller, command, reply);
       } catch (error) {
@@ -146,6 +153,12 @@ export class MessagingService {
     call.onStop = end;
     call.onCancel = gone;
   }
+}
+
+/** @throws ProxyError if the caller may not send this message, or has gone while the user was looked up. */
+async function admit(guard: GrpcGuard, call: GrpcCall, type: string, message: object): Promise<void> {
+  const refusal = await guard.refusal(call, type, message);
+  if (refusal !== undefined || !call.isOpen) throw new ProxyError(Code.UNAUTHORIZED, refusal ?? 'the call has ended');
 }
 
 function pathOf(name: string): string {

@@ -1,19 +1,21 @@
 // Opens the proxy's ports, which serve both gRPC and remoting clients. The gRPC service is loaded at the first
 // connection, to keep the start fast. RocketMQ: ProxyStartup, GrpcServer, MultiProtocolRemotingServer.
 
-import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
+import { tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { type Clock, errorText, GantryError, type Logger, type Random } from '../common/index.ts';
-import { Preamble } from '../remoting/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
+import { Preamble, plainIp, TLS_HELLO, type Tls } from '../remoting/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
 import { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 import type { Service } from './service.ts';
-import type { KeyAndCertificate } from './transport/certificate.ts';
 
 export interface ProxyOptions {
   readonly config?: Partial<ProxyConfig>;
   readonly host: string;
+  /** Default: clients may use TLS. A certificate in `config` replaces the one given here. */
+  readonly tls?: Tls;
   /** Default: grpcServerPort. 0 takes a free one. */
   readonly port?: number;
   /** How long a stop waits for calls under way. Default 1500. */
@@ -25,7 +27,6 @@ export interface ProxyOptions {
   readonly logger: Logger;
 }
 
-const TLS_HANDSHAKE = 0x16;
 /** First byte of the length of a remoting frame, which is below 32 MiB. HTTP/2 begins with a letter. */
 const MOST_FRAME_BYTE = 1;
 const STOP_GRACE_MS = 1_500;
@@ -34,13 +35,15 @@ export class GrpcProxy {
   readonly port: number;
   readonly #options: ProxyOptions;
   readonly #config: ProxyConfig;
+  readonly #tls: Tls;
   readonly #servers: Server[];
   /** Those that the broker's own server has not taken over. */
   readonly #sockets = new Set<Socket>();
   #service: Promise<Service> | undefined;
   #refuses = false;
 
-  private constructor(options: ProxyOptions, config: ProxyConfig, server: Server, port: number) {
+  private constructor(options: ProxyOptions, config: ProxyConfig, tls: Tls, server: Server, port: number) {
+    this.#tls = tls;
     this.#options = options;
     this.#config = config;
     this.#servers = [server];
@@ -51,10 +54,10 @@ export class GrpcProxy {
   /** @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE when the certificate cannot be read */
   static async start(options: ProxyOptions): Promise<GrpcProxy> {
     const config = { ...defaultProxyConfig(), ...options.config };
-    if (!config.tlsTestModeEnable) readCertificate(config);
+    const tls = withOwnCertificate(options.tls ?? tlsOf(undefined, { ...options, fs: nodeFileSystem }), config);
     const server = newServer();
     const port = await listen(server, options.host, options.port ?? config.grpcServerPort);
-    return new GrpcProxy(options, config, server, port);
+    return new GrpcProxy(options, config, tls, server, port);
   }
 
   /** Opens `remotingListenPort`; answers the port. @throws GantryError PORT_TAKEN or ADDRESS */
@@ -103,35 +106,48 @@ export class GrpcProxy {
     const chunks: Buffer[] = [];
     const look = (chunk: Buffer): void => {
       chunks.push(chunk);
-      const isTls = preamble.carried === 0 && chunk[0] === TLS_HANDSHAKE;
       let bytes: Buffer | undefined;
       try {
-        bytes = isTls ? chunk : preamble.take(chunk);
+        bytes = preamble.take(chunk);
       } catch {
         socket.destroy();
       }
       if (bytes === undefined || bytes.length === 0) return;
-      silence.cancel();
       socket.off('data', look).off('end', end).pause();
-      const isRemoting = bytes[0]! <= MOST_FRAME_BYTE;
-      // A server of the remoting protocol looks for a load balancer's word itself.
-      socket.unshift(isRemoting ? Buffer.concat(chunks) : bytes);
-      if (!isRemoting && !takesGrpc) socket.destroy();
-      else this.#serve(socket, isRemoting, bytes[0] === TLS_HANDSHAKE, preamble.peer);
+      const proxyHeader = Buffer.concat(chunks).subarray(0, -bytes.length);
+      this.#decrypt(socket, bytes, (stream, first) => {
+        silence.cancel();
+        const isRemoting = first[0]! <= MOST_FRAME_BYTE;
+        // A remoting server reads the PROXY header itself.
+        stream.unshift(isRemoting ? Buffer.concat([proxyHeader, first]) : first);
+        if (!isRemoting && !takesGrpc) socket.destroy();
+        else this.#serve(socket, stream, isRemoting, preamble.peer);
+      });
     };
     socket.on('data', look);
   }
 
-  #serve(socket: Socket, isRemoting: boolean, isTls: boolean, client: { ip: string; port: number } | undefined): void {
+  /** Gives `ready` the paused stream of plain bytes, and its first ones. */
+  #decrypt(socket: Socket, bytes: Buffer, ready: (stream: Socket, first: Buffer) => void): void {
+    const refusal = this.#tls.refusal(bytes[0]);
+    if (refusal !== undefined) this.#tls.refuse(socket, refusal);
+    else if (bytes[0] !== TLS_HELLO) ready(socket, bytes);
+    else {
+      socket.unshift(bytes);
+      this.#tls.handshake(socket, (secure) => secure.once('data', (first) => ready(secure.pause(), first)), 'h2');
+    }
+  }
+
+  #serve(socket: Socket, stream: Socket, isRemoting: boolean, client: { ip: string; port: number } | undefined): void {
     this.#service ??= this.#load();
     this.#service.then(
       (service) => {
         if (!isRemoting) {
-          service.server.accept(socket, isTls, client);
+          service.server.accept(stream, service.trustsProxy(plainIp(socket.remoteAddress ?? '')) ? client : undefined);
           return;
         }
         this.#sockets.delete(socket);
-        service.acceptRemoting(socket);
+        service.acceptRemoting(stream);
       },
       (error: unknown) => {
         this.#options.logger.error(`no client of the proxy can be served: ${errorText(error)}`);
@@ -144,24 +160,18 @@ export class GrpcProxy {
     const { clock, logger, random } = this.#options;
     const config = this.#config;
     const [{ startService }, brokers] = await Promise.all([import('./service.ts'), this.#options.brokers()]);
-    return startService({ config, clock, logger, random, brokers, certificate: () => readCertificate(config) });
+    return startService({ config, clock, logger, random, brokers });
   }
 }
 
-/** The configured certificate; undefined: one is made. @throws GantryError CONFIG_FILE */
-function readCertificate(config: ProxyConfig): (KeyAndCertificate & { passphrase?: string }) | undefined {
-  if (config.tlsTestModeEnable) return undefined;
-  const read = (key: 'tlsKeyPath' | 'tlsCertPath'): string => {
-    try {
-      return readFileSync(config[key] ?? '', 'utf8');
-    } catch (error) {
-      throw new GantryError('CONFIG_FILE', `${key}=${config[key] ?? ''} cannot be read: ${errorText(error)}`, {
-        cause: error,
-      });
-    }
-  };
-  const pair = { key: read('tlsKeyPath'), cert: read('tlsCertPath') };
-  return config.tlsKeyPassword === '' ? pair : { ...pair, passphrase: config.tlsKeyPassword };
+/** @throws GantryError CONFIG_FILE */
+function withOwnCertificate(tls: Tls, config: ProxyConfig): Tls {
+  if (config.tlsTestModeEnable) return tls;
+  const { tlsCertPath: certPath, tlsKeyPassword: keyPassword, tlsKeyPath: keyPath } = config;
+  if (!keyPath || !certPath) {
+    throw new GantryError('CONFIG_FILE', 'tlsTestModeEnable=false needs tlsKeyPath and tlsCertPath');
+  }
+  return tls.with({ server: { ...tls.config.server, certPath, keyPassword, keyPath } });
 }
 
 /** A client of the remoting protocol may end its side and still wait for answers. */

@@ -7,7 +7,6 @@ import { AutoRenewal } from './clients/auto-renewal.ts';
 import { ClientSessions } from './clients/client-sessions.ts';
 import { MessagingService } from './messaging-service.ts';
 import type { ProxyConfig } from './proxy-config.ts';
-import { type KeyAndCertificate, selfSignedCertificate } from './transport/certificate.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
 
 export interface ServiceOptions {
@@ -16,13 +15,13 @@ export interface ServiceOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly brokers: Brokers;
-  /** undefined: a certificate is made. */
-  readonly certificate: () => KeyAndCertificate | undefined;
 }
 
 /** What is there from the first connection on. */
 export interface Service {
   readonly server: GrpcServer;
+  /** Whether a PROXY header from this address is believed. */
+  readonly trustsProxy: (ip: string) => boolean;
   /** Takes a client of the remoting protocol. */
   acceptRemoting(socket: Socket): void;
   /** Calls under way have `graceMs` to end. */
@@ -30,7 +29,7 @@ export interface Service {
 }
 
 export function startService(options: ServiceOptions): Service {
-  const { brokers, certificate, clock, config, logger, random } = options;
+  const { brokers, clock, config, logger, random } = options;
   const sessions = new ClientSessions(brokers, config, clock, logger);
   const renewal = new AutoRenewal(config, clock, logger, brokers);
   sessions.onGone = (session) => renewal.release(session);
@@ -41,12 +40,12 @@ export function startService(options: ServiceOptions): Service {
     messageLimit: config.grpcMaxInboundMessageSize,
     callLimit: config.grpcMaxConcurrentCallsPerConnection,
     idleMs: config.grpcClientIdleTimeMills,
-    certificate: () => certificate() ?? selfSignedCertificate(clock.now()),
     method: (path) => service.handlerOf(path),
   });
   let remoting: Promise<RemotingDoor> | undefined;
   return {
     server,
+    trustsProxy: brokers.access.trustsProxy,
     acceptRemoting(socket) {
       remoting ??= brokers.openRemoting(config);
       remoting.then(

@@ -51,10 +51,9 @@ test('a wall clock that is set ahead closes no gRPC connection', async () => {
     method: () => undefined,
     logger: silentLogger,
     idleMs: 120_000,
-    certificate: () => assert.fail('no TLS here'),
   });
   const socket = new Duplex({ read: () => {}, write: (_chunk, _encoding, done) => done() });
-  server.accept(socket as unknown as Socket, false, { ip: '127.0.0.1', port: 1 });
+  server.accept(socket as unknown as Socket, { ip: '127.0.0.1', port: 1 });
   clock.jump(5 * HOUR);
   clock.advance(30_000);
   await setImmediate();

@@ -4,6 +4,7 @@
 import { mkdirSync, rmdirSync, statSync, writeSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
+import { hasTlsSettings } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { systemClock, systemRandom } from '../common/index.ts';
@@ -87,7 +88,14 @@ export async function start(options: StartOptions, environment: Environment): Pr
   if (proxy.isGiven('grpcServerPort')) await checkListening(proxy, host, '--proxy-port', 'grpcServerPort');
   return run(options, [settings, namesrv, proxy], async (running, logger) => {
     const undoStore = takeStore(plan.store, running);
-    const nameServer = await openNameServer({ settings: namesrv, host: namesrvHost, kvConfigPath, logger });
+    const tlsSettings = hasTlsSettings(namesrv) ? namesrv : settings;
+    const nameServer = await openNameServer({
+      settings: namesrv,
+      tlsSettings,
+      host: namesrvHost,
+      kvConfigPath,
+      logger,
+    });
     running.push(() => nameServer.stop());
     const controller = await openEmbeddedController(namesrv, running, logger);
     const own = nameServer.address;
@@ -303,6 +311,7 @@ function advertisedPortOption(settings: Settings): { advertisedPort?: number } {
 }
 
 async function openNameServer(options: {
+  tlsSettings?: Settings;
   settings: Settings;
   host: string;
   kvConfigPath: string;
@@ -311,6 +320,7 @@ async function openNameServer(options: {
   const namesrv = await import('../namesrv/index.ts');
   const { settings, host, kvConfigPath, logger } = options;
   return namesrv.NameServer.start({
+    tlsSettings: options.tlsSettings,
     settings,
     host,
     port: settings.number('listenPort'),

@@ -3,6 +3,7 @@
 export { nearestName } from './nearest.ts';
 export { parsePeers } from './peers.ts';
 export { decodeProperties, editProperties, escapeValue, type PropertyEntry, parseProperties } from './properties.ts';
+export { TLS_SETTINGS } from './remoting-settings.ts';
 export {
   BROKER_TABLES,
   NAMESRV_TABLES,

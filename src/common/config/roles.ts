@@ -30,7 +30,7 @@ export const NAMESRV_TABLES: readonly SettingTable[] = [
 ];
 
 /** What an rmq-proxy.json may hold. */
-export const PROXY_TABLES: readonly SettingTable[] = [PROXY_SETTINGS];
+export const PROXY_TABLES: readonly SettingTable[] = [PROXY_SETTINGS, TLS_SETTINGS, AUTH_SETTINGS];
 
 /** Reads and checks the settings of a broker. @throws as Settings. */
 export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settings {

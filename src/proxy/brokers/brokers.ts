@@ -2,6 +2,7 @@
 // over the network. Both speak in requests of the remoting protocol, so that the rules of sends, pops and acknowledgements stay the brokers'.
 
 import type { Socket } from 'node:net';
+import type { AccessControl } from '../../auth/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { ExtFields, RemotingResponse } from '../../remoting/index.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
@@ -99,6 +100,8 @@ export interface RemotingDoor {
 }
 
 export interface Brokers {
+  /** Checks the proxy's clients against the brokers' users. */
+  readonly access: AccessControl;
   /** Undefined if no broker has the topic. */
   topic(name: string): Promise<TopicInfo | undefined>;
   /** The group, made if brokers may make it; undefined otherwise. */

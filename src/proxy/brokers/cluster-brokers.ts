@@ -1,6 +1,7 @@
 // Cluster mode: any brokers that the name servers know, Java's too, asked over the client of the remoting protocol. RocketMQ: ClusterServiceManager.
 
-import { ClientInstance, type ReceivedMessage } from '../../client/index.ts';
+import { AccessControl, type AuthConfig, authConfigOf, RemoteAccounts, RemotingGuard } from '../../auth/index.ts';
+import { ClientInstance, type ReceivedMessage, type SecurityOptions } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import { type RemotingResponse, RequestCode } from '../../remoting/index.ts';
@@ -21,7 +22,9 @@ import type {
 import { ClusterTables } from './cluster-tables.ts';
 import { Remembered } from './remembered.ts';
 
-export interface ClusterOptions {
+export interface ClusterOptions extends SecurityOptions {
+  /** Default: no access control. */
+  readonly auth?: AuthConfig;
   readonly namesrvAddr: string;
   readonly clusterName: string;
   /** How old what is known of topics and groups may be. */
@@ -38,6 +41,8 @@ const AWAY_MS = 10_000;
 const TRANSFER_FLAG = 'TRANSFER_FLAG';
 
 export class ClusterBrokers implements Brokers {
+  readonly access: AccessControl;
+  readonly #clusterName: string;
   readonly #client: ClientInstance;
   readonly #clock: Clock;
   readonly #topics: Remembered<TopicInfo>;
@@ -51,6 +56,8 @@ export class ClusterBrokers implements Brokers {
     this.#clock = clock;
     this.#client = new ClientInstance({
       namesrvAddr,
+      credentials: options.credentials,
+      tls: options.tls,
       clock,
       random,
       logger,
@@ -59,6 +66,9 @@ export class ClusterBrokers implements Brokers {
     });
     this.#client.acquire();
     const tables = new ClusterTables(this.#client, clusterName);
+    const accounts = new RemoteAccounts((code, ext) => tables.askAnyMaster(code, ext), clock, logger);
+    this.access = new AccessControl(options.auth ?? authConfigOf(undefined), accounts, options);
+    this.#clusterName = clusterName;
     this.#topics = new Remembered(clock, refreshMs, (name) => tables.topic(name));
     this.#groups = new Remembered(clock, refreshMs, (name) => tables.group(name));
   }
@@ -96,6 +106,8 @@ export class ClusterBrokers implements Brokers {
       clock: client.clock,
       logger: client.logger,
       host: config.remotingAccessAddr,
+      toBrokers: client.settings,
+      guard: this.access.enabled ? new RemotingGuard(this.access, this.#clusterName) : undefined,
       route: (topic) =>
         client.nameServers.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic, acceptStandardJsonOnly: true }, null),
       // Each broker has a topic of its own name.

@@ -4,6 +4,7 @@
 import type { ClientInstance, TopicRoute } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
 import {
+  type ExtFields,
   type JsonObject,
   type JsonValue,
   parseJson,
@@ -43,11 +44,15 @@ export class ClusterTables {
 
   /** The broker makes the group if it may. @throws GantryError or ProxyError when none can be asked */
   async group(name: string): Promise<GroupInfo | undefined> {
-    const address = await this.#anyMaster();
-    if (address === undefined) throw new GantryError('NO_ROUTE', `no broker of ${this.#clusterName} is registered`);
-    const answer = await this.#client.invokeBroker(address, RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: name });
+    const answer = await this.askAnyMaster(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: name });
     if (answer.code === ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST) return undefined;
     return groupOf(objectIn(expectSuccess(answer)));
+  }
+
+  async askAnyMaster(code: number, ext: ExtFields): Promise<RemotingResponse> {
+    const address = await this.#anyMaster();
+    if (address === undefined) throw new GantryError('NO_ROUTE', `no broker of ${this.#clusterName} is registered`);
+    return await this.#client.invokeBroker(address, code, ext);
   }
 
   async #anyMaster(): Promise<string | undefined> {

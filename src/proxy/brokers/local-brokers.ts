@@ -1,6 +1,7 @@
 // Local mode: the broker is in this process. Each client has a connection to it without a socket, so that the broker knows and asks gRPC
 // clients as it does all others.
 
+import type { AccessControl } from '../../auth/index.ts';
 import type { Broker } from '../../broker/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
@@ -41,11 +42,13 @@ const NOTHING_CAME: RemotingResponse = {
 };
 
 export class LocalBrokers implements Brokers {
+  readonly access: AccessControl;
   readonly #broker: Broker;
   readonly #createTopics: boolean;
 
   constructor(broker: Broker, createTopics: boolean) {
     this.#broker = broker;
+    this.access = broker.access;
     this.#createTopics = createTopics;
   }
 

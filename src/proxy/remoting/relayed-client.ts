@@ -1,9 +1,9 @@
 // A client of the remoting protocol behind the proxy, with its connections to the brokers.
 
-import type { Clock, Logger } from '../../common/index.ts';
 import {
   type Channel,
   RemotingClient,
+  type RemotingClientOptions,
   type RemotingResponse,
   type Request,
   RequestCode,
@@ -31,17 +31,18 @@ const ANSWER_MS = 10_000;
 
 export class RelayedClient {
   /** The last one: a broker that is connected to later, or again, is told it first. */
-  heartbeat: Uint8Array | undefined;
+  heartbeat: RelayedRequest | undefined;
   readonly #channel: Channel;
   readonly #brokers: RemotingClient;
   /** By address. */
   readonly #names = new Map<string, string>();
 
-  constructor(channel: Channel, { clock, logger }: { clock: Clock; logger: Logger }) {
+  constructor(channel: Channel, options: RemotingClientOptions) {
     this.#channel = channel;
-    this.#brokers = new RemotingClient({ clock, logger });
+    this.#brokers = new RemotingClient(options);
     this.#brokers.onConnect((_, broker) => {
-      if (this.heartbeat !== undefined) broker.sendOneway(RequestCode.HEART_BEAT, null, this.heartbeat);
+      if (this.heartbeat !== undefined)
+        broker.sendOneway(RequestCode.HEART_BEAT, this.heartbeat.ext, this.heartbeat.body);
     });
     for (const code of ASKED) this.#brokers.register(code, (request) => this.#asked(request));
   }

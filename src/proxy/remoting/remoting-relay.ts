@@ -8,10 +8,12 @@ import {
   type Channel,
   type JsonObject,
   parseJson,
+  type RemotingClientOptions,
   type RemotingResponse,
   RemotingServer,
   type Request,
   RequestCode,
+  type RequestGuard,
   type Responder,
   ResponseCode,
 } from '../../remoting/index.ts';
@@ -22,6 +24,8 @@ import { proxyAddress, respondNoRoute, respondRoute } from './routes.ts';
 export interface RelayOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly toBrokers: RemotingClientOptions;
+  readonly guard: RequestGuard | undefined;
   /** Empty: the address that a client came by. */
   readonly host: string;
   /** The name servers' answer for a topic. */
@@ -74,6 +78,7 @@ export class RemotingRelay {
   constructor(options: RelayOptions) {
     this.#options = options;
     this.#server = new RemotingServer(options);
+    if (options.guard !== undefined) this.#server.setGuard(options.guard);
     for (const code of FORWARDED.keys()) this.#register(code, (request) => this.#forward(request));
     for (const code of [RequestCode.LOCK_BATCH_MQ, RequestCode.UNLOCK_BATCH_MQ]) {
       this.#register(code, (request) => this.#lock(request));
@@ -89,7 +94,7 @@ export class RemotingRelay {
 
   accept(socket: Socket): void {
     const channel = this.#server.adopt(socket);
-    const client = new RelayedClient(channel, this.#options);
+    const client = new RelayedClient(channel, this.#options.toBrokers);
     this.#clients.set(channel, client);
     channel.onClose(() => {
       this.#clients.delete(channel);
@@ -159,7 +164,7 @@ export class RemotingRelay {
   async #tellAll(request: RelayedRequest): Promise<RemotingResponse | undefined> {
     const names = [...this.#brokerNames];
     const answers = await Promise.allSettled(names.map((name) => this.#ask(request, name, ANSWER_MS)));
-    request.client.heartbeat = request.code === RequestCode.HEART_BEAT ? request.body : undefined;
+    request.client.heartbeat = request.code === RequestCode.HEART_BEAT ? request : undefined;
     for (const answer of answers) {
       if (answer.status === 'rejected')
         this.#options.logger.debug(`a broker was not told: ${errorText(answer.reason)}`);

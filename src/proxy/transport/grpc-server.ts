@@ -1,18 +1,14 @@
 // All gRPC connections, with TLS and without. RocketMQ: GrpcServer, ProxyAndTlsProtocolNegotiator.
 
 import type { Socket } from 'node:net';
-import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
 import type { Logger, Timer } from '../../common/index.ts';
 import { addressText, plainIp } from '../../remoting/index.ts';
-import type { KeyAndCertificate } from './certificate.ts';
 import { type ConnectionOptions, GrpcConnection } from './grpc-connection.ts';
 
 export interface GrpcServerOptions extends ConnectionOptions {
   readonly logger: Logger;
   /** A connection without a call for so long is closed. */
   readonly idleMs: number;
-  /** Asked for when the first client wants TLS. */
-  readonly certificate: () => KeyAndCertificate;
 }
 
 /** A peer that does not answer a ping for so long has gone; calls that wait would not notice otherwise. */
@@ -24,7 +20,6 @@ export class GrpcServer {
   readonly #sweeper: Timer;
   /** Those that have not answered the last ping. */
   #silent = new Set<GrpcConnection>();
-  #context: SecureContext | undefined;
   #quiet: (() => void) | undefined;
 
   constructor(options: GrpcServerOptions) {
@@ -33,13 +28,13 @@ export class GrpcServer {
   }
 
   /** Takes a connection with its first bytes unread. `client` is the address that a load balancer reported. */
-  accept(socket: Socket, isTls: boolean, client?: { ip: string; port: number }): void {
+  accept(socket: Socket, client?: { ip: string; port: number }): void {
     const { ip, port } = client ?? { ip: plainIp(socket.remoteAddress ?? '0.0.0.0'), port: socket.remotePort ?? 0 };
     const peer = {
       remoteAddress: addressText(ip, port),
       localAddress: addressText(plainIp(socket.localAddress ?? '0.0.0.0'), socket.localPort ?? 0),
     };
-    const connection = new GrpcConnection(isTls ? this.#secure(socket) : socket, peer, this.#options, () => {
+    const connection = new GrpcConnection(socket, peer, this.#options, () => {
       this.#connections.delete(connection);
       this.#silent.delete(connection);
       if (this.#connections.size === 0) this.#quiet?.();
@@ -61,11 +56,6 @@ export class GrpcServer {
       for (const connection of [...this.#connections]) connection.close();
     });
     for (const connection of [...this.#connections]) connection.destroy();
-  }
-
-  #secure(socket: Socket): TLSSocket {
-    this.#context ??= createSecureContext(this.#options.certificate());
-    return new TLSSocket(socket, { isServer: true, secureContext: this.#context, ALPNProtocols: ['h2'] });
   }
 
   #sweep(): void {
