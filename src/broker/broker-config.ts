@@ -2,8 +2,9 @@
 // MessageStoreConfig). The complete table of keys in a broker.conf is in src/common/config, which also parses the file.
 
 import { defaultLiteSettings, type LiteSettings } from './lite/lite-settings.ts';
+import { defaultRoleSettings, type RoleSettings } from './role/role-settings.ts';
 
-export interface BrokerConfig extends LiteSettings {
+export interface BrokerConfig extends LiteSettings, RoleSettings {
   brokerName: string;
   brokerClusterName: string;
   /** 0 for a master. */
@@ -370,5 +371,6 @@ export function defaultBrokerConfig(): BrokerConfig {
     useMessageFilterForNotification: true,
     maxMessageFilterNumForNotification: 64,
     ...defaultLiteSettings(),
+    ...defaultRoleSettings(),
   };
 }

@@ -25,6 +25,7 @@ import { UnreadRemoved } from './offset/unread-removed.ts';
 import { PopState } from './pop/pop-state.ts';
 import { QueueLevelConsumerManager } from './pop/queue-level-consumer-manager.ts';
 import { PopReviveService } from './pop/revive/pop-revive-service.ts';
+import { Role } from './role/role.ts';
 import { RuntimeConfig } from './runtime-config.ts';
 import { ScheduleMessageService } from './schedule/schedule-message-service.ts';
 import { Watch } from './snapshot/watch.ts';
@@ -46,6 +47,9 @@ export interface BrokerContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly store: MessageStore;
+  readonly role: Role;
+  /** Requests to name servers and other brokers. */
+  readonly reach: NameServers;
   readonly topics: TopicConfigManager;
   readonly mappings: TopicQueueMappingManager;
   /** Connections to other brokers, which hold the other queues of static topics. */
@@ -113,12 +117,12 @@ const NOBODY: NameServers = {
 /** Creates all tables and services. Files are not read yet, and nothing runs. */
 export function createBrokerContext(options: BrokerContextOptions): BrokerContext {
   const { config, fs, clock, random, logger, store, storeHost } = options;
-  const { peerClock = clock } = options;
+  const { peerClock = clock, reach = NOBODY } = options;
   const { enableLmq } = store.config;
   const environment: ConfigEnvironment = { fs, clock, logger, folder: `${store.config.storePathRootDir}/config` };
   const topics = new TopicConfigManager(environment, config, options.registerTopics, options.spreadTopic);
   const mappings = new TopicQueueMappingManager(environment, config.brokerName, () => topics.version++);
-  const peers = new BrokerPeers({ clock, ...(options.reach ?? NOBODY) });
+  const peers = new BrokerPeers({ clock, ...reach });
   const groups = new SubscriptionGroupManager(environment, config);
   topics.lightQueues = enableLmq;
   groups.lightQueues = enableLmq;
@@ -167,10 +171,12 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     timer,
     storeHost,
     checkPoints,
+    reach,
   });
   revive.onLanded = (ck) => pop.queues.landed(ck.topic, ck.group, ck.queueId, ck.popTime, 1);
   for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor);
-  return {
+  const parts = {
+    reach,
     config,
     fs,
     clock,
@@ -214,4 +220,5 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     brokerAddress,
     storeHost,
   };
+  return { ...parts, role: new Role(parts) };
 }

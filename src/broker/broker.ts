@@ -41,6 +41,7 @@ import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './pop/queue-level-co
 import { NameServerRegistration } from './register/name-server-registration.ts';
 import { TopicSpread } from './register/topic-spread.ts';
 import { registerRequestProcessors } from './request-processors.ts';
+import type { Replication } from './role/replication.ts';
 import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
 import { SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
 import { TopicConfigManager } from './topic/topic-config-manager.ts';
@@ -61,6 +62,8 @@ export interface BrokerOptions {
   advertisedPort?: number;
   /** Whether to listen on `listenPort - 2` too, which old clients use (vipChannelEnabled). Default true. */
   vipPort?: boolean;
+  /** Port that slaves copy the log from; 0: any free one. Without it, the broker is alone in its group. */
+  haPort?: number;
   deps?: BrokerDependencies;
 }
 
@@ -103,6 +106,7 @@ interface BrokerParts {
   readonly server: RemotingServer;
   readonly client: RemotingClient;
   readonly registration: NameServerRegistration;
+  readonly replication: Replication | undefined;
   readonly spread: TopicSpread;
   readonly routes: TopicRoutes;
   readonly hold: PullRequestHold;
@@ -138,11 +142,7 @@ export class Broker {
       context.stats,
       context.watch,
       context.traffic,
-      context.schedule,
-      context.transactions,
-      context.timer,
-      context.pop,
-      context.revive,
+      context.role,
       context.coldData,
       context.broadcasts,
       context.slowConsumers,
@@ -215,7 +215,14 @@ export class Broker {
       const lowered = context.offsets.clampTo(store);
       if (lowered > 0) logger.warn(`${lowered} consumer offsets lay beyond their queue's end and were moved to it`);
 
-      registration = createRegistration(context, client, options.namesrvAddrs ?? '');
+      let replication: Replication | undefined;
+      registration = createRegistration(context, client, options.namesrvAddrs ?? '', () => replication?.haAddress);
+      context.role.announce = async () => registration?.start();
+      if (options.haPort !== undefined) {
+        replication = new (await import('./role/replication.ts')).Replication(context, registration, client);
+        undo.push(async () => replication?.close());
+        await replication.listen(host, options.haPort);
+      }
       spread = createTopicSpread(context, nameServers);
       context.lite.sharding.writeQueues = writeQueues(nameServers);
       const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
@@ -225,9 +232,21 @@ export class Broker {
       const waits = new PopWaits(context, arrivals);
       const processId = environment.processId ?? process.pid;
       await registerRequestProcessors(server, context, { hold, waits, routes, processId });
+      replication?.register(server);
       connectServer(server, context);
 
-      const broker = new Broker(port, { access, context, server, client, registration, spread, routes, hold, waits });
+      const broker = new Broker(port, {
+        access,
+        context,
+        server,
+        client,
+        registration,
+        replication,
+        spread,
+        routes,
+        hold,
+        waits,
+      });
       context.watch.network = () => ({
         listenHost: host,
         connections: server.channels.size,
@@ -238,7 +257,8 @@ export class Broker {
       undo.push(() => broker.#stopServices());
       if (early === undefined) await server.listen(host, port);
       if ((options.vipPort ?? true) && config.listenPort !== 0) await broker.#listenVip(host, port - VIP_PORT_OFFSET);
-      await registration.start();
+      if (context.role.isOnline) await registration.start();
+      await replication?.start();
       return broker;
     } catch (error) {
       for (const step of undo.reverse()) {
@@ -267,6 +287,11 @@ export class Broker {
     return this.#parts.access;
   }
 
+  /** The streams of the log to slaves or from the master; undefined without `haPort`. */
+  get ha(): Replication['ha'] | undefined {
+    return this.#parts.replication?.ha;
+  }
+
   /** The server that clients connect to. */
   get server(): RemotingServer {
     return this.#parts.server;
@@ -285,6 +310,7 @@ export class Broker {
 
   async #stop(): Promise<void> {
     const { client, context, hold, server, waits } = this.#parts;
+    this.#parts.replication?.stop();
     await this.registration.stop();
     this.#stopSteps++;
     hold.stop();
@@ -295,6 +321,7 @@ export class Broker {
     this.#stopSteps++;
     await this.#stopServices();
     this.#stopSteps++;
+    await this.#parts.replication?.close();
     await context.store.close();
     this.#stopSteps++;
     // Progress and offsets are saved last: they must not be ahead of the messages that are on disk (I5).
@@ -411,6 +438,7 @@ function createRegistration(
   context: BrokerContext,
   client: RemotingClient,
   nameServers: string,
+  haAddress: () => string | undefined,
 ): NameServerRegistration {
   const { config, logger, mappings, peerClock, topics } = context;
   return new NameServerRegistration(
@@ -419,8 +447,13 @@ function createRegistration(
         clusterName: config.brokerClusterName,
         brokerName: config.brokerName,
         brokerAddr: context.brokerAddress,
-        brokerId: config.brokerId,
-        haServerAddr: addressText(config.brokerIP1, config.listenPort + 1),
+        get brokerId() {
+          return config.brokerId;
+        },
+        get haServerAddr() {
+          return haAddress() ?? addressText(config.brokerIP1, config.listenPort + 1);
+        },
+        heartbeatTimeoutMillis: config.enableSlaveActingMaster ? config.brokerNotActiveTimeoutMillis : undefined,
       },
       topics,
       mappings,

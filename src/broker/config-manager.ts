@@ -35,6 +35,9 @@ export interface ConfigEnvironment {
   readonly folder: string;
 }
 
+/** What to take of another broker's progress: all of it, or only where it is further than this broker's. */
+export type Adoption = 'all' | 'further';
+
 /** Where `load` has found the table. */
 export type ConfigSource = 'file' | 'backup' | 'defaults';
 
@@ -64,8 +67,11 @@ export abstract class ConfigManager {
   /** The content of the file. Its tables may change while they are being read. */
   protected abstract document(): PrettyDocument;
 
-  /** Replaces the table by the content of a file, completely or not at all. @throws on invalid content. */
-  protected abstract decode(json: JsonObject): void;
+  /**
+   * Takes the content of a file, completely or not at all. With `alone`, earlier entries are removed.
+   * @throws on invalid content.
+   */
+  protected abstract decode(json: JsonObject, alone?: boolean): void;
 
   /** Whether there are unsaved changes. */
   get changed(): boolean {
@@ -106,6 +112,12 @@ export abstract class ConfigManager {
     });
     this.#kept = kept;
     return source === 'none' ? 'defaults' : source;
+  }
+
+  /** Takes the table of a master, in the form of the file. @throws on invalid content, and changes nothing then. */
+  replace(json: JsonObject): void {
+    this.decode(json, true);
+    this.markChanged();
   }
 
   /** Reads like `load`, without changing anything on disk. @throws GantryError CONFIG_FILE, as `load`. */

@@ -1,5 +1,5 @@
 // The version of a table, which tells which of two copies is newer. Compared in this order: version of the state machine
-// (controller mode, always 0 here), counter, time. RocketMQ: DataVersion.
+// (the number of the last election), counter, time. RocketMQ: DataVersion.
 
 export class DataVersion {
   stateVersion = 0;
@@ -28,6 +28,12 @@ export class DataVersion {
       this.stateVersion === (other.stateVersion ?? 0) &&
       this.timestamp === (other.timestamp ?? 0) &&
       this.counter === (other.counter ?? 0)
+    );
+  }
+
+  isNewerThan(other: { stateVersion: number; timestamp: number; counter: number }): boolean {
+    return (
+      (this.stateVersion - other.stateVersion || this.counter - other.counter || this.timestamp - other.timestamp) > 0
     );
   }
 

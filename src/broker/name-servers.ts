@@ -9,6 +9,7 @@ import {
   RequestCode,
   ResponseCode,
 } from '../remoting/index.ts';
+import { readList, readStringMap, readText } from './json-fields.ts';
 
 /** Sends a request to `host:port`. Rejects with GantryError REMOTING_... */
 export type Invoke = (
@@ -67,6 +68,13 @@ export async function askNameServers(
     }
   }
   throw failure;
+}
+
+/** Addresses of the brokers of one name in a TopicRouteData, by id, the lowest first. */
+export function brokerAddresses(route: JsonObject, brokerName: string): Map<number, string> {
+  const groups = (readList(route, 'brokerDatas') ?? []) as JsonObject[];
+  const group = groups.find((data) => readText(data, 'brokerName') === brokerName) ?? {};
+  return new Map([...readStringMap(group, 'brokerAddrs')].map(([id, address]) => [Number(id), address]));
 }
 
 /** Creates the error for an unsuccessful response. */

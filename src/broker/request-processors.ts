@@ -13,6 +13,7 @@ import { NotificationProcessor } from './pop/notification.ts';
 import { PopMessageProcessor } from './pop/pop-message.ts';
 import type { PopWaits } from './pop/pop-waits.ts';
 import { PullMessageProcessor } from './pull/pull-message.ts';
+import { withRoleGuard } from './role/role-guard.ts';
 import { ReplyMessageProcessor } from './send/reply-message.ts';
 import { SendDeduplication } from './send/send-deduplication.ts';
 import { SendMessageProcessor } from './send/send-message.ts';
@@ -41,17 +42,18 @@ export async function registerRequestProcessors(
   );
   const deduplication = await SendDeduplication.open(context);
   const send = new SendMessageProcessor(context, uniqueIds, server.heldInput, deduplication);
-  registerProcessors(server, context);
+  const registry = withRoleGuard(server, context);
+  registerProcessors(registry, context);
   registerQueryAssignment(server, context, routes);
-  new NotificationProcessor(context, waits).register(server);
-  send.register(server);
+  new NotificationProcessor(context, waits).register(registry);
+  send.register(registry);
   const ends = new EndTransactionProcessor(context);
-  ends.register(server);
-  new ReplyMessageProcessor(context, send).register(server);
-  new PullMessageProcessor(context, hold).register(server);
-  new PopMessageProcessor(context).register(server);
+  ends.register(registry);
+  new ReplyMessageProcessor(context, send).register(registry);
+  new PullMessageProcessor(context, hold).register(registry);
+  new PopMessageProcessor(context).register(registry);
   const popAcks = [new AckMessageProcessor(context), new ChangeInvisibleTimeProcessor(context)];
-  for (const processor of popAcks) processor.register(server);
+  for (const processor of popAcks) processor.register(registry);
   // One commit per turn; its answers leave with the turn's output.
   server.onTurnEnd(() => {
     send.endTurn();

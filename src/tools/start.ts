@@ -45,6 +45,7 @@ import {
   openEmbeddedController,
 } from './start-controller.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
+import { brokerIdOf, haPortOption } from './start-replication.ts';
 import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
 import { lockStore } from './store-lock.ts';
 
@@ -277,7 +278,12 @@ async function openBroker(
   const { Broker, defaultBrokerConfig } = await import('../broker/index.ts');
   const commitLog = settings.text('storePathCommitLog');
   const options = {
-    config: { ...settings.fill(defaultBrokerConfig()), brokerName: name, brokerId: 0, brokerIP1: address.ip },
+    config: {
+      ...settings.fill(defaultBrokerConfig()),
+      brokerName: name,
+      brokerId: brokerIdOf(settings),
+      brokerIP1: address.ip,
+    },
     storeConfig: {
       ...settings.fill<MessageStoreConfig>(defaultStoreConfig(store)),
       storePathRootDir: store,
@@ -287,6 +293,7 @@ async function openBroker(
     namesrvAddrs: namesrvAddrs.join(';'),
     host,
     ...advertisedPortOption(settings),
+    ...haPortOption(settings),
     deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger },
   };
   const broker = await Broker.start(options);

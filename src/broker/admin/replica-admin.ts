@@ -1,4 +1,4 @@
-// What operators ask of a master about its replicas: it has none. RocketMQ: AdminBrokerProcessor, HARuntimeInfo.
+// Requests about replication, as a broker without replicas answers them. role/replication.ts has the other answers.
 
 import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -19,11 +19,23 @@ export function registerReplicaAdmin(registry: HandlerRegistry, context: BrokerC
       haClientRuntimeInfo: NO_SLAVE,
       haConnectionInfo: [],
       inSyncSlaveNums: 0,
-      master: true,
+      master: !context.role.isSlave,
       masterCommitLogMaxOffset: context.store.watermarks.wrote,
     };
     request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
   });
-  // RocketMQ: means something to slaves only.
+  registry.register(RequestCode.GET_BROKER_EPOCH_CACHE, (request) => {
+    request.respond(ResponseCode.SYSTEM_ERROR, 'this request only for controllerMode ');
+  });
+  registry.register(RequestCode.EXCHANGE_BROKER_HA_INFO, (request) => {
+    request.respond(
+      ResponseCode.SYSTEM_ERROR,
+      'this broker has no port for slaves: name its brokerRole in its settings',
+    );
+  });
+  for (const code of [RequestCode.NOTIFY_BROKER_ROLE_CHANGED, RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE]) {
+    registry.register(code, (request) => request.respond(ResponseCode.SUCCESS));
+  }
+  // RocketMQ: notes the number, and never reads it.
   registry.register(RequestCode.RESET_MASTER_FLUSH_OFFSET, (request) => request.respond(ResponseCode.SUCCESS));
 }

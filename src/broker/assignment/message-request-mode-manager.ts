@@ -45,7 +45,7 @@ export class MessageRequestModeManager extends ConfigManager {
     return { messageRequestModeMap: this.#modes };
   }
 
-  protected override decode(json: JsonObject): void {
+  protected override decode(json: JsonObject, alone = false): void {
     const table = readObject(json, 'messageRequestModeMap') ?? {};
     const loaded: Array<[string, string, RequestModeSetting]> = [];
     for (const topic of Object.keys(table)) {
@@ -55,6 +55,7 @@ export class MessageRequestModeManager extends ConfigManager {
         if (setting !== undefined) loaded.push([topic, group, readRequestMode(setting)]);
       }
     }
+    if (alone) this.#modes.clear();
     for (const [topic, group, setting] of loaded) this.#put(topic, group, setting);
   }
 

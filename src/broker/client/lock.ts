@@ -1,35 +1,82 @@
-// Locks of queues for groups that consume in order. RocketMQ: AdminBrokerProcessor#lockBatchMQ, #unlockBatchMQ. Its onlyThisBroker says
-// whether other replicas are asked, too, which needs lockInStrictMode and several of them; this broker's table decides alone.
+// Locks of queues for groups that consume in order. With lockInStrictMode, most brokers of the group must grant a lock,
+// so that it outlasts a change of the master. RocketMQ: AdminBrokerProcessor#lockBatchMQ, #unlockBatchMQ.
 
 import { GantryError } from '../../common/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { readText } from '../json-fields.ts';
-import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import { readBoolean, readText } from '../json-fields.ts';
+import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { bodyObject } from './heartbeat-data.ts';
 import { readMessageQueues } from './message-queues.ts';
 import type { MessageQueue } from './rebalance-lock-manager.ts';
 
-export function registerLock(registry: HandlerRegistry, context: BrokerContext): void {
+type Parts = Pick<BrokerContext, 'config' | 'locks' | 'reach' | 'role'>;
+
+interface LockWish {
+  readonly group: string;
+  readonly clientId: string;
+  readonly queues: readonly MessageQueue[];
+  readonly onlyThisBroker: boolean;
+}
+
+const PEER_TIMEOUT_MS = 1000;
+
+export function registerLock(registry: HandlerRegistry, context: Parts): void {
+  const { config, locks } = context;
+  const isShared = (wish: LockWish): boolean =>
+    config.lockInStrictMode && config.totalReplicas > 1 && !wish.onlyThisBroker;
   registry.register(RequestCode.LOCK_BATCH_MQ, (request) => {
-    const { group, clientId, queues } = readLockBody(request);
-    const held = context.locks.tryLockBatch(group, queues, clientId);
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ lockOKMQSet: held }));
+    const wish = readLockBody(request);
+    const held = locks.tryLockBatch(wish.group, wish.queues, wish.clientId);
+    if (!isShared(wish)) return request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ lockOKMQSet: held }));
+    answerLater(request, async (responder) => {
+      const grants = await askOthers(context, RequestCode.LOCK_BATCH_MQ, { ...wish, queues: held });
+      const votes = (queue: MessageQueue): number => 1 + grants.filter((granted) => granted.has(keyOf(queue))).length;
+      const lockOKMQSet = held.filter((queue) => votes(queue) > config.totalReplicas / 2);
+      responder.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ lockOKMQSet }));
+    });
   });
   registry.register(RequestCode.UNLOCK_BATCH_MQ, (request) => {
-    const { group, clientId, queues } = readLockBody(request);
-    context.locks.unlockBatch(group, queues, clientId);
+    const wish = readLockBody(request);
+    locks.unlockBatch(wish.group, wish.queues, wish.clientId);
+    if (isShared(wish)) void askOthers(context, RequestCode.UNLOCK_BATCH_MQ, wish);
     request.respond(ResponseCode.SUCCESS);
   });
 }
 
+/** Passes a request on to the other brokers of the group. Returns the queues that each of them has locked. */
+function askOthers({ reach, role }: Parts, code: number, wish: LockWish): Promise<Array<Set<string>>> {
+  const body = toJsonBytes({
+    clientId: wish.clientId,
+    consumerGroup: wish.group,
+    mqSet: wish.queues,
+    onlyThisBroker: true,
+  });
+  const grants = [...role.members.values()].map((address) =>
+    reach
+      .invoke(address, code, {}, body, PEER_TIMEOUT_MS)
+      .then((response) => new Set(readMessageQueues(bodyObject(response.body), 'lockOKMQSet').map(keyOf)))
+      .catch(() => new Set<string>()),
+  );
+  return Promise.all(grants);
+}
+
+function keyOf({ topic, queueId }: MessageQueue): string {
+  return `${topic}@${queueId}`;
+}
+
 /** @throws GantryError JSON (answered with code 1) if group or client is missing. */
-function readLockBody(request: Request): { group: string; clientId: string; queues: MessageQueue[] } {
+function readLockBody(request: Request): LockWish {
   const json = bodyObject(request.bodyCopy());
   const group = readText(json, 'consumerGroup');
   const clientId = readText(json, 'clientId');
   if (group === undefined || clientId === undefined) {
     throw new GantryError('JSON', 'the body names no consumerGroup or no clientId', { responseCode: 1 });
   }
-  return { group, clientId, queues: readMessageQueues(json, 'mqSet') };
+  return {
+    group,
+    clientId,
+    queues: readMessageQueues(json, 'mqSet'),
+    onlyThisBroker: readBoolean(json, 'onlyThisBroker') ?? false,
+  };
 }

@@ -12,7 +12,7 @@
 import { type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
 import { isLightQueue, type MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type ConfigEnvironment, ConfigManager, type ConfigSource } from '../config-manager.ts';
+import { type Adoption, type ConfigEnvironment, ConfigManager, type ConfigSource } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { mapPieces } from '../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../json-fields.ts';
@@ -160,7 +160,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     if (offsets.resets === undefined) offsets.resets = new Map();
     offsets.resets.set(queueId, offset);
     offsets.committed.set(queueId, offset);
-    this.markChanged();
+    this.#changedTable();
   }
 
   hasReset(group: string, topic: string, queueId: number): boolean {
@@ -295,7 +295,28 @@ export class ConsumerOffsetManager extends ConfigManager {
     };
   }
 
-  protected override decode(json: JsonObject): void {
+  /** Takes the offsets of another broker of the group, but none beyond its queue's end. @throws on invalid content. */
+  adopt(json: JsonObject, store: Pick<MessageStore, 'maxOffsetInQueue'>, what: Adoption): void {
+    const loaded = this.#read(json);
+    const version = readDataVersion(json);
+    // An older table may lack a reset to an earlier offset.
+    if (what === 'further' && version !== undefined && this.dataVersion.isNewerThan(version)) return;
+    for (const [key, offsets] of loaded) {
+      const at = groupAt(key);
+      const entry = this.of(key.slice(at + 1), key.slice(0, at));
+      entry.resets = undefined;
+      for (const [queueId, wanted] of offsets) {
+        const offset = Math.min(wanted, store.maxOffsetInQueue(entry.topic, queueId, false));
+        const own = entry.committed.get(queueId) ?? -1;
+        if (offset === own || (what === 'further' && offset < own)) continue;
+        entry.committed.set(queueId, offset);
+        this.markChanged();
+      }
+    }
+    if (version !== undefined) this.dataVersion.assign(version);
+  }
+
+  #read(json: JsonObject): Array<[key: string, offsets: ReadonlyMap<number, number>]> {
     const loaded: Array<[key: string, offsets: ReadonlyMap<number, number>]> = [];
     const light = (this.#lightQueues ? readObject(json, 'lmqOffsetTable') : undefined) ?? {};
     for (const key of keysOf(light)) {
@@ -304,6 +325,11 @@ export class ConsumerOffsetManager extends ConfigManager {
     }
     const table = readObject(json, 'offsetTable') ?? {};
     for (const key of keysOf(table)) loaded.push([key, readIntegerMap(table, key)]);
+    return loaded;
+  }
+
+  protected override decode(json: JsonObject): void {
+    const loaded = this.#read(json);
     const version = readDataVersion(json);
     for (const [key, offsets] of loaded) {
       const at = groupAt(key);

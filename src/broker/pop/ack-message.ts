@@ -16,7 +16,7 @@ import {
 import { type Request, RequestCode, type Responder, ResponseCode, refuseBody } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
-import { ackCode, ConnectionAnswersPool } from '../requests/connection-answers.ts';
+import { ackCode, ConnectionAnswersPool, lacksOnlyReplicas } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { AckBatches } from './ack-batches.ts';
@@ -36,9 +36,10 @@ export class AckMessageProcessor {
   constructor(context: BrokerContext) {
     this.#context = context;
     const pool = new ConnectionAnswersPool((writer, old, status, reason) => {
+      if (lacksOnlyReplicas(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());
       writer.response(ackCode(status), old.opaque, `the acknowledgement cannot be stored: ${reason}`);
     });
-    this.#answers = new TurnAnswers(context.store, pool, true);
+    this.#answers = new TurnAnswers(context.store, pool, true, context.pop.revive.log);
     this.#turn = new AckBatches(context, this.#answers);
   }
 

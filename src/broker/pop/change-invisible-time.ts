@@ -13,7 +13,7 @@ import {
 } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { changeLiteInvisible, isAboutLite } from '../lite/ack-lite.ts';
-import { ConnectionAnswersPool } from '../requests/connection-answers.ts';
+import { ConnectionAnswersPool, lacksOnlyReplicas } from '../requests/connection-answers.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { noReviveQueue } from './ack-message.ts';
@@ -42,10 +42,11 @@ export class ChangeInvisibleTimeProcessor {
 
   constructor(context: BrokerContext) {
     this.#context = context;
-    const pool = new ConnectionAnswersPool((writer, old, _status, reason) => {
+    const pool = new ConnectionAnswersPool((writer, old, status, reason) => {
+      if (lacksOnlyReplicas(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());
       writer.response(ResponseCode.SYSTEM_ERROR, old.opaque, `the check point cannot be stored: ${reason}`, NO_FIELDS);
     });
-    this.#answers = new TurnAnswers(context.store, pool, true);
+    this.#answers = new TurnAnswers(context.store, pool, true, context.pop.revive.log);
   }
 
   register(registry: HandlerRegistry): void {

@@ -107,6 +107,10 @@ export class PopBufferMerge {
     return true;
   }
 
+  start(): void {
+    this.#stopped = false;
+  }
+
   /** Stores everything that is in memory. Later pops and acknowledgements are refused. */
   stop(): void {
     this.#stopped = true;

@@ -10,6 +10,7 @@ import { type ExtFields, FrameWriter, type Request, RequestCode, ResponseCode } 
 import { GetResult, PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
+import { lacksOnlyReplicas } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
@@ -275,9 +276,9 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
       pop.send(bytes, slab);
       return;
     }
-    this.context.store.park(pop.logEnd, true, {
+    this.context.pop.revive.log.park(pop.logEnd, true, {
       settle: (status, reason) => {
-        if (status === PutMessageStatus.PUT_OK) pop.send(bytes, slab);
+        if (status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status)) pop.send(bytes, slab);
         else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${reason}`);
       },
     });

@@ -5,6 +5,7 @@ import type { Clock, Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { InTurns } from '../in-turns.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
+import type { MessageSink } from '../own-log.ts';
 import { type PopOffsets, type PoppedRange, PopQueue } from './pop-queue.ts';
 
 /** RocketMQ: ms after which an unused queue is removed, and ms between two checks. */
@@ -16,6 +17,8 @@ const MANY_PENDING = 256;
 export interface PopQueuesOptions {
   readonly clock: Clock;
   readonly store: MessageStore;
+  /** Where check points are stored. */
+  readonly log: MessageSink;
   readonly offsets: ConsumerOffsetManager;
   readonly hasTopic: (topic: string) => boolean;
   readonly hasGroup: (group: string) => boolean;
@@ -27,7 +30,7 @@ export interface PopQueuesOptions {
 
 export class PopQueues {
   readonly #clock: Clock;
-  readonly #store: MessageStore;
+  readonly #log: MessageSink;
   readonly #options: PopQueuesOptions;
   readonly #positions: PopOffsets;
   readonly #topics = new Map<string, Map<string, PopQueue[]>>();
@@ -42,7 +45,7 @@ export class PopQueues {
     const { clock, store, offsets } = options;
     this.#clock = clock;
     this.#upkeep = new InTurns(clock);
-    this.#store = store;
+    this.#log = options.log;
     this.#options = options;
     this.#startMs = clock.now();
     this.#positions = {
@@ -51,7 +54,7 @@ export class PopQueues {
     };
     offsets.beforeSave = () => this.#synced();
     store.watchLog({
-      cut: (end) => this.#cut(end),
+      cut: (end) => this.cut(end),
       topicDeleted: (topic) => this.#forgetTopic(topic),
     });
   }
@@ -106,7 +109,7 @@ export class PopQueues {
   add(queue: PopQueue, start: number, next: number, logEnd: number): PoppedRange {
     const range = queue.add(start, next, logEnd);
     this.#pending.add(queue);
-    if (queue.pending % MANY_PENDING === 0) queue.synced(this.#store.watermarks.flushed);
+    if (queue.pending % MANY_PENDING === 0) queue.synced(this.#log.watermarks.flushed);
     return range;
   }
 
@@ -131,7 +134,7 @@ export class PopQueues {
 
   /** Allows saving of synced offsets. Returns true if other offsets still have to wait. */
   #synced(): boolean {
-    const { flushed } = this.#store.watermarks;
+    const { flushed } = this.#log.watermarks;
     for (const queue of this.#pending) {
       queue.synced(flushed);
       if (queue.pending === 0) this.#pending.delete(queue);
@@ -139,7 +142,13 @@ export class PopQueues {
     return this.#pending.size > 0;
   }
 
-  #cut(end: number): void {
+  /** Forgets all pops, because another broker serves them from now on. */
+  forget(): void {
+    for (const topic of this.#topics.keys()) this.#forgetTopic(topic);
+  }
+
+  /** Undoes the pops whose check points lie behind `end`. */
+  cut(end: number): void {
     for (const queue of this.#pending) queue.cut(end);
   }
 

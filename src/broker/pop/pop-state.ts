@@ -35,6 +35,7 @@ export class PopState {
     this.queues = new PopQueues({
       clock,
       store,
+      log: this.revive.log,
       offsets,
       hasTopic: (topic) => topics.has(topic),
       hasGroup: (group) => groups.has(group),
@@ -63,6 +64,7 @@ export class PopState {
 
   start(): void {
     this.queues.start();
+    this.buffer.start();
   }
 
   /** Stores what is still in memory. */

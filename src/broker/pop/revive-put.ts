@@ -23,6 +23,7 @@ import {
 } from '../../message/index.ts';
 import { type MessageStore, PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
+import { OwnLog } from '../own-log.ts';
 import type { TimerMessageService } from '../timer/timer-message-service.ts';
 import { timerSlotOf } from '../timer/timer-put.ts';
 import { TIMER_TOPIC } from '../topic/topic-names.ts';
@@ -44,6 +45,7 @@ const UNIT_BYTES = 3;
 
 export class RevivePut {
   readonly topic: string;
+  readonly log: OwnLog;
   /** Result of the last put. */
   readonly result: PutResult = new PutResult();
   readonly #parts: RevivePutParts;
@@ -54,6 +56,7 @@ export class RevivePut {
 
   constructor(parts: RevivePutParts) {
     this.#parts = parts;
+    this.log = new OwnLog(parts.store);
     this.topic = reviveTopic(parts.config.brokerClusterName);
     this.#topicBytes = Buffer.from(this.topic, 'utf8');
     const request = this.#request;
@@ -97,7 +100,7 @@ export class RevivePut {
   }
 
   #put(body: string, uniqKey: string, tag: string, reviveQueueId: number, due: number): boolean {
-    const { clock, store, timer } = this.#parts;
+    const { clock, timer } = this.#parts;
     const { result } = this;
     // Group and broker name come from the client's receipt handle. A separator in them would add properties, such as another
     // REAL_TOPIC. RocketMQ: accepts them.
@@ -132,7 +135,7 @@ export class RevivePut {
     request.propertiesStart = request.bodyEnd;
     request.propertiesEnd = request.bodyEnd + scratch.write(properties, request.bodyEnd);
     result.reason = '';
-    store.put(request, result);
+    this.log.put(request, result);
     if (result.status !== PutMessageStatus.PUT_OK) return false;
     if (isLater) timer.noted();
     return true;

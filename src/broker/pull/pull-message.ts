@@ -31,6 +31,7 @@ import { isYoungQueue } from '../store-reads.ts';
 import { lightQueueOf } from '../topic/topic-names.ts';
 import { PullChecks, type PullRefusal } from './pull-checks.ts';
 import { PullFilters } from './pull-filters.ts';
+import { slaveCode } from './slave-reads.ts';
 
 /** RocketMQ: PullSysFlag. */
 const COMMIT_OFFSET = 1;
@@ -290,7 +291,8 @@ export class PullMessageProcessor {
       return;
     }
     stats.getMissed++;
-    const ofQueue = pullCode(result.status, wants.offset);
+    let ofQueue = pullCode(result.status, wants.offset);
+    if (this.#context.role.isSlave) ofQueue = slaveCode(this.#context, ofQueue, wants.offset, result);
     const code = wants.mapped === undefined ? ofQueue : wants.mapped.placeOf(ofQueue, result).code;
     if (code === ResponseCode.PULL_NOT_FOUND && mayHold && wants.deadline > this.#context.peerClock.monotonic()) {
       this.#hold.hold(pull);
@@ -422,7 +424,8 @@ export class PullMessageProcessor {
 
   #suggestedBroker(wants: PullWants, result: GetResult): number {
     if (!this.#context.config.slaveReadEnable) return MASTER_ID;
-    return result.suggestPullingFromSlave ? wants.slowBrokerId : wants.brokerId;
+    if (result.suggestPullingFromSlave) return wants.slowBrokerId;
+    return this.#context.role.hasMaster ? MASTER_ID : wants.brokerId;
   }
 
   /** An answer without messages. */

@@ -25,6 +25,8 @@ export interface BrokerIdentity {
   readonly brokerId: number;
   /** `host:port` that replicas connect to. */
   readonly haServerAddr: string;
+  /** Set with enableSlaveActingMaster: ms without a heartbeat after which name servers drop the broker. */
+  readonly heartbeatTimeoutMillis?: number | undefined;
 }
 
 export interface PeerOptions {
@@ -95,6 +97,15 @@ export class NameServerPeer {
     for (const name of names) this.#owed.add(name);
     if (this.#failures > 0) return Promise.resolve();
     return this.#workAndWait();
+  }
+
+  /** Tells the name server that the broker is alive. Those before version 5.0 take a query of the version as that. */
+  heartbeat(isOld: boolean): void {
+    if (!this.isRegistered || this.#closed) return;
+    const { clusterName, brokerName, brokerAddr, brokerId } = this.#options.identity;
+    const code = isOld ? RequestCode.QUERY_DATA_VERSION : RequestCode.BROKER_HEARTBEAT;
+    const body = isOld ? Buffer.from(this.#options.bodies.dataVersion()) : null;
+    this.#channel?.sendOneway(code, { brokerAddr, brokerId, brokerName, clusterName }, body);
   }
 
   /** Unregisters the broker within 3 s, and closes the connection. Never rejects. */
@@ -226,7 +237,8 @@ export class NameServerPeer {
   }
 
   #register(channel: Channel, body: RegistrationBody): Promise<RemotingResponse> {
-    const { clusterName, brokerName, brokerAddr, brokerId, haServerAddr } = this.#options.identity;
+    const { clusterName, brokerName, brokerAddr, brokerId, haServerAddr, heartbeatTimeoutMillis } =
+      this.#options.identity;
     const ext: ExtFields = {
       bodyCrc32: body.crc,
       brokerAddr,
@@ -234,8 +246,9 @@ export class NameServerPeer {
       brokerName,
       clusterName,
       compressed: false,
-      enableActingMaster: false,
+      enableActingMaster: heartbeatTimeoutMillis !== undefined,
       haServerAddr,
+      ...(heartbeatTimeoutMillis === undefined ? {} : { heartbeatTimeoutMillis }),
     };
     return channel.invoke(RequestCode.REGISTER_BROKER, ext, body.bytes, this.#options.requestTimeoutMs);
   }

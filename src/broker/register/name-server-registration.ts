@@ -64,6 +64,8 @@ const TOPIC_WAIT_MS = 3_000;
 const READ_WRITE = 6;
 
 export class NameServerRegistration {
+  /** Called when a name server tells a slave where its master serves clients and its log. */
+  onMaster: (masterAddr: string, haServerAddr: string) => void = () => {};
   readonly #options: RegistrationOptions;
   readonly #deps: RegistrationDeps;
   readonly #peerOptions: PeerOptions;
@@ -97,6 +99,7 @@ export class NameServerRegistration {
 
   /** Registers with all name servers, and starts the periodic registrations. Resolves when each has succeeded or failed. */
   async start(): Promise<void> {
+    if (this.#started || this.#stopped) return this.registerAll();
     this.#started = true;
     const { clock } = this.#deps;
     this.#periodsFrom = clock.monotonic() + (this.#options.quietMs ?? 0);
@@ -141,6 +144,10 @@ export class NameServerRegistration {
     if (this.#started && !this.#stopped) await Promise.all(fresh.map((peer) => peer.registerWhole(false)));
   }
 
+  heartbeat(isOld: boolean): void {
+    for (const peer of this.#peers) peer.heartbeat(isOld);
+  }
+
   /** The registration state of every name server. */
   states(): NameServerState[] {
     return this.#peers.map((peer) => ({ address: peer.address, registered: peer.isRegistered, error: peer.error }));
@@ -168,6 +175,8 @@ export class NameServerRegistration {
   }
 
   #registered(peer: NameServerPeer, response: RemotingResponse): void {
+    const { masterAddr, haServerAddr } = response.ext;
+    if (masterAddr && haServerAddr) this.onMaster(masterAddr, haServerAddr);
     if (this.#options.onOrderTopics === undefined || response.body.length === 0) return;
     // Name servers may have different lists. Only the first registered one counts, so that the result doesn't alternate.
     const first = this.#peers.find((other) => other === peer || other.isRegistered);

@@ -70,6 +70,11 @@ function rewriteSend(writer: FrameWriter, old: HeaderView, status: PutMessageSta
   writer.response(ackCode(status), old.opaque, reason, fields);
 }
 
+/** Whether a record is safe on this broker, but not on enough slaves. Consumers go on then, as with RocketMQ. */
+export function lacksOnlyReplicas(status: PutMessageStatus): boolean {
+  return status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE;
+}
+
 /** The code that answers a put's final status. RocketMQ: handlePutMessageResult. */
 export function ackCode(status: PutMessageStatus): number {
   switch (status) {

@@ -6,7 +6,7 @@ import { type MessageStore, PutMessageStatus } from '../../store/index.ts';
 import type { ConnectionAnswers, ConnectionAnswersPool } from './connection-answers.ts';
 
 export class TurnAnswers {
-  readonly #store: MessageStore;
+  readonly #log: Pick<MessageStore, 'park'>;
   readonly #pool: ConnectionAnswersPool;
   readonly #flush: boolean;
   readonly #acks = new Map<Channel, ConnectionAnswers>();
@@ -14,8 +14,13 @@ export class TurnAnswers {
   #end = 0;
 
   /** `flush`: the answers wait for the sync, where the settings ask for one. */
-  constructor(store: MessageStore, pool: ConnectionAnswersPool, flush: boolean) {
-    this.#store = store;
+  constructor(
+    store: MessageStore,
+    pool: ConnectionAnswersPool,
+    flush: boolean,
+    log: Pick<MessageStore, 'park'> = store,
+  ) {
+    this.#log = log;
     this.#pool = pool;
     this.#flush = flush;
     store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
@@ -40,7 +45,7 @@ export class TurnAnswers {
   /** Hands the turn's answers over, to wait for all that the turn appended. */
   endTurn(): void {
     if (this.#acks.size === 0) return;
-    for (const acks of this.#acks.values()) this.#store.park(this.#end, this.#flush, acks);
+    for (const acks of this.#acks.values()) this.#log.park(this.#end, this.#flush, acks);
     this.#clear();
   }
 

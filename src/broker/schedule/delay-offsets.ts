@@ -4,7 +4,7 @@
 import type { JsonObject, PrettyDocument } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type Adoption, type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readIntegerMap } from '../json-fields.ts';
 import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
@@ -53,6 +53,20 @@ export class DelayOffsets extends ConfigManager {
     for (const [level, offset] of offsets) this.#offsets.set(level, offset);
     this.#safe = new Map(this.#offsets);
     if (version !== undefined) this.dataVersion.assign(version);
+  }
+
+  /** Takes the offsets of another broker of the group, whose deliveries are durable. @throws on invalid content. */
+  adopt(json: JsonObject, what: Adoption): void {
+    const offsets = readIntegerMap(json, 'offsetTable');
+    const version = readDataVersion(json);
+    for (const level of new Set([...offsets.keys(), ...this.#offsets.keys()])) {
+      const offset = Math.min(offsets.get(level) ?? 0, this.#store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1));
+      if (what === 'all' || offset > this.of(level)) this.set(level, offset);
+    }
+    if (version !== undefined) this.dataVersion.assign(version);
+    this.#safe = new Map(this.#offsets);
+    this.#pending = undefined;
+    this.persistInSlices();
   }
 
   /** Moves offsets into the range of their queue. Outside it (copied store, cut log) the level would never deliver. */

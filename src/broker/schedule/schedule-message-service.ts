@@ -31,6 +31,7 @@ import {
   GetMessageStatus,
   GetResult,
   getStatusName,
+  isStored,
   type MessageStore,
   PutMessageStatus,
   PutResult,
@@ -44,6 +45,7 @@ import type { BrokerConfig } from '../broker-config.ts';
 import type { BrokerStats } from '../broker-stats.ts';
 import type { ConfigEnvironment } from '../config-manager.ts';
 import { copyOf, parseJavaInt, toPutRequest } from '../internal-put.ts';
+import { OwnLog } from '../own-log.ts';
 import { SCHEDULE_TOPIC, TRANS_HALF_TOPIC, topicNameFault } from '../topic/topic-names.ts';
 import type { TrafficStats } from '../traffic-stats.ts';
 import { DelayOffsets } from './delay-offsets.ts';
@@ -111,6 +113,7 @@ interface Level {
 export class ScheduleMessageService implements RetentionFloor {
   readonly name = 'the delay levels';
   readonly offsets: DelayOffsets;
+  readonly log: OwnLog;
   readonly #environment: ConfigEnvironment;
   readonly #parts: ScheduleParts;
   readonly #delays: readonly number[];
@@ -130,6 +133,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.offsets = new DelayOffsets(environment, parts);
     this.#environment = environment;
     this.#parts = parts;
+    this.log = new OwnLog(parts.store);
     this.#delays = parseDelayLevels(parts.store.config.messageDelayLevel);
     this.#seldom = new SeldomWarning(environment.clock, environment.logger);
   }
@@ -211,6 +215,11 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#running = false;
     for (const timer of this.#timers) timer.cancel();
     for (const level of this.#levels) level.timer?.cancel();
+  }
+
+  /** Drops the working state after `stop`. Reads and waits that end later have no effect. */
+  forget(): void {
+    for (const level of this.#levels.splice(0)) level.flights = [];
   }
 
   /** Saves the exact offsets. Called after the store has closed, when all deliveries are on disk. */
@@ -296,7 +305,7 @@ export class ScheduleMessageService implements RetentionFloor {
 
   /** Reads the next messages of a level and delivers those that are due. */
   #run(level: Level): void {
-    if (!this.#running || level.busy) return;
+    if (!this.#running || level.busy || this.#levels[level.level - 1] !== level) return;
     level.busy = true;
     try {
       this.#step(level);
@@ -464,11 +473,11 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   #whenDurable(level: Level, flight: Flight): void {
-    this.#parts.store.whenDurable(flight.end, true, (status, reason) => {
+    this.log.whenDurable(flight.end, true, (status, reason) => {
       if (!level.flights.includes(flight)) return;
       if (status === PutMessageStatus.PUT_OK) {
         this.#landed(level, flight);
-      } else if (status === PutMessageStatus.FLUSH_DISK_TIMEOUT) {
+      } else if (isStored(status)) {
         this.#environment.logger.warn(`delay level ${level.level} waits for its deliveries to be durable: ${reason}`);
         this.#waitForFlush(level, flight);
       } else {
@@ -539,7 +548,7 @@ export class ScheduleMessageService implements RetentionFloor {
     const copy = { ...copyOf(message), topic, queueId, preparedTransactionOffset: 0 };
     const request = toPutRequest(copy, this.#parts.storeHost);
     const result = new PutResult();
-    this.#parts.store.put(request, result);
+    this.log.put(request, result);
     switch (result.status) {
       case PutMessageStatus.PUT_OK:
         if (this.#parts.config.enableScheduleMessageStats) this.#count(level, topic, result);

@@ -84,6 +84,8 @@ function remarkOf(context: BrokerContext, status: PutMessageStatus, reason: stri
       return `[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]lmq consume queue num exceeded. (${reason})`;
     case PutMessageStatus.CREATE_MAPPED_FILE_FAILED:
       return `create mapped file failed, server is busy or broken. (${reason})`;
+    case PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH:
+      return `in-sync replicas not enough (${reason})`;
     case PutMessageStatus.OS_PAGE_CACHE_BUSY:
       return `[PC_SYNCHRONIZED]broker busy, start flow control for a while (${reason})`;
     default:

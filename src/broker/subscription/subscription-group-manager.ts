@@ -180,10 +180,14 @@ export class SubscriptionGroupManager extends ConfigManager {
     };
   }
 
-  protected override decode(json: JsonObject): void {
+  protected override decode(json: JsonObject, alone = false): void {
     const loaded = readTable(json, 'subscriptionGroupTable', readGroupConfig);
     const forbidden = readForbidden(json);
     const version = readDataVersion(json);
+    if (alone) {
+      this.#table.clear();
+      this.#forbidden.clear();
+    }
     for (const [name, group] of loaded) this.#table.set(name, group);
     for (const [group, topics] of forbidden) this.#forbidden.set(group, topics);
     if (version !== undefined) this.dataVersion.assign(version);

@@ -137,6 +137,11 @@ export class SlotDelivery {
     return false;
   }
 
+  /** An interrupted slot begins anew if the timer starts again in the same process. */
+  forgetRest(): void {
+    this.#partial = undefined;
+  }
+
   /** Removes delivered messages from the chain of an interrupted slot, so that the next start continues after them. */
   shortenSlot(): void {
     if (this.#partial === undefined) return;

@@ -85,7 +85,7 @@ export class TimerDelivery {
     request.bodyStart = record.bodyStart;
     request.bodyEnd = record.bodyEnd;
     result.reason = '';
-    state.store.put(request, result);
+    state.sink.put(request, result);
     switch (result.status) {
       case PutMessageStatus.PUT_OK:
         state.changed = true;
@@ -129,15 +129,15 @@ export class TimerDelivery {
 
   /** Waits until deliveries are written, given their ends in the CommitLog. Returns the index of the first lost one, or -1. */
   async firstLost(ends: readonly number[]): Promise<number> {
-    const { store, seldom } = this.#state;
+    const { sink, seldom } = this.#state;
     const end = ends.reduce((a, b) => Math.max(a, b), 0);
     if (end === 0) return -1;
     const [status, reason] = await new Promise<[PutMessageStatus, string]>((resolve) =>
-      store.whenDurable(end, false, (...outcome) => resolve(outcome)),
+      sink.whenDurable(end, false, (...outcome) => resolve(outcome)),
     );
     if (status === PutMessageStatus.PUT_OK) return -1;
     seldom.warn('lost', `timer messages that were due are not written and are delivered again: ${reason}`);
-    const { committed } = store.watermarks;
+    const { committed } = sink.watermarks;
     return ends.findIndex((one) => one > committed);
   }
 }

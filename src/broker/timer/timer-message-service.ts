@@ -13,12 +13,14 @@
 // RocketMQ: TimerMessageStore uses six polling threads. It drops a message after three failed puts; here the message waits. There
 // a damaged message stops all others; here it is set aside, logged and counted.
 
-import { errorText, GantryError, SeldomWarning, type Timer } from '../../common/index.ts';
+import { errorText, GantryError, type JsonObject, SeldomWarning, type Timer } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../store/index.ts';
-import type { ConfigEnvironment } from '../config-manager.ts';
+import type { Adoption, ConfigEnvironment } from '../config-manager.ts';
+import { OwnLog } from '../own-log.ts';
 import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { MetricsRevision } from './metrics-revision.ts';
+import { decodeProgress, encodeProgress } from './peer-progress.ts';
 import { RecallOrders } from './recall-orders.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { SlotDelivery, type SlotParts } from './slot-delivery.ts';
@@ -42,6 +44,12 @@ interface Work extends SlotParts {
   readonly revision: MetricsRevision;
 }
 
+/** Where the CommitLog and the timer's queue ended right after a cut. */
+interface Cut {
+  readonly logEnd: number;
+  readonly queueMax: number;
+}
+
 /** The timer's progress. */
 export interface TimerPosition {
   /** All messages before this queue offset are in the wheel, or were late and are delivered. */
@@ -56,6 +64,7 @@ export interface TimerPosition {
 export class TimerMessageService implements RetentionFloor {
   readonly name = 'timer messages';
   readonly metrics: TimerMetrics;
+  readonly log: OwnLog;
   readonly figures: TimerFigures = new TimerFigures();
   readonly precisionMs: number;
   readonly #environment: ConfigEnvironment;
@@ -77,6 +86,7 @@ export class TimerMessageService implements RetentionFloor {
   constructor(environment: ConfigEnvironment, parts: TimerParts) {
     this.#environment = environment;
     this.#parts = parts;
+    this.log = new OwnLog(parts.store);
     this.precisionMs = timerPrecision(parts.config);
     this.metrics = new TimerMetrics(environment);
   }
@@ -102,7 +112,11 @@ export class TimerMessageService implements RetentionFloor {
 
   /** The checkpoint file's content, for a slave; undefined if the timer is off. */
   get checkpoint(): Uint8Array | undefined {
-    return this.#work?.state.checkpoint.encode();
+    return this.#work && encodeProgress(this.#work.state);
+  }
+
+  get dataVersion(): { stateVersion: number } | undefined {
+    return this.#work?.state.checkpoint;
   }
 
   /** Figures for the runtime information, under RocketMQ's names. */
@@ -126,7 +140,7 @@ export class TimerMessageService implements RetentionFloor {
    * Opens and repairs the timer's files. With `timerWheelEnable` off, they are only read, to find out what retention must keep.
    * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, IO, DISK_FULL.
    */
-  async load(): Promise<void> {
+  async load(cut?: Cut): Promise<void> {
     const { config, store } = this.#parts;
     const { clock, fs, logger } = this.#environment;
     if (!config.timerWheelEnable) {
@@ -144,6 +158,7 @@ export class TimerMessageService implements RetentionFloor {
       logEnd: store.watermarks.wrote,
       queueMin: store.minOffsetInQueue(TIMER_TOPIC, 0),
       queueMax: store.maxOffsetInQueue(TIMER_TOPIC, 0),
+      ...cut,
       nowMs: clock.now(),
       ordinalOf: (offset, size) => this.#ordinalOf(offset, size),
     });
@@ -199,7 +214,63 @@ export class TimerMessageService implements RetentionFloor {
   /** Starts to read and deliver. */
   start(): void {
     if (this.#work === undefined) return;
+    const { state } = this.#work;
+    // What the master had not read goes into the wheel first, so that delete orders find their messages.
+    if (state.follows) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    state.follows = false;
+    this.#run(this.#work);
+  }
+
+  /** Starts as the timer of a slave, which moves only with `adopt`. */
+  follow(): void {
+    if (this.#work === undefined) return;
+    this.#work.state.follows = true;
+    this.#run(this.#work);
+  }
+
+  /** Takes the progress of another broker of the group, while following. @throws GantryError RESPONSE. */
+  adopt(checkpoint: Uint8Array, metrics: JsonObject, what: Adoption): void {
+    if (this.#work?.state.running !== true) return;
     const { state, queue } = this.#work;
+    const progress = decodeProgress(checkpoint);
+    const readMs = state.tick(Math.min(progress.readMs, state.clock.now()));
+    if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;
+    // The other broker has never seen some messages of this wheel, so its time says nothing about them.
+    if (what === 'further' && progress.queueOffset < state.queueOffset) return;
+    if (readMs === state.readMs && progress.queueOffset === state.queueOffset) return;
+    this.metrics.replace(metrics);
+    Object.assign(state.checkpoint, progress.version);
+    state.readMs = readMs;
+    state.changed = true;
+    queue.adopt(Math.min(progress.queueOffset, state.store.maxOffsetInQueue(TIMER_TOPIC, 0)), readMs);
+    queue.noted(0);
+  }
+
+  /** The queue was cut at `queueMax`. Returns true if the wheel names messages that are gone; `reload` must follow. */
+  pauseAbove(queueMax: number): boolean {
+    if (this.#work === undefined) return this.#parts.config.timerWheelEnable;
+    const { state, queue } = this.#work;
+    queue.adopt(Math.min(state.queueOffset, queueMax), state.readMs);
+    if (state.queueOffset <= queueMax) return false;
+    state.running = false;
+    return true;
+  }
+
+  /** Repairs the timer's files after a cut of the log, and continues. @throws GantryError as `load`. */
+  async reload(cut: Cut): Promise<void> {
+    if (this.#work === undefined) return;
+    const { state, saving } = this.#work;
+    await this.stop();
+    await saving.close(() => {});
+    this.release();
+    await this.load(cut);
+    if (state.follows) this.follow();
+    else this.start();
+  }
+
+  #run({ state, queue, slotDelivery }: Work): void {
+    slotDelivery.forgetRest();
+    this.#drainFor = -1;
     state.running = true;
     this.#startAt = state.clock.now() + state.config.disappearTimeAfterStart;
     this.#beatTimer = state.clock.every(state.config.timerFlushIntervalMs, () => this.#beat());
@@ -213,6 +284,8 @@ export class TimerMessageService implements RetentionFloor {
     this.#work.queue.stop();
     this.#beatTimer?.cancel();
     this.#wakeTimer?.cancel();
+    this.#wakeTimer = undefined;
+    this.#wakeMs = Number.POSITIVE_INFINITY;
     await this.#slotDone;
   }
 
@@ -283,7 +356,8 @@ export class TimerMessageService implements RetentionFloor {
     const work = this.#work;
     if (work === undefined) return;
     const { state } = work;
-    if (!state.running || state.slotMs >= 0 || state.config.timerStopDequeue || state.catchingUp) return;
+    if (!state.running || state.follows || state.slotMs >= 0 || state.config.timerStopDequeue || state.catchingUp)
+      return;
     if (state.clock.now() < this.#startAt) {
       this.#sleepUntil(state, this.#startAt);
       return;

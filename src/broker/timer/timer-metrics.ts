@@ -69,9 +69,10 @@ export class TimerMetrics extends ConfigManager {
     return [toJson(document)];
   }
 
-  protected override decode(json: JsonObject): void {
+  protected override decode(json: JsonObject, alone = false): void {
     const counts = json['timingCount'];
     const version = readDataVersion(json);
+    if (alone) this.#counts.clear();
     if (counts !== null && typeof counts === 'object' && !Array.isArray(counts)) {
       for (const [topic, value] of Object.entries(counts)) {
         const metric = value as Partial<Metric> | null;

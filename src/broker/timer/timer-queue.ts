@@ -34,9 +34,9 @@ export class TimerQueue {
   readonly #delivery: TimerDelivery;
   readonly #wake: () => void;
   readonly #result = new GetResult();
-  /** Messages before this offset were read before the last restart, and delivered if their slot is before `#handledMs`. */
-  readonly #knownOffset: number;
-  readonly #handledMs: number;
+  /** Messages before this offset were read before the last restart or by the master, and delivered if their slot is before `#handledMs`. */
+  #knownOffset: number;
+  #handledMs: number;
   /**
    * After a loss of timer files: messages due beyond the wheel's range, by UNIQ_KEY. They wait here until it is known whether
    * they were already stored for another round.
@@ -84,8 +84,15 @@ export class TimerQueue {
     if (this.#state.running && this.#timer === undefined && !this.#looking) this.#lookSoon(ms);
   }
 
+  /** Takes another broker's progress: it has read the messages before `offset`, and delivered those due before `readMs`. */
+  adopt(offset: number, readMs: number): void {
+    this.#knownOffset = offset;
+    this.#handledMs = readMs;
+  }
+
   stop(): void {
     this.#timer?.cancel();
+    this.#timer = undefined;
   }
 
   #lookSoon(ms: number): void {
@@ -103,6 +110,7 @@ export class TimerQueue {
       state.catchUpTo = 0;
       return this.#wake();
     }
+    if (state.follows && state.queueOffset >= this.#knownOffset) return this.#caughtUp();
     this.#looking = true;
     try {
       this.#step();
@@ -131,7 +139,7 @@ export class TimerQueue {
       topic: TIMER_TOPIC,
       queueId: 0,
       offset: state.queueOffset,
-      maxMessages: LOOK_MESSAGES,
+      maxMessages: state.follows ? Math.min(LOOK_MESSAGES, this.#knownOffset - state.queueOffset) : LOOK_MESSAGES,
       maxBytes: LOOK_BYTES,
       filter: MATCH_ALL,
     };
@@ -220,6 +228,7 @@ export class TimerQueue {
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
       // Its slot is being delivered, so the message goes into the next one.
       this.#slots.link(message, slotMs + state.precisionMs);
+      state.noteMove(slotMs + state.precisionMs);
       return true;
     }
     if (this.#slots.isOccupied(slotMs)) {
@@ -252,7 +261,7 @@ export class TimerQueue {
       this.#lateEnds = [];
       for (let k = 0; k < again.length; ) {
         await this.#state.pause(RETRY_MS);
-        if (!this.#state.running) return false;
+        if (!this.#state.running || this.#state.follows) return false;
         while (k < again.length && this.#deliverLate(this.#opened(again[k]!))) k++;
       }
     }

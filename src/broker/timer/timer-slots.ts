@@ -39,6 +39,8 @@ export class TimerSlots {
     const { writeMs, precisionMs } = this.#state;
     const onTheWay = rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
     this.#rolls = onTheWay >= 0;
+    // A slave drops each slot that its master has passed. So its own slot must not come before the master's.
+    if (this.#rolls && this.#state.follows) return writeMs + this.windowMs;
     // The limit matters after a long downtime, since a unit stores its delay in 32 bits.
     return this.#rolls ? onTheWay : Math.max(dueMs, writeMs - MOST_LATE_MS);
   }
@@ -58,7 +60,7 @@ export class TimerSlots {
     const magic = TimerMagic.DEFAULT | (this.#rolls ? TimerMagic.ROLL : 0) | (isOrder ? TimerMagic.DELETE : 0);
     const count = isOrder ? -1 : 1;
     this.#append(slotMs, magic, physicalOffset, storeSize, realTopic.hash, count);
-    metrics.add(realTopic.name, count);
+    if (!this.#state.follows) metrics.add(realTopic.name, count);
     figures.enqueued++;
     this.#wakeBy(slotMs + precisionMs);
   }
@@ -72,6 +74,7 @@ export class TimerSlots {
       'read',
       `timer: the message at ${due.offsets[i]} of the log cannot be read now (${reason}); it waits`,
     );
+    state.noteMove(slotMs);
     this.#append(slotMs, due.magics[i]!, due.offsets[i]!, due.sizes[i]!, 0, 1);
   }
 

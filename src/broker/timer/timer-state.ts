@@ -5,6 +5,7 @@ import type { StoredMessage } from '../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConfigEnvironment } from '../config-manager.ts';
+import type { MessageSink } from '../own-log.ts';
 import type { TimerFigures } from './timer-figures.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
 
@@ -29,6 +30,12 @@ export class TimerState {
   readonly wheel: TimerWheel;
   readonly log: TimerLog;
   readonly checkpoint: RecoveredTimer['checkpoint'];
+  /** Where due messages are stored. */
+  readonly sink: MessageSink;
+  /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
+  follows = false;
+  /** Messages of the slot `fromMs` and later ones were moved to other slots, the last of which is `toMs`. */
+  #moved = { fromMs: 0, toMs: -1 };
   /** Whether messages are read and delivered. */
   running = false;
   /** Whether there is something to save. */
@@ -47,7 +54,7 @@ export class TimerState {
   constructor(
     { clock, logger }: ConfigEnvironment,
     { config, store, storeHost }: TimerParts,
-    { metrics, figures }: { metrics: TimerMetrics; figures: TimerFigures },
+    { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: MessageSink },
     recovered: RecoveredTimer,
     queueMax: number,
   ) {
@@ -59,6 +66,7 @@ export class TimerState {
     this.seldom = new SeldomWarning(clock, logger);
     this.metrics = metrics;
     this.figures = figures;
+    this.sink = log;
     this.wheel = recovered.wheel;
     this.log = recovered.log;
     this.checkpoint = recovered.checkpoint;
@@ -86,10 +94,22 @@ export class TimerState {
     return Math.floor(timeMs / this.precisionMs) * this.precisionMs;
   }
 
+  /** Notes that a message of the slot in progress is delivered with the slot `toMs` instead. */
+  noteMove(toMs: number): void {
+    if (this.checkpoint.lastReadTimeMs > this.#moved.toMs) this.#moved.fromMs = this.slotMs;
+    this.#moved.toMs = Math.max(this.#moved.toMs, toMs);
+  }
+
+  /** All messages that were due before this time are delivered. A slave knows only due times, and nothing of moves. */
+  get deliveredMs(): number {
+    const { lastReadTimeMs } = this.checkpoint;
+    return lastReadTimeMs > this.#moved.toMs ? lastReadTimeMs : Math.min(lastReadTimeMs, this.#moved.fromMs);
+  }
+
   /** Moves past empty slots. */
   advance(): void {
     this.writeMs = Math.max(this.writeMs, this.tick(this.clock.now()));
-    if (this.slotMs >= 0 || this.catchingUp) return;
+    if (this.slotMs >= 0 || this.catchingUp || this.follows) return;
     const next = this.wheel.next(this.readMs, this.writeMs);
     this.readMs = next < 0 ? Math.max(this.readMs, this.writeMs) : next;
   }

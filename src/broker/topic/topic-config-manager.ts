@@ -254,9 +254,14 @@ export class TopicConfigManager extends ConfigManager {
     return { dataVersion: this.dataVersion.fields(), topicConfigTable: PrettyTable.of(topics, topicFields) };
   }
 
-  protected override decode(json: JsonObject): void {
+  protected override decode(json: JsonObject, alone = false): void {
     const loaded = readTable(json, 'topicConfigTable', readTopicConfig);
     const version = readDataVersion(json);
+    if (alone) {
+      const kept = new Set(loaded.map(([name]) => name));
+      for (const name of this.#table.keys())
+        if (!kept.has(name) && !this.systemTopics.isSystem(name)) this.delete(name);
+    }
     for (const [name, topic] of loaded) this.#table.set(name, topic);
     if (version !== undefined) this.dataVersion.assign(version);
     this.version++;

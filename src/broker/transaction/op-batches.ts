@@ -92,6 +92,17 @@ export class OpBatches {
     return true;
   }
 
+  start(): void {
+    this.forget();
+    this.#stopped = false;
+  }
+
+  /** Drops the collected ends. After a cut of the log, their offsets may be those of other half messages. */
+  forget(): void {
+    this.#queues.clear();
+    this.ends.clear();
+  }
+
   /** Stops the timer. Ends that are added later are not written by themselves. */
   stop(): void {
     this.#stopped = true;

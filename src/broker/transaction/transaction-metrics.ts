@@ -58,6 +58,10 @@ export class TransactionMetrics extends ConfigManager {
     this.#saveLater();
   }
 
+  start(): void {
+    this.#stopped = false;
+  }
+
   /** Stops the timer; only `persistLast` saves from now on. */
   stop(): void {
     this.#stopped = true;

@@ -105,6 +105,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   start(): void {
     this.#running = true;
     this.#queues.clear();
+    this.ops.start();
+    this.metrics.start();
     const queues = this.#parts.topics.select(TRANS_HALF_TOPIC)?.readQueueNums ?? 1;
     for (let queueId = 0; queueId < Math.max(1, queues); queueId++) this.queue(queueId);
     this.wake();
@@ -122,6 +124,13 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.ops.flush();
     this.ops.stop();
     this.metrics.stop();
+  }
+
+  /** Drops the working state after `stop`. Ends that were not written are asked about again by the next master. */
+  forget(): void {
+    this.#queues.clear();
+    this.#pending = undefined;
+    this.ops.forget();
   }
 
   /** Commits the exact positions, if everything is on disk. Called after the store has closed: its last sync may have failed. */

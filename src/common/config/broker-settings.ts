@@ -1,9 +1,9 @@
 // RocketMQ: BrokerConfig. Every key of 5.5.0, in the order in which an operator meets them.
 
-import { IF_ALONE, IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
+import { IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
 import { SENDS_AND_PULLS } from './broker-client-settings.ts';
 import { POP } from './broker-pop-settings.ts';
-import { honoured, later, moot, must, mustBeEmpty, mustBeOff, type SettingTable } from './setting.ts';
+import { honoured, later, moot, must, mustBeEmpty, type SettingTable } from './setting.ts';
 
 export const BROKER_SETTINGS: SettingTable = {
   part: 'broker',
@@ -34,7 +34,7 @@ export const BROKER_SETTINGS: SettingTable = {
       'long',
       0,
       '',
-      'Number of this broker among the brokers with the same name. 0 means master. Gantry always runs as a master and uses 0.',
+      'Number of this broker among the brokers with the same name: 0 for the master, 1 or more for a slave. A controller chooses the number itself.',
       { min: -1, important: true },
     ),
     honoured(
@@ -45,7 +45,7 @@ export const BROKER_SETTINGS: SettingTable = {
       'Address that clients connect to: an IP address or a host name that this machine can resolve. Without a value the start chooses an address and prints the reason. Set it if clients reach this machine by another address, as behind NAT or in a container.',
       { important: true },
     ),
-    later('brokerIP2', 'text', null, '', 'Address that replicas connect to.'),
+    honoured('brokerIP2', 'text', null, '', 'Address that slaves connect to. Without a value it is brokerIP1.'),
     honoured(
       'namesrvAddr',
       'text',
@@ -143,7 +143,7 @@ export const BROKER_SETTINGS: SettingTable = {
       'Send the full registration every time. With false the broker first asks whether the name server already has the current topics, and sends them only if not.',
     ),
     later('compressedRegister', 'bool', false, '', 'Whether registrations are compressed.'),
-    later(
+    honoured(
       'compatibleWithOldNameSrv',
       'bool',
       true,
@@ -157,26 +157,22 @@ export const BROKER_SETTINGS: SettingTable = {
       'ms',
       'Time between two looks for changed addresses of the name servers.',
     ),
-    later(
+    honoured(
       'brokerHeartbeatInterval',
       'int',
       1000,
       'ms',
-      'Time between two heartbeats from the broker to the name servers.',
+      'Time between two heartbeats to the controllers, and with enableSlaveActingMaster to the name servers.',
+      { min: 1 },
     ),
-    later(
-      'sendHeartbeatTimeoutMillis',
-      'int',
-      1000,
-      'ms',
-      'How long a heartbeat to a name server waits for its answer.',
-    ),
-    later(
+    moot('sendHeartbeatTimeoutMillis', 'int', 1000, 'ms', 'How long a heartbeat may wait for a thread in RocketMQ.'),
+    honoured(
       'brokerNotActiveTimeoutMillis',
       'long',
       10_000,
       'ms',
       'How long a name server keeps a broker that sends no heartbeats.',
+      { min: 1 },
     ),
     honoured(
       'enableSingleTopicRegister',
@@ -209,7 +205,7 @@ export const BROKER_SETTINGS: SettingTable = {
       'Number of topics in one part when enableSplitMetadata is on.',
       { min: 1, live: true },
     ),
-    later(
+    honoured(
       'skipPreOnline',
       'bool',
       false,
@@ -379,42 +375,44 @@ export const BROKER_SETTINGS: SettingTable = {
     ...SENDS_AND_PULLS,
 
     // Roles of several brokers.
-    later(
+    honoured(
       'enableControllerMode',
       'bool',
       false,
       '',
       'Whether a controller chooses the master among the brokers with the same name.',
-      mustBeOff('Gantry cannot take part in the election of a master yet', IF_ALONE),
     ),
-    later('controllerAddr', 'text', '', '', 'Addresses of the controllers.'),
-    later(
+    honoured('controllerAddr', 'text', '', '', 'Addresses of the controllers, separated by semicolons.'),
+    honoured(
       'fetchControllerAddrByDnsLookup',
       'bool',
       false,
       '',
       'Whether controllerAddr is one host name that stands for the addresses of all controllers.',
     ),
-    later(
+    honoured(
       'controllerHeartBeatTimeoutMills',
       'long',
       10_000,
       'ms',
       'How long a controller keeps a broker that sends no heartbeats.',
+      { min: 1 },
     ),
-    later(
+    honoured(
       'syncBrokerMetadataPeriod',
       'long',
       5000,
       'ms',
       'Time between two requests in which the broker asks the controller for its role.',
+      { min: 1 },
     ),
-    later(
+    honoured(
       'syncControllerMetadataPeriod',
       'long',
       10_000,
       'ms',
       'Time between two requests in which the broker asks which controller is the leader.',
+      { min: 1 },
     ),
     later(
       'checkSyncStateSetPeriod',
@@ -423,34 +421,42 @@ export const BROKER_SETTINGS: SettingTable = {
       'ms',
       'Time between two checks in which the master looks which replicas are up to date.',
     ),
-    later(
+    honoured(
       'brokerElectionPriority',
       'int',
       2_147_483_647,
       '',
       'Rank of this broker when a controller chooses a master. The broker with the smallest number comes first.',
     ),
-    later(
+    honoured(
       'enableSlaveActingMaster',
       'bool',
       false,
       '',
       'Whether a slave does some work of its master while the master is away.',
-      mustBeOff('Gantry has no replicas yet, and no slave could stand in for this master', IF_ALONE),
     ),
-    later(
+    honoured(
+      'gantrySlaveSyncInterval',
+      'int',
+      3000,
+      'ms',
+      'Time between two copies of topics, groups and offsets from the master. After a failover, consumers may get the messages of this time again.',
+      { min: 10, live: true },
+    ),
+    honoured(
       'enableRemoteEscape',
       'bool',
       false,
       '',
       'Whether a slave that stands in for its master writes messages to other brokers.',
     ),
-    later(
+    honoured(
       'syncBrokerMemberGroupPeriod',
       'int',
       1000,
       'ms',
       'Time between two requests in which the broker asks who belongs to its group.',
+      { min: 1 },
     ),
     honoured(
       'forwardTimeout',

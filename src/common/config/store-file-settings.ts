@@ -46,7 +46,7 @@ export const STORE_FILES: readonly Setting[] = [
     'File in which a broker with a controller notes when which master began.',
     { important: true },
   ),
-  later(
+  honoured(
     'storePathBrokerIdentity',
     'text',
     null,
@@ -98,15 +98,8 @@ export const STORE_FILES: readonly Setting[] = [
     ['ASYNC_MASTER', 'SYNC_MASTER', 'SLAVE'],
     'ASYNC_MASTER',
     '',
-    'Role of this broker. ASYNC_MASTER and SYNC_MASTER do the same here, because replicas are not supported yet.',
-    {
-      important: true,
-      ...must(
-        (value) => value !== 'SLAVE',
-        'Gantry cannot copy the messages of a master yet',
-        'keep RocketMQ for this slave, or use ASYNC_MASTER with a brokerName and an empty store of its own',
-      ),
-    },
+    'Role of this broker. A SLAVE copies the master of the same brokerName. A SYNC_MASTER answers a send when inSyncReplicas brokers have it; an ASYNC_MASTER waits for no slave. Naming a role opens haListenPort.',
+    { important: true },
   ),
   honoured(
     'flushIntervalCommitLog',

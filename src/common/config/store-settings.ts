@@ -63,7 +63,7 @@ export const STORE_SETTINGS: SettingTable = {
       'Most data per second that a master sends to its replicas if haFlowControlEnable is on.',
     ),
     later('slaveTimeout', 'int', 3000, 'ms', 'How long a send waits until replicas have the message.'),
-    later(
+    honoured(
       'totalReplicas',
       'int',
       1,
@@ -112,7 +112,13 @@ export const STORE_SETTINGS: SettingTable = {
         important: true,
       },
     ),
-    later('offsetCheckInSlave', 'bool', false, '', 'Whether a slave checks the offsets that consumers ask for.'),
+    honoured(
+      'offsetCheckInSlave',
+      'bool',
+      false,
+      '',
+      'Whether a slave moves a consumer whose offset lies outside its queue. With false it sends the consumer to the master.',
+    ),
     later(
       'syncMasterFlushOffsetWhenStartup',
       'bool',

@@ -99,6 +99,12 @@ export class PopReviveService implements RetentionFloor {
     const { flushed, wrote } = this.#state.parts.store.watermarks;
     this.#commitPending();
     if (flushed >= wrote) this.#commit(this.#queues.map((queue) => queue.position));
+    this.forget();
+  }
+
+  /** Drops the working state after `stop`. */
+  forget(): void {
+    this.#frontier.reset();
     this.#pending = undefined;
     this.#queues = [];
   }

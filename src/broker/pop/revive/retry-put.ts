@@ -157,7 +157,7 @@ export class RetryPut {
     request.properties = Buffer.from(properties, 'utf8');
     request.propertiesEnd = request.properties.length;
     const result = this.#result;
-    parts.store.put(request, result);
+    parts.checkPoints.log.put(request, result);
     switch (result.status) {
       case PutMessageStatus.PUT_OK:
         return result.wroteOffset + result.wroteBytes;

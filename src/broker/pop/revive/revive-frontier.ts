@@ -27,6 +27,11 @@ export class ReviveFrontier {
     this.#parts = parts;
   }
 
+  reset(): void {
+    this.storedMs = 0;
+    this.#mark = undefined;
+  }
+
   /** Checks how far the timer is, and sets a new mark if none is pending. */
   look(): void {
     const { clock, timer } = this.#parts;

@@ -4,6 +4,7 @@
 import type { Clock, Logger } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
+import type { NameServers } from '../../name-servers.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../../subscription/subscription-group-manager.ts';
 import type { TimerMessageService } from '../../timer/timer-message-service.ts';
@@ -21,6 +22,7 @@ export interface ReviveParts {
   readonly timer: TimerMessageService;
   readonly storeHost: Uint8Array;
   readonly checkPoints: RevivePut;
+  readonly reach: NameServers;
 }
 
 /** RocketMQ: the counters of PopMetricsManager. */

@@ -27,6 +27,7 @@ import { GetMessageStatus, GetResult, getStatusName, PutMessageStatus } from '..
 import { repeated } from '../../store-reads.ts';
 import { MessageAt } from './message-at.ts';
 import { OpenCheckPoints, type OpenEntry, type OpenPoint } from './open-check-points.ts';
+import { remoteMessage } from './remote-message.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
@@ -277,9 +278,16 @@ export class ReviveQueue {
     return true;
   }
 
+  /** Without enableSlaveActingMaster, another name is an earlier name of this broker. */
+  #isForeign(ck: PopCheckPoint): boolean {
+    const { config } = this.#state.parts;
+    return config.enableSlaveActingMaster && ck.brokerName !== config.brokerName;
+  }
+
   /** Returns why a check point is no longer valid, or undefined. */
   #isDropped({ ck, physicalOffset }: OpenPoint): string | undefined {
     const { config, groups, store, topics } = this.#state.parts;
+    if (this.#isForeign(ck)) return undefined;
     const normal = normalTopicOf(ck.topic, ck.group);
     if (!topics.has(normal)) return `topic ${normal} is deleted`;
     if (config.popReviveSkipIfGroupAbsent && !groups.has(ck.group)) return 'the group is deleted';
@@ -333,7 +341,9 @@ export class ReviveQueue {
     let message: Awaited<ReturnType<MessageAt['read']>>;
     let isDone = false;
     try {
-      message = await this.#at.read(ck.topic, ck.queueId, offset);
+      message = await (this.#isForeign(ck)
+        ? remoteMessage(parts.reach, ck, offset)
+        : this.#at.read(ck.topic, ck.queueId, offset));
       isDone = message !== undefined && (await this.#put.isDone(ck, message));
     } catch (error) {
       seldom.warn('read', `revive: ${nameOf(ck, [offset])} cannot be read (${errorText(error)}); it is tried again`);
@@ -373,17 +383,17 @@ export class ReviveQueue {
 
   /** Waits until all copies are written. Those that were lost are stored again in a later round. */
   async #settle(puts: readonly Put[]): Promise<void> {
-    const { store } = this.#state.parts;
+    const { log } = this.#state.parts.checkPoints;
     const { counts, seldom } = this.#state;
     const end = puts.reduce((most, put) => Math.max(most, put.end), 0);
     let written = end;
     if (end > 0) {
       const [status, reason] = await new Promise<[PutMessageStatus, string]>((resolve) =>
-        store.whenDurable(end, false, (...outcome) => resolve(outcome)),
+        log.whenDurable(end, false, (...outcome) => resolve(outcome)),
       );
       if (status !== PutMessageStatus.PUT_OK) {
         seldom.warn('lost', `revived messages are not written and are put again: ${reason}`);
-        written = store.watermarks.committed;
+        written = log.watermarks.committed;
       }
     }
     for (const { point, messages, end: at, revived } of puts) {

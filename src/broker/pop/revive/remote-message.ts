@@ -1,0 +1,41 @@
+// A slave that acts as master sends the check points of its pops to other brokers. The messages stay where they are, so
+// those brokers fetch them from there. RocketMQ: EscapeBridge#getMessageFromRemoteAsync.
+
+import { GantryError } from '../../../common/index.ts';
+import { decodeMessages, type PopCheckPoint, type StoredMessage } from '../../../message/index.ts';
+import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { brokerAddresses, type NameServers, refused, topicRoute } from '../../name-servers.ts';
+
+const TIMEOUT_MS = 3000;
+/** The pull carries its own subscription. */
+const WITH_SUBSCRIPTION = 4;
+/** A group that every broker has. */
+const GROUP = 'TOOLS_CONSUMER';
+
+/** Returns undefined if the message no longer exists. @throws GantryError if its broker can't tell that now. */
+export async function remoteMessage(
+  reach: NameServers,
+  { brokerName = '', topic, queueId }: PopCheckPoint,
+  queueOffset: number,
+): Promise<StoredMessage | undefined> {
+  const [address] = brokerAddresses((await topicRoute(reach, topic)) ?? {}, brokerName).values();
+  if (address === undefined) throw new GantryError('RESPONSE', `no broker of ${brokerName} has the topic ${topic}`);
+  const header = {
+    consumerGroup: GROUP,
+    topic,
+    queueId,
+    queueOffset,
+    maxMsgNums: 1,
+    sysFlag: WITH_SUBSCRIPTION,
+    commitOffset: 0,
+    suspendTimeoutMillis: 0,
+    subscription: '*',
+    subVersion: 0,
+    expressionType: 'TAG',
+    bname: brokerName,
+  };
+  const response = await reach.invoke(address, RequestCode.PULL_MESSAGE, header, null, TIMEOUT_MS);
+  if (response.code === ResponseCode.PULL_OFFSET_MOVED) return undefined;
+  if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${address}: `);
+  return decodeMessages(response.body).find((message) => message.queueOffset === queueOffset);
+}

@@ -1,0 +1,84 @@
+// The id that a controller has given this store, in the file brokerIdentity (docs/formats/broker-identity.md). The wish
+// for an id is saved before it is sent, so that a crash in between neither loses an id nor takes a second one.
+
+import { dirname } from 'node:path';
+import { GantryError } from '../../common/index.ts';
+import { makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { refused } from '../name-servers.ts';
+import type { ControllerClient } from './controller-client.ts';
+
+type Parts = Pick<BrokerContext, 'config' | 'fs' | 'peerClock' | 'store' | 'brokerAddress'>;
+
+interface Claim {
+  readonly id: number;
+  readonly checkCode: string;
+}
+
+export class BrokerIdentityFile {
+  readonly #parts: Parts;
+  readonly #path: string;
+  readonly #wishPath: string;
+  #id: number | undefined;
+  #wish: Claim | undefined;
+
+  /** @throws GantryError CONFIG_FILE if a file is damaged or names another group. */
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#path = parts.config.storePathBrokerIdentity || `${parts.store.config.storePathRootDir}/brokerIdentity`;
+    this.#wishPath = `${this.#path}-temp`;
+    this.#id = this.#read(this.#path)?.id;
+    if (this.#id === undefined) this.#wish = this.#read(this.#wishPath);
+  }
+
+  /** The saved id, or a new one. @throws GantryError if the controller gives none now; try again then. */
+  async obtain(controller: Pick<ControllerClient, 'ask' | 'invoke'>): Promise<number> {
+    if (this.#id !== undefined) return this.#id;
+    const { brokerAddress, peerClock } = this.#parts;
+    if (this.#wish === undefined) {
+      const id = Number((await controller.ask(RequestCode.CONTROLLER_GET_NEXT_BROKER_ID)).ext['nextBrokerId']);
+      if (!Number.isSafeInteger(id) || id < 1) throw new GantryError('RESPONSE', 'it names no valid nextBrokerId');
+      const checkCode = `${brokerAddress};${peerClock.now()}`;
+      this.#write(this.#wishPath, `${id}#${checkCode}`);
+      this.#wish = { id, checkCode };
+    }
+    const { id, checkCode } = this.#wish;
+    const header = { appliedBrokerId: id, registerCheckCode: checkCode };
+    const response = await controller.invoke(RequestCode.CONTROLLER_APPLY_BROKER_ID, header);
+    if (response.code === ResponseCode.CONTROLLER_BROKER_ID_INVALID) this.#dropWish();
+    if (response.code !== ResponseCode.SUCCESS) throw refused(response, `the id ${id} is refused: `);
+    this.#write(this.#path, String(id));
+    this.#id = id;
+    this.#dropWish();
+    return id;
+  }
+
+  get #group(): string {
+    return `${this.#parts.config.brokerClusterName}#${this.#parts.config.brokerName}`;
+  }
+
+  #read(path: string): Claim | undefined {
+    const text = Buffer.from(readWhole(this.#parts.fs, path) ?? [])
+      .toString()
+      .trim();
+    if (text === '') return undefined;
+    const [, group, id, checkCode = ''] = /^([^#]+#[^#]+)#([1-9]\d{0,14})(?:#(.+))?$/.exec(text) ?? [];
+    if (group === this.#group) return { id: Number(id), checkCode };
+    throw new GantryError(
+      'CONFIG_FILE',
+      `${path} holds ${JSON.stringify(text.slice(0, 100))}, and ${this.#group}#ID is expected: ` +
+        'correct brokerClusterName and brokerName, or remove the file to join as a new replica',
+    );
+  }
+
+  #write(path: string, rest: string): void {
+    makeDirectoryDurably(this.#parts.fs, dirname(path));
+    saveDurably(this.#parts.fs, path, `${this.#group}#${rest}`);
+  }
+
+  #dropWish(): void {
+    this.#wish = undefined;
+    if (this.#parts.fs.stat(this.#wishPath) !== undefined) this.#parts.fs.remove(this.#wishPath);
+  }
+}

@@ -1,0 +1,51 @@
+// A slave that acts as master can't end transactions. It hands each open half message to another broker, which then
+// asks the producer.
+
+import type { StoredMessage } from '../../message/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { messagesOf, selectLater } from '../store-reads.ts';
+import { TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
+import { originOf, TRANS_GROUP } from '../transaction/half-message.ts';
+import { offsetsIn } from '../transaction/op-batches.ts';
+import type { EscapeSender } from './escape-sender.ts';
+import { Rounds } from './rounds.ts';
+
+type Parts = Pick<BrokerContext, 'peerClock' | 'logger' | 'store' | 'offsets'>;
+
+/** Brokers store all half messages in this queue. */
+const QUEUE_ID = 0;
+const RUN_MESSAGES = 32;
+const RUN_BYTES = 1024 * 1024;
+const RETRY_MS = 3000;
+
+/** Works until all are handed over, or the result is stopped. */
+export function escapeHalves(parts: Parts, sender: EscapeSender): Rounds {
+  const { logger, offsets, peerClock: clock } = parts;
+  const work = async (): Promise<void> => {
+    const ended = new Set<number>();
+    for await (const record of unread(parts, TRANS_OP_HALF_TOPIC)) {
+      for (const offset of offsetsIn(record.body) ?? []) ended.add(offset);
+    }
+    for await (const half of unread(parts, TRANS_HALF_TOPIC)) {
+      if (rounds.stopped) return;
+      if (originOf(half) === undefined) logger.error(`half message ${half.messageId} names no producer: set aside`);
+      else if (!ended.has(half.queueOffset)) await sender.send(half);
+      if (!rounds.stopped) offsets.commit('escape', TRANS_GROUP, TRANS_HALF_TOPIC, QUEUE_ID, half.queueOffset + 1);
+    }
+    rounds.stop();
+  };
+  const failure = 'an open transaction cannot be handed to another broker';
+  const rounds = new Rounds({ clock, logger, failure, work, pauseMs: () => RETRY_MS });
+  void rounds.run();
+  return rounds;
+}
+
+async function* unread({ offsets, peerClock, store }: Parts, topic: string): AsyncGenerator<StoredMessage> {
+  for (let offset = Math.max(0, offsets.query(TRANS_GROUP, topic, QUEUE_ID)); ; ) {
+    const result = await selectLater(store, topic, QUEUE_ID, offset, RUN_MESSAGES, RUN_BYTES);
+    yield* await messagesOf(store, result);
+    if (result.nextBeginOffset <= offset) return;
+    offset = result.nextBeginOffset;
+    await new Promise<void>((resolve) => peerClock.soon(resolve));
+  }
+}

@@ -1,0 +1,130 @@
+// Sends a message of a slave that acts as master to the master of another group. RocketMQ: EscapeBridge.
+
+import { GantryError, type JsonObject, javaStringHash } from '../../common/index.ts';
+import { normalTopicOf, PropertyName, propertiesTextInJavaOrder, reviveTopic, SysFlag } from '../../message/index.ts';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import type { InternalMessage } from '../internal-put.ts';
+import { readInteger, readList, readText } from '../json-fields.ts';
+import { brokerAddresses, refused, topicRoute } from '../name-servers.ts';
+import { timerPrecision } from '../timer/timer-put.ts';
+import { isWriteable } from '../topic/topic-config.ts';
+import * as names from '../topic/topic-names.ts';
+
+export type EscapeParts = Pick<BrokerContext, 'config' | 'peerClock' | 'reach'>;
+
+export type EscapedMessage = Pick<
+  InternalMessage,
+  'topic' | 'flag' | 'sysFlag' | 'bornTimestamp' | 'reconsumeTimes' | 'body'
+> & { readonly properties: ReadonlyMap<string, string> };
+
+interface Target {
+  readonly brokerName: string;
+  readonly address: string;
+  readonly queues: number;
+}
+
+const SEND_TIMEOUT_MS = 3000;
+const ROUTE_KEPT_MS = 1000;
+const STORED: readonly number[] = [
+  ResponseCode.SUCCESS,
+  ResponseCode.FLUSH_DISK_TIMEOUT,
+  ResponseCode.FLUSH_SLAVE_TIMEOUT,
+  ResponseCode.SLAVE_NOT_AVAILABLE,
+];
+
+export class EscapeSender {
+  readonly #parts: EscapeParts;
+  readonly #routes = new Map<string, Promise<Target[]>>();
+  #routesUntil = 0;
+  #turn = 0;
+
+  constructor(parts: EscapeParts) {
+    this.#parts = parts;
+  }
+
+  /** Resolves when another broker has stored the message. @throws GantryError RESPONSE, REMOTING_... */
+  async send(stored: EscapedMessage): Promise<void> {
+    const { config, reach } = this.#parts;
+    const { topic, flag, sysFlag, bornTimestamp, reconsumeTimes, body, properties } = this.#asSent(stored);
+    const targets = await this.#targets(topic, properties.get(PropertyName.ORIGIN_GROUP));
+    if (targets.length === 0) throw new GantryError('RESPONSE', `no other master has the topic ${topic}`);
+    // A check point and its acknowledgements must meet in one queue.
+    const isPopRecord = topic === reviveTopic(config.brokerClusterName);
+    const turn = isPopRecord ? javaStringHash(config.brokerName) >>> 0 : this.#turn++;
+    const { address, brokerName, queues } = targets[turn % targets.length]!;
+    const header = {
+      producerGroup:
+        properties.get(PropertyName.PGROUP) ?? `InnerProducerGroup_${config.brokerName}_${config.brokerId}`,
+      topic,
+      defaultTopic: names.AUTO_CREATE_TOPIC_KEY_TOPIC,
+      defaultTopicQueueNums: queues,
+      queueId: Math.floor(turn / targets.length) % queues,
+      sysFlag,
+      bornTimestamp,
+      flag,
+      properties: propertiesTextInJavaOrder(properties),
+      reconsumeTimes,
+      // Moving a message is no reason to make it a dead letter.
+      maxReconsumeTimes: reconsumeTimes + 1,
+      bname: brokerName,
+    };
+    const response = await reach.invoke(address, RequestCode.SEND_MESSAGE, header, body, SEND_TIMEOUT_MS);
+    if (!STORED.includes(response.code)) throw refused(response, `${brokerName} refuses a message of ${topic}: `);
+  }
+
+  /** Turns a message of a system topic back into what its producer has sent. */
+  #asSent(message: EscapedMessage): EscapedMessage {
+    const properties = new Map(message.properties);
+    let { topic, sysFlag } = message;
+    if (topic === names.TIMER_TOPIC) {
+      const slotEnd = Number(properties.get(PropertyName.TIMER_OUT_MS)) + timerPrecision(this.#parts.config);
+      properties.set(PropertyName.TIMER_DELIVER_MS, String(slotEnd));
+      properties.delete(PropertyName.TIMER_OUT_MS);
+      properties.delete(PropertyName.TIMER_DELAY_MS);
+      properties.delete(PropertyName.TIMER_DELAY_SEC);
+    }
+    if (topic === names.TRANS_HALF_TOPIC) {
+      sysFlag |= SysFlag.TRANSACTION_PREPARED;
+      properties.set(PropertyName.TRAN_MSG, 'true');
+      properties.delete(PropertyName.TRAN_PREPARED_QUEUE_OFFSET);
+    } else properties.delete(PropertyName.TRAN_MSG);
+    if (topic === names.TIMER_TOPIC || topic === names.TRANS_HALF_TOPIC) {
+      topic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
+    }
+    properties.delete(PropertyName.DELAY);
+    properties.delete(PropertyName.CRC32);
+    return { ...message, topic, sysFlag, properties };
+  }
+
+  /** A broker creates a retry topic with the first send. So the retries of a pop can go wherever their own topic is. */
+  async #targets(topic: string, group: string | undefined): Promise<Target[]> {
+    const targets = await this.#route(topic);
+    if (targets.length > 0 || group === undefined || !topic.startsWith(names.RETRY_GROUP_TOPIC_PREFIX)) return targets;
+    return (await this.#route(normalTopicOf(topic, group))).map((target) => ({ ...target, queues: 1 }));
+  }
+
+  #route(topic: string): Promise<Target[]> {
+    const { config, peerClock, reach } = this.#parts;
+    if (peerClock.monotonic() >= this.#routesUntil) {
+      this.#routes.clear();
+      this.#routesUntil = peerClock.monotonic() + ROUTE_KEPT_MS;
+    }
+    const targets =
+      this.#routes.get(topic) ?? topicRoute(reach, topic).then((route) => targetsOf(route ?? {}, config.brokerName));
+    this.#routes.set(topic, targets);
+    return targets;
+  }
+}
+
+function targetsOf(route: JsonObject, ownName: string): Target[] {
+  const targets: Target[] = [];
+  for (const data of (readList(route, 'queueDatas') ?? []) as JsonObject[]) {
+    const brokerName = readText(data, 'brokerName') ?? ownName;
+    const queues = readInteger(data, 'writeQueueNums') ?? 0;
+    const address = brokerAddresses(route, brokerName).get(0);
+    if (brokerName === ownName || address === undefined || queues <= 0) continue;
+    if (isWriteable(readInteger(data, 'perm') ?? 0)) targets.push({ brokerName, address, queues });
+  }
+  return targets.sort((a, b) => (a.brokerName < b.brokerName ? -1 : 1));
+}

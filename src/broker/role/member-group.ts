@@ -1,0 +1,159 @@
+// Watches which brokers of the group are registered. With enableSlaveActingMaster, the slave with the lowest id stands
+// in while the master is away. A broker that starts first talks to the others, and only then registers: a master takes
+// back the progress of its stand-in. RocketMQ: syncBrokerMemberGroup, BrokerPreOnlineService.
+
+import { GantryError, type Timer } from '../../common/index.ts';
+import { type AutoSwitchHAService, DefaultHAService } from '../../ha/index.ts';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { readObject, readStringMap } from '../json-fields.ts';
+import { askNameServers, brokerAddresses, type NameServers, topicRoute } from '../name-servers.ts';
+import type { NameServerRegistration } from '../register/name-server-registration.ts';
+import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import { PeerBroker } from './peer-broker.ts';
+import { MASTER_ID } from './role.ts';
+import { pause, Rounds } from './rounds.ts';
+
+type Parts = Pick<
+  BrokerContext,
+  'config' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'offsets' | 'schedule' | 'timer' | 'brokerAddress'
+>;
+
+/** The copying of the log; implemented by Replication. */
+interface Streams {
+  readonly ha: DefaultHAService | AutoSwitchHAService;
+  readonly haAddress: string | undefined;
+  follow(masterAddr: string, haAddress: string): Promise<void>;
+}
+
+const TIMEOUT_MS = 3000;
+/** Most ms to wait for a stream to connect, and ms between two looks. */
+const CONNECT_MS = 10_000;
+const LOOK_MS = 50;
+/** Ms that a slave waits for a master that has said it is back, before it stands in again. */
+const RETURN_MS = 20_000;
+
+export class MemberGroup {
+  readonly #parts: Parts;
+  readonly #registration: NameServerRegistration;
+  readonly #streams: Streams;
+  readonly #rounds: Rounds;
+  #heartbeats: Timer | undefined;
+  #expectedUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(parts: Parts, registration: NameServerRegistration, streams: Streams) {
+    const { config, logger, peerClock: clock, role } = parts;
+    this.#parts = parts;
+    this.#registration = registration;
+    this.#streams = streams;
+    this.#rounds = new Rounds({
+      clock,
+      logger,
+      failure: `cannot agree with the other brokers of ${config.brokerName}`,
+      work: () => this.#look(),
+      pauseMs: () => config.syncBrokerMemberGroupPeriod,
+    });
+    if (config.enableSlaveActingMaster && config.totalReplicas > 1 && !config.skipPreOnline) role.isolate();
+  }
+
+  start(): Promise<void> {
+    const { config, peerClock } = this.#parts;
+    this.#heartbeats = peerClock.every(config.brokerHeartbeatInterval, () => {
+      this.#registration.heartbeat(config.compatibleWithOldNameSrv);
+    });
+    return this.#rounds.run();
+  }
+
+  stop(): void {
+    this.#heartbeats?.cancel();
+    this.#rounds.stop();
+  }
+
+  register(registry: HandlerRegistry): void {
+    registry.register(RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE, (request) => {
+      if (this.#heartbeats !== undefined) void this.#rounds.run();
+      request.respond(ResponseCode.SUCCESS);
+    });
+  }
+
+  /** The master is about to fetch this slave's progress, so that must not move any more. */
+  expectMaster(): Promise<void> {
+    this.#expectedUntil = this.#parts.peerClock.monotonic() + RETURN_MS;
+    return this.#parts.role.act(false);
+  }
+
+  async #look(): Promise<void> {
+    const { brokerAddress, config, peerClock, role, store } = this.#parts;
+    const registered = await this.#members();
+    if (this.#rounds.stopped) return;
+    const others = new Map([...registered].filter(([id, at]) => id !== config.brokerId && at !== brokerAddress));
+    role.members = others;
+    if (!config.enableSlaveActingMaster) return;
+    const { ha } = this.#streams;
+    if (ha instanceof DefaultHAService) ha.aliveReplicas = others.size + 1;
+    if (!role.isOnline) return store.config.enableControllerMode ? undefined : this.#goOnline(others);
+    if (others.has(MASTER_ID)) this.#expectedUntil = Number.NEGATIVE_INFINITY;
+    // A name server that has just started may know nobody yet, or not the master whose log still arrives.
+    const isAway = registered.size > 0 && !role.hasMaster;
+    const isFirst = [...others.keys()].every((id) => id > config.brokerId);
+    await role.act(isAway && isFirst && peerClock.monotonic() >= this.#expectedUntil);
+  }
+
+  async #goOnline(others: ReadonlyMap<number, string>): Promise<void> {
+    const { config, reach, role, store } = this.#parts;
+    const master = others.get(MASTER_ID);
+    if (!role.isSlave) await this.#takeBack([...others.values()]);
+    else if (master !== undefined) {
+      const haAddress = await new PeerBroker(reach.invoke, master).haAddress();
+      if (haAddress === undefined) throw new GantryError('RESPONSE', `the master ${master} has no port for slaves`);
+      await this.#streams.follow(master, haAddress);
+      await this.#until(() => this.#streams.ha.isFollowing, `the log of ${haAddress} does not arrive`);
+    }
+    if (this.#rounds.stopped) return;
+    await role.become({ brokerRole: store.config.brokerRole, brokerId: config.brokerId, masterAddr: master });
+  }
+
+  async #takeBack(slaves: readonly string[]): Promise<void> {
+    const { brokerAddress: masterAddress, offsets, reach, schedule, store, timer } = this.#parts;
+    const { ha, haAddress: masterHaAddress } = this.#streams;
+    const peers = slaves.map((address) => new PeerBroker(reach.invoke, address));
+    const own = { masterAddress, masterHaAddress, masterFlushOffset: store.watermarks.flushed };
+    for (const peer of peers) await peer.ask(RequestCode.EXCHANGE_BROKER_HA_INFO, own);
+    const isConnected = (): boolean => ha.runtimeInfo().haConnectionInfo.length >= slaves.length;
+    await this.#until(isConnected, `not all of the slaves ${slaves.join(', ')} connect to ${masterHaAddress}`);
+    for (const peer of peers) {
+      const progress = await peer.progress();
+      if (this.#rounds.stopped) return;
+      offsets.adopt(progress.offsets, store, 'further');
+      schedule.offsets.adopt(progress.delays, 'further');
+      if (progress.timer !== undefined) timer.adopt(progress.timer.checkpoint, progress.timer.metrics, 'further');
+    }
+  }
+
+  async #until(condition: () => boolean, failure: string): Promise<void> {
+    for (let ms = 0; !condition(); ms += LOOK_MS) {
+      if (ms >= CONNECT_MS || this.#rounds.stopped) {
+        throw new GantryError('REMOTING_TIMEOUT', `${failure} (skipPreOnline=true starts without this check)`);
+      }
+      await pause(this.#parts.peerClock, LOOK_MS);
+    }
+  }
+
+  async #members(): Promise<Map<number, string>> {
+    const { config, reach, role } = this.#parts;
+    const { brokerName, brokerClusterName: clusterName } = config;
+    const all = (): string[] => this.#registration.states().map(({ address }) => address);
+    const servers: NameServers = role.isOnline ? reach : { invoke: reach.invoke, nameServers: all };
+    if (config.compatibleWithOldNameSrv) {
+      return brokerAddresses((await topicRoute(servers, `rmq_sys_SYNC_BROKER_MEMBER_${brokerName}`)) ?? {}, brokerName);
+    }
+    const body = await askNameServers(
+      servers,
+      RequestCode.GET_BROKER_MEMBER_GROUP,
+      { brokerName, clusterName },
+      TIMEOUT_MS,
+    );
+    const addresses = readStringMap(readObject(body ?? {}, 'brokerMemberGroup') ?? {}, 'brokerAddrs');
+    return new Map([...addresses].map(([id, address]) => [Number(id), address]));
+  }
+}

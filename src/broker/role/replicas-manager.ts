@@ -1,0 +1,245 @@
+// A broker under a controller: it gets an id, registers, sends heartbeats, and takes the role that the controller gives
+// it. The controller announces each election; the broker also asks regularly, in case that news was lost. Only an
+// election with a higher number (epoch) changes anything. RocketMQ: ReplicasManager.
+
+import { GantryError, type JsonObject, type Timer } from '../../common/index.ts';
+import { AutoSwitchHAService, type SyncStateSet } from '../../ha/index.ts';
+import {
+  parseJson,
+  type RemotingClient,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+  toJsonBytes,
+  withBodyLimit,
+} from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { readInteger, readList, readText, toInteger } from '../json-fields.ts';
+import { refused } from '../name-servers.ts';
+import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { BrokerIdentityFile } from './broker-identity.ts';
+import { ControllerClient } from './controller-client.ts';
+import { PeerBroker } from './peer-broker.ts';
+import { MASTER_ID } from './role.ts';
+import { Rounds } from './rounds.ts';
+
+type Parts = Pick<
+  BrokerContext,
+  'config' | 'fs' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'brokerAddress'
+>;
+type Answer = Pick<RemotingResponse, 'ext' | 'body'>;
+
+interface Election {
+  readonly epoch: number;
+  readonly masterId: number;
+  readonly masterAddr: string;
+  readonly set: SyncStateSet;
+}
+
+/** Ms between two questions while the broker has no role, or a slave no master. */
+const UNSETTLED_MS = 250;
+const BODY_LIMIT = 64 * 1024;
+/** Answers after which the set is certainly unchanged. After any other failure, the change may still be made. */
+const SET_REFUSALS: readonly number[] = [
+  ResponseCode.CONTROLLER_FENCED_MASTER_EPOCH,
+  ResponseCode.CONTROLLER_INVALID_MASTER,
+  ResponseCode.CONTROLLER_INVALID_REPLICAS,
+  ResponseCode.CONTROLLER_BROKER_NOT_ALIVE,
+];
+
+export class ReplicasManager {
+  readonly ha: AutoSwitchHAService;
+  readonly #parts: Parts;
+  readonly #controller: ControllerClient;
+  readonly #identity: BrokerIdentityFile;
+  readonly #polls: Rounds;
+  /** Finds the port on which the present master serves its log. */
+  #search: Rounds | undefined;
+  #heartbeats: Timer | undefined;
+  /** The id from the controller, which stays when the broker is master; -1 until it has registered. */
+  #id = -1;
+  #election: Election | undefined;
+  #changes: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: Parts, client: RemotingClient) {
+    const { config, fs, logger, peerClock: clock, role, store } = parts;
+    this.#parts = parts;
+    this.#controller = new ControllerClient(parts, client);
+    this.#identity = new BrokerIdentityFile(parts);
+    store.config.brokerRole = 'SLAVE';
+    role.isolate();
+    this.ha = new AutoSwitchHAService({
+      store,
+      clock,
+      logger,
+      fs,
+      alterSyncStateSet: (...wish) => this.#alter(...wish),
+    });
+    this.#polls = new Rounds({
+      clock,
+      logger,
+      failure: `cannot get a role from the controller ${config.controllerAddr}`,
+      work: () => this.#poll(),
+      pauseMs: () => (role.isSlave && !this.ha.isFollowing ? UNSETTLED_MS : config.syncBrokerMetadataPeriod),
+    });
+  }
+
+  start(): Promise<void> {
+    const { config, peerClock } = this.#parts;
+    this.#heartbeats = peerClock.every(config.brokerHeartbeatInterval, () => this.#heartbeat());
+    return this.#polls.run();
+  }
+
+  stop(): void {
+    this.#polls.stop();
+    this.#search?.stop();
+  }
+
+  close(): void {
+    this.#heartbeats?.cancel();
+    this.#controller.close();
+  }
+
+  register(registry: HandlerRegistry): void {
+    const { config, store } = this.#parts;
+    registry.register(
+      RequestCode.NOTIFY_BROKER_ROLE_CHANGED,
+      withBodyLimit((request) => {
+        const election = electionOf({ ext: request.header.toObject(), body: request.bodyCopy() });
+        answerLater(request, async (responder) => {
+          if (election !== undefined && this.#id >= 0) await this.#obey(election);
+          responder.respond(ResponseCode.SUCCESS);
+        });
+      }, BODY_LIMIT),
+    );
+    registry.register(RequestCode.GET_BROKER_EPOCH_CACHE, (request) => {
+      const { brokerId, brokerName, brokerClusterName: clusterName } = config;
+      const maxOffset = store.watermarks.committed;
+      const epochList = this.ha.epochEntries.map((entry) => ({
+        ...entry,
+        endOffset: Math.min(entry.endOffset, maxOffset),
+      }));
+      request.respond(
+        ResponseCode.SUCCESS,
+        null,
+        null,
+        toJsonBytes({ brokerId, brokerName, clusterName, epochList, maxOffset }),
+      );
+    });
+  }
+
+  async #poll(): Promise<void> {
+    const answer =
+      this.#id < 0 ? await this.#join() : await this.#controller.ask(RequestCode.CONTROLLER_GET_REPLICA_INFO);
+    if (this.#polls.stopped) return;
+    await this.#obey(electionOf(answer) ?? (await this.#elect()));
+  }
+
+  async #join(): Promise<Answer> {
+    const brokerId = await this.#identity.obtain(this.#controller);
+    const header = { brokerId, brokerAddress: this.#parts.brokerAddress };
+    const answer = await this.#controller.ask(RequestCode.CONTROLLER_REGISTER_BROKER, header);
+    this.#id = brokerId;
+    if (!this.#polls.stopped) this.#heartbeat();
+    return answer;
+  }
+
+  async #elect(): Promise<Election> {
+    if (this.#parts.store.config.asyncLearner) throw new GantryError('RESPONSE', 'the group has no master');
+    const header = { brokerId: this.#id, designateElect: false };
+    const response = await this.#controller.invoke(RequestCode.CONTROLLER_ELECT_MASTER, header);
+    const isElected =
+      response.code === ResponseCode.SUCCESS || response.code === ResponseCode.CONTROLLER_MASTER_STILL_EXIST;
+    const election = isElected ? electionOf(response) : undefined;
+    if (election === undefined) throw refused(response, 'the group has no master, and none can be elected: ');
+    return election;
+  }
+
+  #obey(election: Election): Promise<void> {
+    const done = this.#changes.then(async () => {
+      const known = this.#election;
+      if (this.#polls.stopped || election.epoch < (known?.epoch ?? 0)) return;
+      const isMine = election.masterId === this.#id;
+      if (election.epoch !== known?.epoch) await this.#change(election, isMine);
+      else if (isMine) this.ha.setSyncStateSet(election.set);
+      else this.#parts.role.follow(election.masterAddr);
+      this.#election = election;
+    });
+    this.#changes = done.catch(() => {});
+    return done;
+  }
+
+  async #change({ epoch, masterAddr, set }: Election, isMine: boolean): Promise<void> {
+    const { ha } = this;
+    const change = isMine
+      ? ({ brokerRole: 'SYNC_MASTER', brokerId: MASTER_ID, epoch } as const)
+      : ({ brokerRole: 'SLAVE', brokerId: this.#id, epoch, masterAddr } as const);
+    this.#search?.stop();
+    await this.#parts.role.become(change, async () => {
+      if (await (isMine ? ha.changeToMaster(epoch, this.#id, set) : ha.changeToSlave(epoch, this.#id))) return;
+      throw new GantryError('RESPONSE', `its epoch ${epoch} cannot follow the epoch ${ha.lastEpoch} of this log`);
+    });
+    if (!isMine && !this.#polls.stopped) this.#findLog();
+  }
+
+  /** RocketMQ: learns the address from a name server, up to 30 s later. */
+  #findLog(): void {
+    const { logger, peerClock: clock, reach, role } = this.#parts;
+    const work = async (): Promise<void> => {
+      if (this.ha.isFollowing || role.masterAddr === undefined) return;
+      const haAddress = await new PeerBroker(reach.invoke, role.masterAddr).haAddress();
+      if (haAddress === undefined) return;
+      // Topics come first: their settings decide which kind of queue is built from the log.
+      await role.synchronized();
+      if (!search.stopped) this.ha.setMaster(haAddress);
+    };
+    const search = new Rounds({ clock, logger, failure: 'cannot reach the master', work, pauseMs: () => UNSETTLED_MS });
+    this.#search = search;
+    void search.run();
+  }
+
+  #heartbeat(): void {
+    if (this.#id < 0) return;
+    const { brokerAddress, config, store } = this.#parts;
+    const { committed, confirmed } = store.watermarks;
+    this.#controller.heartbeat({
+      clusterName: config.brokerClusterName,
+      brokerName: config.brokerName,
+      brokerAddr: brokerAddress,
+      brokerId: this.#id,
+      epoch: this.ha.lastEpoch,
+      maxOffset: committed,
+      confirmOffset: confirmed,
+      heartbeatTimeoutMills: config.controllerHeartBeatTimeoutMills,
+      electionPriority: config.brokerElectionPriority,
+    });
+  }
+
+  async #alter(masterEpoch: number, members: readonly number[], setEpoch: number): Promise<SyncStateSet | undefined> {
+    const body = toJsonBytes({ syncStateSet: members, syncStateSetEpoch: setEpoch });
+    const header = { masterBrokerId: this.#id, masterEpoch };
+    const response = await this.#controller.invoke(RequestCode.CONTROLLER_ALTER_SYNC_STATE_SET, header, body);
+    if (response.code === ResponseCode.SUCCESS) return setOf(response);
+    // This broker's knowledge may be out of date.
+    void this.#polls.run();
+    if (SET_REFUSALS.includes(response.code)) return undefined;
+    throw refused(response);
+  }
+}
+
+/** Undefined if the group has no master. @throws GantryError JSON or CONFIG_FILE for invalid fields. */
+function electionOf(answer: Answer): Election | undefined {
+  const masterId = readInteger(answer.ext, 'masterBrokerId');
+  const masterAddr = readText(answer.ext, 'masterAddress');
+  const epoch = readInteger(answer.ext, 'masterEpoch');
+  if (masterId === undefined || !masterAddr || epoch === undefined) return undefined;
+  return { epoch, masterId, masterAddr, set: setOf(answer) };
+}
+
+function setOf({ ext, body }: Answer): SyncStateSet {
+  const json = parseJson(body) as JsonObject;
+  return {
+    members: (readList(json, 'syncStateSet') ?? []).map((id) => toInteger(id, 'syncStateSet')),
+    epoch: readInteger(ext, 'syncStateSetEpoch') ?? readInteger(json, 'syncStateSetEpoch') ?? 0,
+  };
+}

@@ -1,0 +1,160 @@
+// Connects a broker with the others of its group: the port that slaves copy the log from, the stream from the master,
+// and whoever decides the role. Loaded only by a broker that has such a port.
+
+import { errorText } from '../../common/index.ts';
+import { type AutoSwitchHAService, DefaultHAService } from '../../ha/index.ts';
+import {
+  addressText,
+  type RemotingClient,
+  type Request,
+  RequestCode,
+  ResponseCode,
+  toJsonBytes,
+} from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import type { NameServerRegistration } from '../register/name-server-registration.ts';
+import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { MemberGroup } from './member-group.ts';
+import { ReplicasManager } from './replicas-manager.ts';
+import { pause, Rounds } from './rounds.ts';
+
+export type ReplicationParts = Pick<
+  BrokerContext,
+  | 'config'
+  | 'fs'
+  | 'peerClock'
+  | 'logger'
+  | 'store'
+  | 'role'
+  | 'reach'
+  | 'offsets'
+  | 'schedule'
+  | 'timer'
+  | 'brokerAddress'
+>;
+
+/** Ms between two questions to the name servers while a slave has no master. */
+const FIND_MASTER_MS = 1000;
+/** Most ms that a master's stop waits for its slaves to have the whole log, and ms between two looks. */
+const DRAIN_MS = 2000;
+const DRAIN_LOOK_MS = 20;
+
+export class Replication {
+  readonly ha: DefaultHAService | AutoSwitchHAService;
+  /** `ip:port` that slaves connect to; undefined if the port could not be opened. */
+  haAddress: string | undefined;
+  readonly #parts: ReplicationParts;
+  readonly #registration: NameServerRegistration;
+  readonly #replicas: ReplicasManager | undefined;
+  readonly #group: MemberGroup | undefined;
+  readonly #search: Rounds;
+
+  /** @throws GantryError CONFIG_FILE if the store belongs to another group. */
+  constructor(parts: ReplicationParts, registration: NameServerRegistration, client: RemotingClient) {
+    const { config, logger, peerClock: clock, role, store } = parts;
+    const { enableSlaveActingMaster } = config;
+    this.#parts = parts;
+    this.#registration = registration;
+    this.#replicas = store.config.enableControllerMode ? new ReplicasManager(parts, client) : undefined;
+    this.ha = this.#replicas?.ha ?? new DefaultHAService({ store, clock, logger, enableSlaveActingMaster });
+    if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(parts, registration, this);
+    role.isFollowing = () => this.ha.isFollowing;
+    registration.onMaster = (masterAddr, haAddress) => void this.follow(masterAddr, haAddress);
+    this.#search = new Rounds({
+      clock,
+      logger,
+      failure: 'cannot find the master',
+      // The answer to a slave's registration names its master.
+      work: async () => (role.isOnline && !role.hasMaster ? registration.registerAll() : undefined),
+      pauseMs: () => FIND_MASTER_MS,
+    });
+  }
+
+  /** @throws GantryError if the port is taken and the broker is known to need it. */
+  async listen(host: string, port: number): Promise<void> {
+    const { config, logger, store } = this.#parts;
+    try {
+      this.haAddress = addressText(config.brokerIP2 || config.brokerIP1, await this.ha.listen(host, port));
+    } catch (error) {
+      if (
+        this.#replicas !== undefined ||
+        (store.config.brokerRole === 'SYNC_MASTER' && store.config.inSyncReplicas > 1)
+      )
+        throw error;
+      logger.warn(`${errorText(error)}; no slave can copy this broker until haListenPort names a free port`);
+    }
+  }
+
+  /** Resolves after the first try to join the group. If that fails, further tries follow in the background. */
+  async start(): Promise<void> {
+    const { role, store } = this.#parts;
+    if (this.#replicas !== undefined) await this.#replicas.start();
+    else if (role.isSlave) {
+      this.ha.setMaster(store.config.haMasterAddress || undefined);
+      void this.#search.run();
+    }
+    await this.#group?.start();
+  }
+
+  /** Lets a slave copy this master. Under a controller, only the controller's word counts. */
+  async follow(masterAddr: string, haAddress: string): Promise<void> {
+    const { brokerAddress, role, store } = this.#parts;
+    if (this.#replicas !== undefined || !role.isSlave || masterAddr === brokerAddress || this.#search.stopped) return;
+    if (role.masterAddr !== masterAddr) {
+      role.follow(masterAddr);
+      // Topics come first: their settings decide which kind of queue is built from the log.
+      await role.synchronized();
+    }
+    if (role.masterAddr === masterAddr) this.ha.setMaster(store.config.haMasterAddress || haAddress);
+  }
+
+  /** Replaces the handlers of a broker without replicas. */
+  register(registry: HandlerRegistry): void {
+    registry.register(RequestCode.GET_BROKER_HA_STATUS, (request) => {
+      request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(this.ha.runtimeInfo()));
+    });
+    registry.register(RequestCode.EXCHANGE_BROKER_HA_INFO, (request) => this.#exchange(request));
+    this.#group?.register(registry);
+    this.#replicas?.register(registry);
+  }
+
+  /** The role changes no more. The log is still copied, because the last answers may wait for that. */
+  stop(): void {
+    this.#search.stop();
+    this.#group?.stop();
+    this.#replicas?.stop();
+    this.#registration.onMaster = () => {};
+  }
+
+  /** Called when nothing is appended any more, before the store closes. */
+  async close(): Promise<void> {
+    const { peerClock, store } = this.#parts;
+    this.stop();
+    const isBehind = (): boolean =>
+      this.ha.runtimeInfo().haConnectionInfo.some((slave) => slave.slaveAckOffset < store.watermarks.wrote);
+    for (let ms = 0; ms < DRAIN_MS && isBehind(); ms += DRAIN_LOOK_MS) await pause(peerClock, DRAIN_LOOK_MS);
+    this.#replicas?.close();
+    await this.ha.close();
+  }
+
+  /** With an address, a master says that it is back. Without one, a slave asks where the log is served. */
+  #exchange(request: Request): void {
+    const { brokerAddress, role, store } = this.#parts;
+    const haAddress = request.header.get('masterHaAddress');
+    if (haAddress === undefined) {
+      const own = {
+        masterAddress: brokerAddress,
+        masterFlushOffset: store.watermarks.flushed,
+        masterHaAddress: this.haAddress,
+      };
+      return request.respond(ResponseCode.SUCCESS, null, role.isSlave ? null : own);
+    }
+    answerLater(request, async (responder) => {
+      if (role.isSlave && this.#replicas === undefined) {
+        await this.#group?.expectMaster();
+        this.ha.setMaster(store.config.haMasterAddress || haAddress);
+      }
+      responder.respond(ResponseCode.SUCCESS);
+    });
+  }
+}

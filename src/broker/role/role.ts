@@ -1,0 +1,178 @@
+// What a broker is in its group, master or slave, and what it runs because of that. The settings, a controller or a
+// DLedger election decide; every change goes through this class, one at a time.
+//
+//   refuse sends ─► stop the duties ─► the caller's step in the store ─► start the new duties ─► tell the name servers
+
+import { errorText } from '../../common/index.ts';
+import type { BrokerRole } from '../../store/index.ts';
+import { TIMER_TOPIC } from '../topic/topic-names.ts';
+import { Duties, type DutyParts, type DutySet } from './duties.ts';
+import { SlaveSynchronize, type SynchronizeParts } from './slave-synchronize.ts';
+
+export const MASTER_ID = 0;
+
+export interface RoleChange {
+  readonly brokerRole: BrokerRole;
+  readonly brokerId: number;
+  /** For a slave: where its master serves clients, if that is known. */
+  readonly masterAddr?: string | undefined;
+  /** Number of the election. Of two brokers that claim to be master, name servers believe the higher one. */
+  readonly epoch?: number;
+}
+
+export class Role {
+  /** Registers the broker under its present id. Set by the broker. */
+  announce: () => Promise<void> = async () => {};
+  /** Whether this slave's log is known to be a copy of its master's. Set by whoever copies the log. */
+  isFollowing: () => boolean = () => true;
+  /** The group's other brokers by id. Known only with enableSlaveActingMaster or lockInStrictMode. */
+  members: ReadonlyMap<number, string> = new Map();
+
+  readonly #parts: DutyParts & SynchronizeParts;
+  readonly #duties: Duties;
+  #synchronize: SlaveSynchronize | undefined;
+  /** The last one that has copied topics. It knows which topics its master never reported. */
+  #lastCopy: SlaveSynchronize | undefined;
+  #changes: Promise<unknown> = Promise.resolve();
+  #isOnline = true;
+  #isActing = false;
+  #stopped = false;
+
+  constructor(parts: DutyParts & SynchronizeParts) {
+    this.#parts = parts;
+    this.#duties = new Duties(parts);
+    parts.store.watchLog({ cut: (offset) => this.#logCut(offset) });
+  }
+
+  get isSlave(): boolean {
+    return this.#parts.store.config.brokerRole === 'SLAVE';
+  }
+
+  /** False while the broker waits for its first role, or for the checks before it registers. */
+  get isOnline(): boolean {
+    return this.#isOnline;
+  }
+
+  /** Whether this slave stands in for a master that is away. */
+  get isActing(): boolean {
+    return this.#isActing;
+  }
+
+  /** Whether this broker does a master's work. RocketMQ: isSpecialServiceRunning. */
+  get isActive(): boolean {
+    return this.#isOnline && (!this.isSlave || this.#isActing);
+  }
+
+  get masterAddr(): string | undefined {
+    return this.#synchronize?.masterAddr;
+  }
+
+  /** Whether this slave has a master that consumers can be sent to. */
+  get hasMaster(): boolean {
+    return this.#synchronize?.isReachable === true && this.isFollowing();
+  }
+
+  /** Keeps the broker from registering and from a master's work until `become` is called. Call it before `start`. */
+  isolate(): void {
+    this.#isOnline = false;
+  }
+
+  start(): void {
+    this.#duties.start(this.#dutySet);
+  }
+
+  /**
+   * Takes a role and goes online. `step` prepares the store: a slave's puts are already refused, a new master's still.
+   * If it throws, the broker does not become master, and the promise rejects.
+   */
+  become(change: RoleChange, step?: () => Promise<void>): Promise<void> {
+    return this.#inTurn(async () => {
+      const { config, logger, store, topics } = this.#parts;
+      const toSlave = change.brokerRole === 'SLAVE';
+      if (toSlave) store.config.brokerRole = 'SLAVE';
+      else this.follow(undefined);
+      this.#isActing = false;
+      await this.#duties.change(this.#dutySet);
+      await step?.();
+      if (!toSlave) {
+        this.#lastCopy?.restoreTopics();
+        this.#lastCopy = undefined;
+      }
+      this.#isOnline = true;
+      await this.#duties.change(toSlave ? 'slave' : 'master', () => {
+        store.config.brokerRole = change.brokerRole;
+        config.brokerId = change.brokerId;
+      });
+      if (toSlave) this.follow(change.masterAddr);
+      if (change.epoch !== undefined) topics.dataVersion.stateVersion = change.epoch;
+      logger.info(`this broker is now ${toSlave ? `slave ${change.brokerId}` : 'the master'} of ${config.brokerName}`);
+      void this.announce();
+    });
+  }
+
+  /** Lets a slave begin or end to stand in for its master. */
+  act(isActing: boolean): Promise<void> {
+    return this.#inTurn(async () => {
+      if (!this.isSlave || this.#isActing === isActing) return;
+      if (isActing) this.follow(undefined);
+      else this.#isActing = false;
+      const escapes = isActing && this.#parts.config.enableRemoteEscape;
+      await this.#duties.change(escapes ? 'acting' : 'slave', () => {
+        this.#isActing = isActing;
+      });
+      if (isActing) this.#duties.markProgressNewer();
+      this.#parts.logger.info(`this slave ${isActing ? 'now acts' : 'no longer acts'} as master`);
+    });
+  }
+
+  /** Copies tables and progress from this master from now on; undefined: from none. */
+  follow(masterAddr: string | undefined): void {
+    if (masterAddr === this.masterAddr) return;
+    this.#synchronize?.stop();
+    if (this.#synchronize?.hasTopics) this.#lastCopy = this.#synchronize;
+    this.#synchronize = undefined;
+    if (masterAddr === undefined || !this.isSlave || this.#isActing || this.#stopped) return;
+    this.#synchronize = new SlaveSynchronize(this.#parts, masterAddr, () => this.isFollowing());
+    void this.#synchronize.run();
+  }
+
+  /** Resolves when the tables have been copied from the master once more, or that has failed. */
+  async synchronized(): Promise<void> {
+    await this.#synchronize?.run();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.follow(undefined);
+    await this.#changes;
+    await this.#duties.stop();
+  }
+
+  /** Saves the progress of the duties. Called after the store has closed. */
+  close(): Promise<void> {
+    return this.#duties.close();
+  }
+
+  get #dutySet(): DutySet {
+    return this.#isOnline && !this.isSlave ? 'master' : 'slave';
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#changes.then(() => (this.#stopped ? undefined : work()));
+    this.#changes = done.catch(() => {});
+    return done;
+  }
+
+  /** A slave has cut its log to follow a master. No progress may describe what is gone. */
+  #logCut(logEnd: number): void {
+    if (!this.isSlave) return;
+    const { logger, offsets, schedule, store, timer } = this.#parts;
+    offsets.clampTo(store);
+    schedule.offsets.correct();
+    const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    if (!timer.pauseAbove(queueMax)) return;
+    this.#inTurn(() => timer.reload({ logEnd, queueMax })).catch((error: unknown) =>
+      logger.error(`the timer cannot follow the cut of the log (${errorText(error)}); start this broker again`),
+    );
+  }
+}

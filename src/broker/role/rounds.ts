@@ -1,0 +1,62 @@
+// Repeats background work that talks to other servers. Rounds never overlap, and a lasting failure is logged once.
+
+import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
+
+export interface RoundsOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Begins the warning about a failed round. */
+  readonly failure: string;
+  readonly work: () => Promise<void>;
+  /** Ms between the end of a round and the next one. */
+  readonly pauseMs: () => number;
+}
+
+export class Rounds {
+  readonly #options: RoundsOptions;
+  #timer: Timer | undefined;
+  #running: Promise<void> | undefined;
+  #error: string | undefined;
+  #stopped = false;
+
+  constructor(options: RoundsOptions) {
+    this.#options = options;
+  }
+
+  /** A round that is under way must check this after each wait, and change nothing once it is true. */
+  get stopped(): boolean {
+    return this.#stopped;
+  }
+
+  /** Runs a round now, unless one is under way. Resolves at its end and never rejects. More rounds follow. */
+  run(): Promise<void> {
+    if (this.#stopped) return Promise.resolve();
+    this.#timer?.cancel();
+    this.#running ??= this.#round().finally(() => {
+      this.#running = undefined;
+      if (!this.#stopped) this.#timer = this.#options.clock.after(this.#options.pauseMs(), () => void this.run());
+    });
+    return this.#running;
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+  }
+
+  async #round(): Promise<void> {
+    const { failure, logger, work } = this.#options;
+    try {
+      await work();
+      this.#error = undefined;
+    } catch (error) {
+      const text = errorText(error);
+      if (text !== this.#error && !this.#stopped) logger.warn(`${failure}: ${text}; trying again`);
+      this.#error = text;
+    }
+  }
+}
+
+export function pause(clock: Clock, ms: number): Promise<void> {
+  return new Promise((resolve) => clock.after(ms, resolve));
+}

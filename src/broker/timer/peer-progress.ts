@@ -1,0 +1,40 @@
+// The timer's checkpoint as brokers of a group exchange it: the first seven numbers of config/timercheck.
+
+import { GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
+import type { TimerState } from './timer-state.ts';
+
+const READ_TIME_AT = 0;
+const MASTER_OFFSET_AT = 24;
+const VERSION_AT = 32;
+
+export interface PeerProgress {
+  readonly readMs: number;
+  readonly queueOffset: number;
+  readonly version: { stateVersion: number; timestamp: number; counter: number };
+}
+
+export function encodeProgress(state: TimerState): Uint8Array {
+  const bytes = state.checkpoint.encode();
+  const view = viewOf(bytes);
+  // A slave has no deliveries that wait for its disk, so it need not wait for the next save.
+  writeI64(view, READ_TIME_AT, state.follows ? state.readMs : state.deliveredMs);
+  if (state.follows) writeI64(view, MASTER_OFFSET_AT, state.queueOffset);
+  return bytes;
+}
+
+/** @throws GantryError RESPONSE if the bytes are no checkpoint. */
+export function decodeProgress(bytes: Uint8Array): PeerProgress {
+  const field = (at: number): number => {
+    const value = at + 8 <= bytes.length ? peekI64(viewOf(bytes), at) : -1;
+    if (Number.isSafeInteger(value) && value >= 0) return value;
+    throw new GantryError(
+      'RESPONSE',
+      `the timer checkpoint of ${bytes.length} bytes has no valid number at byte ${at}`,
+    );
+  };
+  return {
+    readMs: field(READ_TIME_AT),
+    queueOffset: field(MASTER_OFFSET_AT),
+    version: { stateVersion: field(VERSION_AT), timestamp: field(VERSION_AT + 8), counter: field(VERSION_AT + 16) },
+  };
+}
