@@ -124,9 +124,15 @@ function decode(frame: Buffer): { opaque: number; answer: Answer } {
   return { opaque: header.opaque, answer };
 }
 
+const GET_BROKER_CLUSTER_INFO = 106;
+
+/** Whether a name server knows a broker, as master or as slave. */
+export async function isRegistered(namesrvAddr: string, brokerAddr: string): Promise<boolean> {
+  return (await call(namesrvAddr, GET_BROKER_CLUSTER_INFO)).body.includes(`"${brokerAddr}"`);
+}
+
 /** The brokers that a name server knows: name to address of the master. */
 export async function brokersOf(namesrvAddr: string): Promise<Map<string, string>> {
-  const GET_BROKER_CLUSTER_INFO = 106;
   const answer = await call(namesrvAddr, GET_BROKER_CLUSTER_INFO);
   const found = new Map<string, string>();
   // A Java name server writes the broker ids as numbers without quotes.
