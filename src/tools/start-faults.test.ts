@@ -162,9 +162,7 @@ describe('a start fails with one line', { concurrency: 3 }, () => {
   }
 
   for (const [key, value] of [
-    ['brokerRole', 'SLAVE'],
     ['enableDLegerCommitLog', 'true'],
-    ['enableControllerMode', 'true'],
     ['storeType', 'defaultRocksDB'],
   ] as const) {
     test(`${key}=${value} is not supported and may not be ignored`, async () => {

@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { Child } from './child.ts';
 import { untilReady } from './java-system.ts';
 import { type Ports, portOf } from './ports.ts';
-import { brokersOf } from './probe.ts';
+import { brokersOf, isRegistered } from './probe.ts';
 import {
   type BrokerOptions,
   CLUSTER_NAME,
+  confLines,
   type RunningBroker,
   type RunningNamesrv,
   type RunningProxy,
@@ -34,11 +35,14 @@ export class GantrySystem implements System {
     this.#entry = entry;
   }
 
-  async startNamesrv(at?: number): Promise<RunningNamesrv> {
+  async startNamesrv(at?: number, more?: BrokerOptions['conf']): Promise<RunningNamesrv> {
     const port = at ?? (await this.#ports.take());
     const dir = this.#newDir('gantry-namesrv');
     const conf = join(dir, 'namesrv.conf');
-    writeFileSync(conf, `listenPort=${port}\nbindAddress=127.0.0.1\nkvConfigPath=${dir}/kvConfig.json\n`);
+    writeFileSync(
+      conf,
+      `listenPort=${port}\nbindAddress=127.0.0.1\nkvConfigPath=${dir}/kvConfig.json\n${confLines(more)}`,
+    );
     const child = this.#gantry('Gantry name server', dir, ['namesrv', '-c', conf]);
     const addr = `127.0.0.1:${port}`;
     await untilReady(child, 'answers', async () => (await brokersOf(addr)) !== undefined);
@@ -61,7 +65,7 @@ export class GantrySystem implements System {
     const child = this.#gantry('Gantry broker', dir, words);
     const brokerAddr = `127.0.0.1:${port}`;
     options.spawned?.(brokerAddr);
-    await untilReady(child, 'is registered', async () => (await brokersOf(namesrvAddr)).get(brokerName) === brokerAddr);
+    await untilReady(child, 'is registered', async () => await isRegistered(namesrvAddr, brokerAddr));
     return {
       kind: 'gantry',
       namesrvAddr,

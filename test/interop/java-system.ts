@@ -5,10 +5,11 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Child } from './child.ts';
 import type { Ports } from './ports.ts';
-import { brokersOf, call } from './probe.ts';
+import { brokersOf, call, isRegistered } from './probe.ts';
 import {
   type BrokerOptions,
   CLUSTER_NAME,
+  confLines,
   type RunningBroker,
   type RunningNamesrv,
   type RunningProxy,
@@ -58,11 +59,14 @@ export class JavaSystem implements System {
     this.#brokerOptions = brokerOptions;
   }
 
-  async startNamesrv(at?: number): Promise<RunningNamesrv> {
+  async startNamesrv(at?: number, more?: BrokerOptions['conf']): Promise<RunningNamesrv> {
     const port = at ?? (await this.#ports.take());
     const dir = this.#newDir('java-namesrv');
     const conf = join(dir, 'namesrv.conf');
-    writeFileSync(conf, `listenPort=${port}\nbindAddress=127.0.0.1\nkvConfigPath=${dir}/kvConfig.json\n`);
+    writeFileSync(
+      conf,
+      `listenPort=${port}\nbindAddress=127.0.0.1\nkvConfigPath=${dir}/kvConfig.json\n${confLines(more)}`,
+    );
     const child = this.#java('Java name server', dir, SMALL_NAMESRV_HEAP, [
       'org.apache.rocketmq.namesrv.NamesrvStartup',
       '-c',
@@ -96,7 +100,9 @@ export class JavaSystem implements System {
     const child = this.#java('Java broker', dir, this.#brokerOptions, words);
     options.spawned?.(brokerAddr);
     await untilReady(child, 'is registered', async () => {
-      if ((await brokersOf(namesrvAddr)).get(brokerName) === brokerAddr) return true;
+      if (await isRegistered(namesrvAddr, brokerAddr)) return true;
+      // These must not register before they know their role.
+      if (options.conf?.['enableControllerMode'] || options.conf?.['enableSlaveActingMaster']) return false;
       // A Java broker's registration at its start finds no name server that it has tried yet, and the next one comes after
       // 10 s. Setting its permission to what it is makes it register at once.
       await call(brokerAddr, UPDATE_BROKER_CONFIG, {}, Buffer.from('brokerPermission=6\n'));

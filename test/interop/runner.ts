@@ -107,8 +107,8 @@ export class Env {
   }
 
   /** Starts a name server that ends with the scenario at the latest. */
-  async startNamesrv(kind: SystemKind, port?: number): Promise<RunningNamesrv> {
-    const namesrv = await this.#system(kind).startNamesrv(port);
+  async startNamesrv(kind: SystemKind, port?: number, conf?: BrokerOptions['conf']): Promise<RunningNamesrv> {
+    const namesrv = await this.#system(kind).startNamesrv(port, conf);
     this.#namesrvs.push(namesrv);
     return namesrv;
   }
@@ -118,6 +118,10 @@ export class Env {
     const proxy = await this.#system(kind).startProxy(broker.namesrvAddr);
     this.#namesrvs.push({ kind, addr: proxy.grpcAddr, stop: () => proxy.stop() });
     return { ...broker, grpcAddr: proxy.grpcAddr };
+  }
+
+  freePort(): Promise<number> {
+    return this.#ports.take();
   }
 
   /** The logs of what was started, for the report of a failure. */

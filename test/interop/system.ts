@@ -58,7 +58,7 @@ export interface BrokerOptions {
 export interface System {
   readonly kind: SystemKind;
   /** Without a port it takes a free one. */
-  startNamesrv(port?: number): Promise<RunningNamesrv>;
+  startNamesrv(port?: number, conf?: BrokerOptions['conf']): Promise<RunningNamesrv>;
   startBroker(options: BrokerOptions): Promise<RunningBroker>;
   /** A proxy in front of the brokers that a name server knows. */
   startProxy(namesrvAddr: string): Promise<RunningProxy>;
@@ -96,12 +96,13 @@ export function writeBrokerConf(
     ...options.conf,
   };
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(
-    file,
-    Object.entries(conf)
-      .map(([key, value]) => `${key}=${value}\n`)
-      .join(''),
-  );
+  writeFileSync(file, confLines(conf));
+}
+
+export function confLines(conf: BrokerOptions['conf'] = {}): string {
+  return Object.entries(conf)
+    .map(([key, value]) => `${key}=${value}\n`)
+    .join('');
 }
 
 const convenient = {

@@ -45,7 +45,7 @@ test('a master without replicas says so', async () => {
 test('what is not there is refused by its name', async () => {
   const broker = await open();
   for (const [name, thing] of [
-    ['GET_BROKER_EPOCH_CACHE', 'controller mode yet'],
+    ['REMOVE_BROKER', 'broker containers'],
     ['ADD_BROKER', 'broker containers'],
   ] as const) {
     const { code, remark } = await broker.ask(RequestCode[name]);

@@ -6,8 +6,6 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 type Name = keyof typeof RequestCode;
 
 const MISSING: Readonly<Record<string, readonly Name[]>> = {
-  'controller mode yet': ['GET_BROKER_EPOCH_CACHE', 'NOTIFY_BROKER_ROLE_CHANGED'],
-  'replicas yet': ['EXCHANGE_BROKER_HA_INFO'],
   'broker containers': ['ADD_BROKER', 'REMOVE_BROKER'],
 };
 

@@ -62,7 +62,7 @@ export function runtimeTable(context: BrokerContext, broker: BrokerSnapshot): Li
     ...diskInfo(broker),
     ...poolInfo(context),
     ...context.timer.runtime(),
-    brokerActive: 'true',
+    brokerActive: String(context.role.isActive),
     // RocketMQ: 5.x leaves it out, and rocketmq-exporter then drops the whole table.
     brokerVersion: String(MQ_VERSION),
     brokerVersionDesc: VERSION_DESCRIPTION,

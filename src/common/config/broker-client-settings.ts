@@ -235,7 +235,7 @@ export const SENDS_AND_PULLS: readonly Setting[] = [
     'bool',
     false,
     '',
-    'Let the settings of a consumer group decide which broker it pulls from: whichBrokerWhenConsumeSlowly for old messages, brokerId for all others. With false it pulls from this broker.',
+    'On a slave: serve pulls. On a master: let the settings of a consumer group decide which broker it pulls from, whichBrokerWhenConsumeSlowly for old messages and brokerId for all others.',
     { live: true },
   ),
   honoured(
@@ -304,12 +304,12 @@ export const SENDS_AND_PULLS: readonly Setting[] = [
     'How long a queue stays reserved for an ordered consumer that no longer renews its lock. After that another consumer may take the queue. RocketMQ has the system property rocketmq.broker.rebalance.lockMaxLiveTime for it.',
     { min: 1, live: true },
   ),
-  moot(
+  honoured(
     'lockInStrictMode',
     'bool',
     false,
     '',
-    'Whether most replicas must agree before an ordered consumer gets a queue. It makes no difference without replicas.',
+    'Whether more than half of totalReplicas must agree before an ordered consumer gets a queue.',
   ),
 
   // Consumer offsets.

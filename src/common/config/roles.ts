@@ -6,6 +6,7 @@ import { BROKER_SETTINGS } from './broker-settings.ts';
 import { CONTROLLER_SETTINGS, NAMESRV_SETTINGS } from './namesrv-settings.ts';
 import { PROXY_SETTINGS } from './proxy-settings.ts';
 import { CLIENT_SETTINGS, SERVER_SETTINGS, TLS_SETTINGS } from './remoting-settings.ts';
+import { checkReplication } from './replication-checks.ts';
 import type { SettingTable } from './setting.ts';
 import { Settings, type SettingsInput } from './settings.ts';
 import { STORE_SETTINGS } from './store-settings.ts';
@@ -38,6 +39,8 @@ export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settin
   checkIdentity(settings);
   checkReplication(settings);
   checkStore(settings);
+  checkAddresses(settings, 'controllerAddr');
+  checkAddresses(settings, 'haMasterAddress');
   checkAddresses(settings, 'namesrvAddr');
   return settings;
 }
@@ -62,27 +65,6 @@ function checkIdentity(settings: Settings): void {
   for (const key of ['brokerName', 'brokerClusterName']) {
     if (settings.isGiven(key) && settings.text(key) === undefined) refuse(settings, key, 'must not be empty');
   }
-  // RocketMQ: BrokerStartup sets 0 for a master without a word, whatever the file says.
-  if (settings.number('brokerId') !== 0) {
-    settings.warnings.push(
-      `brokerId=${settings.value('brokerId')} (${settings.origin('brokerId')}) is ignored: Gantry runs as a master, whose id is 0`,
-    );
-  }
-}
-
-function checkReplication(settings: Settings): void {
-  if (settings.value('brokerRole') !== 'SYNC_MASTER') return;
-  for (const key of ['inSyncReplicas', 'minInSyncReplicas']) {
-    if (settings.number(key) > 1) {
-      throw new GantryError(
-        'CONFIG_UNSUPPORTED',
-        `${key}=${settings.value(key)} (${settings.origin(key)}) with brokerRole=SYNC_MASTER is not supported: Gantry has no replicas yet that could confirm a message; use 1 if this broker works alone, or keep RocketMQ for the brokers of this group`,
-      );
-    }
-  }
-  settings.warnings.push(
-    `brokerRole=SYNC_MASTER (${settings.origin('brokerRole')}) works like ASYNC_MASTER: there are no replicas yet`,
-  );
 }
 
 const INDEX_FILE_HEAD = 40;

@@ -101,9 +101,7 @@ test('a value of the wrong type or out of range says what is allowed', () => {
 
 test('a setting that decides who may write, who may connect, what is durable or where data lies refuses the start', () => {
   const refused = [
-    'brokerRole=SLAVE',
     'enableDLegerCommitLog=true',
-    'enableControllerMode=true',
     'storeType=defaultRocksDB',
     'duplicationEnable=true',
     'timerRocksDBEnable=true',
@@ -113,7 +111,6 @@ test('a setting that decides who may write, who may connect, what is durable or 
     'popConsumerKVServiceEnable=true',
     'popConsumerKVServiceInit=true',
     'configManagerVersion=v2',
-    'enableSlaveActingMaster=true',
     'messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore',
     'readOnlyCommitLogStorePaths=/a',
     'storePathCommitLog=/a,/b',
@@ -128,15 +125,16 @@ test('a setting that decides who may write, who may connect, what is durable or 
     /no unacknowledged message is delivered again/,
   );
   read('popConsumerFSServiceInit=true');
-  const harmless = refused.map((line) => line.replace('=true', '=false').replace('=SLAVE', '=ASYNC_MASTER'));
+  const harmless = refused.map((line) => line.replace('=true', '=false'));
   for (const line of harmless.filter((l) => l.endsWith('=false') || l.endsWith('_MASTER'))) read(line);
   read('storeType=DEFAULT\nmessageStorePlugIn=\nreadOnlyCommitLogStorePaths=\nconfigManagerVersion=v1');
 });
 
-test('SYNC_MASTER is allowed with a warning as long as no replica has to confirm', () => {
-  assert.match(read('brokerRole=SYNC_MASTER').warnings.join(), /brokerRole=SYNC_MASTER .* works like ASYNC_MASTER/);
-  assert.match(refusal('brokerRole=SYNC_MASTER\ninSyncReplicas=2', 'CONFIG_UNSUPPORTED'), /^inSyncReplicas=2 .*line 2/);
-  assert.match(read('inSyncReplicas=2').warnings.join(), /not supported yet, ignored: inSyncReplicas \(line 1\)/);
+test('settings of a group that contradict each other are named', () => {
+  assert.match(read('brokerRole=SYNC_MASTER').warnings.join(), /brokerRole=SYNC_MASTER .* waits for no slave/);
+  assert.deepEqual(read('brokerRole=SLAVE\nbrokerId=1').warnings, []);
+  assert.match(refusal('brokerRole=SLAVE', 'CONFIG_VALUE'), /needs a brokerId of 1 or more/);
+  assert.match(refusal('enableControllerMode=true', 'CONFIG_VALUE'), /needs controllerAddr/);
 });
 
 test('known settings without effect are named once, and only where they differ from the default', () => {

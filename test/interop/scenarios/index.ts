@@ -20,6 +20,7 @@ import { packed, packedJava } from './package.ts';
 import { pop } from './pop.ts';
 import { python } from './python.ts';
 import { queueKinds } from './queue-kinds.ts';
+import { replication, replicationLong } from './replication.ts';
 import { restarts } from './restarts.ts';
 import { retention } from './retention.ts';
 import { roundTrip } from './round-trip.ts';
@@ -50,6 +51,8 @@ export const suites: readonly Suite[] = [
   topicKinds,
   compaction,
   restarts,
+  replication,
+  replicationLong,
   retention,
   transactions,
   delayRetry,
