@@ -38,7 +38,8 @@ function queryMessage(context: BrokerContext, request: Request): void {
 function viewMessage(context: BrokerContext, request: Request): void {
   const offset = request.header.long('offset');
   answerLater(request, async (responder) => {
-    const record = await context.store.recordAt(offset);
+    const { store } = context;
+    const record = offset < store.replication.limit ? await store.recordAt(offset) : undefined;
     if (record === undefined) {
       responder.respond(ResponseCode.SYSTEM_ERROR, `can not find message by the offset, ${offset}`);
       return;

@@ -26,6 +26,11 @@ export class Replication {
     this.#engine = engine;
   }
 
+  /** Clients must see nothing from this offset on, since other brokers have not confirmed it. */
+  get limit(): number {
+    return this.#engine.replicas.limit;
+  }
+
   /** Lets consumers see the log up to `offset`. A lower offset than before is ignored. Infinity: all, until `hold`. */
   confirm(offset: number): void {
     const { replicas, turns } = this.#engine;

@@ -1,0 +1,36 @@
+// What must hold when a cluster has come to rest. Logs are read from the disks, without the engine.
+
+import assert from 'node:assert/strict';
+import { readWhole } from '../../../src/io/index.ts';
+import { QueueUnits } from '../../../src/store/index.ts';
+import { ROOT } from '../engine.ts';
+import { segmentNames } from '../store-files.ts';
+import type { Machine } from './machine.ts';
+
+const LOG = `${ROOT}/commitlog`;
+
+/** Compares all files that both have. A slave may begin in a later file than its master. */
+export function checkSameLog(slave: Machine, master: Machine): void {
+  assert.equal(slave.store!.watermarks.wrote, master.store!.watermarks.wrote, `the end of the log of ${slave.name}`);
+  for (const name of segmentNames(slave.fs, LOG)) {
+    const [ours, theirs] = [slave, master].map(({ fs }) => readWhole(fs, `${LOG}/${name}`));
+    assert.ok(theirs === undefined || Buffer.compare(ours!, theirs) === 0, `${name} differs on ${slave.name}`);
+  }
+}
+
+/** Every record of the log is in its queue, once, and nothing else is. */
+export async function checkQueue(machine: Machine, queueId: number): Promise<void> {
+  const store = machine.store!;
+  const records = machine.log().records.filter((record) => record.queueId === queueId);
+  const found: string[] = [];
+  const units = new QueueUnits();
+  for (let at: number = store.minOffsetInQueue('T', queueId); at < store.maxOffsetInQueue('T', queueId); ) {
+    const isRead = await new Promise((resolve) => {
+      if (store.unitsOf('T', queueId, at, 256, units, () => resolve(false))) resolve(true);
+    });
+    assert.ok(!isRead || units.count > 0, `queue ${queueId} of ${machine.name} has no unit ${at}`);
+    for (let i = 0; isRead && i < units.count; i++) found.push(`${at++}@${units.positions[i]}`);
+  }
+  const expected = records.map(({ queueOffset, position }) => `${queueOffset}@${position}`);
+  assert.equal(found.join(), expected.join(), `queue ${queueId} of ${machine.name} is not what its log says`);
+}

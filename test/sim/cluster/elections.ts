@@ -1,0 +1,131 @@
+// The real controller's decisions on the simulated network, and the least that a broker must do to obey them.
+
+import { GantryError } from '../../../src/common/index.ts';
+import { type Change, ControllerCore, type Decision, type ReplicaSet } from '../../../src/controller/index.ts';
+import { AutoSwitchHAService } from '../../../src/ha/index.ts';
+import type { Running } from './machine.ts';
+import type { Network } from './network.ts';
+import { Life } from './timeline.ts';
+
+export const CONTROLLER = 'controller';
+const GROUP = { clusterName: 'c', brokerName: 'b' };
+const POLL_MS = 100;
+const ANSWER_MS = 320;
+const HEARTBEAT_TIMEOUT_MS = 450;
+
+export class Elections {
+  onChange: () => void = () => {};
+  readonly #network: Network;
+  readonly #clock: Life;
+  readonly #isUnclean: boolean;
+  #core: ControllerCore;
+
+  constructor(network: Network, ids: readonly number[], isUnclean: boolean) {
+    this.#network = network;
+    this.#clock = new Life(network.time);
+    this.#isUnclean = isUnclean;
+    this.#core = this.#newCore();
+    for (const id of ids)
+      this.#apply(this.#core.applyBrokerId({ ...GROUP, appliedBrokerId: id, registerCheckCode: `${id};` }).change);
+    this.#clock.every(POLL_MS, () => this.#apply(this.#core.failover(GROUP.brokerName)));
+  }
+
+  get set(): ReplicaSet {
+    return this.#core.sets.get(GROUP.brokerName)!;
+  }
+
+  /** The controller keeps its decisions, and forgets who is alive. */
+  restart(): void {
+    const { set } = this;
+    this.#core = this.#newCore();
+    this.#core.restore([set]);
+  }
+
+  disconnected(id: number): void {
+    this.#core.liveness.disconnected(id);
+  }
+
+  /** As `mqadmin electMaster`. */
+  designate(brokerId: number): void {
+    this.#apply(this.#core.electMaster({ ...GROUP, brokerId, designateElect: true }).change);
+  }
+
+  /** Runs a broker until its process ends. Its host's name is its id. */
+  async join(brokerId: number, running: Running): Promise<never> {
+    const { store, clock } = running;
+    const call = (decide: (core: ControllerCore) => Decision) => this.#call(brokerId, clock, decide);
+    const ha = new AutoSwitchHAService({
+      ...running,
+      alterSyncStateSet: async (masterEpoch, syncStateSet, syncStateSetEpoch) => {
+        const request = { ...GROUP, masterBrokerId: brokerId, masterEpoch };
+        const answer = await call((core) => core.alterSyncStateSet(request, { syncStateSet, syncStateSetEpoch }));
+        if (answer === undefined) throw new Error('no answer');
+        return answer.code === 0 ? membersOf(answer.set) : undefined;
+      },
+    });
+    await ha.listen(undefined, 0);
+    while (!(await call((core) => core.registerBroker({ ...GROUP, brokerId, brokerAddress: String(brokerId) }))));
+    this.#heartbeat(brokerId, running, ha);
+    clock.every(POLL_MS, () => this.#heartbeat(brokerId, running, ha));
+    for (let known = 0; ; await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))) {
+      const set = (await call((core) => core.electMaster({ ...GROUP, brokerId, designateElect: false })))?.set;
+      if (set?.masterBrokerId === undefined) continue;
+      if (set.masterEpoch === known) ha.setSyncStateSet(membersOf(set));
+      else if (set.masterBrokerId === brokerId) {
+        if (!(await ha.changeToMaster(set.masterEpoch, brokerId, membersOf(set)).catch(triesAgain))) continue;
+        store.config.brokerRole = 'SYNC_MASTER';
+      } else {
+        store.config.brokerRole = 'SLAVE';
+        await ha.changeToSlave(set.masterEpoch, brokerId);
+      }
+      known = set.masterEpoch;
+      // The address comes from a name server, which may still know an earlier master.
+      const { isLossy, time } = this.#network;
+      ha.setMaster(String(isLossy && time.random.int(40) === 0 ? 1 + time.random.int(3) : set.masterBrokerId));
+    }
+  }
+
+  #heartbeat(brokerId: number, { store }: Running, ha: AutoSwitchHAService): void {
+    const { wrote: maxOffset, confirmed: confirmOffset } = store.watermarks;
+    const who = { ...GROUP, brokerId, brokerAddr: String(brokerId), electionPriority: 0 };
+    const beat = { ...who, epoch: ha.lastEpoch, maxOffset, confirmOffset, heartbeatTimeoutMills: HEARTBEAT_TIMEOUT_MS };
+    this.#network.message(String(brokerId), CONTROLLER, () => this.#core.liveness.heartbeat(beat, brokerId));
+  }
+
+  /** Resolves with undefined if the request or its answer is lost. */
+  #call(
+    id: number,
+    life: Life,
+    decide: (core: ControllerCore) => Decision,
+  ): Promise<{ code: number; set: ReplicaSet } | undefined> {
+    return new Promise((resolve) => {
+      if (!life.isAlive) return;
+      life.after(ANSWER_MS, () => resolve(undefined));
+      this.#network.message(String(id), CONTROLLER, () => {
+        const { code, change } = decide(this.#core);
+        this.#apply(change);
+        const { set } = this;
+        this.#network.message(CONTROLLER, String(id), () => life.run(() => resolve({ code, set })));
+      });
+    });
+  }
+
+  #newCore(): ControllerCore {
+    return new ControllerCore({ enableElectUncleanMaster: this.#isUnclean }, this.#clock);
+  }
+
+  #apply(change: Change | undefined): void {
+    if (change === undefined) return;
+    this.#core.apply(change);
+    this.onChange();
+  }
+}
+
+function triesAgain(error: unknown): false {
+  if (error instanceof GantryError) return false;
+  throw error;
+}
+
+function membersOf({ syncStateSet, syncStateSetEpoch }: ReplicaSet): { members: readonly number[]; epoch: number } {
+  return { members: syncStateSet, epoch: syncStateSetEpoch };
+}

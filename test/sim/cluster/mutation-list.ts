@@ -1,0 +1,44 @@
+// Rules of replication, broken on purpose. `npm run mutations -- --only replication` shows that each is noticed.
+
+import type { Mutation } from '../mutation-list.ts';
+
+const FOLLOWER = 'ha/follower.js';
+const SERVICE = 'ha/auto-switch-ha-service.js';
+const SYNC_STATE = 'ha/sync-state.js';
+
+function fault(name: string, file: string, find: string, replace: string, from = 0): Mutation {
+  return { name: `replication: ${name}`, histories: '--cluster', from, changes: [{ file, find, replace }] };
+}
+
+export const CLUSTER_MUTATIONS: readonly Mutation[] = [
+  fault('answer without the slaves', SERVICE, 'replication.needed = 1', 'replication.needed = 0'),
+  fault('answer with too few in sync', SERVICE, 'isShort ? 0 : acked', 'acked'),
+  fault('a master shows what is not confirmed', SERVICE, 'this.#confirm(acked)', 'this.#confirm(Infinity)'),
+  fault('a slave shows what is not confirmed', FOLLOWER, 'Math.min(header.confirmOffset, wrote)', 'wrote'),
+  fault('a start shows what is not confirmed', 'store/recovery/recover.js', '> input.confirmed', '> Infinity'),
+  fault('a slave reports before its sync', FOLLOWER, '? flushed : committed', '? committed : committed'),
+  fault('follow the master of an older epoch', FOLLOWER, 'masterEpoch < newest', 'false'),
+  fault('append to a log that differs', FOLLOWER, '!(await comparer.matches(offset, known))', 'false'),
+  fault(
+    'cut at the start of the common epoch',
+    'ha/epochs.js',
+    'Math.min(own.endOffset, other.endOffset)',
+    'own.startOffset',
+  ),
+  fault('a slave saves no epochs', FOLLOWER, 'count === this.#savedEpochs', 'true'),
+  fault('propose a slave that lacks messages', SYNC_STATE, 'replica.acked >= replica.joinsAt', 'true'),
+  fault(
+    'drop a slave before the controller does',
+    SYNC_STATE,
+    'return this.#set.members.includes(id)',
+    'return (this.#proposed ?? this.#set.members).includes(id)',
+  ),
+  fault('wait for a slave only once it is a member', SYNC_STATE, '|| mayBeMember || joinsAt !== undefined', ''),
+  fault('forget a proposal without an answer', SYNC_STATE, '|| mayBeMember ||', '||'),
+  fault(
+    'elect a broker that is not in sync',
+    'controller/controller-core.js',
+    '!this.#rules.enableElectUncleanMaster',
+    'false',
+  ),
+];
