@@ -35,7 +35,7 @@ test('a damaged epoch file is named, and its backup is used', () => {
   ] as const;
   for (const [text, reason] of cases) {
     const { file, logger } = load(text);
-    assert.match(logger.lines.join(), reason);
+    assert.match(logger.texts().join(), reason);
     assert.equal(file.lastEpoch, 9);
   }
 });

@@ -69,7 +69,7 @@ describe('records above the confirm offset', () => {
       [0, 1, 2, 3, 4, 6, 7, 8, 9],
     );
     assert.match(
-      small.log.lines.join(),
+      small.log.texts().join(),
       new RegExp(`damaged from ${results[5]!.wroteOffset} to ${results[6]!.wroteOffset}`),
     );
   });

@@ -10,6 +10,7 @@
 import assert from 'node:assert/strict';
 import type { Random } from '../../../src/common/index.ts';
 import { DefaultHAService } from '../../../src/ha/index.ts';
+import type { InjectedFault } from '../../../src/io/index.ts';
 import { type MessageStoreConfig, PutMessageStatus } from '../../../src/store/index.ts';
 import { checkQueue, checkSameLog } from './checks.ts';
 import { CONTROLLER, Elections } from './elections.ts';
@@ -32,6 +33,7 @@ export function runClusterHistory(seed: number, trace?: Trace): Promise<ClusterR
 
 function drawSettings(mode: Mode, random: Random): Partial<MessageStoreConfig> {
   const isAsync = mode === 'loose' || (mode === 'fixed' && random.int(2) === 0);
+  const memory = random.int(8);
   return {
     flushDiskType: isAsync ? 'ASYNC_FLUSH' : 'SYNC_FLUSH',
     enableControllerMode: mode !== 'fixed',
@@ -40,8 +42,8 @@ function drawSettings(mode: Mode, random: Random): Partial<MessageStoreConfig> {
     inSyncReplicas: 2,
     gantryDamagedRecord: mode === 'lying' ? 'cut' : 'refuse',
     mappedFileSizeCommitLog: 8192,
-    gantrySegments: mode !== 'lying' && random.int(8) === 0 ? 'mapped' : 'buffered',
-    transientStorePoolEnable: random.int(8) === 0,
+    gantrySegments: mode !== 'lying' && memory === 0 ? 'mapped' : 'buffered',
+    transientStorePoolEnable: memory === 1,
     enableCompaction: false,
     messageIndexEnable: random.int(8) === 0,
     haTransferBatchSize: 50 + random.int(2000),
@@ -68,6 +70,7 @@ class History {
   readonly #crashing = new Set<Machine>();
   #acknowledgedTo = 0;
   #isLoaded = true;
+  #writeFault: InjectedFault | undefined;
 
   constructor(seed: number, trace: Trace) {
     this.#mode = MODES[seed % MODES.length]!;
@@ -189,8 +192,11 @@ class History {
       kill: () => this.#crash(victim, 'kill'),
       'power cut': () => this.#crash(victim, 'powerCut'),
       'power cut in the middle of something': () => this.#crash(victim, 'powerCut', random.int(40)),
-      'a write fails': () =>
-        victim.store && victim.fs.fail({ operation: 'write', path: /commitlog|epochFile/, keepBytes: random.int(300) }),
+      'a write fails': () => {
+        // Only once: after two failures in a row a store asks to be restarted.
+        const rule = { operation: 'write', path: /commitlog|epochFile/, keepBytes: random.int(300) } as const;
+        if (victim.store !== undefined) this.#writeFault ??= victim.fs.fail(rule);
+      },
       freeze: () => victim.life.freeze(ms),
       'lost connections': () => this.#network.reset(victim.name),
       'one way cut': () => this.#network.cut(victim.name, any().name, ms),
