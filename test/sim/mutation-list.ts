@@ -2,6 +2,7 @@
 // code, each of which must be there exactly once: production code carries no switch for it, and a mutation whose place has changed is
 // found out at once.
 
+import { CLUSTER_MUTATIONS } from './cluster/mutation-list.ts';
 import { RAFT_MUTATIONS } from './raft/mutation-list.ts';
 
 export interface Change {
@@ -233,5 +234,6 @@ export const MUTATIONS: readonly Mutation[] = [
     histories: '--pop',
     changes: [{ file: 'broker/pop/pop-queue.js', find: 'ranges[done].logEnd <= flushed', replace: 'true' }],
   },
+  ...CLUSTER_MUTATIONS,
   ...RAFT_MUTATIONS,
 ];

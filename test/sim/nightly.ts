@@ -2,9 +2,11 @@
 // each event. `--flush SYNC_FLUSH` or `ASYNC_FLUSH` instead of what the seed draws; `--segments mapped` (or another name in SEGMENTS).
 // `--damage refuse`, `cut` or `skip`: bits of durable records flip, too (implies --plain). `--kinds`: histories of all kinds of queues
 // instead, `--pop`: of pops, `--compaction`: of a compaction topic, `--raft`: of a Raft group.
+// `--cluster`: of a master, two slaves and a controller.
 // Ends with exit code 1 if any seed fails, after naming each.
 
 import { parseArgs } from 'node:util';
+import { runClusterHistory } from './cluster/history.ts';
 import { runCompactionHistory } from './compaction-history.ts';
 import { type HistoryOptions, SEGMENTS, type SegmentsUnderTest } from './history-options.ts';
 import { runKindsHistory } from './kinds-history.ts';
@@ -18,6 +20,7 @@ const { values } = parseArgs({
     from: { type: 'string', default: '0' },
     seed: { type: 'string' },
     flush: { type: 'string' },
+    cluster: { type: 'boolean', default: false },
     compaction: { type: 'boolean', default: false },
     kinds: { type: 'boolean', default: false },
     plain: { type: 'boolean', default: false },
@@ -50,9 +53,11 @@ const flags =
   (damage === undefined ? '' : ` --damage ${damage}`) +
   (segments === 'buffered' ? '' : ` --segments ${segments}`) +
   `${options.syncLies ? ' --sync-lies' : ''}${options.plain ? ' --plain' : ''}${options.retention ? ' --retention' : ''}` +
+  (values.cluster ? ' --cluster' : '') +
   (['kinds', 'pop', 'compaction', 'raft'] as const).map((kind) => (values[kind] ? ` --${kind}` : '')).join('');
 const run = async (seed: number, more: HistoryOptions): Promise<object> => {
   if (values.raft) return runRaftHistory(seed, more.trace);
+  if (values.cluster) return await runClusterHistory(seed, more.trace);
   if (values.kinds) return await runKindsHistory(seed);
   if (values.compaction) return await runCompactionHistory(seed, more);
   return values.pop ? await runPopHistory(seed, more) : await runHistory(seed, more);

@@ -114,7 +114,6 @@ test('a setting that decides who may write, who may connect, what is durable or 
     'messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore',
     'readOnlyCommitLogStorePaths=/a',
     'storePathCommitLog=/a,/b',
-    'allAckInSyncStateSet=true',
   ];
   for (const line of refused) {
     const message = refusal(`\n${line}`, 'CONFIG_UNSUPPORTED');
@@ -139,10 +138,10 @@ test('settings of a group that contradict each other are named', () => {
 
 test('known settings without effect are named once, and only where they differ from the default', () => {
   const settings = read(
-    'haHousekeepingInterval=20000\nhaSendHeartbeatInterval=6000\nsearchBcqByCacheEnable=true\nsendMessageThreadPoolNums=16',
+    'maxSlaveResendLength=268435456\nmaxRocksDBIndexQueryDays=6000\nsearchBcqByCacheEnable=true\nsendMessageThreadPoolNums=16',
   );
   assert.deepEqual(settings.warnings, [
-    'broker.conf: not supported yet, ignored: haSendHeartbeatInterval (line 2)',
+    'broker.conf: not supported yet, ignored: maxRocksDBIndexQueryDays (line 2)',
     'broker.conf: only RocketMQ needs them, ignored: sendMessageThreadPoolNums (line 4)',
   ]);
 });

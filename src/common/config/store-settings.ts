@@ -1,6 +1,6 @@
 // RocketMQ: MessageStoreConfig. Every key of 5.5.0, in the order in which an operator meets them.
 
-import { IF_ALONE, IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
+import { IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
 import { honoured, later, moot, must, mustBeOff, type SettingTable } from './setting.ts';
 import { STORE_PUTS_AND_READS } from './store-access-settings.ts';
 import { COMPACTION } from './store-compaction-settings.ts';
@@ -16,38 +16,58 @@ export const STORE_SETTINGS: SettingTable = {
     ...RECOVERY_AND_RETENTION,
 
     // Replication.
-    later('haListenPort', 'int', 10_912, 'port', 'Port that replicas connect to. 0 means listenPort + 1.'),
-    later('haMasterAddress', 'text', null, '', 'Address of the master that a slave copies.', { important: true }),
-    later('haSendHeartbeatInterval', 'int', 5000, 'ms', 'Time between two reports of a slave to its master.'),
-    later(
+    honoured('haListenPort', 'int', 10_912, 'port', 'Port that replicas connect to. 0 means listenPort + 1.', {
+      min: 0,
+      max: 65_535,
+    }),
+    honoured(
+      'haMasterAddress',
+      'text',
+      null,
+      '',
+      'Host and haListenPort of the master that a slave copies. Without it the name server tells them.',
+      { important: true },
+    ),
+    honoured(
+      'haSendHeartbeatInterval',
+      'int',
+      5000,
+      'ms',
+      'Time between heartbeats on an idle replication connection. Keep it well below haHousekeepingInterval.',
+      { min: 1 },
+    ),
+    honoured(
       'haHousekeepingInterval',
       'int',
       20_000,
       'ms',
       'How long a replication connection may be silent before it is closed.',
+      { min: 1 },
     ),
-    later(
+    honoured(
       'haTransferBatchSize',
       'int',
       32_768,
       'bytes',
       'Largest piece of data that a master sends to a replica at once.',
+      { min: 1 },
     ),
-    later(
+    honoured(
       'haMaxGapNotInSync',
       'int',
       268_435_456,
       'bytes',
       'How far behind its master a replica may be and still count as up to date.',
     ),
-    later(
+    honoured(
       'haMaxTimeSlaveNotCatchup',
       'long',
       15_000,
       'ms',
       'How long a replica may be behind its master before it no longer counts as up to date.',
+      { min: 1 },
     ),
-    later(
+    honoured(
       'haFlowControlEnable',
       'bool',
       false,
@@ -55,14 +75,15 @@ export const STORE_SETTINGS: SettingTable = {
       'Whether the speed of replication is limited to maxHaTransferByteInSecond.',
       { important: true },
     ),
-    later(
+    honoured(
       'maxHaTransferByteInSecond',
       'long',
       104_857_600,
       'bytes',
-      'Most data per second that a master sends to its replicas if haFlowControlEnable is on.',
+      'Most data per second that a master sends to each replica if haFlowControlEnable is on.',
+      { min: 1 },
     ),
-    later('slaveTimeout', 'int', 3000, 'ms', 'How long a send waits until replicas have the message.'),
+    honoured('slaveTimeout', 'int', 3000, 'ms', 'How long a send waits until replicas have the message.'),
     honoured(
       'totalReplicas',
       'int',
@@ -71,7 +92,7 @@ export const STORE_SETTINGS: SettingTable = {
       'Number of brokers that keep a copy of each message, the master included.',
       { important: true },
     ),
-    later(
+    honoured(
       'inSyncReplicas',
       'int',
       1,
@@ -81,7 +102,7 @@ export const STORE_SETTINGS: SettingTable = {
         important: true,
       },
     ),
-    later(
+    honoured(
       'minInSyncReplicas',
       'int',
       1,
@@ -91,23 +112,22 @@ export const STORE_SETTINGS: SettingTable = {
         important: true,
       },
     ),
-    later(
+    honoured(
       'allAckInSyncStateSet',
       'bool',
       false,
       '',
-      'Whether all up-to-date replicas must have a message before the producer gets its answer.',
+      'With a controller: whether all up-to-date replicas must have a message before the producer gets its answer.',
       {
         important: true,
-        ...mustBeOff('Gantry has no replicas yet that could confirm a message', IF_ALONE),
       },
     ),
-    later(
+    honoured(
       'enableAutoInSyncReplicas',
       'bool',
       false,
       '',
-      'Whether inSyncReplicas is lowered automatically if replicas are away.',
+      'With enableSlaveActingMaster: whether inSyncReplicas is lowered automatically if replicas are away.',
       {
         important: true,
       },
@@ -126,13 +146,19 @@ export const STORE_SETTINGS: SettingTable = {
       '',
       'Whether a slave first removes what its master had not flushed to disk.',
     ),
-    later('syncFromLastFile', 'bool', false, '', 'Whether a new replica copies only from the last CommitLog file on.'),
-    later(
+    honoured(
+      'syncFromLastFile',
+      'bool',
+      false,
+      '',
+      'With a controller: whether an empty replica copies only from the last CommitLog file on. Without a controller it always does.',
+    ),
+    honoured(
       'asyncLearner',
       'bool',
       false,
       '',
-      'Whether this replica only copies messages and never counts as up to date.',
+      'With a controller: whether this replica only copies messages and never counts as up to date.',
     ),
     later('maxSlaveResendLength', 'long', 268_435_456, 'bytes', 'RocketMQ does not use this setting.'),
     later(
