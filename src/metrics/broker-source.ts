@@ -1,0 +1,48 @@
+// Connects a broker to the metrics, and collects the groups of metrics that are switched on.
+
+import { type Broker, brokerSnapshot, groupSnapshots } from '../broker/index.ts';
+import { HeaderView } from '../remoting/index.ts';
+import { ConnectionMeter } from './connection-meter.ts';
+import { EventCounts } from './event-counts.ts';
+import { connectionMetrics, lagMetrics, trafficMetrics } from './families/clients.ts';
+import { exporterMetrics } from './families/exporter.ts';
+import { gantryMetrics } from './families/gantry.ts';
+import type { Reading } from './families/reading.ts';
+import { popMetrics, stateMetrics, storeMetrics, timerMetrics, transactionMetrics } from './families/services.ts';
+import type { MetricSource } from './family.ts';
+import type { MetricsConfig } from './metrics-config.ts';
+import { RequestTimes } from './request-times.ts';
+
+export function brokerSource({ context, server }: Broker, config: MetricsConfig): MetricSource {
+  const events = new EventCounts(context.clock, config.metricsOtelCardinalityLimit);
+  const { stats, timer, pop, revive } = context;
+  for (const part of [stats, timer.figures, pop.revive, revive]) part.events = events;
+  context.store.watchLog(events);
+  const times = new RequestTimes();
+  if (config.enableRemotingMetrics) {
+    const header = new HeaderView();
+    const meter = (): ConnectionMeter => new ConnectionMeter(times, context.peerClock, header);
+    for (const channel of server.channels) channel.measure?.(meter());
+    server.onConnect((channel) => channel.measure?.(meter()));
+  }
+  return {
+    scope: 'broker-meter',
+    labels: { cluster: context.config.brokerClusterName, node_type: 'broker', node_id: context.config.brokerName },
+    async collect() {
+      const groups = await groupSnapshots(context);
+      const reading: Reading = { broker: await brokerSnapshot(context), groups, context, events, config };
+      return [
+        config.enableStatsMetrics ? stateMetrics(reading) : [],
+        config.enableRequestMetrics ? [...trafficMetrics(reading), ...times.creations()] : [],
+        config.enableConnectionMetrics ? connectionMetrics(reading) : [],
+        config.enableLagAndDlqMetrics ? lagMetrics(reading) : [],
+        config.enableTransactionMetrics ? transactionMetrics(reading) : [],
+        config.enableMessageStoreMetrics ? [...storeMetrics(reading), ...timerMetrics(reading)] : [],
+        config.enablePopMetrics ? popMetrics(reading) : [],
+        config.gantryExporterMetricsEnable ? await exporterMetrics(reading) : [],
+        times.latencies(),
+        gantryMetrics(reading),
+      ].flat();
+    },
+  };
+}

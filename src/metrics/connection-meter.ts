@@ -1,0 +1,143 @@
+// Times the requests of one connection. Processors write answers in many ways, so the meter finds them in the bytes
+// that go to the socket.
+
+import { type Clock, viewOf } from '../common/index.ts';
+import {
+  type ChannelMeter,
+  decodeFrame,
+  FLAG_RESPONSE,
+  type HeaderView,
+  MQ_VERSION,
+  ResponseCode,
+} from '../remoting/index.ts';
+import { ONEWAY, type RequestTimes } from './request-times.ts';
+
+// A success without a remark is read without parsing: {"code":0,...,"flag":1,"language":"JAVA","opaque":17,TAIL
+const CODE_AT = 8 + '{"code":'.length;
+const TAIL_BYTES = `,"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSION}}`.length;
+const FLAG_BEFORE_COLON = '1,"language":"JAVA","opaque"'.length;
+const ZERO = 0x30;
+const COLON = 0x3a;
+
+const FIRST_SLOTS = 16;
+const MOST_SLOTS = 16_384;
+
+/** Requests of one code that came in the same millisecond share one of these. */
+interface Arrival {
+  readonly code: number;
+  readonly atMs: number;
+  readonly waited: boolean;
+}
+
+export class ConnectionMeter implements ChannelMeter {
+  readonly #times: RequestTimes;
+  readonly #clock: Clock;
+  readonly #header: HeaderView;
+  /** Open requests, by the low bits of their opaque. One whose slot is needed moves to `#others`. */
+  #slots: Array<Arrival | undefined> = new Array(FIRST_SLOTS).fill(undefined);
+  #opaques = new Int32Array(FIRST_SLOTS);
+  readonly #others = new Map<number, Arrival>();
+  #last: Arrival = { code: -1, atMs: 0, waited: false };
+  /** Equal answers in a row are counted together. */
+  #run: Arrival = this.#last;
+  #runCode = 0;
+  #runLength = 0;
+
+  /** `header` is scratch space, which all meters can share. */
+  constructor(times: RequestTimes, clock: Clock, header: HeaderView) {
+    this.#times = times;
+    this.#clock = clock;
+    this.#header = header;
+  }
+
+  received(code: number, opaque: number, oneway: boolean, atMs: number): void {
+    if (oneway) return this.#times.add(code, ONEWAY, false, 0, 1);
+    if (this.#slots[opaque & (this.#slots.length - 1)] !== undefined && !this.#makeRoom(opaque)) return;
+    if (this.#last.code !== code || this.#last.atMs !== atMs) this.#last = { code, atMs, waited: false };
+    const slot = opaque & (this.#slots.length - 1);
+    this.#slots[slot] = this.#last;
+    this.#opaques[slot] = opaque;
+  }
+
+  waits(opaque: number): void {
+    const arrival = this.#take(opaque);
+    if (arrival !== undefined) this.#others.set(opaque, { code: arrival.code, atMs: arrival.atMs, waited: true });
+  }
+
+  sent(pieces: readonly Uint8Array[]): void {
+    const now = this.#clock.now();
+    let at = 0;
+    for (const piece of pieces) {
+      const view = viewOf(piece);
+      for (; at < piece.length; at += 4 + view.getInt32(at)) {
+        const headerEnd = at + 8 + (view.getInt32(at + 4) & 0xff_ffff);
+        const opaque = opaqueOfSuccess(piece, at, headerEnd);
+        if (opaque >= 0) this.#answered(opaque, ResponseCode.SUCCESS, now);
+        else this.#parse(piece, at, headerEnd, now);
+      }
+      // A long body is a piece of its own.
+      at -= piece.length;
+    }
+    this.#endRun(now);
+  }
+
+  #parse(piece: Uint8Array, at: number, headerEnd: number, now: number): void {
+    const header = this.#header;
+    decodeFrame(Buffer.from(piece.buffer, piece.byteOffset, piece.length), at + 4, headerEnd, header);
+    if ((header.flag & FLAG_RESPONSE) !== 0) this.#answered(header.opaque, header.code, now);
+  }
+
+  #answered(opaque: number, code: number, now: number): void {
+    const arrival = this.#take(opaque);
+    if (arrival === undefined) return;
+    if (arrival !== this.#run || code !== this.#runCode) {
+      this.#endRun(now);
+      this.#run = arrival;
+      this.#runCode = code;
+    }
+    this.#runLength++;
+  }
+
+  #endRun(now: number): void {
+    const { code, atMs, waited } = this.#run;
+    if (this.#runLength > 0) this.#times.add(code, this.#runCode, waited, Math.max(0, now - atMs), this.#runLength);
+    this.#runLength = 0;
+  }
+
+  #take(opaque: number): Arrival | undefined {
+    const slot = opaque & (this.#slots.length - 1);
+    const arrival = this.#slots[slot];
+    if (arrival !== undefined && this.#opaques[slot] === opaque) {
+      this.#slots[slot] = undefined;
+      return arrival;
+    }
+    const other = this.#others.get(opaque);
+    this.#others.delete(opaque);
+    return other;
+  }
+
+  /** Frees the slot of an opaque. Returns false if the request is there already, because it is handled again. */
+  #makeRoom(opaque: number): boolean {
+    const size = this.#slots.length;
+    const slot = opaque & (size - 1);
+    if (this.#opaques[slot] === opaque) return false;
+    // Requests that never get an answer must not pile up.
+    if (this.#others.size > 4 * MOST_SLOTS) this.#others.clear();
+    this.#others.set(this.#opaques[slot]!, this.#slots[slot]!);
+    if (this.#others.size < size / 4 || size === MOST_SLOTS) return true;
+    for (const [i, arrival] of this.#slots.entries())
+      if (arrival !== undefined) this.#others.set(this.#opaques[i]!, arrival);
+    this.#slots = new Array(4 * size).fill(undefined);
+    this.#opaques = new Int32Array(4 * size);
+    return true;
+  }
+}
+
+/** -1 if the frame has another form than the one above. */
+function opaqueOfSuccess(bytes: Uint8Array, start: number, headerEnd: number): number {
+  if (bytes[start + CODE_AT] !== ZERO) return -1;
+  let opaque = 0;
+  let at = headerEnd - TAIL_BYTES - 1;
+  for (let weight = 1; bytes[at]! >= ZERO && bytes[at]! < COLON; weight *= 10) opaque += (bytes[at--]! - ZERO) * weight;
+  return bytes[at] === COLON && bytes[at - FLAG_BEFORE_COLON] === ZERO + FLAG_RESPONSE ? opaque : -1;
+}

@@ -1,0 +1,130 @@
+// Counts the broker's events by topic and group.
+
+import type { BrokerEvents } from '../broker/index.ts';
+import type { Clock } from '../common/index.ts';
+import type { PutMessageStatus, PutResult } from '../store/index.ts';
+import { Buckets } from './family.ts';
+
+const SIZE_BOUNDS = [1024, 4096, 524_288, 1_048_576, 2_097_152, 4_194_304];
+const FINISH_BOUNDS_S = [5, 60, 600, 3600, 43_200, 86_400];
+const DELAY_BOUNDS_S = [60, 600, 3600, 43_200, 86_400, 259_200];
+const SCAN_BOUNDS_MS = [1, 10, 100, 1000, 2000, 3000];
+/** Clients choose some of the names. No real topic or group is this long. */
+const LONGEST_KEY = 1024;
+
+type OfPop = Parameters<BrokerEvents['revived']>[0];
+
+/** Values by topic and by a second key. Beyond the limit, new pairs are not counted. */
+export class Tally<Value> {
+  readonly #topics = new Map<string, Map<string, Value>>();
+  readonly #make: () => Value;
+  #room: number;
+
+  constructor(limit: number, make: () => Value) {
+    this.#room = limit;
+    this.#make = make;
+  }
+
+  of(topic: string, key = ''): Value {
+    return this.#topics.get(topic)?.get(key) ?? this.#add(topic, key);
+  }
+
+  #add(topic: string, key: string): Value {
+    const value = this.#make();
+    if (this.#room <= 0 || topic.length + key.length > LONGEST_KEY) return value;
+    this.#room--;
+    this.#topics.set(topic, (this.#topics.get(topic) ?? new Map()).set(key, value));
+    return value;
+  }
+
+  map<T>(fn: (value: Value, topic: string, key: string) => T): T[] {
+    return [...this.#topics].flatMap(([topic, values]) => [...values].map(([key, value]) => fn(value, topic, key)));
+  }
+
+  forget(topic: string): void {
+    this.#room += this.#topics.get(topic)?.size ?? 0;
+    this.#topics.delete(topic);
+  }
+}
+
+/** Records of the revive topic, by type. */
+type ByType<Key> = Record<'CK' | 'ACK', Map<Key, number>>;
+
+export class EventCounts implements BrokerEvents {
+  /** By topic and message type. */
+  readonly sends: Tally<{ messages: number; bytes: number; sizes: Buckets }>;
+  /** By topic. */
+  readonly transactions: Tally<{ commits: Buckets; rollbacks: number }>;
+  readonly timers: Tally<{ delays: Buckets; delivered: number }>;
+  /** By topic and group. Written records are counted by status, read ones by queue. */
+  readonly pops: Tally<{ written: ByType<PutMessageStatus>; read: ByType<number>; revived: number }>;
+  readonly deadLetters: Tally<{ count: number }>;
+  readonly popScans: Buckets = new Buckets(SCAN_BOUNDS_MS);
+  readonly #clock: Clock;
+
+  constructor(clock: Clock, limit: number) {
+    const byType = <Key>(): ByType<Key> => ({ CK: new Map(), ACK: new Map() });
+    this.#clock = clock;
+    this.sends = new Tally(limit, () => ({ messages: 0, bytes: 0, sizes: new Buckets(SIZE_BOUNDS) }));
+    this.transactions = new Tally(limit, () => ({ commits: new Buckets(FINISH_BOUNDS_S), rollbacks: 0 }));
+    this.timers = new Tally(limit, () => ({ delays: new Buckets(DELAY_BOUNDS_S), delivered: 0 }));
+    this.pops = new Tally(limit, () => ({ written: byType<PutMessageStatus>(), read: byType<number>(), revived: 0 }));
+    this.deadLetters = new Tally(limit, () => ({ count: 0 }));
+  }
+
+  topicDeleted(topic: string): void {
+    for (const tally of [this.sends, this.transactions, this.timers, this.pops, this.deadLetters]) tally.forget(topic);
+  }
+
+  stored(topic: string, type: string, { messageCount, wroteBytes }: PutResult): void {
+    const sends = this.sends.of(topic, type);
+    sends.messages += messageCount;
+    sends.bytes += wroteBytes;
+    sends.sizes.add((wroteBytes / messageCount) | 0);
+  }
+
+  deadLettered(topic: string, group: string): void {
+    this.deadLetters.of(topic, group).count++;
+  }
+
+  committed(topic: string, bornMs: number): void {
+    this.transactions.of(topic).commits.add(seconds(this.#clock.now() - bornMs));
+  }
+
+  rolledBack(topic: string): void {
+    this.transactions.of(topic).rollbacks++;
+  }
+
+  timerEnqueued(topic: string, delayMs: number): void {
+    this.timers.of(topic).delays.add(seconds(delayMs));
+  }
+
+  timerDelivered(topic: string): void {
+    this.timers.of(topic).delivered++;
+  }
+
+  reviveWritten({ topic, group }: OfPop, type: 'CK' | 'ACK', status: PutMessageStatus): void {
+    countIn(this.pops.of(topic, group).written[type], status);
+  }
+
+  reviveRead({ topic, group }: OfPop, type: 'CK' | 'ACK', queueId: number): void {
+    countIn(this.pops.of(topic, group).read[type], queueId);
+  }
+
+  revived({ topic, group }: OfPop, messages: number): void {
+    this.pops.of(topic, group).revived += messages;
+  }
+
+  popBufferScanned(ms: number): void {
+    this.popScans.add(Math.max(0, ms));
+  }
+}
+
+/** A client's clock may be ahead of ours. */
+function seconds(ms: number): number {
+  return Math.max(0, Math.floor(ms / 1000));
+}
+
+function countIn<Key>(counts: Map<Key, number>, key: Key): void {
+  counts.set(key, (counts.get(key) ?? 0) + 1);
+}

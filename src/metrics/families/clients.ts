@@ -1,0 +1,110 @@
+// RocketMQ's metrics of producers and consumers.
+
+import { type Lag, topicNames } from '../../broker/index.ts';
+import { normalTopicOf } from '../../message/index.ts';
+import { counter, type Family, gauge, histogram, type Labels, type Point, summed } from '../family.ts';
+import { MS, type Reading } from './reading.ts';
+
+const RETRY_OR_DEAD = /^%(RETRY|DLQ)%/;
+const TYPE_BY_TOPIC = new Map([
+  [topicNames.TRANS_HALF_TOPIC, 'transaction'],
+  [topicNames.SCHEDULE_TOPIC, 'delay'],
+  [topicNames.TIMER_TOPIC, 'delay'],
+]);
+/** From 4.0.0-SNAPSHOT to 5.9.9, each version of RocketMQ has two numbers: its snapshot and its release. */
+const FIRST_VERSION = 212;
+const LAST_VERSION = 611;
+
+function groupLabels({ context }: Reading, group: string, topic: string): Labels {
+  return {
+    consumer_group: group,
+    topic,
+    is_system: context.topics.systemTopics.isSystem(topic) || topicNames.isSystemGroup(group),
+  };
+}
+
+export function trafficMetrics(reading: Reading): Family[] {
+  const { context, events } = reading;
+  const sends = events.sends
+    .map((counts, topic, type) => {
+      const message_type = TYPE_BY_TOPIC.get(topic) ?? type;
+      return { counts, labels: { topic, message_type, is_system: context.topics.systemTopics.isSystem(topic) } };
+    })
+    .filter(({ labels }) => !RETRY_OR_DEAD.test(labels.topic));
+  const gets = [...context.traffic.gets.entries()].flatMap(([key, counts]) => {
+    const [stored = '', group = ''] = key.split('@');
+    const topic = normalTopicOf(stored, group);
+    if (RETRY_OR_DEAD.test(topic)) return [];
+    return { counts, labels: { ...groupLabels(reading, group, topic), is_retry: topic !== stored } };
+  });
+  const totals = (rows: typeof sends | typeof gets, of: 'messages' | 'bytes'): Point[] =>
+    summed(rows.map(({ labels, counts }) => [labels, counts[of]]));
+  const sizes = sends.map(({ labels, counts }) => [labels, counts.sizes] as const);
+  return [
+    counter('rocketmq_messages_in_total', 'Messages stored', totals(sends, 'messages')),
+    counter('rocketmq_throughput_in_total', 'Bytes stored', totals(sends, 'bytes')),
+    histogram('rocketmq_message_size', 'Bytes of a stored message', sizes),
+    counter('rocketmq_messages_out_total', 'Messages delivered', totals(gets, 'messages')),
+    counter('rocketmq_throughput_out_total', 'Bytes delivered', totals(gets, 'bytes')),
+  ];
+}
+
+export function connectionMetrics({ context, groups }: Reading): Family[] {
+  const producers = [...context.producers.groups()].flatMap(([, clients]) =>
+    [...clients.values()].map((client): Point => [clientLabels(client), 1]),
+  );
+  const consumers = groups.flatMap(({ clients, group, mode = 'pull' }) => {
+    const labels = { consumer_group: group, consume_mode: mode, is_system: topicNames.isSystemGroup(group) };
+    return clients.map((client): Point => [{ ...labels, ...clientLabels(client) }, 1]);
+  });
+  return [
+    gauge('rocketmq_producer_connections', 'Connected producers', summed(producers)),
+    gauge('rocketmq_consumer_connections', 'Connected consumers', summed(consumers)),
+  ];
+}
+
+function clientLabels({ language, version }: { language: string; version: number }): Labels {
+  return { language: language.toLowerCase(), version: versionName(version), protocol_type: 'remoting' };
+}
+
+function versionName(version: number): string {
+  if (version < FIRST_VERSION) return String(version);
+  if (version > LAST_VERSION) return 'higher_version';
+  const digits = String(400 + ((version - FIRST_VERSION) >> 1));
+  return `v${[...digits].join('_')}${version % 2 === 0 ? '_snapshot' : ''}`;
+}
+
+export function lagMetrics(reading: Reading): Family[] {
+  const rows = lagRows(reading);
+  const of = (figure: keyof Lag): Point[] => rows.map(([labels, lag]) => [labels, lag[figure]]);
+  const dead = reading.events.deadLetters.map(
+    ({ count }, topic, group): Point => [groupLabels(reading, group, topic), count],
+  );
+  return [
+    gauge('rocketmq_consumer_lag_messages', 'Messages that a group has not finished', of('lag')),
+    gauge('rocketmq_consumer_lag_latency', 'Age of the oldest of them', of('lagMs'), MS),
+    gauge('rocketmq_consumer_inflight_messages', 'Messages delivered and not finished', of('inFlight')),
+    gauge('rocketmq_consumer_ready_messages', 'Messages not delivered yet', of('ready')),
+    gauge('rocketmq_consumer_queueing_latency', 'Age of the oldest ready message', of('readyMs'), MS),
+    counter('rocketmq_send_to_dlq_messages_total', 'Messages given up as dead letters', dead),
+  ];
+}
+
+function lagRows(reading: Reading): Array<[Labels, Partial<Lag>]> {
+  const { broker, config, groups } = reading;
+  // A slave has its master's node_id, so a sum would count its lag twice.
+  if (broker.replication.role === 'SLAVE') return [];
+  const rows: Array<[Labels, Partial<Lag>]> = [];
+  for (const { group, topics } of groups.filter(({ isSystem }) => !isSystem)) {
+    for (const lag of topics) {
+      // A topic can have a retry topic of each version. The second keeps its own name.
+      const isFirstRetry = lag.retryOf !== undefined && topics.find(({ retryOf }) => retryOf === lag.retryOf) === lag;
+      const labels = { ...groupLabels(reading, group, isFirstRetry ? lag.retryOf : lag.topic), is_retry: lag.isRetry };
+      const isLite = lag.queues.length === 0;
+      if (!isLite) rows.push([labels, lag]);
+      if (isLite && config.liteLagCountMetricsEnable) rows.push([labels, { lag: lag.lag, ready: lag.ready }]);
+      if (isLite && config.liteLagLatencyMetricsEnable) rows.push([labels, { lagMs: lag.lagMs }]);
+    }
+  }
+  return rows;
+}

@@ -1,0 +1,32 @@
+// Metrics that RocketMQ does not have.
+
+import { diagnose } from '../../broker/index.ts';
+import { counter, type Family, gauge, type Point, summed } from '../family.ts';
+import { MS, type Reading } from './reading.ts';
+
+export function gantryMetrics({ broker, groups }: Reading): Family[] {
+  const { delayLevels, disk, log, refusals, replication, totals } = broker;
+  const by = (label: string, values: Readonly<Record<string, number>>): Point[] =>
+    Object.entries(values).map(([name, value]) => [{ [label]: name }, value]);
+  const levels = (figure: 'waiting' | 'overdueMs'): Point[] =>
+    delayLevels.map((state) => [{ level: state.level }, state[figure]]);
+  const findings = summed(diagnose(broker, groups).map(({ id, severity }) => [{ id, severity }, 1]));
+  const replicas = replication.replicas.map(({ address, behindBytes }): Point => [{ replica: address }, behindBytes]);
+  const dead = groups
+    .filter(({ deadLetters }) => deadLetters > 0)
+    .map(({ group, deadLetters }): Point => [{ consumer_group: group }, deadLetters]);
+  return [
+    gauge('gantry_findings', 'What gantry doctor reports', findings),
+    gauge('gantry_watermark', 'Positions in the CommitLog', by('watermark', log.watermarks), 'bytes'),
+    gauge('gantry_watermark_wait', 'For how long a watermark has been behind', by('watermark', log.waitMs), MS),
+    counter('gantry_refused_sends_total', 'Sends that were refused or not confirmed', by('cause', refusals)),
+    counter('gantry_syncs_total', 'Syncs of the CommitLog', [[{}, totals.syncs]]),
+    counter('gantry_sync_seconds_total', 'Time that syncs took', [[{}, totals.syncMs / 1000]]),
+    counter('gantry_cold_read_bytes_total', 'Delivered bytes too old for the page cache', [[{}, totals.coldBytes]]),
+    gauge('gantry_disk_used_ratio', 'Used fraction of the partition', [[{}, disk?.used]]),
+    gauge('gantry_delay_level_messages', 'Messages that wait in a delay level', levels('waiting')),
+    gauge('gantry_delay_level_overdue', 'How late a delay level is', levels('overdueMs'), MS),
+    gauge('gantry_dead_letters', 'Dead letters in the store', dead),
+    gauge('gantry_replica_behind', 'Bytes that a slave lacks', replicas, 'bytes'),
+  ];
+}

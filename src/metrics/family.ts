@@ -1,0 +1,69 @@
+// Metrics as plain data. The SDK's instruments hash their labels at every use, which costs more than storing a message.
+// So Gantry counts in plain numbers, and the SDK gets the totals when it exports.
+
+export type Labels = Readonly<Record<string, string | number | boolean>>;
+/** A point without a value is not exported. */
+export type Point<Value = number> = readonly [labels: Labels, value: Value | undefined];
+
+export interface Family {
+  readonly kind: 'gauge' | 'counter' | 'histogram';
+  readonly name: string;
+  readonly unit: string;
+  readonly help: string;
+  readonly points: ReadonlyArray<Point<number | Buckets>>;
+}
+
+/** The metrics of one server. */
+export interface MetricSource {
+  /** Name of RocketMQ's meter. */
+  readonly scope: string;
+  /** Labels of every point. */
+  readonly labels: Labels;
+  collect(): Promise<Family[]>;
+}
+
+type Make<Value> = (name: string, help: string, points: ReadonlyArray<Point<Value>>, unit?: string) => Family;
+
+export const gauge: Make<number> = (name, help, points, unit = '') => ({ kind: 'gauge', name, help, points, unit });
+export const counter: Make<number> = (name, help, points, unit = '') => ({ kind: 'counter', name, help, points, unit });
+export const histogram: Make<Buckets> = (name, help, points, unit = '') => ({
+  kind: 'histogram',
+  name,
+  help,
+  points,
+  unit,
+});
+
+/** Adds up points that have the same labels. */
+export function summed(points: readonly Point[]): Point[] {
+  const sums = new Map<string, Point>();
+  for (const [labels, value = 0] of points) {
+    const key = JSON.stringify(labels);
+    sums.set(key, [labels, value + (sums.get(key)?.[1] ?? 0)]);
+  }
+  return [...sums.values()];
+}
+
+export class Buckets {
+  /** Inclusive upper bounds. One more bucket takes the rest. */
+  readonly bounds: readonly number[];
+  readonly counts: number[];
+  sum = 0;
+
+  constructor(bounds: readonly number[]) {
+    this.bounds = bounds;
+    this.counts = new Array(bounds.length + 1).fill(0);
+  }
+
+  get count(): number {
+    return this.counts.reduce((sum, count) => sum + count);
+  }
+
+  add(value: number, times = 1): void {
+    const { bounds } = this;
+    let i = 0;
+    while (i < bounds.length && value > bounds[i]!) i++;
+    this.counts[i]! += times;
+    this.sum += value * times;
+  }
+}

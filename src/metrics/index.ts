@@ -1,0 +1,3 @@
+export { counter, type Family, gauge } from './family.ts';
+export { defaultMetricsConfig, type MetricsConfig } from './metrics-config.ts';
+export { Monitoring } from './monitoring.ts';

@@ -1,0 +1,145 @@
+// What a server shows to monitors: /metrics, /healthz, /readyz, and pushed metrics. The ports open before the store does,
+// so that a long recovery does not look like a dead process. The SDK is loaded only if metrics are on.
+
+import { once } from 'node:events';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
+import type { Broker } from '../broker/index.ts';
+import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
+import { addressText } from '../remoting/index.ts';
+import type { MetricSource } from './family.ts';
+import type { MetricsConfig } from './metrics-config.ts';
+
+const MOST_CONNECTIONS = 256;
+const IDLE_MS = 30_000;
+
+type Answer = readonly [status: number, text: string];
+
+export class Monitoring {
+  /** `http://host:port` of the ports that are open. */
+  readonly urls: { metrics?: string; health?: string } = {};
+  readonly #config: MetricsConfig;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #servers: Server[] = [];
+  #whyNotReady: () => string | undefined = () => 'starting';
+  #page: (() => Promise<string>) | undefined;
+  /** Scrapes that come at the same time share one collection. */
+  #scrape: Promise<string> | undefined;
+  #stopPush: (() => Promise<void>) | undefined;
+
+  constructor(config: MetricsConfig, clock: Clock, logger: Logger) {
+    this.#config = config;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Without its health port a container would be killed, so only that one fails a start. @throws GantryError PORT_TAKEN */
+  async listen(host: string): Promise<void> {
+    const { gantryHealthPort, metricsExporterType, metricsPromExporterHost, metricsPromExporterPort } = this.#config;
+    const hasPage = metricsExporterType === 'PROM';
+    const isShared = hasPage && gantryHealthPort > 0 && gantryHealthPort === metricsPromExporterPort;
+    if (gantryHealthPort >= 0 && !isShared) this.urls.health = await this.#listen(host, 'gantryHealthPort');
+    if (!hasPage) return;
+    try {
+      this.urls.metrics = await this.#listen(metricsPromExporterHost || host, 'metricsPromExporterPort');
+      this.#logger.info(`metrics are at ${this.urls.metrics}/metrics`);
+    } catch (error) {
+      if (isShared) throw error;
+      this.#logger.warn(`metrics are off: ${errorText(error)}`);
+    }
+  }
+
+  /** A broker that refuses sends is still ready: consumers must reach it. */
+  async watchBroker(broker: Broker): Promise<void> {
+    if (this.#config.metricsExporterType !== 'DISABLE') {
+      const { brokerSource } = await import('./broker-source.ts');
+      await this.watch(brokerSource(broker, this.#config));
+    }
+    this.#whyNotReady = () => {
+      const states = broker.registration.states();
+      return states.length > 0 && !states.some(({ registered }) => registered)
+        ? 'no name server knows this broker'
+        : undefined;
+    };
+  }
+
+  /** Publishes the metrics of a server that is ready. With wrong settings it runs without them, as RocketMQ does. */
+  async watch(source: MetricSource): Promise<void> {
+    this.#whyNotReady = () => undefined;
+    const type = this.#config.metricsExporterType;
+    if (type === 'DISABLE') return;
+    try {
+      const { SdkProducer } = await import('./sdk-data.ts');
+      const producer = new SdkProducer(source, this.#config, this.#clock);
+      if (type === 'PROM') {
+        const { prometheusPage } = await import('./prometheus-page.ts');
+        this.#page = () => prometheusPage(producer, this.#clock);
+      } else {
+        const { startPush } = await import('./push.ts');
+        this.#stopPush = await startPush(producer, this.#config, this.#logger);
+      }
+    } catch (error) {
+      this.#logger.error(`metrics are off: ${errorText(error)}`);
+    }
+  }
+
+  /** To be called before the watched server stops. */
+  async unwatch(): Promise<void> {
+    this.#whyNotReady = () => 'stopping';
+    this.#page = undefined;
+    await Promise.allSettled([this.#scrape, this.#stopPush?.()]);
+    this.#stopPush = undefined;
+  }
+
+  close(): void {
+    for (const server of this.#servers) server.close().closeAllConnections();
+  }
+
+  async #listen(host: string, key: 'gantryHealthPort' | 'metricsPromExporterPort'): Promise<string> {
+    const { createServer } = await import('node:http');
+    const server = createServer(
+      (request, response) => void this.#serve(request, response, key === 'metricsPromExporterPort'),
+    );
+    server.maxConnections = MOST_CONNECTIONS;
+    server.timeout = IDLE_MS;
+    try {
+      await once(server.listen(this.#config[key], host), 'listening');
+    } catch (error) {
+      throw new GantryError('PORT_TAKEN', `${key}=${this.#config[key]} cannot be used: ${errorText(error)}`);
+    }
+    server.on('error', (error) => this.#logger.warn(`${key}: ${errorText(error)}`));
+    this.#servers.push(server);
+    return `http://${addressText(host, (server.address() as AddressInfo).port)}`;
+  }
+
+  async #serve(request: IncomingMessage, response: ServerResponse, withMetrics: boolean): Promise<void> {
+    const [status, text] = await this.#answer(request, withMetrics).catch(
+      (error: unknown): Answer => [500, `${errorText(error)}\n`],
+    );
+    const zips = text.length > 1024 && /\bgzip\b/.test(request.headers['accept-encoding'] ?? '');
+    response.writeHead(status, {
+      'content-type': 'text/plain; version=0.0.4; charset=utf-8',
+      'x-content-type-options': 'nosniff',
+      ...(zips && { 'content-encoding': 'gzip' }),
+    });
+    response.end(zips ? await promisify(gzip)(text, { level: 1 }) : text);
+  }
+
+  async #answer({ method, url = '' }: IncomingMessage, withMetrics: boolean): Promise<Answer> {
+    if (method !== 'GET' && method !== 'HEAD') return [405, 'use GET\n'];
+    const [path] = url.split('?');
+    const why = this.#whyNotReady();
+    if (path === '/healthz') return [200, 'alive\n'];
+    if (path === '/readyz') return why === undefined ? [200, 'ready\n'] : [503, `${why}\n`];
+    if (path !== '/metrics' || !withMetrics)
+      return [404, `try ${withMetrics ? '/metrics, ' : ''}/healthz or /readyz\n`];
+    if (this.#page === undefined) return [503, `${why ?? 'metrics are off; the log says why'}\n`];
+    this.#scrape ??= this.#page().finally(() => {
+      this.#scrape = undefined;
+    });
+    return [200, await this.#scrape];
+  }
+}

@@ -1,0 +1,40 @@
+// The text that Prometheus scrapes.
+
+import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
+import type { MetricData, MetricDescriptor, MetricProducer } from '@opentelemetry/sdk-metrics';
+import type { Clock } from '../common/index.ts';
+
+/** After so many points, sends and pulls get a turn. */
+const POINTS_PER_TURN = 500;
+const LONG_UNITS: Readonly<Record<string, string>> = { ms: 'milliseconds', us: 'microseconds' };
+const COMMENT_LINES = /^(#[^\n]*\n)+/;
+
+export async function prometheusPage(producer: MetricProducer, clock: Clock): Promise<string> {
+  const withoutTargetInfo = true;
+  const serializer = new PrometheusSerializer(undefined, false, undefined, withoutTargetInfo);
+  const { resource, scopeMetrics } = (await producer.collect()).resourceMetrics;
+  let page = '# TYPE target_info gauge\ntarget_info 1\n';
+  for (const { scope, metrics } of scopeMetrics) {
+    for (const metric of metrics) {
+      const descriptor = withUnitInName(metric.descriptor);
+      for (let at = 0; at < metric.dataPoints.length; at += POINTS_PER_TURN) {
+        const part = {
+          ...metric,
+          descriptor,
+          dataPoints: metric.dataPoints.slice(at, at + POINTS_PER_TURN),
+        } as MetricData;
+        const text = serializer.serialize({ resource, scopeMetrics: [{ scope, metrics: [part] }] });
+        page += at === 0 ? text : text.replace(COMMENT_LINES, '');
+        if (part.dataPoints.length === POINTS_PER_TURN) await new Promise<void>((resolve) => clock.soon(resolve));
+      }
+    }
+  }
+  return page;
+}
+
+/** The SDK for Java appends the unit to the name. The one for JavaScript does not. */
+function withUnitInName(descriptor: MetricDescriptor): MetricDescriptor {
+  const { name } = descriptor;
+  const unit = LONG_UNITS[descriptor.unit] ?? descriptor.unit;
+  return { ...descriptor, unit: '', name: name.endsWith(unit) ? name : `${name}_${unit}` };
+}

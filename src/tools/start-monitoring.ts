@@ -1,0 +1,40 @@
+// Opens a server together with its health checks and metrics.
+
+import { hostname } from 'node:os';
+import type { Settings } from '../common/config/index.ts';
+import { type Logger, systemClock } from '../common/index.ts';
+import { defaultMetricsConfig, gauge, Monitoring } from '../metrics/index.ts';
+
+/** Takes the steps of the stop. */
+interface Steps {
+  push(step: () => Promise<void> | void): void;
+}
+
+/** The caller hands it the server once that runs, and calls `unwatch` before it stops. */
+export async function openMonitoring(
+  settings: Settings,
+  host: string,
+  running: Steps,
+  logger: Logger,
+): Promise<Monitoring> {
+  const monitoring = new Monitoring(settings.fill(defaultMetricsConfig()), systemClock, logger);
+  running.push(() => monitoring.close());
+  await monitoring.listen(host);
+  return monitoring;
+}
+
+/** For a proxy that runs alone. */
+export async function monitorProxy(settings: Settings, host: string, running: Steps, logger: Logger): Promise<void> {
+  const monitoring = await openMonitoring(settings, host, running, logger);
+  running.push(() => monitoring.unwatch());
+  await monitoring.watch({
+    scope: 'broker-meter',
+    labels: {
+      cluster: String(settings.value('proxyClusterName')),
+      node_type: 'proxy',
+      node_id: settings.text('proxyName') ?? hostname(),
+      proxy_mode: 'cluster',
+    },
+    collect: async () => [gauge('rocketmq_proxy_up', 'Always 1', [[{}, 1]])],
+  });
+}
