@@ -45,6 +45,8 @@ test('every kind of traffic is counted as a Java broker counts it, and the Grafa
     [],
   );
   assert.equal(page.sum('rocketmq_message_size_bucket', { topic: 'plain', le: '1024' }), 5);
+  assert.equal(page.sum('rocketmq_consumer_inflight_messages', { consumer_group: 'poppers' }), 2);
+  assert.equal(page.sum('rocketmq_consumer_lag_messages', { topic: 'plain', is_retry: 'true' }), 1);
   assert.equal(page.sum('rocketmq_producer_offset', { topic: 'plain' }), 9);
   assert.equal(page.sum('rocketmq_group_diff', { group: 'poppers', topic: 'plain' }), 7);
   const asked = new Set(readFileSync('conf/grafana-dashboard.json', 'utf8').match(/\b(rocketmq|gantry)_\w+/g));
