@@ -3,6 +3,7 @@
 
 import type { Clock, Histogram, Timer } from '../common/index.ts';
 import type { PutResult } from '../store/index.ts';
+import type { BrokerEvents } from './broker-events.ts';
 import type { TrafficCount } from './traffic-stats.ts';
 
 const SAMPLE_MS = 10_000;
@@ -38,6 +39,7 @@ interface Sample {
 }
 
 export class BrokerStats {
+  events: BrokerEvents | undefined;
   /** Stored messages, their bytes, and refused puts. */
   putMessages = 0;
   putBytes = 0;

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { assert } from '../common/index.ts';
 import type { ConnectionHub } from './connection-hub.ts';
 import { FrameWriter } from './frame-writer.ts';
+import type { ChannelMeter } from './types.ts';
 
 /** Longer bodies and frames are handed to the socket as they are instead of being copied into the turn's buffer. */
 export const COPY_LIMIT: number = 32 * 1024;
@@ -15,6 +16,7 @@ const SEAL_BYTES = 256 * 1024;
 export class ChannelOutput {
   /** Bytes that the socket has been given and the peer has not taken. */
   unsent = 0;
+  meter: ChannelMeter | undefined;
   readonly #hub: ConnectionHub;
   readonly #socket: Socket;
   readonly #onTaken: () => void;
@@ -118,6 +120,7 @@ export class ChannelOutput {
   }
 
   #write(pieces: Uint8Array[], slabs: Buffer[], bytes: number): void {
+    this.meter?.sent(pieces);
     const socket = this.#socket;
     if (this.unsent === 0) this.#progressAt = this.#hub.now;
     this.unsent += bytes;

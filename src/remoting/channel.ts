@@ -18,7 +18,7 @@ import type { Preamble } from './preamble.ts';
 import { type Credentials, signedFields } from './signing.ts';
 import type { SlabPool } from './slab-pool.ts';
 import { TLS_HELLO, type Tls } from './tls.ts';
-import type { ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
+import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
 
 /** A peer that does not end its side after we ended ours is cut off after so long. */
 const LINGER_MS = 5_000;
@@ -284,7 +284,9 @@ export class SocketChannel implements ServedChannel {
   /** The plain socket still reports the close. */
   #secured(socket: Socket): void {
     this.#socket = socket;
+    const { meter } = this;
     this.#output = new ChannelOutput(this.#hub, socket, () => this.#onTaken());
+    this.#output.meter = meter;
     socket.on('end', () => this.#onEnd());
     socket.on('error', (error) => this.#onError(error));
     this.readData();
@@ -380,6 +382,14 @@ export class SocketChannel implements ServedChannel {
       this.#queueOutput();
       this.#output.send(bytes, slab);
     } else if (slab !== undefined) this.#hub.slabs.give(slab);
+  }
+
+  get meter(): ChannelMeter | undefined {
+    return this.#output.meter;
+  }
+
+  measure(meter: ChannelMeter): void {
+    this.#output.meter = meter;
   }
 
   get slabs(): SlabPool {

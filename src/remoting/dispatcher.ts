@@ -223,6 +223,7 @@ export class FrameDispatcher {
     request.now = channel.now;
     request.oneway = (header.flag & FLAG_ONEWAY) !== 0;
     request.state = OPEN;
+    channel.meter?.received(code, request.opaque, request.oneway, request.now);
     const handler = (code >= 0 && code < DENSE_CODES ? this.#dense[code] : this.#others.get(code)) ?? this.#fallback;
     try {
       if (this.guard === undefined || channel instanceof LoopbackChannel || this.guard.admits(request)) {

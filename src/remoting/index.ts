@@ -43,6 +43,7 @@ export { TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './
 export type { TlsPaths } from './tls-files.ts';
 export type {
   Channel,
+  ChannelMeter,
   ExtFields,
   HeldRequest,
   RemotingResponse,

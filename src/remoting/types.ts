@@ -86,8 +86,20 @@ export interface RemotingResponse {
   version: number;
 }
 
+/** Times the requests of a connection, for metrics. */
+export interface ChannelMeter {
+  received(code: number, opaque: number, oneway: boolean, nowMs: number): void;
+  /** The request waits for messages (long polling). */
+  waits(opaque: number): void;
+  /** Gets the frames that go to the socket. No header is split between two pieces. */
+  sent(pieces: readonly Uint8Array[]): void;
+}
+
 /** A connection, of either side. Both sides can send requests. */
 export interface Channel {
+  /** Only the connection of a socket can have a meter. */
+  readonly meter?: ChannelMeter | undefined;
+  measure?(meter: ChannelMeter): void;
   readonly id: number;
   /** `ip:port` of the peer. */
   readonly remoteAddress: string;

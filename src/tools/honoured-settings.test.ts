@@ -6,6 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { defaultBrokerConfig } from '../broker/index.ts';
 import { BROKER_TABLES, NAMESRV_TABLES, type Setting, type SettingTable } from '../common/config/index.ts';
+import { defaultMetricsConfig } from '../metrics/index.ts';
 import { defaultStoreConfig } from '../store/index.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/tools$/, '');
@@ -35,7 +36,7 @@ function honoured(tables: readonly SettingTable[]): Map<string, Setting> {
 
 test('what the broker and the store are configured with has the defaults of the tables', () => {
   const settings = honoured(BROKER_TABLES);
-  const config = { ...defaultBrokerConfig(), ...defaultStoreConfig('') };
+  const config = { ...defaultBrokerConfig(), ...defaultMetricsConfig(), ...defaultStoreConfig('') };
   for (const [key, value] of Object.entries(config)) {
     const setting = settings.get(key);
     // Those without a default are worked out at the start.

@@ -44,6 +44,7 @@ import {
   openController,
   openEmbeddedController,
 } from './start-controller.ts';
+import { monitorProxy, openMonitoring } from './start-monitoring.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
 import { brokerIdOf, haPortOption } from './start-replication.ts';
 import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
@@ -163,6 +164,7 @@ export async function startProxy(
   const host = options.host ?? (settings.file === undefined ? LOOPBACK : '0.0.0.0');
   return run(options, [settings], async (running, logger) => {
     const grpc = await openClusterProxy(settings, host, running, logger);
+    await monitorProxy(settings, host, running, logger);
     return { namesrv: undefined, broker: undefined, grpc };
   });
 }
@@ -296,9 +298,12 @@ async function openBroker(
     ...haPortOption(settings),
     deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger },
   };
+  const monitoring = await openMonitoring(settings, host, running, logger);
   const broker = await Broker.start(options);
   running.push(() => broker.stop());
   running.broker = () => broker.stopState;
+  running.push(() => monitoring.unwatch());
+  await monitoring.watchBroker(broker);
   const facts = {
     name,
     cluster: String(settings.value('brokerClusterName')),

@@ -103,6 +103,7 @@ export class PopLiteProcessor {
     }
     let polling: Polling = Polling.TIMEOUT;
     if (wants.pollTime > 0) polling = lite.hold.hold(pop);
+    if (polling === Polling.HELD) pop.channel.meter?.waits(pop.opaque);
     if (polling !== Polling.HELD) {
       const code = polling === Polling.FULL ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT;
       pop.answer(code, 'NO_MESSAGE_IN_QUEUE', { ...fields, orderCountInfo: '' });
@@ -303,13 +304,13 @@ class Pop implements HeldPop {
   readonly wants: Wants;
   readonly channel: Channel;
   readonly #processor: PopLiteProcessor;
-  readonly #opaque: number;
+  readonly opaque: number;
   readonly #oneway: boolean;
 
   constructor(processor: PopLiteProcessor, request: Request, wants: Wants) {
     this.#processor = processor;
     this.channel = request.channel;
-    this.#opaque = request.opaque;
+    this.opaque = request.opaque;
     this.#oneway = request.oneway;
     this.wants = wants;
   }
@@ -344,7 +345,7 @@ class Pop implements HeldPop {
       return;
     }
     const writer = new FrameWriter();
-    writer.response(code, this.#opaque, remark, fields, body);
+    writer.response(code, this.opaque, remark, fields, body);
     this.channel.send(writer.take().bytes, 1);
   }
 }

@@ -151,7 +151,7 @@ export class NotificationProcessor {
       return;
     }
     const held = this.#waits.notifications.polling(notification, notification.pollTimeMs);
-    if (held === Polling.HELD) return;
+    if (held === Polling.HELD) return notification.channel.meter?.waits(notification.opaque);
     const pollingFull = held === Polling.FULL;
     notification.answer(ResponseCode.SUCCESS, NO_REMARK_SET, { hasMsg: false, pollingFull });
   }
@@ -241,13 +241,13 @@ class Notification implements WaitingPop {
   hasWaited = false;
   readonly channel: Channel;
   readonly #processor: NotificationProcessor;
-  readonly #opaque: number;
+  readonly opaque: number;
   readonly #oneway: boolean;
 
   constructor(processor: NotificationProcessor, request: Request, wants: Wants) {
     this.#processor = processor;
     this.channel = request.channel;
-    this.#opaque = request.opaque;
+    this.opaque = request.opaque;
     this.#oneway = request.oneway;
     this.topic = wants.topic;
     this.group = wants.group;
@@ -277,7 +277,7 @@ class Notification implements WaitingPop {
       return;
     }
     const writer = new FrameWriter();
-    writer.response(code, this.#opaque, remark, fields);
+    writer.response(code, this.opaque, remark, fields);
     this.channel.send(writer.take().bytes, 1);
   }
 }

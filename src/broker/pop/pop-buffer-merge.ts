@@ -154,6 +154,7 @@ export class PopBufferMerge {
         if (isHere && !this.#leave(entry)) this.#leaveAt(now + TICK_MS, entry);
       }
     }
+    this.#parts.revive.events?.popBufferScanned(this.#parts.clock.now() - now);
     if (this.#ticks.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -251,6 +251,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     const polling = pop.wants.maxMessages > 0 ? pops.waiting.polling(pop, pop.pollTimeMs) : Polling.NOT_POLLING;
     if (this.context.config.enablePopLog) this.#log(pop, WAITS[polling]);
     if (polling === Polling.HELD) {
+      pop.channel.meter?.waits(pop.opaque);
       this.#giveBody(pop);
       // RocketMQ: looks again for anything that is left, so without end while a queue is locked or has too much in flight.
       if (pop.hasMore) pops.waiting.notify(pop.topic, pop.group, pop.queueId);

@@ -115,6 +115,11 @@ export class PopQueues {
 
   // --- Delivered and not acknowledged
 
+  /** Number of pops that wait for their check point. */
+  get uncommitted(): number {
+    return [...this.#pending].reduce((sum, queue) => sum + queue.uncommitted, 0);
+  }
+
   inFlight(topic: string, group: string, queueId: number): number {
     return this.find(topic, group, queueId)?.inFlight ?? 0;
   }

@@ -23,6 +23,7 @@ import {
 } from '../../message/index.ts';
 import { type MessageStore, PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
+import type { BrokerEvents } from '../broker-events.ts';
 import { OwnLog } from '../own-log.ts';
 import type { TimerMessageService } from '../timer/timer-message-service.ts';
 import { timerSlotOf } from '../timer/timer-put.ts';
@@ -44,6 +45,7 @@ const PAIR_END = '\u0002';
 const UNIT_BYTES = 3;
 
 export class RevivePut {
+  events: BrokerEvents | undefined;
   readonly topic: string;
   readonly log: OwnLog;
   /** Result of the last put. */
@@ -70,22 +72,30 @@ export class RevivePut {
   /** Appends a check point. Returns true if it is in the log (see `result`); it counts once committed. Otherwise see `reason`. */
   checkPoint(ck: PopCheckPoint, reviveQueueId: number): boolean {
     const due = reviveTimeOf(ck) - ACK_TIME_INTERVAL_MS;
-    return this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due);
+    const isStored = this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due);
+    this.events?.reviveWritten(ck, 'CK', this.result.status);
+    return isStored;
   }
 
   /** Appends an acknowledgement, as `checkPoint` does. `reviveTime` is that of its check point. */
   ack(ack: AckMsg, reviveQueueId: number, reviveTime: number): boolean {
-    return this.#put(encodeAckMsg(ack), ackUniqueId(ack), ACK_TAG, reviveQueueId, reviveTime);
+    const isStored = this.#put(encodeAckMsg(ack), ackUniqueId(ack), ACK_TAG, reviveQueueId, reviveTime);
+    this.events?.reviveWritten(ack, 'ACK', this.result.status);
+    return isStored;
   }
 
   /** Several acknowledgements of one check point in one record, with the id that client batches get. */
   batchAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
-    return this.#put(encodeBatchAckMsg(ack), ackUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
+    const isStored = this.#put(encodeBatchAckMsg(ack), ackUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
+    this.events?.reviveWritten(ack, 'ACK', this.result.status);
+    return isStored;
   }
 
   /** Same as `batchAck`, with the id for acknowledgements from the merge buffer. */
   bufferedAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
-    return this.#put(encodeBatchAckMsg(ack), batchAckUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
+    const isStored = this.#put(encodeBatchAckMsg(ack), batchAckUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
+    this.events?.reviveWritten(ack, 'ACK', this.result.status);
+    return isStored;
   }
 
   /** End of the last stored record in the log. */

@@ -295,6 +295,7 @@ export class PullMessageProcessor {
     if (this.#context.role.isSlave) ofQueue = slaveCode(this.#context, ofQueue, wants.offset, result);
     const code = wants.mapped === undefined ? ofQueue : wants.mapped.placeOf(ofQueue, result).code;
     if (code === ResponseCode.PULL_NOT_FOUND && mayHold && wants.deadline > this.#context.peerClock.monotonic()) {
+      pull.channel.meter?.waits(pull.opaque);
       this.#hold.hold(pull);
       return;
     }

@@ -568,6 +568,7 @@ export class ScheduleMessageService implements RetentionFloor {
   #count(level: Level, topic: string, result: PutResult): void {
     const { stats, traffic } = this.#parts;
     traffic.delivered(topic, level.level - 1, result.wroteBytes);
+    stats.events?.stored(topic, 'delay', result);
     stats.putMessages++;
     stats.putBytes += result.wroteBytes;
   }

@@ -98,8 +98,10 @@ export class LongBatchSends {
     }
     store.putBatch(batch, result);
     if (keys !== undefined) this.#once!.keepBatch(keys, result, queueId);
-    if (result.status === PutMessageStatus.PUT_OK) stats.stored(topic.puts, result);
-    else stats.putFailed++;
+    if (result.status === PutMessageStatus.PUT_OK) {
+      stats.stored(topic.puts, result);
+      stats.events?.stored(topic.name, 'normal', result);
+    } else stats.putFailed++;
     if (responder === undefined) return;
     const answer = (status: PutMessageStatus, reason: string): void => {
       answerPut(this.#context, responder, status, reason, () => ({

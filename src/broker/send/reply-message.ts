@@ -144,6 +144,7 @@ export class ReplyMessageProcessor {
         return;
       }
       stats.stored(traffic.puts.of(message.topic), result);
+      stats.events?.stored(message.topic, 'normal', result);
       done(result);
     });
   }

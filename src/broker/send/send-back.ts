@@ -99,7 +99,10 @@ function count(
   } else {
     stats.putMessages++;
     stats.putBytes += result.wroteBytes;
-    if (copy.topic === dlqTopic(group)) traffic.deadLettered(owner, originTopic, group);
+    if (copy.topic === dlqTopic(group)) {
+      traffic.deadLettered(owner, originTopic, group);
+      stats.events?.deadLettered(originTopic ?? message.topic, group);
+    }
   }
   traffic.sendBacks.add(traffic.groupKey(message.properties.get(PropertyName.RETRY_TOPIC) ?? message.topic, group));
 }

@@ -330,6 +330,7 @@ export class SendDeduplication {
       return;
     }
     stats.stored(topic.puts, result);
+    stats.events?.stored(topic.name, 'normal', result);
     // The new members were counted as duplicates.
     stats.putDuplicates -= missing.length;
     this.keepBatch({ topic: topic.name, keys: missing.map((i) => members.keys[i]) }, result, put.queueId);

@@ -51,7 +51,7 @@ import { SendAnswer } from './send-answer.ts';
 import type { SendDeduplication } from './send-deduplication.ts';
 import { SendHeader } from './send-header.ts';
 import { isTooLate, refuse, refuseStatus } from './send-outcome.ts';
-import { SendPattern } from './send-pattern.ts';
+import { SendPattern, SHARDING_KEY } from './send-pattern.ts';
 import { badDelayLevel, SendRules } from './send-rules.ts';
 import { type SendTopic, SendTopics } from './send-topics.ts';
 
@@ -76,6 +76,8 @@ export class SendMessageProcessor {
   readonly #once: SendDeduplication | undefined;
   /** Where the last message or batch went, as its answer says. */
   #queueId = 0;
+  /** For metrics: whether the message at hand has a sharding key. */
+  #isFifo = false;
   /** The logic queue that the send at hand goes to, if its topic is a static one. */
   #logic: LogicQueue | undefined;
 
@@ -152,6 +154,7 @@ export class SendMessageProcessor {
     }
     const table = this.#table;
     table.read(header.properties, header.propertiesStart, header.propertiesEnd);
+    this.#isFifo = this.#context.stats.events !== undefined && table.find(SHARDING_KEY) >= 0;
     if (topic.expectedType !== undefined && !this.#isOfType(request, topic.expectedType)) return;
     if (this.#once?.begin(request, header, topic, table) === true) return;
     const sysFlag = topic.isMultiTag ? header.sysFlag | SysFlag.MULTI_TAGS : header.sysFlag;
@@ -191,6 +194,7 @@ export class SendMessageProcessor {
     put.batch = false;
     put.plain = true;
     put.waitStoreMsgOK = pattern.waits;
+    this.#isFifo = pattern.hasShardingKey;
     this.#putOne(request, topic, queueId, text, pattern.idStart, pattern.idEnd, undefined);
   }
 
@@ -214,6 +218,7 @@ export class SendMessageProcessor {
     }
     if (put.topic === topic.name) this.#context.stats.stored(topic.puts, result);
     else this.#storedElsewhere();
+    this.#context.stats.events?.stored(put.topic, this.#isFifo ? 'fifo' : 'normal', result);
     // The record has the bytes now. The answer below still reads the header, before anything else can use the memory.
     if (result.wroteBytes > LONG_BODY_BYTES) request.keepBody().release();
     if (request.oneway) return;
@@ -406,6 +411,7 @@ export class SendMessageProcessor {
       return;
     }
     this.#context.stats.stored(topic.puts, result);
+    this.#context.stats.events?.stored(topic.name, this.#isFifo ? 'fifo' : 'normal', result);
     if (request.oneway) return;
     request.takeOver();
     const transactionId = this.#table.get(UNIQ_KEY);

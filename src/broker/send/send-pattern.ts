@@ -5,10 +5,18 @@
 //                           ------                    --------                         where in the text, and its length
 //   text     KEYS 1 0000A1 2 MSG_REGION 1 ... 2 UNIQ_KEY 1 7F..0B2C 2 CLUSTER 1 ... 2
 
-import { copy, PropertyName, type PropertyTable, type UniqueIds } from '../../message/index.ts';
+import {
+  copy,
+  type NameBytes,
+  nameBytes,
+  PropertyName,
+  type PropertyTable,
+  type UniqueIds,
+} from '../../message/index.ts';
 import type { SendHeader } from './send-header.ts';
 import type { SendTopic } from './send-topics.ts';
 
+export const SHARDING_KEY: NameBytes = nameBytes(PropertyName.SHARDING_KEY);
 const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 
@@ -17,6 +25,7 @@ export class SendPattern {
   /** Of the table of topics. */
   readonly version: number;
   readonly waits: boolean;
+  readonly hasShardingKey: boolean;
   /** The text as it goes into the record. */
   readonly text: Uint8Array;
   /** The value of UNIQ_KEY in it. */
@@ -34,10 +43,12 @@ export class SendPattern {
     idEnd: number,
     ids: UniqueIds | undefined,
     holes: readonly number[],
+    hasShardingKey: boolean,
   ) {
     this.topic = topic;
     this.version = topic.version;
     this.waits = waits;
+    this.hasShardingKey = hasShardingKey;
     this.text = text;
     this.idStart = idStart;
     this.idEnd = idEnd;
@@ -81,7 +92,7 @@ export class SendPattern {
     if (left > 0) return null;
     const idStart = table.placeOf(uniqKey);
     const idEnd = idStart + table.valueEnd(uniqKey) - table.valueStart(uniqKey);
-    return new SendPattern(topic, waits, text, idStart, idEnd, ids, holes);
+    return new SendPattern(topic, waits, text, idStart, idEnd, ids, holes, table.find(SHARDING_KEY) >= 0);
   }
 
   /** Makes `text` that of the message with this header. */

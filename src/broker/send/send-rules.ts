@@ -39,6 +39,7 @@ import { type Refusal, refuse, refuseStatus } from './send-outcome.ts';
 import type { SendTopic } from './send-topics.ts';
 
 const DELAY = nameBytes(PropertyName.DELAY);
+const RETRY_TOPIC = nameBytes(PropertyName.RETRY_TOPIC);
 const TIMER_WISHES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS].map(
   nameBytes,
 );
@@ -218,6 +219,7 @@ export class SendRules {
       return false;
     }
     redirect(put, deadLetters, 0);
+    this.#context.stats.events?.deadLettered(table.get(RETRY_TOPIC) ?? topic, groupName);
     table.put(DELAY, Buffer.from('-1'));
     return true;
   }

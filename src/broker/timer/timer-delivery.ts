@@ -90,7 +90,10 @@ export class TimerDelivery {
       case PutMessageStatus.PUT_OK:
         state.changed = true;
         if (roll) state.figures.rolled++;
-        else state.figures.delivered++;
+        else {
+          state.figures.delivered++;
+          state.figures.events?.timerDelivered(realTopic.name);
+        }
         return result.wroteOffset + result.wroteBytes;
       case PutMessageStatus.MESSAGE_ILLEGAL:
       case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:

@@ -110,6 +110,22 @@ export class TimerMessageService implements RetentionFloor {
     return this.#work?.slots.pendingAt(timeMs) ?? 0;
   }
 
+  /** For each of the rising times: how many messages are due before it, but not before the previous one. */
+  dueBefore(timesMs: readonly number[]): number[] {
+    if (this.#work === undefined) return [];
+    const { state } = this.#work;
+    let from = state.readMs;
+    return timesMs.map((timeMs) => {
+      const to = state.tick(timeMs);
+      let count = 0;
+      for (let at = state.wheel.next(from, to); at >= 0; at = state.wheel.next(at + this.precisionMs, to)) {
+        count += Math.max(0, this.pendingAt(at));
+      }
+      from = Math.max(from, to);
+      return count;
+    });
+  }
+
   /** The checkpoint file's content, for a slave; undefined if the timer is off. */
   get checkpoint(): Uint8Array | undefined {
     return this.#work && encodeProgress(this.#work.state);

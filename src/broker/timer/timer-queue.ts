@@ -236,6 +236,7 @@ export class TimerQueue {
       return false;
     }
     this.#slots.link(message, slotMs);
+    state.figures.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
     return true;
   }
 

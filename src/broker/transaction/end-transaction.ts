@@ -127,6 +127,7 @@ export class EndTransactionProcessor {
     if (transactions.queue(halfQueueId).hasEnded(queueOffset) || !transactions.ops.hasRoom(halfQueueId)) return false;
     if (commit) return this.#commit(request, bytes, origin, queueId);
     transactions.ended(halfQueueId, queueOffset, origin.name);
+    this.#context.stats.events?.rolledBack(origin.name);
     request.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
     return true;
   }
@@ -197,6 +198,7 @@ export class EndTransactionProcessor {
     // The slow way will fail in the same way and report it.
     if (result.status !== PutMessageStatus.PUT_OK) return false;
     stats.stored(origin.puts, result);
+    stats.events?.committed(origin.name, record.bornTimestamp);
     const end = result.wroteOffset + result.wroteBytes;
     transactions.pending.add(record.queueId, record.queueOffset, origin.name, end);
     if (request.oneway) return true;

@@ -133,6 +133,7 @@ export class SlowEnds {
       return;
     }
     transactions.ended(half.queueId, half.queueOffset, origin.topic);
+    this.#context.stats.events?.rolledBack(origin.topic);
     responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
   }
 
@@ -152,6 +153,7 @@ export class SlowEnds {
     });
     if (result.status !== PutMessageStatus.PUT_OK) return false;
     stats.stored(traffic.puts.of(origin.topic), result);
+    stats.events?.committed(origin.topic, half.bornTimestamp);
     const end = result.wroteOffset + result.wroteBytes;
     transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, end);
     return true;

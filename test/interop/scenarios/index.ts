@@ -14,6 +14,7 @@ import { javaConsumer } from './java-consumer.ts';
 import { javaProducer } from './java-producer.ts';
 import { javaRest } from './java-rest.ts';
 import { liteTopics } from './lite-topics.ts';
+import { metrics } from './metrics.ts';
 import { mixedCluster } from './mixed-cluster.ts';
 import { mqadmin } from './mqadmin.ts';
 import { packed, packedJava } from './package.ts';
@@ -54,6 +55,7 @@ export const suites: readonly Suite[] = [
   replication,
   replicationLong,
   retention,
+  metrics,
   transactions,
   delayRetry,
   timers,

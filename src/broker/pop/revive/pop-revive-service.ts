@@ -16,6 +16,7 @@
 import { errorText, type Timer } from '../../../common/index.ts';
 import { type PopCheckPoint, REVIVE_GROUP, reviveTopic } from '../../../message/index.ts';
 import type { Removal, RetentionFloor } from '../../../store/index.ts';
+import type { BrokerEvents } from '../../broker-events.ts';
 import { TIMER_TOPIC } from '../../topic/topic-names.ts';
 import { EarlierCopies } from './earlier-copies.ts';
 import { RetryPut } from './retry-put.ts';
@@ -47,6 +48,10 @@ export class PopReviveService implements RetentionFloor {
       timer: parts.timer,
       timerEnd: () => parts.store.maxOffsetInQueue(TIMER_TOPIC, 0, false),
     });
+  }
+
+  set events(events: BrokerEvents) {
+    this.#state.events = events;
   }
 
   get counts(): Readonly<ReviveCounts> {

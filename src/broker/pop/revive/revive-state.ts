@@ -3,6 +3,7 @@
 
 import { SeldomWarning } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
+import type { BrokerEvents } from '../../broker-events.ts';
 import { EarlierCopies } from './earlier-copies.ts';
 import { ReviveCounts, type ReviveParts } from './revive-parts.ts';
 
@@ -10,6 +11,7 @@ import { ReviveCounts, type ReviveParts } from './revive-parts.ts';
 const MOST_TOLD = 1000;
 
 export class ReviveState {
+  events: BrokerEvents | undefined;
   readonly parts: ReviveParts;
   readonly topic: string;
   readonly counts: ReviveCounts = new ReviveCounts();
