@@ -1,5 +1,6 @@
 // Sends over gRPC, and receives with their acknowledgements, with so many calls open at a time.
 
+import { setTimeout as delay } from 'node:timers/promises';
 import { codecOf } from '../src/proxy/protocol/codec.ts';
 import { SERVICE_NAME } from '../src/proxy/protocol/definition.ts';
 import type { AckMessageResponse, ReceiveMessageResponse, SendMessageResponse } from '../src/proxy/protocol/types.ts';
@@ -10,6 +11,8 @@ import type { Figures } from './workloads.ts';
 export interface GrpcTarget {
   readonly grpcAddr: string;
   readonly pid: number;
+  /** Messages that were sent and not yet received. */
+  backlog: number;
 }
 
 export interface GrpcEffort {
@@ -29,23 +32,30 @@ const OK = 20_000;
 /** Counts what is done between warm-up and end. */
 class Meter {
   count = 0;
+  /** With the warm-up. */
+  total = 0;
   isOn = false;
   isOver = false;
   readonly latencies: number[] = [];
 
   done(count: number, since: number): void {
+    this.total += count;
     if (!this.isOn) return;
     this.count += count;
     this.latencies.push(performance.now() - since);
   }
 
-  async run({ seconds, warmup }: GrpcEffort, { pid }: GrpcTarget, unit: string): Promise<Figures> {
-    const wait = (s: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, s * 1000));
-    await wait(warmup);
+  /** Ends early when `supply` runs low: time spent waiting for messages says nothing about speed. */
+  async run({ seconds, warmup }: GrpcEffort, { pid }: GrpcTarget, unit: string, supply = Infinity): Promise<Figures> {
+    const wait = async (s: number, share: number): Promise<void> => {
+      const end = performance.now() + s * 1000;
+      while (performance.now() < end && this.total < supply * share) await delay(10);
+    };
+    await wait(warmup, 0.2);
     const cpu = cpuMicros(pid);
     const began = performance.now();
     this.isOn = true;
-    await wait(seconds);
+    await wait(seconds, 0.9);
     this.isOn = false;
     this.isOver = true;
     const took = (performance.now() - began) / 1000;
@@ -85,6 +95,7 @@ export async function measureGrpcSends(target: GrpcTarget, effort: GrpcEffort): 
     for (let n = 0; n < WINDOW; n++) next();
   }
   const figures = await meter.run(effort, target, 'sends');
+  target.backlog += meter.total;
   for (const wire of wires) wire.close();
   return figures;
 }
@@ -94,7 +105,8 @@ export async function measureGrpcReceives(target: GrpcTarget, effort: GrpcEffort
   const meter = new Meter();
   const wires = await openWires(target);
   for (const [i, wire] of wires.entries()) await receiveOn(wire, `reader-${i}`, meter);
-  const figures = await meter.run(effort, target, 'messages');
+  const figures = await meter.run(effort, target, 'messages', target.backlog);
+  target.backlog -= meter.total;
   for (const wire of wires) wire.close();
   return figures;
 }
@@ -108,7 +120,7 @@ async function receiveOn(wire: GrpcWire, clientId: string, meter: Meter): Promis
     messageQueue: { topic: TOPIC, id: -1 },
     filterExpression: { type: 1, expression: '*' },
     batchSize: BATCH,
-    invisibleDuration: { seconds: 60 },
+    invisibleDuration: { seconds: 600 },
     longPollingTimeout: { seconds: 5 },
   });
   const receiveHeaders = headersOf(pathOf('ReceiveMessage'), clientId);

@@ -2,19 +2,17 @@
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Ports } from '../test/interop/ports.ts';
-import type { RunningBroker, System } from '../test/interop/system.ts';
-import { GRPC_TOPIC, type GrpcEffort, measureGrpcReceives, measureGrpcSends } from './grpc-load.ts';
+import type { RunningBroker, System, SystemKind } from '../test/interop/system.ts';
+import { GRPC_TOPIC, type GrpcEffort, type GrpcTarget, measureGrpcReceives, measureGrpcSends } from './grpc-load.ts';
 import type { WorkloadResult } from './report.ts';
 import { createTopic } from './requests.ts';
 
 const QUEUES = 8;
 
-/** A system without a proxy is left out. */
 export async function measureGrpc(
   all: readonly System[],
   base: string,
-  effort: GrpcEffort & { rounds: number },
+  effort: GrpcEffort & { rounds: number; jvmWarmSeconds: number },
   say: (line: string) => void,
 ): Promise<WorkloadResult[]> {
   const sends: WorkloadResult = {
@@ -29,24 +27,27 @@ export async function measureGrpc(
     java: [],
     gantry: [],
   };
-  // Away from those that the systems take.
-  const ports = new Ports(undefined, process.pid + 40);
   const brokers: RunningBroker[] = [];
+  const targets = new Map<SystemKind, GrpcTarget>();
   try {
     for (const system of all) {
       const storeDir = join(base, `store-grpc-${system.kind}`);
-      const broker = await system.startBroker({ storeDir, plain: true, grpcPort: await ports.take() });
+      const broker = await system.startBroker({ storeDir, plain: true, grpcPort: 0 });
       brokers.push(broker);
       await createTopic(broker.brokerAddr, GRPC_TOPIC, QUEUES);
+      const target = { grpcAddr: broker.grpcAddr!, pid: broker.pid, backlog: 0 };
+      targets.set(system.kind, target);
+      if (system.kind !== 'java') continue;
+      await measureGrpcSends(target, { warmup: 0, seconds: effort.jvmWarmSeconds });
+      await measureGrpcReceives(target, { warmup: 0, seconds: effort.jvmWarmSeconds });
     }
     for (let round = 1; round <= effort.rounds; round++) {
-      for (const { grpcAddr, kind, pid } of brokers) {
-        if (grpcAddr === undefined) continue;
+      for (const [kind, target] of targets) {
         for (const [result, measure] of [
           [sends, measureGrpcSends] as const,
           [receives, measureGrpcReceives] as const,
         ]) {
-          const figures = await measure({ grpcAddr, pid }, effort);
+          const figures = await measure(target, effort);
           result[kind].push(figures);
           say(`${result.name} round ${round} ${kind}: ${JSON.stringify(figures)}`);
         }

@@ -150,7 +150,11 @@ export class MessagingService {
       call.end();
     };
     call.onEnd = end;
-    call.onStop = end;
+    call.onStop = () => {
+      // Behind a load balancer, the client then moves to another proxy at once.
+      reply({ reconnectEndpointsCommand: { nonce: 'stop' } });
+      end();
+    };
     call.onCancel = gone;
   }
 }

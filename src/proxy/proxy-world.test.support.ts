@@ -9,7 +9,15 @@ import { Broker, type BrokerConfig } from '../broker/index.ts';
 import { CollectingLogger, silentLogger, systemClock, systemRandom } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import { NameServer } from '../namesrv/index.ts';
-import { type ExtFields, hostBytes, type JsonObject, MQ_VERSION, RequestCode, toJsonBytes } from '../remoting/index.ts';
+import {
+  type ExtFields,
+  hostBytes,
+  type JsonObject,
+  MQ_VERSION,
+  type RemotingResponse,
+  RequestCode,
+  toJsonBytes,
+} from '../remoting/index.ts';
 import { clusterBrokers, GrpcProxy, localBrokers, type ProxyConfig } from './index.ts';
 
 const HOST = '127.0.0.1';
@@ -23,9 +31,11 @@ export interface ProxyWorld {
   readonly logger: CollectingLogger;
   /** host:port of the proxy. */
   readonly endpoints: string;
-  createTopic(name: string, messageType?: string, queues?: number): Promise<void>;
+  /** Sends a request as an admin tool does; it must succeed. */
+  order(code: number, ext: ExtFields): Promise<RemotingResponse>;
+  createTopic(name: string, messageType?: string, queues?: number): Promise<unknown>;
   /** `fields`: of a SubscriptionGroupConfig. */
-  createGroup(name: string, fields?: JsonObject): Promise<void>;
+  createGroup(name: string, fields?: JsonObject): Promise<unknown>;
 }
 
 export async function openProxyWorld(
@@ -46,6 +56,8 @@ export async function openProxyWorld(
       storePathRootDir: root,
       mappedFileSizeCommitLog: 16 * 1024 * 1024,
       mappedFileSizeConsumeQueue: 60_000,
+      enableLmq: true,
+      enableMultiDispatch: true,
     },
     deps,
   });
@@ -71,9 +83,10 @@ export async function openProxyWorld(
     version: MQ_VERSION,
     asked: () => undefined,
   });
-  const order = async (code: number, ext: ExtFields, body?: Uint8Array): Promise<void> => {
-    const { code: answer, remark } = await admin.ask(code, ext, body);
-    assert.equal(answer, 0, remark);
+  const order = async (code: number, ext: ExtFields, body?: Uint8Array): Promise<RemotingResponse> => {
+    const response = await admin.ask(code, ext, body);
+    assert.equal(response.code, 0, response.remark);
+    return response;
   };
   return {
     clients,
@@ -81,6 +94,7 @@ export async function openProxyWorld(
     proxy,
     logger,
     endpoints: `${HOST}:${proxy.port}`,
+    order,
     createTopic: (topic, messageType = 'NORMAL', queues = 4) =>
       order(RequestCode.UPDATE_AND_CREATE_TOPIC, {
         topic,

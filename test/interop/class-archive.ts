@@ -19,8 +19,9 @@ const REHEARSALS = {
     ]);
   },
   async grpcJava(env: Env): Promise<void> {
-    const { grpcAddr } = await env.startBroker('gantry', { grpcPort: 0 });
-    await env.grpc('java').start('produce', { endpoints: grpcAddr!, topic: 'rehearsal' }).finish();
+    // Every broker has a topic of its own name.
+    const { brokerName, grpcAddr } = await env.startBroker('gantry', { grpcPort: 0 });
+    await env.grpc('java').start('produce', { endpoints: grpcAddr!, topic: brokerName }).finish();
   },
 };
 

@@ -17,6 +17,7 @@ const QUICK_JVM = [
   '-Xms32m',
   '-Xmx256m',
   '-Drocketmq.client.rebalance.waitInterval=1000',
+  '-Dcom.rocketmq.remoting.client.connect.timeout=15000',
 ];
 
 /** RocketMQ's Java client and admin tools. */
@@ -109,7 +110,7 @@ export class GoClient {
   start(command: string, options: Options): Child {
     return Child.client(`go ${command}`, this.#binary, [command, ...flags(options)], {
       cwd: this.#dir,
-      env: { ...process.env, HOME: this.#dir },
+      env: { ...process.env, HOME: this.#dir, 'user.home': this.#dir },
       logFile: join(this.#dir, 'go-client.log'),
     });
   }

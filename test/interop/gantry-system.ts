@@ -61,7 +61,7 @@ export class GantrySystem implements System {
       ? ['start', '-c', confFile, '--namesrv-port', String(portOf(namesrvAddr))]
       : ['broker', '-c', confFile];
     const grpcPort = options.grpcPort === 0 ? await this.#ports.take() : options.grpcPort;
-    if (grpcPort !== undefined) words.push('--proxy-port', String(grpcPort));
+    if (alone || grpcPort !== undefined) words.push('--proxy-port', String(grpcPort ?? 0));
     const child = this.#gantry('Gantry broker', dir, words);
     const brokerAddr = `127.0.0.1:${port}`;
     options.spawned?.(brokerAddr);

@@ -37,6 +37,12 @@ const SMALL_BROKER_HEAP = [
 ];
 const SMALL_NAMESRV_HEAP = ['-Xms64m', '-Xmx128m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 
+/**
+ * With its defaults an idle broker is costly: one thread spins for the whole first interval of the transaction
+ * metrics, and another compares all 37 MB of the timer wheel at each flush.
+ */
+const QUIET = { transactionMetricFlushInterval: 300, timerFlushIntervalMs: 20_000 };
+
 const UPDATE_BROKER_CONFIG = 25;
 
 /** Runs a broker too, in its local mode. */
@@ -89,7 +95,7 @@ export class JavaSystem implements System {
       brokerName,
       port,
       namesrvAddr,
-      conf: { haListenPort: port + 1, ...options.conf },
+      conf: { haListenPort: port + 1, ...(options.plain ? {} : QUIET), ...options.conf },
     });
     const brokerAddr = `127.0.0.1:${port}`;
     const grpcPort = options.grpcPort === 0 ? await this.#ports.take() : options.grpcPort;
@@ -108,6 +114,7 @@ export class JavaSystem implements System {
       await call(brokerAddr, UPDATE_BROKER_CONFIG, {}, Buffer.from('brokerPermission=6\n'));
       return false;
     });
+    if (grpcPort !== undefined) await untilProxyIsReady(child);
     return {
       kind: 'java',
       namesrvAddr,
@@ -139,7 +146,7 @@ export class JavaSystem implements System {
     const dir = this.#newDir('java-proxy');
     const conf = writeProxyConf(dir, port, namesrvAddr, {});
     const child = this.#java('Java proxy', dir, SMALL_BROKER_HEAP, [PROXY, '-pm', 'cluster', '-pc', conf]);
-    await untilReady(child, 'is ready', async () => child.tail().includes('startup successfully'));
+    await untilProxyIsReady(child);
     return { grpcAddr: `127.0.0.1:${port}`, stop: async () => await child.kill() };
   }
 
@@ -167,6 +174,10 @@ export class JavaSystem implements System {
       { cwd: dir, env: { ...process.env, ROCKETMQ_HOME: dir, TZ: 'UTC' }, logFile: join(dir, 'process.log') },
     );
   }
+}
+
+function untilProxyIsReady(child: Child): Promise<void> {
+  return untilReady(child, 'is ready', async () => child.tail().includes('startup successfully'));
 }
 
 function writeProxyConf(

@@ -122,7 +122,8 @@ function copyTests(source: string, folder: string, target: string): string {
     edit(join(target, folder, 'src', name), (text) =>
       text
         .replaceAll('https://www.aliyun.com', 'http://127.0.0.1:1')
-        .replaceAll('setRequestTimeout(Duration.ofSeconds(10))', 'setRequestTimeout(Duration.ofSeconds(60))'),
+        // Half of this time is added to an empty receive of 10 s, which one case expects back within 20 s.
+        .replaceAll('setRequestTimeout(Duration.ofSeconds(10))', 'setRequestTimeout(Duration.ofSeconds(16))'),
     );
   }
   return target;

@@ -89,7 +89,8 @@ export class Env {
   }
 
   /** The gRPC client for a language. */
-  grpc(language: 'node' | 'java' | 'python'): GrpcNodeClient | JavaClient | PythonClient {
+  grpc(language: 'node' | 'java' | 'go' | 'python'): GrpcNodeClient | JavaClient | GoClient | PythonClient {
+    if (language === 'go') return new GoClient(this.#tools.grpcGo!, this.dir);
     if (language === 'node') return new GrpcNodeClient(this.dir);
     if (language === 'java') return new JavaClient(this.#tools.grpcJava!, this.dir);
     return new PythonClient(this.#tools.grpcPython!, this.dir);

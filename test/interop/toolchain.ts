@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { InteropError } from './wait.ts';
 
 /** A tool set that a scenario can ask for. */
-export type Need = 'java' | 'go' | 'python' | 'grpc-java' | 'grpc-python';
+export type Need = 'java' | 'go' | 'python' | 'grpc-java' | 'grpc-go' | 'grpc-python';
 
 /** Java: the command, and a class path with a client, or all of RocketMQ, and the suite's own program. */
 export interface JavaTools {
@@ -35,6 +35,7 @@ export interface Tools {
   go: string | undefined;
   python: PythonTools | undefined;
   grpcJava: JavaTools | undefined;
+  grpcGo: string | undefined;
   grpcPython: PythonTools | undefined;
   missing: Partial<Record<Need, string>>;
 }
@@ -66,6 +67,7 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     go: undefined,
     python: undefined,
     grpcJava: undefined,
+    grpcGo: undefined,
     grpcPython: undefined,
     missing: {},
   };
@@ -88,6 +90,11 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     const lacking = lackingCommands(['java', 'javac', 'mvn'], log);
     if (lacking === undefined) tools.grpcJava = prepareJava(log, 'grpc/java');
     else tools.missing['grpc-java'] = lacking;
+  }
+  if (needs.has('grpc-go')) {
+    const lacking = lackingCommands(['go'], log) ?? tooOldGo();
+    if (lacking === undefined) tools.grpcGo = prepareGo(log, 'grpc/go');
+    else tools.missing['grpc-go'] = lacking;
   }
   if (needs.has('grpc-python')) {
     const lacking = lackingCommands(['python3'], log);
@@ -131,8 +138,13 @@ function prepareJars(log: (line: string) => void, folder: string): string {
   return lib;
 }
 
-function prepareGo(log: (line: string) => void): string {
-  const source = join(ROOT, 'test/interop/go');
+function tooOldGo(): string | undefined {
+  const minor = /go1\.(\d+)/.exec(spawnSync('go', ['version'], { encoding: 'utf8' }).stdout)?.[1];
+  return Number(minor) < 25 ? 'the gRPC client for Go needs Go 1.25 or later' : undefined;
+}
+
+function prepareGo(log: (line: string) => void, program: 'go' | 'grpc/go' = 'go'): string {
+  const source = join(ROOT, 'test/interop', program);
   const files = ['go.mod', 'go.sum', 'main.go'].map((name) => join(source, name));
   const folder = join(cacheDir(), `go-${hashOf(files)}`);
   once(folder, (part) => {

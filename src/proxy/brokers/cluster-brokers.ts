@@ -86,6 +86,9 @@ export class ClusterBrokers implements Brokers {
 
   connect(client: ClientIdentity): BrokerLink {
     let topics: readonly string[] = [];
+    this.#client.liteUnsubscribes.set(client.clientId, (liteTopic) => {
+      void client.asked(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, { liteTopic }, undefined);
+    });
     return {
       ask: (request) => this.#ask(request),
       register: async ({ producers }: Membership) => {
@@ -94,6 +97,7 @@ export class ClusterBrokers implements Brokers {
         topics = producers;
       },
       close: () => {
+        this.#client.liteUnsubscribes.delete(client.clientId);
         for (const topic of topics) this.#leave(topic, client);
       },
     };

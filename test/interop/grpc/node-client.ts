@@ -1,6 +1,7 @@
 // RocketMQ's gRPC client for Node: one sub-command a run, JSON lines on standard output. Consumers, and producers with --wait true, run
 // until standard input is closed.
 
+import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import {
@@ -34,6 +35,7 @@ const { positionals, values: o } = parseArgs({
     filter: text('*'),
     sql: text(''),
     fail: text('0'),
+    pause: text('false'),
     wait: text('false'),
     tls: text('false'),
   },
@@ -60,6 +62,18 @@ async function endOfInput(): Promise<void> {
   for await (const _ of process.stdin);
 }
 
+/** With --pause the broker restarts after the first message, and sends fail until the client has connected again. */
+async function patiently<T>(send: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await send();
+    } catch (error) {
+      if (o.pause !== 'true') throw error;
+      await delay(500);
+    }
+  }
+}
+
 async function produce(): Promise<void> {
   const checker = {
     async check(m: MessageView) {
@@ -82,7 +96,8 @@ async function produce(): Promise<void> {
       ...(o.kind === 'DELAY' ? { delay: Number(o.delay) } : {}),
     };
     const transaction = o.kind === 'TRANSACTION' ? producer.beginTransaction() : undefined;
-    const receipt = await producer.send(message, transaction);
+    if (i === 1 && o.pause === 'true') await once(process.stdin, 'data');
+    const receipt = await patiently(() => producer.send(message, transaction));
     line({ sent: i, msgId: receipt.messageId });
     if (o.end === 'commit') await transaction?.commit();
     if (o.end === 'rollback') await transaction?.rollback();

@@ -27,6 +27,7 @@ const CONF = {
   compactionCqMappedFileSize: 460,
   compactionScheduleInternal: 1000,
   flushConsumerOffsetInterval: 500,
+  timerFlushIntervalMs: 1000,
   transactionCheckInterval: 1000,
   transactionTimeOut: 3000,
   transactionOpBatchInterval: 300,

@@ -2,6 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { AdminClient } from '../../../src/client/index.ts';
+import { RawClient } from '../../../src/proxy/grpc-client.test.support.ts';
+import { ClientType, Code, FilterType } from '../../../src/proxy/protocol/codes.ts';
+import type { ReceiveMessageResponse, StatusResponse } from '../../../src/proxy/protocol/types.ts';
 import type { Child, Row } from '../child.ts';
 import type { Options } from '../clients.ts';
 import { portOf } from '../ports.ts';
@@ -10,7 +13,7 @@ import type { Env, Scenario, Suite } from '../runner.ts';
 import type { RunningBroker, SystemKind } from '../system.ts';
 import { until } from '../wait.ts';
 
-type Language = 'node' | 'java' | 'python';
+type Language = 'node' | 'java' | 'go' | 'python';
 
 /** What both systems need for these scenarios: SQL filters, recalls, and transactions that are soon asked about. */
 const SETTINGS = {
@@ -33,18 +36,18 @@ async function withAdmin<T>(broker: RunningBroker, use: (admin: AdminClient) => 
 class Party {
   readonly #env: Env;
   readonly #language: Language;
-  readonly #broker: RunningBroker;
+  readonly broker: RunningBroker;
 
   constructor(env: Env, language: Language, broker: RunningBroker = env.broker) {
     this.#env = env;
     this.#language = language;
-    this.#broker = broker;
+    this.broker = broker;
   }
 
   async topic(kind: string, name: string): Promise<string> {
     const topic = `${this.#language}-${name}`;
     const attributes = { 'message.type': kind };
-    await withAdmin(this.#broker, (admin) =>
+    await withAdmin(this.broker, (admin) =>
       admin.createTopic(topic, { readQueueNums: 4, writeQueueNums: 4, attributes }),
     );
     return topic;
@@ -53,12 +56,12 @@ class Party {
   /** RocketMQ's proxy takes no consumers of a group that does not exist. */
   async group(name: string, config: { consumeMessageOrderly?: boolean; retryMaxTimes?: number } = {}): Promise<string> {
     const group = `${this.#language}-${name}`;
-    await withAdmin(this.#broker, (admin) => admin.createSubscriptionGroup(group, config));
+    await withAdmin(this.broker, (admin) => admin.createSubscriptionGroup(group, config));
     return group;
   }
 
   start(command: string, options: Options): Child {
-    return this.#env.grpc(this.#language).start(command, { endpoints: this.#broker.grpcAddr!, ...options });
+    return this.#env.grpc(this.#language).start(command, { endpoints: this.broker.grpcAddr!, ...options });
   }
 
   async produce(options: Options): Promise<Row[]> {
@@ -78,8 +81,9 @@ const scenarios: [name: string, run: (party: Party, env: Env, language: Language
     'normal messages, to push and simple consumers, with filters by tag and SQL',
     async (party, _, language) => {
       const topic = await party.topic('NORMAL', 'normal');
-      // Only the Java client trusts a certificate that the proxy has made for itself.
-      const sends = sent(await party.produce({ topic, count: 8, tags: 'a,b', tls: language === 'java' }));
+      // Only the Java and Go clients trust a certificate that the proxy has made for itself.
+      const tls = language === 'java' || language === 'go';
+      const sends = sent(await party.produce({ topic, count: 8, tags: 'a,b', tls }));
       const [all, byTag, bySql, pushed] = await Promise.all([
         party.consume('push', 8, { topic, group: await party.group('all') }),
         party.consume('simple', 4, { topic, group: await party.group('by-tag'), filter: 'a' }),
@@ -99,15 +103,17 @@ const scenarios: [name: string, run: (party: Party, env: Env, language: Language
   ],
   [
     'messages in order, within their groups',
-    async (party) => {
+    async (party, _, language) => {
       const topic = await party.topic('FIFO', 'fifo');
       const group = await party.group('orderly', { consumeMessageOrderly: true });
       await party.produce({ topic, kind: 'FIFO', count: 12, groups: 2 });
-      const rows = received(await party.consume('push', 24, { topic, group, fail: 1 }));
+      // The Go client goes on with a batch while it retries one message of it, so it is given no failures.
+      const fail = language === 'go' ? 0 : 1;
+      const rows = received(await party.consume('push', 12 * (fail + 1), { topic, group, fail }));
       for (const turn of [0, 1]) {
         const ofGroup = rows.filter((row) => row['messageGroup'] === `group-${turn}`);
-        // Each comes twice, and none before the one ahead of it has been accepted.
-        const expected = range(0, 6).flatMap((i) => [2 * i + turn, 2 * i + turn]);
+        // None comes before the one ahead of it has been accepted.
+        const expected = range(0, 6).flatMap((i) => Array(fail + 1).fill(2 * i + turn));
         assert.deepEqual(indexes(ofGroup), expected);
       }
     },
@@ -147,7 +153,7 @@ const scenarios: [name: string, run: (party: Party, env: Env, language: Language
   ],
   [
     'messages whose invisible time was changed come again; those that always fail become dead letters',
-    async (party, env) => {
+    async (party) => {
       const topic = await party.topic('NORMAL', 'failing');
       const group = await party.group('frail', { retryMaxTimes: 1 });
       await party.produce({ topic, count: 2 });
@@ -155,7 +161,7 @@ const scenarios: [name: string, run: (party: Party, env: Env, language: Language
       const push = party.start('push', { topic, group, fail: 99 });
       await simple.until('both are accepted', (rows) => rows.filter((row) => row['acked'] !== undefined).length >= 2);
       for (const row of received(await simple.close())) assert.ok(Number(row['attempt']) <= 2);
-      await withAdmin(env.broker, (admin) =>
+      await withAdmin(party.broker, (admin) =>
         until('the dead letters', async () => {
           const queues = await admin.topicStats(`%DLQ%${group}`).catch(() => []);
           return queues.reduce((total, { maxOffset }) => total + maxOffset, 0) >= 2;
@@ -172,7 +178,8 @@ const scenarios: [name: string, run: (party: Party, env: Env, language: Language
       const broker = await env.startBroker(env.sutKind, options);
       const party = new Party(env, language, broker);
       const topic = await party.topic('NORMAL', 'restart');
-      await party.produce({ topic, count: 1 });
+      const producer = party.start('produce', { topic, count: 3, pause: true });
+      await producer.until('the first send', (rows) => sent(rows).length === 1);
       const consumers = [
         party.start('push', { topic, group: await party.group('push') }),
         party.start('simple', { topic, group: await party.group('simple') }),
@@ -184,7 +191,8 @@ const scenarios: [name: string, run: (party: Party, env: Env, language: Language
         port: portOf(broker.brokerAddr),
         grpcPort: portOf(broker.grpcAddr!),
       });
-      await party.produce({ topic, count: 3 });
+      producer.write('go on');
+      await producer.finish();
       for (const child of consumers) {
         await child.until('what came after the restart', (rows) => different(rows).length === 3);
         await child.close();
@@ -198,7 +206,8 @@ const cluster = (name: string, proxyKind: SystemKind, brokerKind: SystemKind): S
   name,
   async run(env) {
     const broker = await env.startBroker(brokerKind, { conf: SETTINGS });
-    const party = new Party(env, 'node', await env.startProxy(proxyKind, broker));
+    const proxied = await env.startProxy(proxyKind, broker);
+    const party = new Party(env, 'node', proxied);
     const topic = await party.topic('NORMAL', 'normal');
     await party.produce({ topic, count: 4, tags: 'a,b' });
     const [simple, push] = await Promise.all([
@@ -214,8 +223,41 @@ const cluster = (name: string, proxyKind: SystemKind, brokerKind: SystemKind): S
     await producer.until('the check', (rows) => rows.some((row) => row['checked'] !== undefined));
     await party.consume('simple', 2, { topic: half, group: 'transactions' });
     await producer.close();
+    const ofAllKinds = scenarios.filter(([title]) => !title.includes('restart'));
+    await Promise.all(ofAllKinds.map(([, run]) => run(new Party(env, 'go', proxied), env, 'go')));
+    if (proxyKind === 'java') await exchangeHandles(party, await env.startProxy('gantry', broker));
   },
 });
+
+/** One message goes back and forth between two proxies: each must take the receipt handle that the other has made. */
+async function exchangeHandles(party: Party, other: RunningBroker): Promise<void> {
+  const topic = { name: await party.topic('NORMAL', 'handles') };
+  const group = { name: await party.group('handles') };
+  await party.produce({ topic: topic.name });
+  const clients = [party.broker, other].map(({ grpcAddr }) => new RawClient(grpcAddr!));
+  const filterExpression = { type: FilterType.TAG, expression: '*' };
+  const subscription = { group, subscriptions: [{ topic, expression: filterExpression }] };
+  for (const client of clients) await client.tell({ clientType: ClientType.SIMPLE_CONSUMER, subscription });
+  const request = {
+    group,
+    messageQueue: { topic, id: -1 },
+    filterExpression,
+    batchSize: 1,
+    invisibleDuration: { seconds: 3600 },
+    longPollingTimeout: { seconds: 5 },
+  };
+  for (const turn of [0, 1, 2]) {
+    const { messageId, receiptHandle } = await until(`delivery ${turn + 1}`, async () => {
+      const client = clients[turn % 2]!;
+      const answer = await client.call<ReceiveMessageResponse>('ReceiveMessage', request, { 'grpc-timeout': '30S' });
+      return answer.messages.find(({ message }) => message)?.message?.systemProperties ?? undefined;
+    });
+    const change = { group, topic, messageId, receiptHandle, invisibleDuration: { seconds: 1 } };
+    const { messages } = await clients[(turn + 1) % 2]!.call<StatusResponse>('ChangeInvisibleDuration', change);
+    assert.equal(messages[0]?.status.code, Code.OK);
+  }
+  for (const client of clients) await client.shutdown();
+}
 
 function suiteOf(language: Language): Suite {
   return {
@@ -232,7 +274,7 @@ function suiteOf(language: Language): Suite {
 export const grpcNode: Suite = suiteOf('node');
 export const grpcCluster: Suite = {
   name: 'grpc-cluster',
-  needs: ['java'],
+  needs: ['java', 'grpc-go'],
   shared: 'none',
   hasJavaProxy: true,
   scenarios: [
@@ -241,4 +283,5 @@ export const grpcCluster: Suite = {
   ],
 };
 export const grpcJava: Suite = suiteOf('java');
+export const grpcGo: Suite = suiteOf('go');
 export const grpcPython: Suite = suiteOf('python');

@@ -2,9 +2,10 @@
 // that page is run as it stands there.
 
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
 import type { Env, Suite } from '../runner.ts';
 import { ROOT } from '../toolchain.ts';
 
@@ -22,23 +23,23 @@ const STRICT = [
 const LIMIT_MS = 300_000;
 
 /** Runs a command to its end, which must be a good one; its output. */
-function run(cwd: string, command: string, ...args: string[]): string {
+async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
   const env = { ...process.env };
   // What an npm that runs this suite tells its scripts is not for others.
   for (const name of Object.keys(env)) if (name.startsWith('npm_') || name === 'NODE_TEST_CONTEXT') delete env[name];
-  const { status, stdout, stderr } = spawnSync(command, args, { cwd, env, encoding: 'utf8', timeout: LIMIT_MS });
-  assert.equal(status, 0, `${command} ${args.join(' ')}: ${stdout}${stderr}`);
+  const ended = promisify(execFile)(command, args, { cwd, env, timeout: LIMIT_MS });
+  const { stdout, stderr } = await ended.catch((error) => assert.fail(`${error.message}${error.stdout}`));
   return stdout + stderr;
 }
 
 /** An empty project with the package and some tools installed, and the recipes in their folders. */
-function project(env: Env, ...tools: string[]): string {
+async function project(env: Env, ...tools: string[]): Promise<string> {
   const folder = join(env.dir, 'project');
   mkdirSync(folder);
-  run(ROOT, 'npm', 'pack', '--ignore-scripts', '--pack-destination', env.dir);
+  await run(ROOT, 'npm', 'pack', '--ignore-scripts', '--pack-destination', env.dir);
   const tarball = readdirSync(env.dir).find((name) => name.endsWith('.tgz'))!;
   writeFileSync(join(folder, 'package.json'), '{ "private": true }\n');
-  run(folder, 'npm', 'install', '--no-audit', '--no-fund', join(env.dir, tarball), ...tools);
+  await run(folder, 'npm', 'install', '--no-audit', '--no-fund', join(env.dir, tarball), ...tools);
   const page = readFileSync(join(ROOT, 'docs/test-broker.md'), 'utf8');
   for (const [, name, text] of page.matchAll(/<!-- file: (\S+) -->\n```\w+\n([\s\S]*?)```/g)) {
     mkdirSync(join(folder, dirname(name!)), { recursive: true });
@@ -48,10 +49,10 @@ function project(env: Env, ...tools: string[]): string {
 }
 
 async function recipes(env: Env): Promise<void> {
-  const folder = project(env, ...TOOLS);
-  const tsc = (...args: string[]): string => run(folder, 'npx', 'tsc', ...STRICT, ...args);
+  const folder = await project(env, ...TOOLS);
+  const tsc = (...args: string[]): Promise<string> => run(folder, 'npx', 'tsc', ...STRICT, ...args);
   // As modules, and once more as CommonJS, each by its own rules.
-  tsc(
+  await tsc(
     '--module',
     'esnext',
     '--moduleResolution',
@@ -61,24 +62,24 @@ async function recipes(env: Env): Promise<void> {
     'vitest/orders.test.ts',
   );
   for (const words of [['nodenext'], ['node16'], ['commonjs', '--moduleResolution', 'bundler', '--esModuleInterop']]) {
-    tsc('--module', ...words, '--outDir', words[0]!, 'node/orders.test.ts');
-    assert.match(run(folder, 'node', '--test', `${words[0]}/orders.test.js`), /pass 1\b/);
+    await tsc('--module', ...words, '--outDir', words[0]!, 'node/orders.test.ts');
+    assert.match(await run(folder, 'node', '--test', `${words[0]}/orders.test.js`), /pass 1\b/);
   }
-  assert.match(run(folder, 'npx', 'vitest', 'run', '--dir', 'vitest'), /1 passed/);
-  assert.match(run(folder, 'npx', 'jest', '--detectOpenHandles', '--rootDir', 'jest'), /1 passed/);
-  assert.match(run(folder, 'npx', 'gantry', '--version'), /^\d+\.\d+\.\d+$/m);
+  assert.match(await run(folder, 'npx', 'vitest', 'run', '--dir', 'vitest'), /1 passed/);
+  assert.match(await run(folder, 'npx', 'jest', '--detectOpenHandles', '--rootDir', 'jest'), /1 passed/);
+  assert.match(await run(folder, 'npx', 'gantry', '--version'), /^\d+\.\d+\.\d+$/m);
 }
 
 async function junit(env: Env): Promise<void> {
-  const folder = project(env);
+  const folder = await project(env);
   const artifact = 'org.junit.platform:junit-platform-console-standalone:1.10.5';
   const copy = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy';
-  run(folder, 'mvn', '-q', '-B', copy, `-Dartifact=${artifact}`, `-DoutputDirectory=${folder}`);
+  await run(folder, 'mvn', '-q', '-B', copy, `-Dartifact=${artifact}`, `-DoutputDirectory=${folder}`);
   const console = readdirSync(folder).find((name) => name.endsWith('.jar'))!;
   const classPath = `java:${console}:${env.javaClassPath}`;
-  run(folder, 'javac', '-cp', classPath, 'java/OrdersTest.java');
+  await run(folder, 'javac', '-cp', classPath, 'java/OrdersTest.java');
   const launcher = 'org.junit.platform.console.ConsoleLauncher';
-  const output = run(folder, 'java', '-cp', classPath, launcher, 'execute', '--select-class', 'OrdersTest');
+  const output = await run(folder, 'java', '-cp', classPath, launcher, 'execute', '--select-class', 'OrdersTest');
   assert.match(output, /1 tests successful/);
 }
 

@@ -8,6 +8,7 @@ import type { Row } from '../child.ts';
 import { splitAddress } from '../probe.ts';
 import { propertiesOf, received, sent } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
+import { JavaSession } from '../steps.ts';
 import { CLUSTER_NAME, type RunningBroker, type SystemKind } from '../system.ts';
 
 const TOPIC = 'TimerTopic';
@@ -20,7 +21,7 @@ async function makeTopic(env: Env, broker: RunningBroker): Promise<void> {
 
 /** Sends messages that fall due from `ms` on; the answers. */
 async function send(
-  env: Env,
+  java: JavaSession,
   broker: RunningBroker,
   prefix: string,
   count: number,
@@ -28,7 +29,7 @@ async function send(
   stepMs: number,
 ): Promise<Row[]> {
   const options = { namesrv: broker.namesrvAddr, topic: TOPIC, prefix, count, 'timer-ms': ms, 'timer-step-ms': stepMs };
-  const rows = sent(await env.java.run('produce', options));
+  const rows = sent(await java.run('produce', options));
   assert.equal(rows.length, count);
   for (const row of rows) assert.equal(row['status'], 'SEND_OK');
   return rows;
@@ -69,16 +70,19 @@ async function thereAndBack(env: Env, first: SystemKind, second: SystemKind): Pr
   const options = { storeDir: join(env.dir, 'store'), smallFiles: true, brokerName: 'timer-broker', conf: CONF };
   const one = await env.startBroker(first, options);
   const restarted = { ...options, port: splitAddress(one.brokerAddr)[1] };
+  // One JVM sends and recalls: on a busy machine a message would fall due while a second one starts.
+  const java = new JavaSession(env.java);
   await makeTopic(env, one);
-  const late = await send(env, one, 'late', 15, 4000, 200);
+  const late = await send(java, one, 'late', 15, 6000, 200);
   const handles = late.map((row) => String(row['recallHandle']));
-  const rows = await env.java.run('recall', { namesrv: one.namesrvAddr, topic: TOPIC, handles: handles[14]! });
+  const rows = await java.run('recall', { namesrv: one.namesrvAddr, topic: TOPIC, handles: handles[14]! });
   assert.equal(rows.find((row) => row['recalled'] !== undefined)?.['recalled'], late[14]!['msgId']);
   await one.stop();
 
   const two = await env.startBroker(second, restarted);
   const kept = late.slice(0, 14);
-  const more = await send(env, two, 'more', 12, 12_000, 300);
+  const more = await send(java, two, 'more', 12, 12_000, 300);
+  await java.close();
   const atTwo = await consume(env, two, 'G-timer', idsOf(kept));
   assertPunctual(atTwo, idsOf(kept));
   await two.stop();
@@ -102,24 +106,26 @@ export const timers: Suite = {
         const options = { storeDir, smallFiles: true, brokerName: 'timer-broker', conf: CONF };
         const one = await env.startBroker(env.sutKind, options);
         const restarted = { ...options, port: splitAddress(one.brokerAddr)[1] };
+        const java = new JavaSession(env.java);
         await makeTopic(env, one);
-        const far = await send(env, one, 'far', 12, 25_000, 200);
-        const near = await send(env, one, 'near', 20, 1500, 150);
+        const far = await send(java, one, 'far', 12, 40_000, 200);
+        const near = await send(java, one, 'near', 20, 1500, 150);
         const [handle] = far.map((row) => String(row['recallHandle']));
         const cancel = { namesrv: one.namesrvAddr, topic: TOPIC, handles: handle! };
-        assert.equal((await env.java.run('recall', cancel))[0]?.['recalled'], far[0]!['msgId']);
+        assert.equal((await java.run('recall', cancel))[0]?.['recalled'], far[0]!['msgId']);
         assertPunctual(await consume(env, one, 'G-near', idsOf(near)), idsOf(near));
         const slot = Math.floor(Date.now() / 1000 + 60) * 1000;
         const unknown = Buffer.from(`v1 ${TOPIC} timer-broker ${slot + 1} 7F000001`).toString('base64url');
         const done = { ...cancel, handles: [near[0]!['recallHandle'], unknown].join(',') };
         assert.deepEqual(
-          (await env.java.run('recall', done)).filter((row) => 'refused' in row).map((row) => row['remark']),
+          (await java.run('recall', done)).filter((row) => 'refused' in row).map((row) => row['remark']),
           [
             'recall failed, timestamp invalid (the message is already delivered)',
             'recall failed, the message is unknown',
           ],
         );
         await one.kill();
+        await java.close();
         if (env.sutKind === 'gantry')
           for (const name of ['timerwheel', 'timerlog']) rmSync(join(storeDir, name), { recursive: true });
         const two = await env.startBroker(env.sutKind, restarted);

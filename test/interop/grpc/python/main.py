@@ -12,6 +12,10 @@ import time
 from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, Message, MessageListener,
                       Producer, PushConsumer, SimpleConsumer, TransactionChecker, TransactionResolution)
 from rocketmq.grpc_protocol import FilterType
+from rocketmq.v5.util import Misc
+
+# Otherwise the client finds its own address by connecting a socket to a public one.
+Misc._Misc__LOCAL_IP = "127.0.0.1"
 
 STDOUT = threading.Lock()
 
@@ -47,6 +51,17 @@ class Listener(MessageListener):
         return ConsumeResult.FAILURE if self.deliveries[message.message_id] <= self.failures else ConsumeResult.SUCCESS
 
 
+def send(o, producer, message, transaction):
+    """With --pause the broker restarts after the first message, and sends fail until the client has reconnected."""
+    while True:
+        try:
+            return producer.send(message, transaction)
+        except Exception:
+            if not o.pause:
+                raise
+            time.sleep(0.5)
+
+
 def produce(o, config):
     checker = Checker(getattr(TransactionResolution, o.check))
     producer = Producer(config, (o.topic,), checker=checker, tls_enable=o.tls)
@@ -65,7 +80,9 @@ def produce(o, config):
         if o.kind == "DELAY":
             m.delivery_timestamp = int(time.time()) + o.delay // 1000
         transaction = producer.begin_transaction() if o.kind == "TRANSACTION" else None
-        receipt = producer.send(m, transaction)
+        if i == 1 and o.pause:
+            sys.stdin.readline()
+        receipt = send(o, producer, m, transaction)
         line(sent=i, msgId=receipt.message_id)
         if o.end == "commit":
             transaction.commit()
@@ -130,6 +147,7 @@ p.add_argument("--check", default="COMMIT", help="what the answer to a check say
 p.add_argument("--filter", default="*")
 p.add_argument("--sql")
 p.add_argument("--fail", type=int, default=0)
+p.add_argument("--pause", type=json.loads, default=False)
 p.add_argument("--wait", type=json.loads, default=False)
 p.add_argument("--tls", type=json.loads, default=False)
 o = p.parse_args()

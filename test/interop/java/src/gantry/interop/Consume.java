@@ -38,6 +38,7 @@ final class Consume {
             ? ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET : ConsumeFromWhere.CONSUME_FROM_LAST_OFFSET);
         consumer.setMessageModel(args.text("model", "cluster").equals("cluster")
             ? MessageModel.CLUSTERING : MessageModel.BROADCASTING);
+        consumer.setMqClientApiTimeout(15_000);
         consumer.setPollNameServerInterval(1000);
         consumer.setPersistConsumerOffsetInterval(500);
         consumer.setConsumeThreadMin(4);

@@ -107,6 +107,7 @@ final class Produce {
         producer.setDefaultTopicQueueNums(args.number("queues", 4));
         producer.setCompressMsgBodyOverHowmuch(args.number("compress-over", 4096));
         producer.setCompressType(CompressionType.of(args.text("compress-type", "ZLIB")));
+        producer.setMqClientApiTimeout(15_000);
         producer.setPollNameServerInterval(1000);
         producer.setAutoBatch(args.flag("auto-batch"));
         producer.start();

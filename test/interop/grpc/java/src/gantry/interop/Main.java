@@ -101,6 +101,20 @@ public final class Main {
             "attempt", m.getDeliveryAttempt(), "msgId", m.getMessageId());
     }
 
+    /** With --pause the broker restarts after the first message, and sends fail until the client has reconnected. */
+    private static SendReceipt send(Producer producer, MessageBuilder builder) throws Exception {
+        while (true) {
+            try {
+                return producer.send(builder.build());
+            } catch (Exception e) {
+                if (!OPTIONS.containsKey("pause")) {
+                    throw e;
+                }
+                Thread.sleep(500);
+            }
+        }
+    }
+
     private static void produce(ClientConfiguration config) throws Exception {
         String topic = option("topic", "");
         String kind = option("kind", "NORMAL");
@@ -127,6 +141,9 @@ public final class Main {
             if (kind.equals("DELAY")) {
                 builder.setDeliveryTimestamp(System.currentTimeMillis() + number("delay", 0));
             }
+            if (i == 1 && OPTIONS.containsKey("pause")) {
+                System.in.read();
+            }
             SendReceipt receipt;
             if (kind.equals("TRANSACTION")) {
                 Transaction transaction = producer.beginTransaction();
@@ -142,7 +159,7 @@ public final class Main {
                         break;
                 }
             } else {
-                receipt = producer.send(builder.build());
+                receipt = send(producer, builder);
             }
             line("sent", i, "msgId", receipt.getMessageId());
             if (i < number("recall", 0)) {

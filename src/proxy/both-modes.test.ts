@@ -1,0 +1,112 @@
+// Priorities, lite topics and the commands of the telemetry stream: beside a broker, and over the network.
+
+import assert from 'node:assert/strict';
+import { on } from 'node:events';
+import { type TestContext, test } from 'node:test';
+import { type MessageView, Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
+import { RequestCode } from '../remoting/index.ts';
+import { RawClient } from './grpc-client.test.support.ts';
+import { codecOf } from './protocol/codec.ts';
+import { ClientType, Code } from './protocol/codes.ts';
+import type { ReceiveMessageResponse, TelemetryCommand } from './protocol/types.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxy-world.test.support.ts';
+import { framed, MessageReader } from './transport/message-reader.ts';
+
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+const topic = 'orders';
+const consumerGroup = 'readers';
+
+async function open(t: TestContext, mode: string, messageType: string) {
+  const nameServer = await nameServerOf(t);
+  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+  await world.createTopic(topic, messageType);
+  const proxy = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer);
+  const options = { endpoints: `127.0.0.1:${proxy.port}`, namespace: '', requestTimeout: 30_000, logger };
+  const producer = new Producer({ ...options, topic });
+  await producer.startup();
+  return { world, proxy, options, producer };
+}
+
+/** A consumer's telemetry stream, after the exchange of settings. */
+async function telemetryOf(client: RawClient, clientType: number) {
+  const codec = codecOf<TelemetryCommand>('TelemetryCommand');
+  const stream = client.open('Telemetry');
+  const reader = new MessageReader(1 << 20, undefined);
+  const commands = on(stream, 'command');
+  stream.on('data', (chunk: Buffer) => reader.read(chunk, (bytes) => void stream.emit('command', codec.decode(bytes))));
+  const say = (command: object): void => void stream.write(framed(codec.encode(command)));
+  const next = async (): Promise<TelemetryCommand> => (await commands.next()).value[0];
+  const subscriptions = [{ topic: { name: topic }, expression: { type: 1, expression: '*' } }];
+  say({ settings: { clientType, subscription: { group: { name: consumerGroup }, subscriptions } } });
+  assert.equal((await next()).status?.code, Code.OK);
+  return { say, next };
+}
+
+for (const mode of ['local', 'cluster']) {
+  test(`messages of higher priority come first (${mode} mode)`, async (t) => {
+    const { world, options, producer } = await open(t, mode, 'PRIORITY');
+    const consumer = new SimpleConsumer({ ...options, consumerGroup, subscriptions: new Map([[topic, '*']]) });
+    world.clients.push(producer, consumer);
+    for (const priority of [1, 3, 1, 2]) await producer.send({ topic, priority, body: Buffer.from(`${priority}`) });
+    await consumer.startup();
+    const messages: MessageView[] = [];
+    while (messages.length < 4) messages.push(...(await consumer.receive(1, 600_000)));
+    assert.equal(messages.map(({ body }) => body).join(), '3,2,1,1');
+  });
+
+  test(`a lite consumer gets only its lite topic, and hears when another takes it over (${mode} mode)`, async (t) => {
+    const { world, options, producer } = await open(t, mode, 'LITE');
+    await world.createGroup(consumerGroup, {
+      attributes: { '+lite.bind.topic': topic, '+lite.sub.model': 'Exclusive' },
+    });
+    const names = { topic: { name: topic }, group: { name: consumerGroup } };
+    const subscribe = async (clientId: string) => {
+      const client = new RawClient(options.endpoints, clientId);
+      world.clients.push(client);
+      const telemetry = await telemetryOf(client, ClientType.LITE_PUSH_CONSUMER);
+      await client.call('SyncLiteSubscription', { ...names, liteTopicSet: ['anna'] });
+      return { client, telemetry };
+    };
+    const { client, telemetry } = await subscribe('first');
+    const receive = { ...names, messageQueue: { ...names, id: -1 }, batchSize: 8, autoRenew: true };
+    for (const n of [1, 2]) {
+      for (const liteTopic of ['bert', 'anna']) {
+        await producer.send({ topic, liteTopic, body: Buffer.from(liteTopic + n) });
+      }
+      const { messages } = await client.call<ReceiveMessageResponse>('ReceiveMessage', receive);
+      const got = messages.flatMap(({ message }) => message ?? []);
+      assert.equal(got.map(({ body }) => Buffer.from(body)).join(), `anna${n}`);
+      await client.call('AckMessage', { ...names, entries: [got[0]!.systemProperties] });
+    }
+    await producer.shutdown();
+    await subscribe('second');
+    assert.equal((await telemetry.next()).notifyUnsubscribeLiteCommand?.liteTopic, 'anna');
+  });
+}
+
+// As with RocketMQ, a broker knows gRPC consumers only in local mode.
+test('a client is asked for its stack, to verify a message, and to reconnect at a stop', async (t) => {
+  const { world, proxy, options, producer } = await open(t, 'local', 'NORMAL');
+  await producer.send({ topic, body: Buffer.from('first') });
+  await producer.shutdown();
+  const client = new RawClient(options.endpoints);
+  world.clients.push(client);
+  const { say, next } = await telemetryOf(client, ClientType.PUSH_CONSUMER);
+  const who = { consumerGroup, clientId: client.clientId };
+
+  const info = world.order(RequestCode.GET_CONSUMER_RUNNING_INFO, { ...who, jstackEnable: true });
+  const { nonce } = (await next()).printThreadStackTraceCommand!;
+  say({ status: { code: Code.OK }, threadStackTrace: { nonce, threadStackTrace: 'at main' } });
+  assert.match(Buffer.from((await info).body).toString(), /"jstack":"at main"/);
+
+  // An id ends with the message's offset in the log.
+  const msgId = '7F00000100002A9F0000000000000000';
+  const result = world.order(RequestCode.CONSUME_MESSAGE_DIRECTLY, { ...who, topic, msgId });
+  const verify = (await next()).verifyMessageCommand!;
+  assert.equal(Buffer.from(verify.message!.body).toString(), 'first');
+  say({ status: { code: Code.FAILED_TO_CONSUME_MESSAGE }, verifyMessageResult: { nonce: verify.nonce } });
+  assert.match(Buffer.from((await result).body).toString(), /CR_LATER/);
+
+  await proxy.close();
+  assert.ok((await next()).reconnectEndpointsCommand);
+});
