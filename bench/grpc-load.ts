@@ -22,7 +22,8 @@ export interface GrpcEffort {
 
 export const GRPC_TOPIC = 'BenchGrpc';
 const TOPIC = { name: GRPC_TOPIC };
-const GROUP = { name: 'bench' };
+export const GRPC_GROUP = 'bench';
+const GROUP = { name: GRPC_GROUP };
 const CONNECTIONS = 4;
 const WINDOW = 16;
 const BODY_BYTES = 256;

@@ -67,8 +67,9 @@ export class GrpcWire {
     const subscription = { group, subscriptions: [{ topic, expression: { type: 1, expression: '*' } }] };
     const settings = { clientType: 3, requestTimeout: { seconds: 3 }, subscription };
     const message = codecOf('TelemetryCommand').encode({ settings });
-    return new Promise((resolve) => {
-      const id = this.#begin(headersOf(`/${SERVICE_NAME}/Telemetry`, clientId), message, 0, () => {});
+    return new Promise((resolve, reject) => {
+      const refused = (): void => reject(new Error(`the settings of ${clientId} were refused`));
+      const id = this.#begin(headersOf(`/${SERVICE_NAME}/Telemetry`, clientId), message, 0, refused);
       this.#calls.get(id)!.began = resolve;
     });
   }

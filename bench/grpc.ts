@@ -2,8 +2,17 @@
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { RequestCode } from '../src/remoting/index.ts';
+import { call } from '../test/interop/probe.ts';
 import type { RunningBroker, System, SystemKind } from '../test/interop/system.ts';
-import { GRPC_TOPIC, type GrpcEffort, type GrpcTarget, measureGrpcReceives, measureGrpcSends } from './grpc-load.ts';
+import {
+  GRPC_GROUP,
+  GRPC_TOPIC,
+  type GrpcEffort,
+  type GrpcTarget,
+  measureGrpcReceives,
+  measureGrpcSends,
+} from './grpc-load.ts';
 import type { WorkloadResult } from './report.ts';
 import { createTopic } from './requests.ts';
 
@@ -35,6 +44,8 @@ export async function measureGrpc(
       const broker = await system.startBroker({ storeDir, plain: true, grpcPort: 0 });
       brokers.push(broker);
       await createTopic(broker.brokerAddr, GRPC_TOPIC, QUEUES);
+      const group = Buffer.from(JSON.stringify({ groupName: GRPC_GROUP }));
+      await call(broker.brokerAddr, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group);
       const target = { grpcAddr: broker.grpcAddr!, pid: broker.pid, backlog: 0 };
       targets.set(system.kind, target);
       if (system.kind !== 'java') continue;

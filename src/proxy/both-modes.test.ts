@@ -59,6 +59,7 @@ for (const mode of ['local', 'cluster']) {
     await world.createGroup(consumerGroup, {
       attributes: { '+lite.bind.topic': topic, '+lite.sub.model': 'Exclusive' },
     });
+    world.clients.push(producer);
     const names = { topic: { name: topic }, group: { name: consumerGroup } };
     const subscribe = async (clientId: string) => {
       const client = new RawClient(options.endpoints, clientId);
@@ -78,9 +79,15 @@ for (const mode of ['local', 'cluster']) {
       assert.equal(got.map(({ body }) => Buffer.from(body)).join(), `anna${n}`);
       await client.call('AckMessage', { ...names, entries: [got[0]!.systemProperties] });
     }
-    await producer.shutdown();
-    await subscribe('second');
+    const second = await subscribe('second');
     assert.equal((await telemetry.next()).notifyUnsubscribeLiteCommand?.liteTopic, 'anna');
+    const subscribed = async (): Promise<boolean> => {
+      const who = { parentTopic: topic, group: consumerGroup, clientId: 'second', maxCount: 10 };
+      return Buffer.from((await world.order(RequestCode.GET_LITE_CLIENT_INFO, who)).body).includes('anna');
+    };
+    assert.equal(await subscribed(), true);
+    await second.client.call('NotifyClientTermination', names);
+    assert.equal(await subscribed(), false);
   });
 }
 

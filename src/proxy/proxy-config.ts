@@ -19,7 +19,6 @@ export interface ProxyConfig {
   maxMessageGroupSize: number;
   maxLiteTopicSize: number;
   maxLiteRenewNumPerChannel: number;
-  maxSyncLiteSubscriptionRate: number;
   defaultInvisibleTimeMills: number;
   minInvisibleTimeMillsForRecv: number;
   maxInvisibleTimeMills: number;
@@ -65,7 +64,6 @@ export function defaultProxyConfig(): ProxyConfig {
     maxMessageGroupSize: 64,
     maxLiteTopicSize: 64,
     maxLiteRenewNumPerChannel: 100,
-    maxSyncLiteSubscriptionRate: 5000,
     defaultInvisibleTimeMills: 60_000,
     minInvisibleTimeMillsForRecv: 10_000,
     maxInvisibleTimeMills: 43_200_000,

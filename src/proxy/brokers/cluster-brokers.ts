@@ -148,6 +148,8 @@ export class ClusterBrokers implements Brokers {
       if (!(error instanceof GantryError)) throw error;
       if (error.code === 'NO_ROUTE') throw new ProxyError(Code.BAD_REQUEST, error.message);
       this.#awayUntil.set(brokerName, this.#clock.monotonic() + AWAY_MS);
+      // Another broker of this name may have become master. The client's next try then reaches it.
+      this.#client.routes.refresh(topic || brokerName).catch(() => {});
       throw error;
     }
   }

@@ -34,9 +34,8 @@ export class ClusterTables {
     await this.#client.routes.refresh(name);
     const masters = mastersOf(route);
     const queues = route.queueDatas.filter(({ brokerName }) => masters.has(brokerName));
-    const address = masters.values().next().value;
-    if (address === undefined) return undefined;
-    const answer = await this.#client.invokeBroker(address, RequestCode.GET_TOPIC_CONFIG, { topic: name, lo: true });
+    if (masters.size === 0) return undefined;
+    const answer = await this.#askAny([...masters.values()], RequestCode.GET_TOPIC_CONFIG, { topic: name, lo: true });
     const attributes =
       answer.code === ResponseCode.SUCCESS ? textsIn(objectIn(answer)['attributes']) : new Map<string, string>();
     return { queues, messageType: attributes.get('message.type') ?? 'NORMAL' };
@@ -50,22 +49,29 @@ export class ClusterTables {
   }
 
   async askAnyMaster(code: number, ext: ExtFields): Promise<RemotingResponse> {
-    const address = await this.#anyMaster();
-    if (address === undefined) throw new GantryError('NO_ROUTE', `no broker of ${this.#clusterName} is registered`);
-    return await this.#client.invokeBroker(address, code, ext);
+    const masters = await this.#masters();
+    if (masters.length === 0) throw new GantryError('NO_ROUTE', `no broker of ${this.#clusterName} is registered`);
+    return await this.#askAny(masters, code, ext);
   }
 
-  async #anyMaster(): Promise<string | undefined> {
+  async #masters(): Promise<string[]> {
     const answer = await this.#client.nameServers.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, null, null);
     const info = objectIn(expectSuccess(answer));
     const brokers = asObject(info['brokerAddrTable']);
     const ofCluster = asObject(info['clusterAddrTable'])[this.#clusterName];
     const names = Array.isArray(ofCluster) ? ofCluster.map(String) : Object.keys(brokers);
-    for (const name of names.sort()) {
-      const address = asObject(asObject(brokers[name])['brokerAddrs'])[MASTER];
-      if (typeof address === 'string') return address;
+    const addresses = names.sort().map((name) => asObject(asObject(brokers[name])['brokerAddrs'])[MASTER]);
+    return addresses.filter((address) => typeof address === 'string');
+  }
+
+  /** Asks one broker after the other: name servers may list a dead one for two minutes. */
+  async #askAny([first, ...others]: readonly string[], code: number, ext: ExtFields): Promise<RemotingResponse> {
+    try {
+      return await this.#client.invokeBroker(first!, code, ext);
+    } catch (error) {
+      if (others.length === 0) throw error;
+      return await this.#askAny(others, code, ext);
     }
-    return undefined;
   }
 }
 

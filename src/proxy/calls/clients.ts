@@ -16,6 +16,7 @@ import type {
 } from '../protocol/types.ts';
 import { OK, ProxyError, status } from '../proxy-error.ts';
 import type { Caller, ProxyParts } from '../proxy-parts.ts';
+import { dropLiteSubscriptions } from './lite.ts';
 
 const CONSUMERS: ReadonlySet<number> = new Set([
   ClientType.PUSH_CONSUMER,
@@ -49,11 +50,13 @@ export async function heartbeat(
 }
 
 export async function notifyClientTermination(
-  { sessions }: ProxyParts,
+  parts: ProxyParts,
   { session }: Caller,
   _request: NotifyClientTerminationRequest,
 ): Promise<StatusResponse> {
-  sessions.end(session);
+  // A broker that misses this forgets the subscriptions by itself, later.
+  await dropLiteSubscriptions(parts, session).catch(() => {});
+  parts.sessions.end(session);
   return { status: OK };
 }
 

@@ -1,6 +1,7 @@
 // SyncLiteSubscription: sets the lite topics that a client subscribes to. RocketMQ: LiteSubscriptionService.
 
-import { RequestCode, toJsonBytes } from '../../remoting/index.ts';
+import { type JsonObject, RequestCode, toJsonBytes } from '../../remoting/index.ts';
+import type { ClientSession } from '../clients/client-session.ts';
 import { liteQuotaOf } from '../clients/client-settings.ts';
 import { checkLiteTopic, groupName, topicName } from '../messages/names.ts';
 import { Code } from '../protocol/codes.ts';
@@ -44,6 +45,19 @@ export async function syncLiteSubscription(
     version: request.version ?? 0,
     ...(request.action === PARTIAL_ADD && request.offsetOption ? { offsetOption: optionOf(request.offsetOption) } : {}),
   };
+  session.lite = { group, topic };
+  await tellBrokers(parts, session, topic, wish);
+  return { status: OK };
+}
+
+/** Without this, brokers would hold messages of shared lite topics for a client that has gone. */
+export async function dropLiteSubscriptions(parts: ProxyParts, session: ClientSession): Promise<void> {
+  const { clientId, lite } = session;
+  if (lite === undefined) return;
+  await tellBrokers(parts, session, lite.topic, { action: 'COMPLETE_REMOVE', clientId, ...lite, liteTopicSet: [] });
+}
+
+async function tellBrokers(parts: ProxyParts, session: ClientSession, topic: string, wish: JsonObject): Promise<void> {
   const body = toJsonBytes({ subscriptionSet: [wish] });
   const { queues } = await topicOf(parts, topic);
   // A lite topic may lie at any broker.
@@ -53,7 +67,6 @@ export async function syncLiteSubscription(
       expectSuccess(await session.link.ask({ brokerName, code, ext: {}, body, timeoutMs: TIMEOUT_MS }));
     }),
   );
-  return { status: OK };
 }
 
 /** RocketMQ: OffsetOption, with a policy's number as its value. */

@@ -8,7 +8,7 @@ import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
 import { maxAttempts, UNKNOWN_GROUP } from '../clients/client-settings.ts';
 import { groupName, topicName } from '../messages/names.ts';
-import { poppedMessages } from '../messages/popped-messages.ts';
+import { poppedLiteMessages, poppedMessages } from '../messages/popped-messages.ts';
 import { readHandle } from '../messages/receipt-handles.ts';
 import { toProtocolMessage } from '../messages/received-message.ts';
 import { msOf, timeOf } from '../messages/times.ts';
@@ -55,6 +55,7 @@ interface Wish {
   readonly invisibleMs: number;
   /** The proxy keeps the messages out of sight for as long as the client works on them. */
   readonly isRenewed: boolean;
+  readonly isLite: boolean;
 }
 
 /** @throws ProxyError for what is wrong with the request */
@@ -71,7 +72,9 @@ async function wishOf(parts: ProxyParts, caller: Caller, request: ReceiveMessage
   const { queues } = await topicOf(parts, topic);
   const brokerName = brokerToRead(queues, request.messageQueue?.broker?.name ?? '', random);
   if (brokerName === undefined) throw new ProxyError(Code.FORBIDDEN, 'no readable queue');
-  return { group, groupInfo, topic, brokerName, subscription, pollMs, invisibleMs, isRenewed };
+  // The group decides, because after a restart some clients send no settings for minutes.
+  const isLite = Boolean(groupInfo.attributes.get('lite.bind.topic'));
+  return { isLite, group, groupInfo, topic, brokerName, subscription, pollMs, invisibleMs, isRenewed };
 }
 
 function popOf({ clock }: ProxyParts, { session }: Caller, request: ReceiveMessageRequest, wish: Wish): BrokerRequest {
@@ -87,7 +90,7 @@ function popOf({ clock }: ProxyParts, { session }: Caller, request: ReceiveMessa
     bname: brokerName,
   };
   const timeoutMs = pollMs + ANSWER_MS;
-  if (session.isLite) {
+  if (wish.isLite) {
     const ext = { ...common, clientId: session.clientId, maxMsgNum: most };
     return { brokerName, code: RequestCode.POP_LITE_MESSAGE, ext, timeoutMs };
   }
@@ -105,7 +108,7 @@ function popOf({ clock }: ProxyParts, { session }: Caller, request: ReceiveMessa
 
 /** @throws ProxyError FORBIDDEN */
 function checkHeldLites({ config, renewal }: ProxyParts, { session }: Caller, group: string): void {
-  const count = session.isLite ? renewal.countOf(session, group) : 0;
+  const count = renewal.countOf(session, group);
   if (count <= config.maxLiteRenewNumPerChannel) return;
   const text = `The client [${session.clientId}] has too many unacked messages. Unacked count: ${count}`;
   throw new ProxyError(Code.FORBIDDEN, text);
@@ -120,12 +123,13 @@ async function receive(
 ): Promise<Status | undefined> {
   const { call, session } = caller;
   const wish = await wishOf(parts, caller, request);
-  checkHeldLites(parts, caller, wish.group);
+  if (wish.isLite) checkHeldLites(parts, caller, wish.group);
   if (call.unsentBytes > MOST_UNSENT_BYTES) return TAKES_NOTHING;
   const response = await session.link.ask({ ...popOf(parts, caller, request, wish), waitsFor: call });
   const nothing = nothingIn(response);
   if (nothing !== undefined) return nothing;
-  const popped = poppedMessages(response, wish.brokerName).map((message) => heldBy(wish, message));
+  const read = wish.isLite ? poppedLiteMessages : poppedMessages;
+  const popped = read(response, wish.brokerName).map((message) => heldBy(wish, message));
   const wanted = popped.filter((one) => isWanted(parts, caller, one, wish));
   if (wanted.length === 0) return status(Code.MESSAGE_NOT_FOUND, 'no match message');
   if (!call.isOpen || call.unsentBytes > MOST_UNSENT_BYTES) {

@@ -3,7 +3,6 @@
 
 import type { Clock } from '../../common/index.ts';
 import type { BrokerLink, Brokers, Membership } from '../brokers/brokers.ts';
-import { ClientType } from '../protocol/codes.ts';
 import type { Settings, TelemetryCommand } from '../protocol/types.ts';
 import type { CallerFacts } from '../transport/caller.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
@@ -22,6 +21,8 @@ export class ClientSession implements AskedClient {
   settings: Settings | undefined;
   /** Sends a command to the client, while it has a stream for them. */
   command: ((command: TelemetryCommand) => void) | undefined;
+  /** Set once the client has subscribed to lite topics. */
+  lite: { group: string; topic: string } | undefined;
   lastCall: GrpcCall | undefined;
   readonly #clock: Clock;
   #heardAt: number;
@@ -54,10 +55,6 @@ export class ClientSession implements AskedClient {
 
   get isSilent(): boolean {
     return this.silentMs >= SILENT_MS;
-  }
-
-  get isLite(): boolean {
-    return this.settings?.clientType === ClientType.LITE_PUSH_CONSUMER;
   }
 
   /** Tells the brokers which groups the client belongs to. */

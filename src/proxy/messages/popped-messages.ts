@@ -19,9 +19,7 @@ type Counts = ReadonlyMap<string, number>;
 
 /** `brokerName`: who answered. Messages without a place in the header are left out: they come back when their time is over. */
 export function poppedMessages({ body, ext }: RemotingResponse, brokerName: string): StoredMessage[] {
-  const popTime = Number(ext['popTime'] ?? 0);
-  const invisibleTimeMs = Number(ext['invisibleTime'] ?? 0);
-  const reviveQueueId = Number(ext['reviveQid'] ?? 0);
+  const { popTime, invisibleTimeMs, reviveQueueId } = timesOf(ext);
   const starts: Counts = parseNumberInfo(ext['startOffsetInfo']) ?? new Map();
   const counts: Counts = parseNumberInfo(ext['orderCountInfo']) ?? new Map();
   const messages: StoredMessage[] = [];
@@ -47,4 +45,28 @@ export function poppedMessages({ body, ext }: RemotingResponse, brokerName: stri
     }
   }
   return messages;
+}
+
+/** The same for a lite pop. A handle names the message's place in its lite topic, not in the parent's queue. */
+export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: string): StoredMessage[] {
+  const counts = (ext['orderCountInfo'] ?? '').split(';');
+  const common = { ...timesOf(ext), startOffset: 0, brokerName, queueId: 0 };
+  const messages = decodeMessages(body);
+  return messages.flatMap((message, i) => {
+    const queueOffset = Number(message.properties.get(PropertyName.INNER_MULTI_QUEUE_OFFSET));
+    if (!Number.isInteger(queueOffset)) return [];
+    const handle = { ...common, retryFlag: retryFlagOf(message.topic), queueOffset };
+    message.properties.set(PropertyName.POP_CK, proxyHandleText(handle, message.physicalOffset));
+    // An entry is a count, alone or behind the name of the message's place.
+    const reconsumeTimes = counts.length === messages.length ? Number(counts[i]!.split(' ').at(-1)) || 0 : 0;
+    return { ...message, queueOffset, reconsumeTimes };
+  });
+}
+
+function timesOf(ext: RemotingResponse['ext']): { popTime: number; invisibleTimeMs: number; reviveQueueId: number } {
+  return {
+    popTime: Number(ext['popTime'] ?? 0),
+    invisibleTimeMs: Number(ext['invisibleTime'] ?? 0),
+    reviveQueueId: Number(ext['reviveQid'] ?? 0),
+  };
 }

@@ -19,12 +19,16 @@ type Language = 'node' | 'java' | 'go' | 'python';
 const SETTINGS = {
   enablePropertyFilter: true,
   transactionCheckInterval: 1000,
+  transactionOpBatchInterval: 100,
   transactionTimeOut: 2000,
   recallMessageEnable: true,
 };
 
 const indexes = (rows: readonly Row[]): number[] => received(rows).map((row) => Number(row['index']));
 const different = (rows: readonly Row[]): number[] => [...new Set(indexes(rows))].sort((a, b) => a - b);
+const withoutRepeats = (rows: readonly Row[]): Row[] => [
+  ...new Map(received(rows).map((row) => [row['msgId'], row])).values(),
+];
 
 async function withAdmin<T>(broker: RunningBroker, use: (admin: AdminClient) => Promise<T>): Promise<T> {
   const admin = new AdminClient({ namesrvAddr: broker.namesrvAddr });
@@ -142,7 +146,11 @@ const scenarios: [name: string, run: (party: Party, env: Env, language: Language
       ]);
       // The producer of the orphans is gone: any other one of the topic is asked.
       const producer = party.start('produce', { ...options, count: 0, wait: true });
-      const rows = await party.consume('simple', 8, { topic, group: await party.group('transactions') });
+      const consumer = party.start('simple', { topic, group: await party.group('transactions') });
+      await consumer.until('8 messages', (rows) => withoutRepeats(rows).length >= 8);
+      const all = await consumer.close();
+      // A Java broker that has asked twice commits twice.
+      const rows = party.broker.kind === 'java' ? withoutRepeats(all) : all;
       assert.deepEqual(indexes(rows).sort(), [0, 0, 1, 1, 2, 2, 3, 4]);
       const checked = [...ended.flat(), ...(await producer.close())].flatMap((row) => row['checked'] ?? []);
       assert.deepEqual(

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Env, Suite } from '../runner.ts';
 import { ROOT } from '../toolchain.ts';
@@ -95,4 +96,31 @@ export const packedJava: Suite = {
   needs: ['java'],
   shared: 'none',
   scenarios: [{ name: 'recipe for JUnit', run: junit }],
+};
+
+/** npm clones the last commit and builds it. */
+async function fromGit(env: Env): Promise<void> {
+  const repository = process.env['GANTRY_INTEROP_GIT'] ?? `git+${pathToFileURL(ROOT)}`;
+  writeFileSync(join(env.dir, 'package.json'), '{ "private": true }\n');
+  await run(env.dir, 'npm', 'install', '--no-audit', '--no-fund', repository);
+  assert.match(await run(env.dir, 'npx', '--no', '--', 'gantry', '--version'), /^\d+\.\d+\.\d+$/m);
+  const use = `startBroker().then(async (broker) => {
+    await broker.publish('orders', 'first');
+    console.log((await broker.messages('orders'))[0].text());
+    await broker.stop();
+  })`;
+  for (const [type, load] of [
+    ['module', "await import('gantry/testing')"],
+    ['commonjs', "require('gantry/testing')"],
+  ]) {
+    assert.match(await run(env.dir, 'node', `--input-type=${type}`, '-e', `(${load}).${use}`), /^first$/m);
+  }
+}
+
+export const packedGit: Suite = {
+  name: 'package-git',
+  needs: [],
+  shared: 'none',
+  long: true,
+  scenarios: [{ name: 'installed from a git URL', run: fromGit }],
 };
