@@ -11,7 +11,7 @@ import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { JavaSystem } from '../test/interop/java-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import type { RunningBroker, System, SystemKind } from '../test/interop/system.ts';
-import { hasCommand, prepareJava } from '../test/interop/toolchain.ts';
+import { hasCommand, prepareJava, withJavaProxy } from '../test/interop/toolchain.ts';
 import { measureBrokerQueues } from './broker-queues.ts';
 import { measureColdReads } from './cold-reads.ts';
 import { measureFilter } from './filter-load.ts';
@@ -99,7 +99,8 @@ function systems(base: string): System[] {
     say('neither a JDK and Maven nor Java and ROCKETMQ_HOME are here: Gantry alone');
     return found;
   }
-  const tools = home === undefined ? prepareJava(say) : { java: 'java', classPath: join(home, 'lib/*') };
+  let tools = home === undefined ? prepareJava(say) : { java: 'java', classPath: join(home, 'lib/*') };
+  if (home === undefined && wanted('grpc')) tools = withJavaProxy(tools, say);
   const jvm = values['java-options'].split(' ').filter((option) => option !== '');
   return [new JavaSystem(tools, ports, join(base, 'java'), jvm), ...found];
 }
@@ -122,7 +123,8 @@ async function measure(all: readonly System[], base: string): Promise<WorkloadRe
     results.push(await measureKeyLookups(own, base, values.quick ? 1000 : 100_000, { ...effort, rounds: 1 }, say));
   }
   if (wanted('filter')) results.push(measureFilters());
-  if (wanted('grpc')) results.push(...(await measureGrpc(all, base, effort, say)));
+  if (wanted('grpc'))
+    results.push(...(await measureGrpc(all, base, { ...effort, jvmWarmSeconds: JVM_WARM_SECONDS }, say)));
   for (const syncFlush of [false, true]) {
     const chosen = workloads.filter((workload) => workload.syncFlush === syncFlush && wanted(workload.name));
     if (chosen.length === 0) continue;

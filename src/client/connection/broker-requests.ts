@@ -28,6 +28,10 @@ export function registerBrokerRequests(remoting: RemotingClient, client: ClientI
   remoting.register(RequestCode.GET_CONSUMER_RUNNING_INFO, (request) => runningInfo(client, request));
   remoting.register(RequestCode.CONSUME_MESSAGE_DIRECTLY, (request) => consumeDirectly(client, request));
   remoting.register(RequestCode.CHECK_TRANSACTION_STATE, (request) => checkTransaction(client, request));
+  remoting.register(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, (request) => {
+    client.liteUnsubscribes.get(request.header.required('clientId'))?.(request.header.required('liteTopic'));
+    request.respond(ResponseCode.SUCCESS);
+  });
   remoting.register(RequestCode.PUSH_REPLY_MESSAGE_TO_CLIENT, (request) => takeReply(client, request));
 }
 

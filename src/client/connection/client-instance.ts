@@ -46,6 +46,8 @@ export class ClientInstance {
   readonly repeated: RepeatedLog;
   /** Requests of producers that wait for a reply message. */
   readonly replies: PendingReplies;
+  /** By client id: hears that a lite topic has gone to another client. A proxy speaks for many ids. */
+  readonly liteUnsubscribes: Map<string, (liteTopic: string) => void> = new Map();
   /** By producer group: answers a broker that asks about a transaction. */
   readonly transactionChecks: Map<string, (request: TransactionCheckRequest) => void> = new Map();
   #connections: Connections | undefined;

@@ -8,7 +8,7 @@ import { configFiles } from './config-files.ts';
 import { delayRetry } from './delay-retry.ts';
 import { filters } from './filters.ts';
 import { go } from './go.ts';
-import { grpcCluster, grpcJava, grpcNode, grpcPython } from './grpc.ts';
+import { grpcCluster, grpcGo, grpcJava, grpcNode, grpcPython } from './grpc.ts';
 import { javaAdmin } from './java-admin.ts';
 import { javaConsumer } from './java-consumer.ts';
 import { javaProducer } from './java-producer.ts';
@@ -17,7 +17,7 @@ import { liteTopics } from './lite-topics.ts';
 import { metrics } from './metrics.ts';
 import { mixedCluster } from './mixed-cluster.ts';
 import { mqadmin } from './mqadmin.ts';
-import { packed, packedJava } from './package.ts';
+import { packed, packedGit, packedJava } from './package.ts';
 import { pop } from './pop.ts';
 import { python } from './python.ts';
 import { queueKinds } from './queue-kinds.ts';
@@ -44,6 +44,7 @@ export const suites: readonly Suite[] = [
   grpcJava,
   grpcPython,
   grpcNode,
+  grpcGo,
   grpcCluster,
   go,
   python,
@@ -64,4 +65,5 @@ export const suites: readonly Suite[] = [
   mixedCluster,
   packed,
   packedJava,
+  packedGit,
 ];
