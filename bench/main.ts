@@ -19,6 +19,7 @@ import { measureGrpc } from './grpc.ts';
 import { measureKeyLookups } from './key-lookups.ts';
 import { measureLight } from './light-queues.ts';
 import { memory } from './process-figures.ts';
+import { measureReplication } from './replication.ts';
 import { linesOf, table, type WorkloadResult } from './report.ts';
 import { startTimed } from './requests.ts';
 import { measureQueues, measureRestart } from './restart.ts';
@@ -33,7 +34,7 @@ const USAGE = `usage: npm run bench -- [options] [WORKLOAD…]
   --java-options S   options of the broker's JVM, with blanks (default: none, so the JVM's own heap size)
   --loadgen PATH     another load generator with the same flags, to check this one
   --json             JSON instead of the table
-workloads: start restart queues light-queues broker-queues cold-reads keys filter grpc ${workloads.map((workload) => workload.name).join(' ')}`;
+workloads: start restart queues light-queues broker-queues cold-reads keys replication filter grpc ${workloads.map((workload) => workload.name).join(' ')}`;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -121,6 +122,10 @@ async function measure(all: readonly System[], base: string): Promise<WorkloadRe
   if (wanted('cold-reads')) results.push(...(await measureColdReads(all, base, effort, say)));
   if (wanted('keys')) {
     results.push(await measureKeyLookups(own, base, values.quick ? 1000 : 100_000, { ...effort, rounds: 1 }, say));
+  }
+  if (wanted('replication')) {
+    const more = { behindBytes: values.quick ? 4e8 : 4e9, jvmWarmSeconds: JVM_WARM_SECONDS };
+    results.push(...(await measureReplication(all, base, { ...effort, ...more }, say)));
   }
   if (wanted('filter')) results.push(measureFilters());
   if (wanted('grpc'))

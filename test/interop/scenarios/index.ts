@@ -6,6 +6,7 @@ import { clientJava } from './client-java.ts';
 import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
 import { delayRetry } from './delay-retry.ts';
+import { divergence } from './divergence.ts';
 import { filters } from './filters.ts';
 import { go } from './go.ts';
 import { grpcCluster, grpcGo, grpcJava, grpcNode, grpcPython } from './grpc.ts';
@@ -55,6 +56,7 @@ export const suites: readonly Suite[] = [
   restarts,
   replication,
   replicationLong,
+  divergence,
   retention,
   metrics,
   transactions,
