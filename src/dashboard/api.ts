@@ -1,0 +1,197 @@
+// The JSON that server and page exchange. Times are ms since 1970. What is unknown or hidden is left out.
+
+type Maybe<T> = T | undefined;
+
+/** GET /api/NAME */
+export interface Reads {
+  session: Session;
+  overview: Overview;
+  topics: Listing<TopicRow>;
+  topic: TopicDetail;
+  groups: Listing<GroupRow>;
+  group: GroupDetail;
+  messages: MessageList;
+  message: MessageDetail;
+  body: { base64: string };
+  waiting: Waiting;
+}
+
+/** POST /api/NAME */
+export interface Writes {
+  login: { token: string };
+  logout: object;
+  send: Sent;
+  resend: Sent;
+  reset: Reset;
+}
+
+export interface Session {
+  /** Whether people log in as users of the broker's ACL. Otherwise there is one password. */
+  acl: boolean;
+  user?: Maybe<string>;
+  /** Absent while the visitor may read nothing. */
+  broker?: Maybe<{ name: string; cluster: string; address: string }>;
+}
+
+export type Mark = 'wrote' | 'committed' | 'flushed' | 'confirmed' | 'dispatched' | 'minimum';
+
+/** Something that `gantry doctor` would report. */
+export interface Problem {
+  id: string;
+  severity: 'error' | 'warning' | 'note';
+  text: string;
+  advice: string;
+  watermark?: string;
+  figures: Record<string, Maybe<string | number>>;
+}
+
+/** A time, and the rates per second until then. */
+export type Sample = [time: number, messagesIn: number, messagesOut: number, bytesIn: number];
+
+export interface Overview {
+  now: number;
+  startedAt: number;
+  role: string;
+  flush: string;
+  marks: Record<Mark, number>;
+  fileBytes: number;
+  keptHours: number;
+  /** From 0 to 1. */
+  diskUsed?: Maybe<number>;
+  problems: Problem[];
+  samples: Sample[];
+  lag: number;
+  topics: TopicRow[];
+  groups: GroupRow[];
+}
+
+export interface Listing<Row> {
+  rows: Row[];
+  total: number;
+  page: number;
+  pages: number;
+}
+
+export interface TopicRow {
+  name: string;
+  system: boolean;
+  type: string;
+  queues: number;
+  messages: number;
+  /** Messages per second, over the last minute. */
+  rate: number;
+}
+
+export interface TopicDetail extends Listing<{ queue: number; min: number; max: number; lastAt?: Maybe<number> }> {
+  now: number;
+  topic: TopicRow;
+  /** Messages ever stored. */
+  stored: number;
+  groups: Array<{ name: string; lag: number }>;
+}
+
+export interface GroupRow {
+  name: string;
+  system: boolean;
+  clients: number;
+  disabled: boolean;
+  lag: number;
+  deadLetters: number;
+}
+
+export interface GroupQueue {
+  topic: string;
+  queue: number;
+  offset: number;
+  max: number;
+  lag: number;
+  /** Delivered, but not finished. */
+  inFlight: number;
+  /** Age of the message at `offset`. */
+  ageMs?: Maybe<number>;
+}
+
+export interface GroupDetail extends Listing<GroupQueue> {
+  now: number;
+  group: GroupRow;
+  topics: string[];
+  clients: Array<{ id: string; address: string; language: string }>;
+}
+
+/** Where a message lies. */
+export type Place = { topic: string; queue: number; offset: number };
+
+export interface MessageRow {
+  place: Place;
+  id: string;
+  storedAt: number;
+  bytes: number;
+  tag: string;
+  keys: string;
+  /** The start of the body, if that is text. */
+  preview?: Maybe<string>;
+}
+
+export interface MessageList {
+  rows: MessageRow[];
+  /** The `cursor` of the next page. */
+  next?: Maybe<string>;
+  /** There may be more messages with this key. */
+  cut?: boolean;
+}
+
+export interface RecordField {
+  name: string;
+  start: number;
+  length: number;
+  value: string;
+  /** The first bytes. */
+  hex: string;
+}
+
+export interface MessageDetail extends MessageRow {
+  offsetId: string;
+  bornHost: string;
+  retries: number;
+  properties: Array<[string, string]>;
+  body: { bytes: number; compressed: boolean; cut: boolean; text?: Maybe<string>; fault?: Maybe<string> };
+  fields: RecordField[];
+  groups: Array<{ name: string; passed: boolean }>;
+  deadLetter?: Maybe<{ group: string; topic?: Maybe<string> }>;
+}
+
+export interface WaitingMessage extends MessageRow {
+  /** The topic that it was sent to. */
+  target: string;
+  /** A delayed message: when it is due. A half message: when it was sent. */
+  time: number;
+  producerGroup: string;
+  checks: number;
+}
+
+export interface WaitingList {
+  count: number;
+  rows: WaitingMessage[];
+}
+
+export interface Waiting {
+  now: number;
+  delayed: WaitingList;
+  timed: WaitingList;
+  half: WaitingList;
+  /** Half messages that the broker no longer checks. */
+  parked: WaitingList;
+}
+
+export interface Sent {
+  id: string;
+  offsetId: string;
+  /** SUCCESS, or why the stored message is not yet as safe as configured. */
+  status: string;
+}
+
+export interface Reset {
+  /** The `time` with which to apply a preview. */
+  time: number;
+  moves: Array<{ queue: number; from?: Maybe<number>; to: number }>;
+}

@@ -1,0 +1,1 @@
+export { Dashboard, type DashboardOptions } from './server/dashboard.ts';

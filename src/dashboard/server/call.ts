@@ -1,0 +1,15 @@
+import type { Broker, BrokerContext } from '../../broker/index.ts';
+import type { Input } from './input.ts';
+import type { RateHistory } from './rate-history.ts';
+import type { Snapshots } from './snapshots.ts';
+import type { Visitor } from './visitor.ts';
+
+/** What a function of the API works with. */
+export interface Call {
+  readonly input: Input;
+  readonly visitor: Visitor;
+  readonly broker: Pick<Broker, 'connectLoopback'>;
+  readonly context: BrokerContext;
+  readonly snapshots: Snapshots;
+  readonly history: RateHistory;
+}

@@ -1,0 +1,140 @@
+// What a visitor can change. Each change is a request to the broker like that of any client, so the same rules hold.
+
+import { topicNames } from '../../broker/index.ts';
+import { type EncodedMessage, encodeMessage, sendHeader } from '../../client/index.ts';
+import { errorText } from '../../common/index.ts';
+import { UniqueIds } from '../../message/index.ts';
+import {
+  addressText,
+  type ExtFields,
+  hostBytes,
+  LanguageCode,
+  MQ_VERSION,
+  parseJson,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+} from '../../remoting/index.ts';
+import type { Reset, Sent } from '../api.ts';
+import type { Call } from './call.ts';
+import { MAX_QUEUE_ID, missing, Refusal } from './input.ts';
+
+const NO_LIMIT = Number.POSITIVE_INFINITY;
+const NEW_TOPIC_QUEUES = 4;
+const STORED = ['SUCCESS', 'FLUSH_DISK_TIMEOUT', 'FLUSH_SLAVE_TIMEOUT', 'SLAVE_NOT_AVAILABLE'] as const;
+
+export async function send(call: Call): Promise<Sent> {
+  const { context, input, visitor } = call;
+  const topic = input.required('topic').trim();
+  visitor.requireChange('Pub', 'Topic', topic);
+  const delaySeconds = input.whole('delay');
+  const message = {
+    topic,
+    body: input.required('body', NO_LIMIT),
+    tags: input.text('tag')?.trim() ?? '',
+    keys: input.text('keys')?.trim() ?? '',
+    properties: propertiesOf(input.text('properties', NO_LIMIT) ?? ''),
+    ...(delaySeconds ? { delaySeconds } : {}),
+  };
+  const limits = { maxMessageSize: context.store.config.maxMessageSize, compressOverBytes: NO_LIMIT };
+  const encoded = await encodeMessage(message, newId(call), limits).catch((error) => {
+    throw new Refusal(400, errorText(error));
+  });
+  return sendEncoded(call, encoded, input.whole('queue', MAX_QUEUE_ID));
+}
+
+/** An id like a producer's. It has to hold the time, from which mqadmin starts its search. */
+function newId({ context: { clock, random, storeHost } }: Call): string {
+  return new UniqueIds({ ip: storeHost.subarray(0, -4), pid: process.pid, salt: random.int(2 ** 31) }).next(
+    clock.now(),
+  );
+}
+
+function propertiesOf(text: string): Record<string, string> {
+  const pairs = text
+    .replace(/\r\n?/g, '\n')
+    .split('\n')
+    .flatMap((line, i) => {
+      if (line.trim() === '') return [];
+      const at = line.indexOf('=');
+      if (at < 0) throw new Refusal(400, `Line ${i + 1} of the properties must be name=value.`);
+      return [[line.slice(0, at).trim(), line.slice(at + 1).trim()]];
+    });
+  return Object.fromEntries(pairs);
+}
+
+export async function sendEncoded(call: Call, message: EncodedMessage, queueId = -1): Promise<Sent> {
+  const { clock, config } = call.context;
+  const header = sendHeader(message, {
+    producerGroup: 'gantry-dashboard',
+    defaultTopic: topicNames.AUTO_CREATE_TOPIC_KEY_TOPIC,
+    defaultTopicQueueNums: NEW_TOPIC_QUEUES,
+    queue: { topic: message.topic, brokerName: config.brokerName, queueId },
+    bornTimestamp: clock.now(),
+  });
+  const { code, ext } = await ask(call, RequestCode.SEND_MESSAGE_V2, header, message.body);
+  logChange(call, `sent a message to ${message.topic}`);
+  return {
+    id: message.msgId,
+    offsetId: ext['msgId'] ?? '',
+    status: STORED.find((name) => ResponseCode[name] === code)!,
+  };
+}
+
+/** Only a preview, unless `apply` is true. */
+export async function reset(call: Call): Promise<Reset> {
+  const {
+    context: { clock, config, offsets, topics },
+    input,
+    visitor,
+  } = call;
+  const group = input.required('group');
+  const topic = input.required('topic');
+  visitor.requireChange('Update', 'Group', group);
+  visitor.requireChange('Update', 'Topic', topic, group);
+  const queues = topics.select(topic)?.readQueueNums;
+  if (queues === undefined) throw new Refusal(404, 'There is no such topic.');
+  const queueId = input.whole('queue', queues - 1);
+  const offset = input.whole('offset');
+  if (offset !== undefined && queueId === undefined) missing('queue');
+  if (queueId !== undefined && !config.useServerSideResetOffset)
+    throw new Refusal(409, 'A reset of one queue needs useServerSideResetOffset=true.');
+  // The end is a time too, so that messages which arrive after the preview are not skipped.
+  const time = input.whole('time') ?? clock.now() + 1;
+  const apply = input.flag('apply');
+  const before = Array.from({ length: queues }, (_, queue) => offsets.query(group, topic, queue));
+  const header = { group, topic, queueId, offset, timestamp: time, isForce: true, gantryDryRun: !apply };
+  const { body } = await ask(call, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);
+  if (apply) logChange(call, `reset the offsets of ${group} in ${topic}`);
+  const { offsetTable } = parseJson(body) as unknown as { offsetTable: Map<{ queueId: number }, number> };
+  const moves = [...offsetTable].map(([{ queueId: queue }, to]) => ({
+    queue,
+    from: before[queue] === -1 ? undefined : before[queue],
+    to,
+  }));
+  return { time, moves };
+}
+
+/** The broker does not check permissions on this channel: callers do that first. */
+async function ask(
+  { broker, context, visitor }: Call,
+  code: number,
+  header: ExtFields,
+  body?: Uint8Array,
+): Promise<RemotingResponse> {
+  const channel = broker.connectLoopback({
+    remoteAddress: addressText(visitor.ip, visitor.port),
+    remoteHost: hostBytes(visitor.ip, visitor.port),
+    localAddress: context.brokerAddress,
+    languageCode: LanguageCode.HTTP,
+    version: MQ_VERSION,
+    asked: () => undefined,
+  });
+  const response = await channel.ask(code, header, body).finally(() => channel.close());
+  if (STORED.some((name) => ResponseCode[name] === response.code)) return response;
+  throw new Refusal(409, response.remark ?? `The broker refused with code ${response.code}.`);
+}
+
+export function logChange({ context, visitor }: Call, what: string): void {
+  context.logger.info(`a visitor of the dashboard ${what}`, { user: visitor.user ?? '', from: visitor.ip });
+}

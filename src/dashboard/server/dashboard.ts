@@ -1,0 +1,81 @@
+// The dashboard's port. HTTP, the API and the page are loaded at the first connection, so a broker that nobody
+// watches does not pay for them.
+
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import type { Broker } from '../../broker/index.ts';
+import { type Clock, errorText, GantryError, type Logger } from '../../common/index.ts';
+import { addressText } from '../../remoting/index.ts';
+import { RateHistory } from './rate-history.ts';
+import type { Site } from './site.ts';
+
+export interface DashboardOptions {
+  readonly broker: Broker;
+  readonly host: string;
+  readonly port: number;
+  /** Names under which browsers may ask, besides IP addresses and localhost. */
+  readonly hostNames: readonly string[];
+  /** The login while ACL is off. */
+  readonly password: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const MAX_CONNECTIONS = 256;
+
+export class Dashboard {
+  readonly #options: DashboardOptions;
+  readonly #history: RateHistory;
+  readonly #server = createServer({ noDelay: true }, (socket) => void this.#accept(socket));
+  readonly #sockets = new Set<Socket>();
+  #site: Promise<Site> | undefined;
+
+  private constructor(options: DashboardOptions) {
+    this.#options = options;
+    this.#history = new RateHistory(options.broker.context.stats, options.clock);
+    this.#server.maxConnections = MAX_CONNECTIONS;
+  }
+
+  /** @throws GantryError PORT_TAKEN or ADDRESS */
+  static async start(options: DashboardOptions): Promise<Dashboard> {
+    const dashboard = new Dashboard(options);
+    const { host, port } = options;
+    try {
+      await new Promise<void>((resolve, reject) => dashboard.#server.on('error', reject).listen(port, host, resolve));
+      return dashboard;
+    } catch (cause) {
+      await dashboard.close();
+      const { code } = cause as NodeJS.ErrnoException;
+      const isTaken = code === 'EADDRINUSE';
+      const text = `the dashboard cannot listen on ${addressText(host, port)}: ${isTaken ? 'the port is in use' : code}`;
+      throw new GantryError(isTaken ? 'PORT_TAKEN' : 'ADDRESS', text, { cause });
+    }
+  }
+
+  /** Where a browser on this machine finds the page. */
+  get url(): string {
+    const { address, port } = this.#server.address() as AddressInfo;
+    const scheme = this.#options.broker.server.tls.mode === 'enforcing' ? 'https' : 'http';
+    return `${scheme}://${addressText(address === '0.0.0.0' || address === '::' ? '127.0.0.1' : address, port)}`;
+  }
+
+  async close(): Promise<void> {
+    this.#history.stop();
+    for (const socket of this.#sockets) socket.destroy();
+    await new Promise((resolve) => this.#server.close(resolve));
+    (await this.#site?.catch(() => undefined))?.close();
+  }
+
+  async #accept(socket: Socket): Promise<void> {
+    const options = this.#options;
+    this.#sockets.add(socket);
+    socket.on('close', () => this.#sockets.delete(socket)).on('error', () => socket.destroy());
+    try {
+      this.#site ??= import('./site.ts').then(({ Site }) => new Site(options, this.#history));
+      const site = await this.#site;
+      if (!socket.destroyed) options.broker.server.tls.accept(socket, (ready) => site.serve(ready));
+    } catch (error) {
+      options.logger.error(`the dashboard cannot be loaded: ${errorText(error)}`);
+      socket.destroy();
+    }
+  }
+}

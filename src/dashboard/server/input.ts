@@ -1,0 +1,70 @@
+import type { Listing, Place } from '../api.ts';
+
+const PAGE_ROWS = 50;
+export const MAX_QUEUE_ID = 65_535;
+
+/** Ends a request with an HTTP status and a sentence for the visitor. */
+export class Refusal extends Error {
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** The values of a query or a JSON body. An empty one counts as missing. */
+export class Input {
+  readonly #values: Map<string, unknown>;
+
+  constructor(values: Iterable<[string, unknown]>) {
+    this.#values = new Map(values);
+  }
+
+  text(name: string, maxLength = 1024): string | undefined {
+    const value = this.#values.get(name) ?? '';
+    if (typeof value === 'object') throw new Refusal(400, `${name} must be a text or a number.`);
+    if (String(value).length > maxLength) throw new Refusal(400, `${name} may have at most ${maxLength} characters.`);
+    return String(value) || undefined;
+  }
+
+  required(name: string, maxLength?: number): string {
+    return this.text(name, maxLength) ?? missing(name);
+  }
+
+  whole(name: string, max: number = Number.MAX_SAFE_INTEGER): number | undefined {
+    const text = this.text(name);
+    if (text === undefined) return undefined;
+    if (/^\d+$/.test(text) && Number(text) <= max) return Number(text);
+    throw new Refusal(400, `${name} must be a whole number from 0 to ${max}.`);
+  }
+
+  /** The first choice is the default. */
+  oneOf<const Choice extends string>(name: string, choices: readonly Choice[]): Choice {
+    const text = (this.text(name) ?? choices[0]) as Choice;
+    if (choices.includes(text)) return text;
+    throw new Refusal(400, `${name} must be one of: ${choices.join(', ')}.`);
+  }
+
+  flag(name: string): boolean {
+    return this.oneOf(name, ['false', 'true']) === 'true';
+  }
+
+  place(): Place {
+    return {
+      topic: this.required('topic'),
+      queue: this.whole('queue', MAX_QUEUE_ID) ?? missing('queue'),
+      offset: this.whole('offset') ?? missing('offset'),
+    };
+  }
+
+  pageOf<Row>(rows: readonly Row[]): Listing<Row> {
+    const pages = Math.max(1, Math.ceil(rows.length / PAGE_ROWS));
+    const page = Math.min(pages, this.whole('page') || 1);
+    return { rows: rows.slice((page - 1) * PAGE_ROWS, page * PAGE_ROWS), total: rows.length, page, pages };
+  }
+}
+
+export function missing(name: string): never {
+  throw new Refusal(400, `${name} is missing.`);
+}

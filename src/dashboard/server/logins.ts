@@ -1,0 +1,72 @@
+// A login is a random token that the page sends in a header. A cookie would also go to other ports of the same host.
+
+import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
+import type { DashboardOptions } from './dashboard.ts';
+import { type Input, Refusal } from './input.ts';
+
+const LOGIN_MS = 12 * 3_600_000;
+const MAX_LOGINS = 1000;
+const FAILURE_PERIOD_MS = 60_000;
+const MAX_FAILURES = 10;
+
+const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
+
+export class Logins {
+  readonly #options: DashboardOptions;
+  readonly #logins = new Map<string, { user: string; password: string; until: number }>();
+  /** Wrong passwords in this period, by address. */
+  readonly #failures = new Map<string, number>();
+  #periodEnd = 0;
+
+  constructor(options: DashboardOptions) {
+    this.#options = options;
+  }
+
+  /** A login also ends when its user is deleted or disabled, or gets another password. */
+  userOf(token: string): string | undefined {
+    const login = this.#logins.get(token);
+    if (login === undefined) return undefined;
+    const {
+      broker: { access },
+      clock,
+    } = this.#options;
+    if (clock.monotonic() < login.until && (!access.enabled || access.hasPassword(login.user, login.password)))
+      return login.user;
+    this.logOut(token);
+    return undefined;
+  }
+
+  /** Returns the token. */
+  logIn(input: Input, ip: string): string {
+    const {
+      broker: { access },
+      clock,
+      password: own,
+    } = this.#options;
+    const failures = this.#failuresOf(ip);
+    if (failures >= MAX_FAILURES) throw new Refusal(429, 'Too many wrong passwords. Wait a minute.');
+    const user = access.enabled ? input.required('user') : 'operator';
+    const password = input.required('password');
+    if (!(access.enabled ? access.login(user, password, ip) : timingSafeEqual(digest(password), digest(own)))) {
+      this.#failures.set(ip, failures + 1);
+      throw new Refusal(401, access.enabled ? 'Wrong user or password.' : 'Wrong password.');
+    }
+    if (this.#logins.size >= MAX_LOGINS) this.logOut(this.#logins.keys().next().value!);
+    const token = randomBytes(32).toString('base64url');
+    this.#logins.set(token, { user, password, until: clock.monotonic() + LOGIN_MS });
+    return token;
+  }
+
+  logOut(token: string): void {
+    this.#logins.delete(token);
+  }
+
+  #failuresOf(ip: string): number {
+    const now = this.#options.clock.monotonic();
+    if (now >= this.#periodEnd) {
+      this.#failures.clear();
+      this.#periodEnd = now + FAILURE_PERIOD_MS;
+    }
+    return this.#failures.get(ip) ?? 0;
+  }
+}

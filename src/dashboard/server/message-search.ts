@@ -1,0 +1,119 @@
+import { decodeMessages, decodeOffsetMessageId, type StoredMessage } from '../../message/index.ts';
+import type { MessageStore } from '../../store/index.ts';
+import type { MessageList, MessageRow, Place } from '../api.ts';
+import type { Call } from './call.ts';
+import { missing, Refusal } from './input.ts';
+import { messageRow, placeOf, readBefore, readFrom } from './records.ts';
+
+const PAGE_MESSAGES = 25;
+const MAX_MATCHES = 64;
+const MAX_MERGED_QUEUES = 256;
+const MAX_CURSOR_LENGTH = 16 * MAX_MERGED_QUEUES;
+
+export async function messages(call: Call): Promise<MessageList> {
+  const { context, input, visitor } = call;
+  const by = input.oneOf('by', ['newest', 'time', 'offset', 'key', 'id']);
+  if (by === 'id') {
+    const message = await byOffsetId(context.store, input.required('id').trim().toUpperCase());
+    if (message !== undefined && visitor.reads(message)) return { rows: [messageRow(message)] };
+    if (input.text('topic') === undefined)
+      throw new Refusal(404, 'No message has this offset id. For the id that a producer gave, name the topic too.');
+  }
+  const topic = input.required('topic').trim();
+  visitor.requireMessages(topic);
+  const config = context.topics.select(topic);
+  if (config === undefined || !context.topics.has(topic)) throw new Refusal(404, 'There is no such topic.');
+  if (by === 'id' || by === 'key') return byIndex(call, topic, by);
+  const starts = await startsOf(call, topic, Math.max(config.readQueueNums, config.writeQueueNums), by);
+  return merged(call, starts, by === 'newest');
+}
+
+async function byOffsetId(store: MessageStore, id: string): Promise<StoredMessage | undefined> {
+  let offset: number;
+  try {
+    offset = decodeOffsetMessageId(id).offset;
+  } catch {
+    return undefined;
+  }
+  const [candidate] = decodeMessages((await store.recordAt(offset)) ?? new Uint8Array());
+  // A body can look like a record, and the log still has messages of deleted topics. The queue knows the real ones.
+  const found = candidate && (await readFrom(store, placeOf(candidate)));
+  return found?.message.offsetMessageId === id ? found.message : undefined;
+}
+
+async function byIndex({ context, input, visitor }: Call, topic: string, by: 'id' | 'key'): Promise<MessageList> {
+  const key = input.required(by).trim();
+  const { records } = await context.store.queryMessage(
+    topic,
+    key,
+    MAX_MATCHES,
+    0,
+    Number.MAX_SAFE_INTEGER,
+    by === 'id' ? 'U' : 'K',
+  );
+  const rows = records.flatMap((record) =>
+    decodeMessages(record)
+      .filter((message) => visitor.reads(message))
+      .map(messageRow),
+  );
+  return { rows: rows.reverse(), cut: records.length >= MAX_MATCHES };
+}
+
+/** Where reading starts in each queue. A cursor is these offsets, with dots between them. */
+async function startsOf(
+  { context: { store }, input }: Call,
+  topic: string,
+  queueCount: number,
+  by: 'newest' | 'time' | 'offset',
+): Promise<Place[]> {
+  const only = input.whole('queue', queueCount - 1);
+  if (only === undefined && queueCount > MAX_MERGED_QUEUES)
+    throw new Refusal(400, `This topic has more than ${MAX_MERGED_QUEUES} queues. Choose one.`);
+  const queues = only === undefined ? [...Array(queueCount).keys()] : [only];
+  const cursor = input.text('cursor', MAX_CURSOR_LENGTH)?.split('.');
+  if (cursor !== undefined && (cursor.length !== queues.length || cursor.some((text) => !/^\d{1,15}$/.test(text)))) {
+    throw new Refusal(400, 'The cursor does not fit this topic. Search again.');
+  }
+  const offsetIn = (queue: number, i: number): number | Promise<number> => {
+    if (cursor !== undefined) return Number(cursor[i]);
+    if (by === 'newest') return store.maxOffsetInQueue(topic, queue);
+    const value = input.whole(by) ?? missing(by);
+    return by === 'offset' ? value : store.offsetInQueueByTime(topic, queue, value, 'LOWER');
+  };
+  return Promise.all(queues.map(async (queue, i) => ({ topic, queue, offset: await offsetIn(queue, i) })));
+}
+
+/** The next message of a queue, without its body, which may be large. */
+interface Head {
+  readonly place: Place;
+  readonly rank: number;
+  readonly row: MessageRow | undefined;
+  readonly next: number;
+}
+
+/** One page of several queues, in the order of the log. Moves `places` along. */
+async function merged(
+  { context: { clock, store }, visitor }: Call,
+  places: Place[],
+  backwards: boolean,
+): Promise<MessageList> {
+  const heads: Head[] = [];
+  const readHead = async (place: Place): Promise<void> => {
+    await new Promise<void>((resolve) => clock.soon(resolve));
+    const found = await (backwards ? readBefore : readFrom)(store, place);
+    if (found === undefined) return;
+    const { message } = found;
+    const row = visitor.reads(message) ? messageRow(message) : undefined;
+    if (backwards) heads.push({ place, row, rank: -message.physicalOffset, next: message.queueOffset });
+    else heads.push({ place, row, rank: message.physicalOffset, next: found.next });
+  };
+  for (const place of places) await readHead(place);
+  const rows: MessageRow[] = [];
+  for (let taken = 0; taken < PAGE_MESSAGES && heads.length > 0; taken++) {
+    const { place, row, next } = heads.sort((a, b) => a.rank - b.rank).shift()!;
+    if (row !== undefined) rows.push(row);
+    place.offset = next;
+    await readHead(place);
+  }
+  return { rows, next: heads.length > 0 ? places.map((place) => place.offset).join('.') : undefined };
+}

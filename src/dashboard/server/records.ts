@@ -1,0 +1,110 @@
+// Reads single messages through their queues, without moving any group's offset.
+
+import { copyLater, selectLater } from '../../broker/index.ts';
+import { decompressBody } from '../../client/index.ts';
+import { errorText } from '../../common/index.ts';
+import { decodeMessages, innerMessages, isInnerBatch, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { GetMessageStatus, type MessageStore } from '../../store/index.ts';
+import type { MessageRow, Place } from '../api.ts';
+import type { Call } from './call.ts';
+import { Refusal } from './input.ts';
+
+const PREVIEW_LENGTH = 200;
+/** A compressed body that grows beyond this has no preview. */
+const PREVIEW_UNPACKED_BYTES = 256 * 1024;
+const MAX_DAMAGED_IN_A_ROW = 100;
+
+export interface Found {
+  readonly record: Uint8Array;
+  readonly message: StoredMessage;
+  /** The queue offset after it. */
+  readonly next: number;
+}
+
+/** The first message at or after a place. Steps over what is expired, compacted away or damaged. */
+export async function readFrom(store: MessageStore, { topic, queue, offset }: Place): Promise<Found | undefined> {
+  for (let tries = 0; tries < MAX_DAMAGED_IN_A_ROW; tries++) {
+    const selected = await selectLater(store, topic, queue, offset, 1, 1);
+    if (selected.status === GetMessageStatus.FOUND) {
+      const record = new Uint8Array(selected.totalBytes);
+      await copyLater(store, selected, record);
+      const [message] = decodeMessages(record.subarray(0, selected.totalBytes));
+      const member = message && memberAt(message, offset);
+      if (member !== undefined) return { record, message: member, next: member.queueOffset + 1 };
+      if (message !== undefined) return { record, message, next: selected.nextBeginOffset };
+    }
+    if (selected.nextBeginOffset <= offset) break;
+    offset = selected.nextBeginOffset;
+  }
+  return undefined;
+}
+
+/** One message of a batch record. Undefined for other records and for broken batches, which are shown as they are. */
+function memberAt(batch: StoredMessage, offset: number): StoredMessage | undefined {
+  if (!isInnerBatch(batch)) return undefined;
+  try {
+    return innerMessages(batch, unpacked(batch, PREVIEW_UNPACKED_BYTES).bytes)[Math.max(0, offset - batch.queueOffset)];
+  } catch {
+    return undefined;
+  }
+}
+
+/** The last message before a place. It is mostly the neighbour; a gap needs a binary search. */
+export async function readBefore(store: MessageStore, place: Place): Promise<Found | undefined> {
+  let best: Found | undefined;
+  let low = 0;
+  let high = place.offset - 1;
+  for (let offset = high; low <= high; offset = Math.floor((low + high) / 2)) {
+    const found = await readFrom(store, { ...place, offset });
+    if (found === undefined || found.message.queueOffset >= place.offset) high = offset - 1;
+    else [best, low] = [found, Math.max(offset + 1, found.next)];
+  }
+  return best;
+}
+
+/** The message at the place that a request names, if the visitor may read it. */
+export async function requested({ context, input, visitor }: Call): Promise<Found> {
+  const place = input.place();
+  const found = await readFrom(context.store, place);
+  if (found !== undefined && found.message.queueOffset <= place.offset && visitor.reads(found.message)) return found;
+  visitor.requireMessages(place.topic);
+  throw new Refusal(404, 'There is no such message. It may have expired.');
+}
+
+export function placeOf({ topic, queueId, queueOffset }: StoredMessage): Place {
+  return { topic, queue: queueId, offset: queueOffset };
+}
+
+export function messageRow(message: StoredMessage): MessageRow {
+  const property = (name: string): string => message.properties.get(name)?.slice(0, PREVIEW_LENGTH) ?? '';
+  const { bytes, fault } = unpacked(message, PREVIEW_UNPACKED_BYTES);
+  return {
+    place: placeOf(message),
+    id: message.messageId,
+    storedAt: message.storeTimestamp,
+    bytes: message.storeSize,
+    tag: property(PropertyName.TAGS),
+    keys: property(PropertyName.KEYS),
+    preview: fault === undefined ? textOf(bytes, PREVIEW_LENGTH) : undefined,
+  };
+}
+
+/** The body as it was sent. If it cannot be decompressed: the stored bytes, and why. */
+export function unpacked({ body, sysFlag }: StoredMessage, maxBytes: number): { bytes: Uint8Array; fault?: string } {
+  try {
+    return { bytes: decompressBody(body, sysFlag, maxBytes) };
+  } catch (error) {
+    return { bytes: body, fault: errorText(error) };
+  }
+}
+
+/** The start of UTF-8 text, without half a character at its end; undefined for other bytes. */
+export function textOf(bytes: Uint8Array, maxBytes: number): string | undefined {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(0, maxBytes), {
+      stream: bytes.length > maxBytes,
+    });
+  } catch {
+    return undefined;
+  }
+}

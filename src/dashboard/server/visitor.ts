@@ -1,0 +1,74 @@
+// What one visitor may see and do. Under ACL each view needs the permission of the matching mqadmin command.
+
+import type { Socket } from 'node:net';
+import { type Action, type Need, topicNeed } from '../../auth/index.ts';
+import { type Broker, topicNames } from '../../broker/index.ts';
+import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import { plainIp } from '../../remoting/index.ts';
+import { Refusal } from './input.ts';
+
+const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
+const SEE: Action[] = ['Get'];
+const READ: Action[] = ['Sub', 'Get'];
+const WAITING_TOPICS = new Set([SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC]);
+
+export class Visitor {
+  /** Undefined before a login. */
+  readonly user: string | undefined;
+  readonly ip: string;
+  readonly port: number;
+  readonly #access: Broker['access'];
+
+  constructor(broker: Broker, user: string | undefined, socket: Socket) {
+    this.#access = broker.access;
+    this.user = user;
+    this.ip = plainIp(socket.remoteAddress ?? '0.0.0.0');
+    this.port = socket.remotePort ?? 0;
+  }
+
+  get isUnderAcl(): boolean {
+    return this.#access.enabled;
+  }
+
+  get mayRead(): boolean {
+    return this.user !== undefined || !this.isUnderAcl;
+  }
+
+  sees(type: Need['type'], name: string): boolean {
+    return this.#has(needOf(type, name, SEE));
+  }
+
+  /** A message that waits counts as one of the topic that it was sent to. */
+  reads({ topic, properties }: StoredMessage): boolean {
+    const name = (WAITING_TOPICS.has(topic) && properties.get(PropertyName.REAL_TOPIC)) || topic;
+    return this.#has(topicNeed(name, READ, properties.get(PropertyName.ORIGIN_GROUP)));
+  }
+
+  requireSight(type: Need['type'], name: string): void {
+    if (!this.sees(type, name)) throw this.#lacks(needOf(type, name, SEE));
+  }
+
+  requireMessages(topic: string): void {
+    const need = topicNeed(topic, READ);
+    if (!this.#has(need)) throw this.#lacks(need);
+  }
+
+  /** Also writes to the audit log. The checks of reads do not, since the page repeats them every second. */
+  requireChange(action: Action, type: Need['type'], name: string, group?: string): void {
+    const need = needOf(type, name, [action], group);
+    if (this.#access.refusal(this.user!, [need], this.ip, 'dashboard') !== undefined) throw this.#lacks(need);
+  }
+
+  #has(need: Need): boolean {
+    return this.#access.allows(this.user ?? '', need, this.ip);
+  }
+
+  #lacks({ type, name, actions }: Need): Refusal {
+    return new Refusal(403, `The user ${this.user} needs the permission ${actions.join(' or ')} on ${type}:${name}.`);
+  }
+}
+
+/** With a `group`, its pop retry topics count as the topics whose messages they hold. */
+function needOf(type: Need['type'], name: string, actions: Action[], group?: string): Need {
+  return type === 'Topic' ? topicNeed(name, actions, group) : { type, name, actions };
+}

@@ -1,0 +1,154 @@
+import { useContext, useState } from 'preact/hooks';
+import type { GroupDetail, GroupQueue, GroupRow } from '../../api.ts';
+import { Amount, Card, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Change, Dialog } from '../parts/forms.tsx';
+import { Plot, remember } from '../parts/plot.tsx';
+import { ResetForm } from '../parts/reset.tsx';
+import { Filter, Pager, Table } from '../parts/table.tsx';
+import { Shared, useRead } from '../requests.ts';
+import { link, type Query } from '../route.ts';
+import { count, duration, type Phrase, t } from '../text.ts';
+
+const deadLettersOf = (group: GroupRow) => link('messages', { topic: `%DLQ%${group.name}` });
+
+export function GroupsPage({ query }: { query: Query }) {
+  const sort = query.sort ?? 'lag';
+  const loaded = useRead('groups', { ...query, sort });
+  return (
+    <>
+      <Heading title={t('Groups')}>
+        <Filter query={query} />
+      </Heading>
+      <Progress of={loaded} />
+      {loaded.data && (
+        <Card>
+          <GroupTable rows={loaded.data.rows} sortedBy={sort} empty="No group found." />
+          <Pager of={loaded.data} />
+        </Card>
+      )}
+    </>
+  );
+}
+
+export function GroupTable(props: { rows: GroupRow[]; sortedBy?: string; empty: Phrase }) {
+  const lags = props.rows.map((row) => row.lag);
+  return (
+    <Table
+      {...props}
+      id={(row) => row.name}
+      columns={[
+        { title: 'Group', sort: 'name', cell: (row) => <Name of="group" name={row.name} /> },
+        { title: 'Clients', sort: 'clients', cell: (row) => <Presence group={row} /> },
+        {
+          title: 'Dead letters',
+          sort: 'deadLetters',
+          class: 'number extra',
+          cell: (row) => (row.deadLetters > 0 ? <a href={deadLettersOf(row)}>{count(row.deadLetters)}</a> : 0),
+        },
+        { title: 'Lag', sort: 'lag', class: 'number', cell: (row) => <Amount value={row.lag} among={lags} /> },
+      ]}
+    />
+  );
+}
+
+function Presence({ group }: { group: GroupRow }) {
+  if (group.disabled) return <span class="badge bad">consumeEnable=false</span>;
+  if (group.clients > 0) return <span class="badge good">{t('{0} online', group.clients)}</span>;
+  return <span class={`badge ${group.lag > 0 ? 'warn' : ''}`}>{t('none online')}</span>;
+}
+
+export function GroupPage({ query }: { query: Query }) {
+  const loaded = useRead('group', query);
+  const { data } = loaded;
+  if (data === undefined) return <Progress of={loaded} />;
+  const { group, topics } = data;
+  return (
+    <>
+      <Heading
+        title={group.name}
+        note={
+          <>
+            {t('Group')} · {t('Lag')}: {count(group.lag)} · <Presence group={group} />
+          </>
+        }
+      >
+        {group.deadLetters > 0 && (
+          <a class="button" href={deadLettersOf(group)}>
+            {t('Dead letters')}: {count(group.deadLetters)}
+          </a>
+        )}
+        {topics.length > 0 && (
+          <Change title={t('Reset offsets')}>
+            <ResetForm group={group.name} topics={topics} />
+          </Change>
+        )}
+      </Heading>
+      <Progress of={loaded} />
+      <div class="columns">
+        <Card title={t('Lag')}>
+          <Plot lines={[t('Lag')]} points={remember(`group ${group.name}`, [data.now, group.lag])} />
+        </Card>
+        <Card title={t('Clients')}>
+          <Table
+            rows={data.clients}
+            id={(row) => row.address}
+            empty="No client is connected."
+            columns={[
+              { title: 'Id', cell: (row) => row.id, class: 'name' },
+              { title: 'Address', cell: (row) => row.address },
+              { title: 'Language', class: 'extra', cell: (row) => row.language },
+            ]}
+          />
+        </Card>
+      </div>
+      <Queues detail={data} />
+    </>
+  );
+}
+
+function Queues({ detail }: { detail: GroupDetail }) {
+  const { asUser } = useContext(Shared);
+  const [skip, setSkip] = useState<GroupQueue>();
+  const lags = detail.rows.map((row) => row.lag);
+  const next = (row: GroupQueue) =>
+    row.ageMs !== undefined && (
+      <span class="row">
+        <a href={link('message', { topic: row.topic, queue: row.queue, offset: row.offset })}>
+          {t('{0} old', duration(row.ageMs))}
+        </a>
+        <button type="button" onClick={() => asUser(() => setSkip(row))}>
+          {t('Skip')}
+        </button>
+      </span>
+    );
+  return (
+    <Card title={t('Queues')}>
+      <Table
+        rows={detail.rows}
+        id={(row) => `${row.topic} ${row.queue}`}
+        empty="The broker has no offsets of this group."
+        columns={[
+          {
+            title: 'Queue',
+            cell: (row) => (
+              <>
+                <Name of="topic" name={row.topic} /> / {row.queue}
+              </>
+            ),
+          },
+          { title: 'Offset', class: 'number extra', cell: (row) => count(row.offset) },
+          { title: 'End offset', class: 'number extra', cell: (row) => count(row.max) },
+          { title: 'In flight', class: 'number extra', cell: (row) => count(row.inFlight) },
+          { title: 'Lag', class: 'number', cell: (row) => <Amount value={row.lag} among={lags} /> },
+          { title: 'Next message', class: 'number', cell: next },
+        ]}
+      />
+      <Pager of={detail} />
+      {skip && (
+        <Dialog title={t('Reset offsets')} onClose={() => setSkip(undefined)}>
+          <ResetForm group={detail.group.name} topics={[skip.topic]} skip={skip} />
+        </Dialog>
+      )}
+    </Card>
+  );
+}

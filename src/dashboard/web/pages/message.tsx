@@ -1,0 +1,127 @@
+import { useState } from 'preact/hooks';
+import type { MessageDetail, Place, RecordField } from '../../api.ts';
+import { Card, Facts, Failure, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Change } from '../parts/forms.tsx';
+import { ResendForm } from '../parts/send.tsx';
+import { Table } from '../parts/table.tsx';
+import { get, useRead } from '../requests.ts';
+import { link, type Query } from '../route.ts';
+import { bytes, dateTime, indented, t, visible } from '../text.ts';
+
+export function MessagePage({ query }: { query: Query }) {
+  const loaded = useRead('message', query, 0);
+  const { data } = loaded;
+  if (data === undefined) return <Progress of={loaded} />;
+  const { place } = data;
+  return (
+    <>
+      <Heading
+        title={t(data.deadLetter ? 'Dead letter' : 'Message')}
+        note={
+          <>
+            <Name of="topic" name={place.topic} /> · {t('Queue')} {place.queue} · {t('Offset')} {place.offset}
+          </>
+        }
+      >
+        <a class="button" href={link('messages', { by: 'offset', ...place })}>
+          {t('Show in its queue')}
+        </a>
+        {data.deadLetter && (
+          <Change title={t('Send again')}>
+            <ResendForm message={data} />
+          </Change>
+        )}
+      </Heading>
+      <div class="columns">
+        <Body message={data} />
+        <Card title={t('Properties')}>
+          <Facts rows={data.properties} />
+        </Card>
+        <Card title={t('Details')}>
+          <Facts
+            rows={[
+              [t('Id'), data.id],
+              [t('Offset id'), data.offsetId],
+              [t('Stored'), dateTime(data.storedAt)],
+              [t('Producer'), data.bornHost],
+              [t('Retries'), data.retries],
+            ]}
+          />
+        </Card>
+        <Card title={t('Groups')}>
+          <Table
+            rows={data.groups}
+            id={(row) => row.name}
+            empty="No group reads this topic."
+            columns={[
+              { title: 'Group', cell: (row) => <Name of="group" name={row.name} /> },
+              {
+                title: 'Offset',
+                cell: ({ passed }) => (
+                  <span class={`badge ${passed ? 'good' : ''}`}>
+                    {t(passed ? 'past this message' : 'not past it yet')}
+                  </span>
+                ),
+              },
+            ]}
+          />
+        </Card>
+      </div>
+      <Card title={t('The record, byte by byte')} note={bytes(data.bytes)}>
+        <div class="record mono">
+          {data.fields.map((field) => (
+            <FieldBytes key={field.name + field.start} field={field} />
+          ))}
+        </div>
+      </Card>
+    </>
+  );
+}
+
+function Body({ message: { body, place } }: { message: MessageDetail }) {
+  const [error, setError] = useState(body.fault);
+  const note = (
+    <span class="row">
+      {bytes(body.bytes)} {body.compressed && `· ${t('stored compressed')}`}
+      <button type="button" onClick={() => download(place).catch(({ message }) => setError(message))}>
+        {t('Download')}
+      </button>
+    </span>
+  );
+  return (
+    <Card title={t('Body')} note={note}>
+      <Failure error={error} />
+      {body.text === undefined ? (
+        <p class="empty">{t('The body is not text. Its first bytes are shown below.')}</p>
+      ) : (
+        <pre>{visible(indented(body.text))}</pre>
+      )}
+      {body.cut && <p class="muted">{t('This is only the start. The download has all of it.')}</p>}
+    </Card>
+  );
+}
+
+/** Saves the body as a .bin file, which neither a browser nor a spreadsheet will run. */
+async function download(place: Place): Promise<void> {
+  const content = Uint8Array.from(atob((await get('body', place)).base64), (character) => character.charCodeAt(0));
+  const href = URL.createObjectURL(new Blob([content], { type: 'application/octet-stream' }));
+  const name = `${place.topic.replace(/\W/g, '_')}-${place.queue}-${place.offset}.bin`;
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  URL.revokeObjectURL(href);
+}
+
+function FieldBytes({ field }: { field: RecordField }) {
+  const left = field.length - field.hex.length / 2;
+  return (
+    <div>
+      <span class="muted">
+        +{field.start} <b>{visible(field.name)}</b>
+      </span>
+      <span>{visible(field.value)}</span>
+      <code>
+        {field.hex.replace(/../g, '$& ')}
+        {left > 0 && `… +${bytes(left)}`}
+      </code>
+    </div>
+  );
+}

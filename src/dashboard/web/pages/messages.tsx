@@ -1,0 +1,145 @@
+import { useState } from 'preact/hooks';
+import type { MessageRow } from '../../api.ts';
+import { Card, Heading, Progress } from '../parts/basics.tsx';
+import { Field, Form, TopicField } from '../parts/forms.tsx';
+import { SendButton } from '../parts/send.tsx';
+import { type Column, Table } from '../parts/table.tsx';
+import { useRead } from '../requests.ts';
+import { link, type Query } from '../route.ts';
+import { bytes, dateTime, t, visible } from '../text.ts';
+
+export const messageLink = (row: MessageRow) => link('message', row.place);
+
+export const BODY_COLUMN: Column<MessageRow> = {
+  title: 'Body',
+  class: 'wide',
+  cell: (row) => (
+    <a class="mono" href={messageLink(row)}>
+      {visible(row.preview?.trim() || t('(no preview)'))}
+    </a>
+  ),
+};
+
+export function MessagesPage({ query }: { query: Query }) {
+  const [searches, setSearches] = useState(0);
+  const search = (values: Query) => {
+    location.hash = link('messages', { ...values, time: values.time && Date.parse(values.time) });
+    setSearches(searches + 1);
+  };
+  const key = JSON.stringify(query);
+  return (
+    <>
+      <Heading title={t('Messages')}>
+        <SendButton topic={query.topic} />
+      </Heading>
+      <Search key={key} query={query} onSearch={search} />
+      {query.topic || query.id ? <Results key={key + searches} query={query} /> : <TopicChoice />}
+    </>
+  );
+}
+
+function Search({ query, onSearch }: { query: Query; onSearch(values: Query): void }) {
+  const [by, setBy] = useState(query.by ?? 'newest');
+  const [time] = useState(dateTime(Number(query.time ?? Date.now() - 600_000)));
+  return (
+    <search class="card">
+      <Form action={t('Search')} onSubmit={onSearch}>
+        <TopicField topic={query.topic} required={by !== 'id'} />
+        <Field label={t('Find')}>
+          <select name="by" value={by} onInput={(event) => setBy(event.currentTarget.value)}>
+            <option value="newest">{t('the newest')}</option>
+            <option value="key">{t('by key')}</option>
+            <option value="id">{t('by id')}</option>
+            <option value="time">{t('from a time')}</option>
+            <option value="offset">{t('from an offset')}</option>
+          </select>
+        </Field>
+        {by === 'key' && (
+          <Field label={t('Key')}>
+            <input name="key" required defaultValue={query.key} />
+          </Field>
+        )}
+        {by === 'id' && (
+          <Field label={t('Id')}>
+            <input name="id" required defaultValue={query.id} />
+          </Field>
+        )}
+        {by === 'time' && (
+          <Field label={t('Time')}>
+            <input name="time" type="datetime-local" step={1} required defaultValue={time} />
+          </Field>
+        )}
+        {by !== 'key' && by !== 'id' && (
+          <Field label={t('Queue')}>
+            <input
+              name="queue"
+              type="number"
+              min={0}
+              placeholder={t('all')}
+              required={by === 'offset'}
+              defaultValue={query.queue}
+            />
+          </Field>
+        )}
+        {by === 'offset' && (
+          <Field label={t('Offset')}>
+            <input name="offset" type="number" min={0} required defaultValue={query.offset} />
+          </Field>
+        )}
+      </Form>
+    </search>
+  );
+}
+
+function TopicChoice() {
+  const rows = useRead('topics', { sort: 'messages' }, 0).data?.rows.slice(0, 12);
+  return (
+    <div class="row">
+      {rows?.map(({ name }) => (
+        <a key={name} class="button name" href={link('messages', { topic: name })}>
+          {visible(name)}
+        </a>
+      ))}
+    </div>
+  );
+}
+
+function Results({ query }: { query: Query }) {
+  const [follow, setFollow] = useState(false);
+  const loaded = useRead('messages', query, follow ? 2000 : 0);
+  const { data } = loaded;
+  const newest = (query.by ?? 'newest') === 'newest';
+  const note = newest && !query.cursor && (
+    <label>
+      <input type="checkbox" checked={follow} onChange={() => setFollow(!follow)} /> {t('Follow')}
+    </label>
+  );
+  return (
+    <Card title={t('Results')} note={data?.cut ? t('Only the newest {0} are shown.', data.rows.length) : note}>
+      <Progress of={loaded} />
+      {data && (
+        <Table
+          rows={data.rows}
+          id={messageLink}
+          empty="No message found."
+          columns={[
+            { title: 'Stored', cell: (row) => dateTime(row.storedAt) },
+            { title: 'Queue', class: 'number extra', cell: (row) => row.place.queue },
+            { title: 'Offset', class: 'number extra', cell: (row) => row.place.offset },
+            { title: 'Tag', class: 'clipped extra', cell: (row) => row.tag },
+            { title: 'Keys', class: 'clipped extra', cell: (row) => row.keys },
+            BODY_COLUMN,
+            { title: 'Size', class: 'number extra', cell: (row) => bytes(row.bytes) },
+          ]}
+        />
+      )}
+      {data?.next && (
+        <div class="row end">
+          <a class="button" href={link('messages', { ...query, cursor: data.next })}>
+            {t(newest ? 'Older' : 'Newer')}
+          </a>
+        </div>
+      )}
+    </Card>
+  );
+}

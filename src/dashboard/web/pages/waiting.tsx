@@ -1,0 +1,54 @@
+import type { WaitingList, WaitingMessage } from '../../api.ts';
+import { Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
+import { type Column, Table } from '../parts/table.tsx';
+import { useRead } from '../requests.ts';
+import { count, dateTime, duration, type Phrase, t } from '../text.ts';
+import { BODY_COLUMN, messageLink } from './messages.tsx';
+
+type Columns = Column<WaitingMessage>[];
+
+export function WaitingPage() {
+  const loaded = useRead('waiting', {});
+  const { data } = loaded;
+  if (data === undefined) return <Progress of={loaded} />;
+  const topic: Columns[0] = { title: 'Topic', class: 'clipped', cell: (row) => <Name of="topic" name={row.target} /> };
+  const delayed: Columns = [
+    {
+      title: 'Due',
+      cell: ({ time }) => t(time < data.now ? '{0} ago' : 'in {0}', duration(Math.abs(time - data.now))),
+    },
+    { title: 'Time', class: 'extra', cell: (row) => dateTime(row.time) },
+  ];
+  const half: Columns = [
+    { title: 'Sent', cell: (row) => t('{0} ago', duration(data.now - row.time)) },
+    { title: 'Producer group', class: 'clipped extra', cell: (row) => row.producerGroup },
+    { title: 'Checks', class: 'number extra', cell: (row) => row.checks },
+  ];
+  const lists: Array<[Phrase, WaitingList, Columns, Phrase]> = [
+    ['Delayed by level', data.delayed, delayed, 'The next ones of each level. Retries wait here, too.'],
+    ['Timed', data.timed, delayed, 'Those that still wait among the 200 sent last.'],
+    ['Half messages', data.half, half, 'The oldest open transactions. End one with: gantry transactions commit ID'],
+    ['Given up', data.parked, half, 'Checked too often. Ask again with: gantry transactions recheck ID'],
+  ];
+  return (
+    <>
+      <Heading title={t('Waiting')} note={t('Messages that are stored, but that consumers cannot see yet.')} />
+      <Progress of={loaded} />
+      <div class="figures">
+        {lists.map(([title, list]) => (
+          <Figure key={title} label={t(title)}>
+            {count(list.count)}
+          </Figure>
+        ))}
+      </div>
+      {lists.map(
+        ([title, list, columns, note]) =>
+          list.count > 0 && (
+            <Card key={title} title={t(title)} note={t(note)}>
+              <Table rows={list.rows} id={messageLink} columns={[...columns, topic, BODY_COLUMN]} />
+            </Card>
+          ),
+      )}
+    </>
+  );
+}

@@ -1,0 +1,91 @@
+import type { ComponentChildren } from 'preact';
+import type { Loaded } from '../requests.ts';
+import { link } from '../route.ts';
+import { count, fromServer, t, visible } from '../text.ts';
+
+export type Children = { children?: ComponentChildren };
+
+export function Heading({ title, note, children }: { title: string; note?: ComponentChildren } & Children) {
+  return (
+    <div class="heading">
+      <div>
+        <h1>{visible(title)}</h1>
+        {note && <p class="muted">{note}</p>}
+      </div>
+      <div class="row">{children}</div>
+    </div>
+  );
+}
+
+export function Card({ title, note, children }: { title?: string; note?: ComponentChildren } & Children) {
+  return (
+    <section class="card" aria-label={title}>
+      {title && (
+        <div class="heading">
+          <h2>{title}</h2>
+          <span class="muted">{note}</span>
+        </div>
+      )}
+      {children}
+    </section>
+  );
+}
+
+export function Figure({ label, children }: { label: string } & Children) {
+  return (
+    <div class="card figure">
+      <span class="muted">{label}</span>
+      <strong>{children}</strong>
+    </div>
+  );
+}
+
+export function Failure({ error }: { error: string | undefined }) {
+  return error === undefined ? null : (
+    <p class="notice bad" role="alert">
+      {visible(fromServer(error))}
+    </p>
+  );
+}
+
+/** Shows that data is on its way, or why it did not come. */
+export function Progress({ of }: { of: Loaded<unknown> }) {
+  return of.data === undefined && of.error === undefined ? (
+    <p class="empty">{t('Loading…')}</p>
+  ) : (
+    <Failure error={of.error} />
+  );
+}
+
+export function Name({ of, name }: { of: 'topic' | 'group'; name: string }) {
+  return (
+    <a class="name" href={link(of, { name })}>
+      {visible(name)}
+    </a>
+  );
+}
+
+/** A number with a bar that compares it with the other rows. */
+export function Amount({ value, among }: { value: number; among: number[] }) {
+  return (
+    <>
+      {count(value)}
+      <span class="bar">
+        <i style={{ width: `${(100 * value) / Math.max(1, ...among)}%` }} />
+      </span>
+    </>
+  );
+}
+
+export function Facts({ rows }: { rows: Array<[string, ComponentChildren]> }) {
+  return (
+    <dl>
+      {rows.map(([name, value]) => (
+        <div key={name}>
+          <dt>{visible(name)}</dt>
+          <dd>{typeof value === 'string' ? visible(value) : value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}

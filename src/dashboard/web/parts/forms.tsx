@@ -1,0 +1,107 @@
+import { useContext, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { Shared, useRead } from '../requests.ts';
+import type { Query } from '../route.ts';
+import { t } from '../text.ts';
+import { type Children, Failure } from './basics.tsx';
+
+export function Dialog({ title, onClose, children }: { title: string; onClose(): void } & Children) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    const element = dialog.current!;
+    element.showModal();
+    return () => element.close();
+  }, []);
+  return (
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <h2>{title}</h2>
+      {children}
+      <button type="button" class="close" aria-label={t('Close')} onClick={onClose}>
+        ×
+      </button>
+    </dialog>
+  );
+}
+
+/** A button that opens a dialog for a change, after a login if one is needed. */
+export function Change({ title, children }: { title: string } & Children) {
+  const { asUser } = useContext(Shared);
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <button type="button" class="primary" onClick={() => asUser(() => setOpen(true))}>
+        {title}
+      </button>
+      {open && (
+        <Dialog title={title} onClose={() => setOpen(false)}>
+          {children}
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+/** Submits once at a time, and shows why that failed. */
+export function Form({
+  action,
+  onSubmit,
+  onInput,
+  children,
+}: { action: string; onSubmit(values: Query): unknown; onInput?(): void } & Children) {
+  const [state, setState] = useState<{ busy?: boolean; error?: string }>({});
+  const submit = async (event: Event) => {
+    event.preventDefault();
+    if (state.busy) return;
+    setState({ busy: true });
+    try {
+      await onSubmit(Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Query);
+      setState({});
+    } catch (error) {
+      setState({ error: (error as Error).message });
+    }
+  };
+  return (
+    <form onSubmit={submit} onInput={onInput}>
+      {children}
+      <Failure error={state.error} />
+      <button type="submit" class="primary" aria-disabled={state.busy}>
+        {action}
+      </button>
+    </form>
+  );
+}
+
+export function Field({ label, children }: { label: string } & Children) {
+  return (
+    // biome-ignore lint/a11y/noLabelWithoutControl: the control is the child
+    <label class="field">
+      <span>{label}</span>
+      {children}
+    </label>
+  );
+}
+
+/** Suggests topics while one types. */
+export function TopicField({ topic = '', required = true }: { topic: string | undefined; required?: boolean }) {
+  const [filter, setFilter] = useState(topic);
+  const { data } = useRead('topics', { filter, system: String(filter.startsWith('%')) }, 0);
+  const id = useId();
+  return (
+    <>
+      <Field label={t('Topic')}>
+        <input
+          name="topic"
+          list={id}
+          value={filter}
+          required={required}
+          autocomplete="off"
+          onInput={(event) => setFilter(event.currentTarget.value)}
+        />
+      </Field>
+      <datalist id={id}>
+        {data?.rows.map(({ name }) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
+    </>
+  );
+}

@@ -1,0 +1,55 @@
+import type { Problem } from '../../api.ts';
+import { CHINESE_PROBLEMS } from '../chinese.ts';
+import { bytes, count, duration, isChinese, t, visible } from '../text.ts';
+import { Name } from './basics.tsx';
+
+const OPEN_PROBLEMS = 2;
+const TONES = { error: 'bad', warning: 'warn', note: '' };
+const percent = (fraction: number) => `${count(100 * fraction)}%`;
+const UNITS: Record<string, (value: number) => string> = {
+  bytes,
+  ms: (ms) => (ms < 1000 ? `${count(ms)} ms` : duration(ms)),
+  used: percent,
+  fullAt: percent,
+};
+
+export const isNote = (problem: Problem): boolean => problem.severity === 'note';
+
+/** What is wrong and what helps, in the visitor's language. */
+export function wordsOf({ id, text, advice, figures }: Problem): string[] {
+  const figure = (_: string, name: string) => {
+    const value = figures[name];
+    return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '–');
+  };
+  const chinese = isChinese() && CHINESE_PROBLEMS[id]?.map((words) => words.replace(/\{(\w+)\}/g, figure));
+  return (chinese || [text, advice]).map(visible);
+}
+
+/** The worst ones, and the rest folded away. */
+export function Problems({ problems }: { problems: Problem[] }) {
+  const worst = problems.slice(0, OPEN_PROBLEMS).filter((problem) => !isNote(problem));
+  const rest = problems.slice(worst.length);
+  return (
+    <>
+      {worst.map(notice)}
+      {rest.length > 0 && (
+        <details>
+          <summary>{t('More findings: {0}', rest.length)}</summary>
+          {rest.map(notice)}
+        </details>
+      )}
+    </>
+  );
+}
+
+function notice(problem: Problem) {
+  const [text, advice] = wordsOf(problem);
+  return (
+    <div class={`notice ${TONES[problem.severity]}`}>
+      <b>{text}</b>
+      <p>
+        {advice} {problem.id === 'consumers-behind' && <Name of="group" name={`${problem.figures.group}`} />}
+      </p>
+    </div>
+  );
+}

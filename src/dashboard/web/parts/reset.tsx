@@ -1,0 +1,116 @@
+// Moves a group's offsets in two steps: a preview, and then exactly what the preview showed.
+
+import { useRef, useState } from 'preact/hooks';
+import type { GroupQueue, Reset } from '../../api.ts';
+import { post } from '../requests.ts';
+import type { Query } from '../route.ts';
+import { count, dateTime, t } from '../text.ts';
+import { Field, Form } from './forms.tsx';
+import { Table } from './table.tsx';
+
+/** With `skip`, the form is filled in to step over the next message of that queue. */
+export function ResetForm({ group, topics, skip }: { group: string; topics: string[]; skip?: GroupQueue }) {
+  const [to, setTo] = useState(skip ? 'offset' : 'time');
+  const [anHourAgo] = useState(dateTime(Date.now() - 3_600_000));
+  const [preview, setPreview] = useState<{ wish: object; reset: Reset }>();
+  const [done, setDone] = useState<Reset>();
+  const edits = useRef(0);
+  const edited = () => {
+    edits.current++;
+    setPreview(undefined);
+  };
+  const submit = async (values: Query) => {
+    const time = to === 'time' ? Date.parse(values.time!) : to === 'start' ? 0 : undefined;
+    const wish = { ...values, group, time };
+    const editsBefore = edits.current;
+    const reset = await post('reset', wish);
+    if (edits.current === editsBefore) setPreview({ wish, reset });
+  };
+  const apply = async () => setDone(await post('reset', { ...preview!.wish, time: preview!.reset.time, apply: true }));
+  if (done)
+    return (
+      <>
+        <p class="notice good" role="status">
+          {t('The offsets are reset.')}
+        </p>
+        <Moves reset={done} />
+      </>
+    );
+  return (
+    <>
+      <Form action={t('Preview')} onSubmit={submit} onInput={edited}>
+        <div class="row">
+          <Field label={t('Topic')}>
+            <select name="topic">
+              {topics.map((topic) => (
+                <option key={topic}>{topic}</option>
+              ))}
+            </select>
+          </Field>
+          <Field label={t('Queue')}>
+            <input
+              name="queue"
+              type="number"
+              min={0}
+              placeholder={t('all')}
+              required={to === 'offset'}
+              defaultValue={skip?.queue}
+            />
+          </Field>
+        </div>
+        <div class="row">
+          <Field label={t('Move to')}>
+            <select value={to} onInput={(event) => setTo(event.currentTarget.value)}>
+              <option value="time">{t('a time')}</option>
+              <option value="start">{t('the oldest message')}</option>
+              <option value="end">{t('the end')}</option>
+              <option value="offset">{t('an offset')}</option>
+            </select>
+          </Field>
+          {to === 'time' && (
+            <Field label={t('Time')}>
+              <input name="time" type="datetime-local" step={1} required defaultValue={anHourAgo} />
+            </Field>
+          )}
+          {to === 'offset' && (
+            <Field label={t('Offset')}>
+              <input name="offset" type="number" min={0} required defaultValue={skip && skip.offset + 1} />
+            </Field>
+          )}
+        </div>
+      </Form>
+      {preview && (
+        <Form action={t('Apply')} onSubmit={apply}>
+          <Preview reset={preview.reset} />
+        </Form>
+      )}
+    </>
+  );
+}
+
+function Preview({ reset }: { reset: Reset }) {
+  const total = (sign: number) =>
+    count(reset.moves.reduce((sum, { from, to }) => sum + Math.max(0, sign * (to - (from ?? to))), 0));
+  return (
+    <>
+      <Moves reset={reset} />
+      <p class="notice warn" role="status">
+        {t('Messages to skip: {0}. To deliver again: {1}. Nothing has changed yet.', total(1), total(-1))}
+      </p>
+    </>
+  );
+}
+
+function Moves({ reset }: { reset: Reset }) {
+  return (
+    <Table
+      rows={reset.moves}
+      id={(row) => row.queue}
+      columns={[
+        { title: 'Queue', cell: (row) => row.queue },
+        { title: 'Before', class: 'number', cell: (row) => count(row.from) },
+        { title: 'After', class: 'number', cell: (row) => count(row.to) },
+      ]}
+    />
+  );
+}

@@ -1,0 +1,82 @@
+import { useState } from 'preact/hooks';
+import type { MessageDetail, Sent } from '../../api.ts';
+import { post } from '../requests.ts';
+import { link, type Query } from '../route.ts';
+import { t, visible } from '../text.ts';
+import { Change, Field, Form, TopicField } from './forms.tsx';
+
+export function SendButton({ topic }: { topic?: string | undefined }) {
+  return (
+    <Change key={location.hash} title={t('Send a message')}>
+      <SendForm topic={topic} />
+    </Change>
+  );
+}
+
+function SendForm({ topic }: { topic: string | undefined }) {
+  const [sent, setSent] = useState<Sent>();
+  const send = async (values: Query) => {
+    setSent(undefined);
+    setSent(await post('send', values));
+  };
+  return (
+    <Form action={t('Send')} onSubmit={send}>
+      <TopicField topic={topic} />
+      <Field label={t('Body')}>
+        <textarea name="body" rows={4} required autofocus={topic !== undefined} />
+      </Field>
+      <div class="row">
+        <Field label={t('Tag')}>
+          <input name="tag" />
+        </Field>
+        <Field label={t('Keys')}>
+          <input name="keys" />
+        </Field>
+      </div>
+      <div class="row">
+        <Field label={t('Queue')}>
+          <input name="queue" type="number" min={0} placeholder={t('any')} />
+        </Field>
+        <Field label={t('Delay in seconds')}>
+          <input name="delay" type="number" min={0} placeholder="0" />
+        </Field>
+      </div>
+      <Field label={t('Properties')}>
+        <textarea name="properties" rows={2} placeholder={t('name=value, one on each line')} />
+      </Field>
+      {sent && <Receipt sent={sent} />}
+    </Form>
+  );
+}
+
+export function ResendForm({ message }: { message: MessageDetail }) {
+  const [sent, setSent] = useState<Sent>();
+  const { group, topic } = message.deadLetter!;
+  if (sent) return <Receipt sent={sent} />;
+  return (
+    <Form action={t('Send')} onSubmit={async ({ to }) => setSent(await post('resend', { ...message.place, to }))}>
+      <label>
+        <input type="radio" name="to" value="group" defaultChecked /> {t('Only to the group {0}', visible(group))}
+      </label>
+      {topic && (
+        <label>
+          <input type="radio" name="to" value="topic" /> {t('To the topic {0}, for all of its groups', visible(topic))}
+        </label>
+      )}
+      <p class="muted">{t('The copy keeps id, tag, keys and properties. The dead letter stays where it is.')}</p>
+    </Form>
+  );
+}
+
+function Receipt({ sent }: { sent: Sent }) {
+  const safe = sent.status === 'SUCCESS';
+  return (
+    <p class={`notice ${safe ? 'good' : 'warn'}`} role="status">
+      {t('Stored as')}{' '}
+      <a class="mono" href={link('messages', { by: 'id', id: sent.offsetId })}>
+        {visible(sent.id)}
+      </a>{' '}
+      {!safe && sent.status}
+    </p>
+  );
+}

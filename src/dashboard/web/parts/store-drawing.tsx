@@ -1,0 +1,115 @@
+// The CommitLog twice: all of its files as blocks, and its end enlarged, with a lane for each watermark.
+
+import { useRef } from 'preact/hooks';
+import type { Mark, Overview } from '../../api.ts';
+import { bytes, count, type Phrase, t } from '../text.ts';
+import { Card } from './basics.tsx';
+import { wordsOf } from './problems.tsx';
+
+const MAX_BLOCKS = 32;
+const MIN_VIEW_BYTES = 4096;
+/** The enlarged part has room for this many seconds of writing. */
+const VIEW_SECONDS = 30;
+const LANES: Array<[Mark, Phrase]> = [
+  ['wrote', 'appended in memory'],
+  ['committed', 'written to the file'],
+  ['flushed', 'synced to the disk'],
+  ['confirmed', 'safe to deliver'],
+  ['dispatched', 'visible in the queues'],
+];
+
+const fileName = (start: number) => String(start).padStart(20, '0');
+const percent = (value: number, from: number, to: number) =>
+  `${100 * Math.max(0, Math.min(1, (value - from) / (to - from)))}%`;
+
+export function StoreDrawing({ overview }: { overview: Overview }) {
+  const { marks, fileBytes, keptHours } = overview;
+  const files = Math.floor((marks.wrote - marks.minimum) / fileBytes) + 1;
+  const { from, to } = useView(overview);
+  const note = t(
+    '{0} in {1} × {2}, kept for {3} h',
+    bytes(marks.wrote - marks.minimum),
+    count(files),
+    bytes(fileBytes),
+    keptHours,
+  );
+  return (
+    <Card title="CommitLog" note={note}>
+      <Files overview={overview} files={files} />
+      <div class="lanes">
+        <p class="muted">{t('The end of the log, enlarged to {0}', bytes(to - from))}</p>
+        {LANES.map(([mark, meaning]) => {
+          const why = whyHeldUp(overview, mark);
+          const behind = marks.wrote - marks[mark];
+          return (
+            <div key={mark} class={`lane ${why ? 'warn' : ''}`} data-mark={mark}>
+              <span>
+                <b>{t(mark)}</b> <span class="muted">{t(meaning)}</span>
+              </span>
+              <span class="track">
+                <i key={from} style={{ width: percent(marks[mark], from, to) }} />
+              </span>
+              <span class="number" title={count(marks[mark])}>
+                {mark === 'wrote' ? count(marks.wrote) : behind > 0 ? t('{0} behind', bytes(behind)) : t('up to date')}
+              </span>
+              {why && <p>{why}</p>}
+            </div>
+          );
+        })}
+      </div>
+    </Card>
+  );
+}
+
+/** A mark has a problem of its own, or it waits at the position of an earlier mark that has one. */
+function whyHeldUp({ marks, problems }: Overview, mark: Mark): string | undefined {
+  const problemOf = (name: Mark) => problems.find(({ watermark }) => watermark === name);
+  const own = problemOf(mark);
+  if (own !== undefined) return wordsOf(own)[0];
+  if (marks[mark] === marks.wrote) return undefined;
+  const earlier = LANES.slice(
+    0,
+    LANES.findIndex(([name]) => name === mark),
+  );
+  const [cause] = earlier.find(([name]) => marks[name] === marks[mark] && problemOf(name)) ?? [];
+  return cause && t('Waits for "{0}".', t(cause));
+}
+
+/** The enlarged range. It stays until a mark leaves it, so that the marks are seen to move. */
+function useView({ marks, samples }: Overview) {
+  const view = useRef({ from: 0, to: 0 });
+  const slowest = Math.min(...LANES.map(([mark]) => marks[mark]));
+  const rate = Math.max(0, ...samples.slice(-VIEW_SECONDS).map((sample) => sample[3]));
+  const size = 2 ** Math.ceil(Math.log2(Math.max(MIN_VIEW_BYTES, rate * VIEW_SECONDS, 3 * (marks.wrote - slowest))));
+  const { from, to } = view.current;
+  if (slowest < from || marks.wrote >= to || to - from > 8 * size) {
+    const start = Math.max(0, slowest - size / 4);
+    view.current = { from: start, to: start + size };
+  }
+  return view.current;
+}
+
+function Files({ overview: { marks, fileBytes, problems }, files }: { overview: Overview; files: number }) {
+  const perBlock = Math.ceil(files / MAX_BLOCKS);
+  const size = perBlock * fileBytes;
+  const starts = Array.from({ length: Math.ceil(files / perBlock) }, (_, i) => marks.minimum + i * size);
+  const problem = problems.find(({ watermark }) => watermark === 'minimum');
+  return (
+    <div>
+      <div class="files">
+        {starts.map((start) => (
+          <span key={start} title={fileName(start)}>
+            <i style={{ width: percent(marks.wrote, start, start + size) }} />
+            {files === 1 && <code>{fileName(start)}</code>}
+          </span>
+        ))}
+      </div>
+      <div class="heading">
+        <span class={`minimum ${problem ? 'warn' : ''}`} data-mark="minimum">
+          <b>{t('minimum')}</b> {count(marks.minimum)} {problem && `· ${wordsOf(problem)[0]}`}
+        </span>
+        <span class="muted">{perBlock > 1 ? t('A block is {0} files', perBlock) : t('A block is a file')}</span>
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,97 @@
+import type { ComponentChildren } from 'preact';
+import type { Listing } from '../../api.ts';
+import { type Query, refine } from '../route.ts';
+import { count, type Phrase, t, visible } from '../text.ts';
+
+export interface Column<Row> {
+  title: Phrase;
+  cell(row: Row): ComponentChildren;
+  /** `number` aligns right, `wide` takes the free room, `extra` is left out on a phone. */
+  class?: string;
+  /** The field by which the server can sort. */
+  sort?: string;
+}
+
+interface TableProps<Row> {
+  columns: Column<Row>[];
+  rows: Row[];
+  /** Keeps the focus and open dialogs with their row when the order changes. */
+  id(row: Row): string | number;
+  empty?: Phrase;
+  sortedBy?: string;
+}
+
+export function Table<Row>({ columns, rows, id, empty = 'Nothing here.', sortedBy }: TableProps<Row>) {
+  if (rows.length === 0) return <p class="empty">{t(empty)}</p>;
+  const direction = sortedBy === 'name' ? 'ascending' : 'descending';
+  const shown = (cell: ComponentChildren) => (typeof cell === 'string' ? visible(cell) : cell);
+  return (
+    <div class="scroll">
+      <table>
+        <thead>
+          <tr>
+            {columns.map(({ title, sort, class: kind }) => (
+              <th key={title} class={kind} aria-sort={sort && sort === sortedBy ? direction : undefined}>
+                {sort && sortedBy ? (
+                  <button type="button" onClick={() => refine({ sort })}>
+                    {t(title)}
+                  </button>
+                ) : (
+                  t(title)
+                )}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr key={id(row)}>
+              {columns.map((column) => (
+                <td key={column.title} class={column.class}>
+                  {shown(column.cell(row))}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+export function Pager({ of: { page, pages, total } }: { of: Listing<unknown> }) {
+  if (pages <= 1) return null;
+  return (
+    <div class="row end">
+      <span class="muted">{t('Page {0} of {1}, {2} rows', page, pages, count(total))}</span>
+      <button type="button" disabled={page === 1} onClick={() => refine({ page: page - 1 })}>
+        {t('Previous')}
+      </button>
+      <button type="button" disabled={page === pages} onClick={() => refine({ page: page + 1 })}>
+        {t('Next')}
+      </button>
+    </div>
+  );
+}
+
+export function Filter({ query }: { query: Query }) {
+  return (
+    <search class="row">
+      <input
+        type="search"
+        aria-label={t('Filter by name')}
+        placeholder={t('Filter by name')}
+        value={query.filter ?? ''}
+        onInput={(event) => refine({ filter: event.currentTarget.value })}
+      />
+      <label>
+        <input
+          type="checkbox"
+          checked={query.system === 'true'}
+          onChange={(event) => refine({ system: event.currentTarget.checked ? 'true' : '' })}
+        />{' '}
+        {t('Include system')}
+      </label>
+    </search>
+  );
+}

@@ -1,0 +1,76 @@
+import { createContext } from 'preact';
+import { useContext, useEffect, useRef, useState } from 'preact/hooks';
+import type { Reads, Writes } from '../api.ts';
+import { type Values, withQuery } from './route.ts';
+import { saved } from './saved.ts';
+
+const TIMEOUT_MS = 15_000;
+const LONGEST_INTERVAL_MS = 10_000;
+const CHANGED = 'gantry-changed';
+export const NO_ANSWER = 'The broker does not answer.';
+
+/** What every page knows. `asUser` runs an action, after a login if one is needed. */
+export const Shared = createContext({ paused: false, asUser: (action: () => void) => action() });
+
+async function request<T>(path: string, init: RequestInit = {}): Promise<T> {
+  const headers = { 'content-type': 'application/json', 'x-gantry-token': saved('token') };
+  const unanswered = (): never => {
+    throw new Error(NO_ANSWER);
+  };
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const response = await fetch(`api/${path}`, { ...init, headers, signal }).catch(unanswered);
+  const json = await response.json().catch(unanswered);
+  if (!response.ok) throw new Error(json.error, { cause: response.status });
+  if (init.method === 'POST') document.dispatchEvent(new Event(CHANGED));
+  return json;
+}
+
+export const get = <Name extends keyof Reads>(name: Name, values: Values) =>
+  request<Reads[Name]>(withQuery(name, values));
+
+export const post = <Name extends keyof Writes>(name: Name, values: object) =>
+  request<Writes[Name]>(name, { method: 'POST', body: JSON.stringify(values) });
+
+export interface Loaded<T> {
+  data?: T | undefined;
+  error?: string;
+}
+
+/** Loads now, for a new `key`, after each change, and at intervals (0: never). Only a refusal drops the data. */
+export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, intervalMs: number): Loaded<T> {
+  const [state, setState] = useState<Loaded<T>>({});
+  const last = useRef<T | undefined>(undefined);
+  useEffect(() => {
+    let timer: number | undefined;
+    let newest = 0;
+    const poll = async () => {
+      clearTimeout(timer);
+      const own = ++newest;
+      const start = performance.now();
+      const next: Loaded<T> = await load(last.current).then(
+        (data) => ({ data }),
+        ({ message, cause: status = 500 }) => ({ error: message, data: status >= 500 ? last.current : undefined }),
+      );
+      if (own !== newest) return;
+      last.current = next.data;
+      setState(next);
+      // A slow answer may have cost the broker much, so the next question waits longer.
+      const restMs = Math.min(LONGEST_INTERVAL_MS, Math.max(intervalMs, 10 * (performance.now() - start)));
+      if (intervalMs > 0) timer = setTimeout(poll, document.hidden ? LONGEST_INTERVAL_MS : restMs);
+    };
+    void poll();
+    const events = intervalMs > 0 ? [CHANGED, 'visibilitychange'] : [CHANGED];
+    for (const name of events) document.addEventListener(name, poll);
+    return () => {
+      newest++;
+      clearTimeout(timer);
+      for (const name of events) document.removeEventListener(name, poll);
+    };
+  }, [key, intervalMs]);
+  return state;
+}
+
+export function useRead<Name extends keyof Reads>(name: Name, values: Values, intervalMs = 2000) {
+  const { paused } = useContext(Shared);
+  return usePolling<Reads[Name]>(withQuery(name, values), () => get(name, values), paused ? 0 : intervalMs);
+}

@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CollectingLogger } from '../common/index.ts';
+import { ApiClient } from '../dashboard/dashboard.test.support.ts';
+import { startBroker } from '../testing/index.ts';
+import { type BrokerOptions, brokerSettings } from './server-settings.ts';
+import { openDashboard } from './start-dashboard.ts';
+
+test('the dashboard follows its options, and only a port that was asked for must be free', async (t) => {
+  const mq = await startBroker();
+  t.after(() => mq.stop());
+  const logger = new CollectingLogger();
+  const open = (given: Partial<BrokerOptions>, environment = {}, isDefault = false) => {
+    const options: BrokerOptions = { logLevel: 'info', ...given };
+    const settings = brokerSettings(options, environment);
+    if (isDefault) t.mock.method(settings, 'isGiven', () => false);
+    return openDashboard({ settings, options, environment }, mq.broker, { push: (step) => t.after(step) }, logger);
+  };
+  assert.equal(await open({ dashboard: false }), undefined);
+
+  const made = (await open({ port: '0' }))!;
+  await new ApiClient(made.url).logIn(made.password);
+  const chosen = (await open({ port: '0' }, { GANTRY_DASHBOARD_PASSWORD: 'mine' }))!;
+  assert.equal(chosen.password, undefined);
+  await new ApiClient(chosen.url).logIn('mine');
+
+  const taken = { dashboardPort: new URL(made.url).port };
+  await assert.rejects(open(taken), { code: 'PORT_TAKEN' });
+  assert.equal(await open(taken, {}, true), undefined);
+  assert.match(JSON.stringify(logger.lines), /the port is in use; --dashboard-port/);
+});

@@ -1,0 +1,320 @@
+// The dashboard in a real browser. GANTRY_SCREENSHOTS=FOLDER saves a picture of each page in each look.
+
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, symlinkSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
+import { PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
+import { silentLogger, systemClock } from '../../../src/common/index.ts';
+import { guardedWorld, PASSWORD, position, world } from '../../../src/dashboard/dashboard.test.support.ts';
+import type { TestBroker } from '../../../src/testing/index.ts';
+import { launchBrowser } from '../browser.ts';
+import { Child } from '../child.ts';
+import type { Scenario, Suite } from '../runner.ts';
+import { ROOT } from '../toolchain.ts';
+import { until } from '../wait.ts';
+
+const topic = 'orders';
+const PHONE = { viewport: { width: 360, height: 740 }, hasTouch: true };
+const LOOKS: Record<string, BrowserContextOptions> = {
+  light: {},
+  'dark-chinese': { colorScheme: 'dark', locale: 'zh-CN' },
+  'phone-dark': { ...PHONE, colorScheme: 'dark' },
+  'phone-chinese': { ...PHONE, locale: 'zh-CN' },
+};
+const PAGES = [
+  'overview',
+  'topics',
+  'topic?name=orders',
+  'groups',
+  'group?name=billing',
+  'messages?topic=orders',
+  'message?topic=orders&queue=0&offset=0',
+  'waiting',
+];
+
+interface Visit {
+  dir: string;
+  open(url: string, look?: BrowserContextOptions): Promise<Page>;
+  after(end: () => unknown): void;
+}
+
+/** Also fails if a page throws, opens an alert or breaks its content security policy. */
+function inBrowser(name: string, run: (visit: Visit) => Promise<void>): Scenario {
+  return {
+    name,
+    async run({ dir }) {
+      const browser = await launchBrowser();
+      const ends: Array<() => unknown> = [];
+      const faults: string[] = [];
+      const open: Visit['open'] = async (url, look) => {
+        const page = await browser.newPage({ locale: 'en-US', timezoneId: 'Asia/Shanghai', ...look });
+        page.setDefaultTimeout(60_000);
+        page.on('pageerror', (error) => faults.push(`${error.stack}`));
+        page.on('dialog', (dialog) => faults.push(dialog.message()) && dialog.dismiss());
+        page.on('console', (line) => line.text().includes('Content Security Policy') && faults.push(line.text()));
+        await page.goto(url);
+        return page;
+      };
+      try {
+        await run({ dir, open, after: (end) => ends.unshift(end) });
+      } finally {
+        await browser.close();
+        for (const end of ends) await end();
+        assert.deepEqual(faults, []);
+      }
+    },
+  };
+}
+
+const button = (within: Page | Locator, name: string): Locator => within.getByRole('button', { name, exact: true });
+const see = (page: Page, text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
+
+async function logIn(page: Page, password = PASSWORD): Promise<void> {
+  await page.getByLabel('Password').fill(password);
+  await page.keyboard.press('Enter');
+}
+
+async function checkLayout(page: Page, name: string): Promise<void> {
+  const folder = process.env['GANTRY_SCREENSHOTS'];
+  if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true });
+  assert.equal(await page.evaluate('document.documentElement.scrollWidth > innerWidth'), false, `${name} is too wide`);
+}
+
+async function sendAllKinds(mq: TestBroker, body: string, keys: string): Promise<void> {
+  const producer = new TransactionProducer({
+    namesrvAddr: mq.namesrvAddress,
+    group: 'checkout',
+    logger: silentLogger,
+    check: async () => 'UNKNOW',
+  });
+  const message = { topic, body, keys, tags: keys, properties: { [keys]: keys } };
+  await producer.start();
+  try {
+    for (const delay of [{}, {}, { delayLevel: 17 }, { delaySeconds: 5000 }])
+      await producer.send({ ...message, ...delay });
+    await producer.sendInTransaction(message, async () => 'UNKNOW');
+  } finally {
+    await producer.close();
+  }
+}
+
+async function everyPage(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit, {}, { clock: systemClock });
+  await sendAllKinds(
+    mq,
+    '{"order":9007199254740993,"city":"杭州","items":[{"sku":"tea, green","count":2}],"notes":[]}',
+    'order-1',
+  );
+  await mq.publish('long'.repeat(31), 'x');
+  position(mq.broker, 'billing', topic, 0);
+  for (const [look, options] of Object.entries(LOOKS)) {
+    const page = await visit.open(api.url, options);
+    for (const route of PAGES) {
+      await page.goto(`${api.url}/#/${route}`);
+      await page.reload();
+      await page.locator('.scroll td').first().waitFor();
+      if (route.startsWith('message?')) await see(page, '"order": 9007199254740993,');
+      await checkLayout(page, `${look}-${route.split('?')[0]}`);
+    }
+    await see(page, look.includes('chinese') ? '半事务消息' : 'Half messages');
+    assert.equal(await page.getAttribute('html', 'data-theme'), options.colorScheme ?? 'light');
+    await page.close();
+  }
+}
+
+async function packedByKeyboard({ dir, open, after }: Visit): Promise<void> {
+  const packed = execFileSync('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', dir], {
+    cwd: ROOT,
+  });
+  execFileSync('tar', ['xzf', `${packed}`.trim().split('\n').at(-1)!], { cwd: dir });
+  symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'));
+  const words = 'package/dist/lib/gantry.js start --port 0 --namesrv-port 0 --proxy-port 0 --json'.split(' ');
+  const gantry = Child.client('Gantry', process.execPath, words, {
+    cwd: dir,
+    env: {},
+    logFile: join(dir, 'process.log'),
+  });
+  after(() => gantry.kill());
+  const ready = await gantry.until('it is ready', (rows) => rows[0]);
+  const page = await open(`${ready['dashboardUrl']}`);
+  const type = async (focused: string, text: string, ...keys: string[]): Promise<void> => {
+    await page.locator(`${focused}:focus`).waitFor();
+    await page.keyboard.type(text);
+    for (const key of keys) await page.keyboard.press(key);
+  };
+  await see(page, 'No topics yet');
+  await checkLayout(page, 'empty');
+  await page.keyboard.press('Tab');
+  await type('.skip', '', 'Enter', 'Tab', 'Enter');
+  await type('[name=password]', `${ready['dashboardPassword']}`, 'Enter');
+  await type('[name=topic]', 'greetings', 'Tab');
+  await type('[name=body]', 'hello 123', 'Tab', 'Tab');
+  await type('[name=keys]', 'first', 'Enter');
+  await see(page, 'Stored as');
+  await checkLayout(page, 'send');
+  await page.keyboard.press('Escape');
+  await page.locator('dialog').waitFor({ state: 'detached' });
+  await type('.primary', '/');
+  await type('[name=topic]', 'greetings', 'Tab', 'ArrowDown', 'Tab');
+  await type('[name=key]', 'first', 'Enter');
+  await page.getByRole('link', { name: 'hello 123' }).press('Enter');
+  await see(page, '68 65 6c 6c 6f');
+  await type('main', '2');
+  await page.getByLabel('Filter by name').pressSequentially('greetingz');
+  await see(page, 'No topic found');
+  assert.equal(await page.getByLabel('Filter by name').inputValue(), 'greetingz');
+  assert.equal((await gantry.signal('SIGTERM')).code, 0);
+  await see(page, 'The broker does not answer');
+}
+
+async function mendConsumer(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit, {
+    topics: { orders: { readQueueNums: 1, writeQueueNums: 1 }, '%RETRY%billing': {} },
+  });
+  for (const body of ['poison', 'unlucky']) await mq.publish(topic, body);
+  position(mq.broker, 'billing', topic, 0);
+  await mq.advance('2m');
+  const page = await visit.open(api.url);
+  await page.locator('.notice').getByRole('link', { name: 'billing' }).click();
+  await button(page, 'Skip').click();
+  await logIn(page, 'wrong');
+  await see(page, 'Wrong password');
+  await logIn(page);
+  await button(page, 'Preview').click();
+  await see(page, 'Messages to skip: 1.');
+  await checkLayout(page, 'reset');
+  assert.equal(mq.lag('billing', topic), 2);
+  await button(page, 'Apply').click();
+  await see(page, 'The offsets are reset');
+  await button(page, 'Close').click();
+
+  const got: string[] = [];
+  const consumer = new PushConsumer({
+    namesrvAddr: mq.namesrvAddress,
+    group: 'billing',
+    logger: silentLogger,
+    maxReconsumeTimes: 0,
+    listener: async ([message]) =>
+      got.push(Buffer.from(message!.body).toString()) === 1 ? 'RECONSUME_LATER' : 'CONSUME_SUCCESS',
+  });
+  visit.after(() => consumer.close());
+  consumer.subscribe(topic);
+  await consumer.start();
+  await page.getByRole('link', { name: 'Dead letters: 1' }).click();
+  await page.getByRole('link', { name: 'unlucky' }).click();
+  await button(page, 'Send again').click();
+  await checkLayout(page, 'resend');
+  await button(page, 'Send').click();
+  await until('the dead letter arrives', () => got.length > 1);
+  assert.deepEqual(got, ['unlucky', 'unlucky']);
+
+  await mq.waitUntilConsumed('billing', { topic, timeoutMs: 60_000 });
+  await page.goto(`${api.url}/#/group?name=billing`);
+  await button(page, 'Reset offsets').click();
+  await button(page, 'Preview').click();
+  await see(page, 'To deliver again: 2.');
+  await page.getByLabel('Move to').selectOption('end');
+  await button(page, 'Preview').click();
+  await see(page, 'To deliver again: 0.');
+}
+
+async function stalledDisk(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit, { storeConfig: { flushDiskType: 'SYNC_FLUSH' } });
+  await mq.publish(topic, 'first');
+  const page = await visit.open(api.url);
+  await see(page, 'up to date');
+  const hold = mq.disk!.hold('sync', /commitlog/);
+  visit.after(() => hold.end());
+  await mq.publish(topic, { body: 'x'.repeat(1000), waitStoreMsgOK: false });
+  const lane = page.locator('.warn[data-mark=flushed]');
+  await lane.getByText(/has not finished a sync/).waitFor();
+  await page.locator('.warn[data-mark=confirmed]').getByText('Waits for "flushed"').waitFor();
+  await until('the tab counts the problem', async () => (await page.title()).startsWith('('));
+  await checkLayout(page, 'stalled');
+  await button(page, '中文').click();
+  await button(page, '深色模式').click();
+  await page.reload();
+  await lane.getByText(/刷盘缓慢/).waitFor();
+  assert.equal(await page.getAttribute('html', 'data-theme'), 'dark');
+}
+
+async function textStaysText(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit);
+  const html = '"><img/src=x/onerror=alert(1)><script>alert(2)</script>';
+  const body = `=1+1 \x1b[31m\u202e${html}`;
+  await sendAllKinds(mq, body, html);
+  mq.broker.context.topics.createInSendBack(html, 1, 6, false, 0);
+  const page = await visit.open(api.url, PHONE);
+  for (const route of ['overview', 'topics', `topic?name=${encodeURIComponent(html)}`, ...PAGES.slice(-3).reverse()]) {
+    await page.goto(`${api.url}/#/${route}`);
+    await page.reload();
+    await page.getByText(html).filter({ visible: true }).first().waitFor();
+    assert.equal(await page.locator('body img, body script').count(), 0);
+    await checkLayout(page, `text-${route.split('?')[0]}`);
+  }
+  await page.locator('td a').first().click();
+  assert.equal(await page.textContent('pre'), `=1+1 \\u001b[31m\\u202e${html}`);
+  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download').click()]);
+  assert.match(download.suggestedFilename(), /^orders-\d-0\.bin$/);
+  assert.equal(readFileSync(await download.path(), 'utf8'), body);
+}
+
+async function otherSite(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit);
+  await api.logIn();
+  const site = createServer((_, response) => response.end('another site')).listen(0, '127.0.0.1');
+  visit.after(() => site.close());
+  await once(site, 'listening');
+  const page = await visit.open(`http://127.0.0.1:${(site.address() as AddressInfo).port}`);
+  const outcomes = await page.evaluate(
+    async ({ url, token }) => {
+      const send = {
+        method: 'POST',
+        headers: { 'content-type': 'application/json', 'x-gantry-token': token },
+        body: '{"topic":"orders","body":"x"}',
+      };
+      const tries = [
+        fetch(`${url}/api/topics`),
+        fetch(`${url}/api/send`, send),
+        fetch(`${url}/api/send`, { ...send, mode: 'no-cors' }),
+      ];
+      return (await Promise.allSettled(tries)).map(({ status }) => status);
+    },
+    { url: api.url, token: api.token },
+  );
+  assert.deepEqual(outcomes, ['rejected', 'rejected', 'rejected']);
+  assert.deepEqual(await mq.messages(topic), []);
+}
+
+async function underAcl(visit: Visit): Promise<void> {
+  const { api } = await guardedWorld(visit);
+  const page = await visit.open(`${api.url.replace('http:', 'https:')}/#/topics`, { ignoreHTTPSErrors: true });
+  await page.getByLabel('User').fill('reader');
+  await checkLayout(page, 'login');
+  await logIn(page);
+  await see(page, topic);
+  assert.deepEqual(await page.locator('td a').allTextContents(), [topic]);
+  await button(page, 'Log out').click();
+  await page.getByLabel('User').waitFor();
+  assert.equal(await page.getByText(topic).count(), 0);
+}
+
+export const dashboard: Suite = {
+  name: 'dashboard',
+  needs: ['chromium'],
+  shared: 'none',
+  scenarios: [
+    inBrowser('every page on desktop and phone, light and dark, in English and Chinese', everyPage),
+    inBrowser('from the packed tarball: log in, send and find by keyboard', packedByKeyboard),
+    inBrowser('skip a message with a preview, and send a dead letter again', mendConsumer),
+    inBrowser('a stalled disk turns its mark amber and says why', stalledDisk),
+    inBrowser('HTML, terminal codes and formulas stay text', textStaysText),
+    inBrowser('another site can neither read nor send', otherSite),
+    inBrowser('under ACL and TLS a user sees only what is allowed', underAcl),
+  ],
+};
