@@ -1,7 +1,7 @@
 # Name server, broker and gRPC proxy in one container, as `npm start` runs them.
 #
 #   docker build -t gantry .
-#   docker run -p 9876:9876 -p 10911:10911 -p 8081:8081 -e GANTRY_ADVERTISE=localhost -v gantry:/data gantry
+#   docker run -p 9876:9876 -p 10911:10911 -p 8081:8081 -p 8082:8082 -e GANTRY_ADVERTISE=localhost -v gantry:/data gantry
 #
 # GANTRY_ADVERTISE is the address, or address:port, under which clients reach the broker.
 
@@ -20,7 +20,7 @@ COPY --from=build /gantry/dist/lib dist/lib
 RUN mkdir /data && chown node:node /data
 USER node
 VOLUME /data
-EXPOSE 9876 10911 8081
+EXPOSE 9876 10911 8081 8082
 HEALTHCHECK --interval=10s --timeout=3s --start-period=30s \
   CMD ["node", "-e", "require('net').connect(10911, '127.0.0.1').once('connect', () => process.exit(0)).once('error', () => process.exit(1))"]
 ENTRYPOINT ["node", "dist/lib/gantry.js"]

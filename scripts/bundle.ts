@@ -3,7 +3,7 @@
 //
 // `common.cjs` has client and test broker once more as CommonJS, for Jest's usual set-up. Node's own `require` takes the modules.
 
-import { rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type BuildOptions, build } from 'esbuild';
 
 const SRC = 'dist/src';
@@ -58,3 +58,18 @@ await build({
 for (const name of Object.keys(roots)) {
   writeFileSync(`dist/lib/${name}.cjs`, `module.exports = require('./common.cjs').${name};\n`);
 }
+
+await build({
+  entryPoints: ['index.html', 'app.tsx', 'style.css'].map((name) => `src/dashboard/web/${name}`),
+  outdir: 'dist/lib/web',
+  loader: { '.html': 'copy' },
+  bundle: true,
+  minify: true,
+  format: 'esm',
+  charset: 'utf8',
+  logLevel: 'warning',
+  // The page holds copies of these libraries, so it has to carry their licences.
+  footer: {
+    js: ['preact', 'uplot'].map((name) => `/* ${name}\n${readFileSync(`node_modules/${name}/LICENSE`)}*/`).join('\n'),
+  },
+});

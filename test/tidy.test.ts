@@ -42,7 +42,7 @@ const STRANGERS: Record<string, string[]> = {
 /** Reaches for what is to be handed in. */
 const BANNED =
   /\b(Date\.now|setTimeout|setInterval|setImmediate|Math\.random|performance\.now|process\.hrtime|console\.\w+)\b/;
-const MAY_REACH = /^src\/(common\/(clock|random)\.ts|tools\/|bin\/)/;
+const MAY_REACH = /^src\/(common\/(clock|random)\.ts|dashboard\/web\/|tools\/|bin\/)/;
 
 const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.ts') && !/\.test(\.support)?\.ts$/.test(name))

@@ -1,6 +1,7 @@
 // What a person sees when a server is ready: where everything is, and what to try next.
 
 import type { AdvertisedAddress } from './advertised-address.ts';
+import type { DashboardFacts } from './start-dashboard.ts';
 
 export interface BrokerFacts {
   readonly name: string;
@@ -24,6 +25,7 @@ export interface ServerFacts {
   readonly broker: BrokerFacts | undefined;
   /** host:port for gRPC clients. */
   readonly grpc?: string | undefined;
+  readonly dashboard?: DashboardFacts | undefined;
 }
 
 /** The banner, with line breaks. */
@@ -40,12 +42,16 @@ export function banner(facts: ServerFacts): string {
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
   }
   if (grpc !== undefined) add('gRPC', `RocketMQ 5 clients connect to ${grpc}`);
+  if (facts.dashboard !== undefined) {
+    const { url, password } = facts.dashboard;
+    add('dashboard', password === undefined ? url : `${url} (for changes, log in with ${password})`);
+  }
   lines.push(`Try:  ${suggestion(facts)}`, 'Ctrl-C stops it.');
   return `${lines.join('\n')}\n`;
 }
 
 /** The same for a program that has started the server, as one line of JSON. */
-export function readyLine({ version, controller, namesrv, broker, grpc }: ServerFacts): string {
+export function readyLine({ version, controller, dashboard, namesrv, broker, grpc }: ServerFacts): string {
   const { advertised, store } = broker ?? {};
   const facts = {
     version,
@@ -54,6 +60,8 @@ export function readyLine({ version, controller, namesrv, broker, grpc }: Server
     controllerAddr: controller,
     brokerAddr: advertised,
     grpcAddr: grpc,
+    dashboardUrl: dashboard?.url,
+    dashboardPassword: dashboard?.password,
     store,
   };
   return `${JSON.stringify(facts)}\n`;

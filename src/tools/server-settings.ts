@@ -34,6 +34,8 @@ export interface BrokerOptions extends ServerOptions {
   namesrvAddr?: string;
   store?: string;
   advertise?: string;
+  dashboardPort?: string;
+  dashboard?: boolean;
 }
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -67,6 +69,8 @@ export function brokerSettings(options: BrokerOptions, environment: Environment)
   add(overrides, 'bindAddress', options.host, '--host');
   add(overrides, 'listenPort', options.port, '--port');
   add(overrides, 'storePathRootDir', options.store, '--store');
+  add(overrides, 'gantryDashboardPort', options.dashboardPort, '--dashboard-port');
+  if (options.dashboard === false) add(overrides, 'gantryDashboardEnable', 'false', '--no-dashboard');
   add(overrides, 'namesrvAddr', options.namesrvAddr, '-n');
   const input = {
     file: options.configFile === undefined ? undefined : readSettingsFile(options.configFile),

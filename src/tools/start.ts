@@ -44,6 +44,7 @@ import {
   openController,
   openEmbeddedController,
 } from './start-controller.ts';
+import { openDashboard } from './start-dashboard.ts';
 import { monitorProxy, openMonitoring } from './start-monitoring.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
 import { brokerIdOf, haPortOption } from './start-replication.ts';
@@ -106,7 +107,8 @@ export async function start(options: StartOptions, environment: Environment): Pr
     undoStore.keep();
     const withoutFiles = settings.file === undefined && proxy.file === undefined;
     const grpc = await openLocalProxy(proxy, host, broker, withoutFiles, running, logger);
-    return { namesrv: own, controller, broker: { ...facts, namesrvAddrs: others }, grpc };
+    const dashboard = await openDashboard({ settings, options, environment }, broker, running, logger);
+    return { namesrv: own, controller, broker: { ...facts, namesrvAddrs: others }, grpc, dashboard };
   });
 }
 
@@ -123,9 +125,12 @@ export async function startBroker(options: BrokerOptions, environment: Environme
   }
   return run(options, [settings], async (running, logger) => {
     const undoStore = takeStore(plan.store, running);
-    const { facts } = await openBroker(plan, namesrvAddrs, running, logger);
+    const { broker, facts } = await openBroker(plan, namesrvAddrs, running, logger);
     undoStore.keep();
-    return { namesrv: undefined, broker: facts };
+    const dashboard = settings.isGiven('gantryDashboardPort')
+      ? await openDashboard({ settings, options, environment }, broker, running, logger)
+      : undefined;
+    return { namesrv: undefined, broker: facts, dashboard };
   });
 }
 
@@ -369,7 +374,7 @@ async function run(
     const facts = { version: packageVersion(), seconds: performance.now() / 1000, ...opened };
     logger.release();
     if (options.json === true) printBanner(readyLine(facts));
-    else if (options.logJson === true) logger.info('ready', facts);
+    else if (options.logJson === true) logger.info('ready', { ...facts, dashboard: facts.dashboard?.url });
     else printBanner(banner(facts));
   } catch (error) {
     await running.undo();

@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { InteropError } from './wait.ts';
 
 /** A tool set that a scenario can ask for. */
-export type Need = 'java' | 'go' | 'python' | 'grpc-java' | 'grpc-go' | 'grpc-python';
+export type Need = 'java' | 'go' | 'python' | 'grpc-java' | 'grpc-go' | 'grpc-python' | 'chromium';
 
 /** Java: the command, and a class path with a client, or all of RocketMQ, and the suite's own program. */
 export interface JavaTools {
@@ -46,6 +46,7 @@ const PACKAGES: Record<string, string> = {
   javac: 'default-jdk-headless',
   mvn: 'maven',
   go: 'golang',
+  chromium: 'chromium',
   python3: 'python3-venv',
 };
 
@@ -100,6 +101,10 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     const lacking = lackingCommands(['python3'], log);
     if (lacking === undefined) tools.grpcPython = prepareGrpcPython(log);
     else tools.missing['grpc-python'] = lacking;
+  }
+  if (needs.has('chromium')) {
+    const lacking = lackingCommands(['chromium'], log);
+    if (lacking !== undefined) tools.missing.chromium = lacking;
   }
   return tools;
 }
@@ -183,7 +188,9 @@ function prepareGrpcPython(log: (line: string) => void): PythonTools {
 
 /** True if a command can be started; of Python, if it can make environments. */
 export function hasCommand(name: string): boolean {
-  const words = { go: ['version'], python3: ['-c', 'import venv, ensurepip'] }[name] ?? ['-version'];
+  const words = { chromium: ['--version'], go: ['version'], python3: ['-c', 'import venv, ensurepip'] }[name] ?? [
+    '-version',
+  ];
   const result = spawnSync(name, words, { stdio: 'ignore' });
   return result.error === undefined && (name !== 'python3' || result.status === 0);
 }

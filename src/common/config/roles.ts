@@ -3,6 +3,7 @@
 import { GantryError } from '../index.ts';
 import { AUTH_SETTINGS } from './auth-settings.ts';
 import { BROKER_SETTINGS } from './broker-settings.ts';
+import { DASHBOARD_SETTINGS } from './dashboard-settings.ts';
 import { CONTROLLER_SETTINGS, NAMESRV_SETTINGS } from './namesrv-settings.ts';
 import { PROXY_SETTINGS } from './proxy-settings.ts';
 import { CLIENT_SETTINGS, SERVER_SETTINGS, TLS_SETTINGS } from './remoting-settings.ts';
@@ -19,6 +20,7 @@ export const BROKER_TABLES: readonly SettingTable[] = [
   CLIENT_SETTINGS,
   TLS_SETTINGS,
   AUTH_SETTINGS,
+  DASHBOARD_SETTINGS,
 ];
 
 /** What a namesrv.conf may hold. */

@@ -23,5 +23,7 @@ export function addBrokerOptions(cmd: Command): Command {
     .option('-n, --namesrvAddr <addresses>', 'register with these name servers: host:port;host:port')
     .option('-m, --printImportantConfig', 'print the important settings in force, and exit')
     .option('--store <directory>', 'keep the store here (default: ./gantry-data, or ~/store with -c)')
+    .option('--dashboard-port <port>', 'serve the web page on this port (default for gantry start: 8082)')
+    .option('--no-dashboard', 'serve no web page')
     .option('--advertise <host[:port]>', 'tell clients to connect here; also GANTRY_ADVERTISE in the environment');
 }

@@ -5,6 +5,7 @@ import { allKinds } from './all-kinds.ts';
 import { clientJava } from './client-java.ts';
 import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
+import { dashboard } from './dashboard.ts';
 import { delayRetry } from './delay-retry.ts';
 import { divergence } from './divergence.ts';
 import { filters } from './filters.ts';
@@ -65,6 +66,7 @@ export const suites: readonly Suite[] = [
   pop,
   configFiles,
   mixedCluster,
+  dashboard,
   packed,
   packedJava,
   packedGit,
