@@ -17,7 +17,7 @@ export function encodeProgress(state: TimerState): Uint8Array {
   const bytes = state.checkpoint.encode();
   const view = viewOf(bytes);
   // A slave has no deliveries that wait for its disk, so it need not wait for the next save.
-  writeI64(view, READ_TIME_AT, state.follows ? state.readMs : state.deliveredMs);
+  writeI64(view, READ_TIME_AT, state.follows ? state.readMs : state.deliveredMs());
   if (state.follows) writeI64(view, MASTER_OFFSET_AT, state.queueOffset);
   return bytes;
 }

@@ -101,9 +101,13 @@ export class TimerState {
   }
 
   /** All messages that were due before this time are delivered. A slave knows only due times, and nothing of moves. */
-  get deliveredMs(): number {
+  deliveredMs(): number {
     const { lastReadTimeMs } = this.checkpoint;
-    return lastReadTimeMs > this.#moved.toMs ? lastReadTimeMs : Math.min(lastReadTimeMs, this.#moved.fromMs);
+    if (lastReadTimeMs <= this.#moved.toMs) return Math.min(lastReadTimeMs || this.#moved.fromMs, this.#moved.fromMs);
+    // An idle timer saves nothing. A Java slave would go through every tick since the last save, or since 1970.
+    this.advance();
+    const next = lastReadTimeMs === 0 ? -1 : this.wheel.next(lastReadTimeMs, this.readMs);
+    return next < 0 ? this.readMs : next;
   }
 
   /** Moves past empty slots. */
