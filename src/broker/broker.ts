@@ -287,6 +287,11 @@ export class Broker {
     return this.#parts.access;
   }
 
+  /** `ip:port` that slaves connect to, if that port is open. */
+  get haAddress(): string | undefined {
+    return this.#parts.replication?.haAddress;
+  }
+
   /** The streams of the log to slaves or from the master; undefined without `haPort`. */
   get ha(): Replication['ha'] | undefined {
     return this.#parts.replication?.ha;

@@ -1,5 +1,6 @@
 // What a broker's settings say about its place in a group.
 
+import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 
 /** The port for slaves hands out the whole log. So it stays closed unless one of these settings is given. */
@@ -13,6 +14,13 @@ export function haPortOption(settings: Settings): { haPort?: number } {
   const given = settings.isGiven('haListenPort') ? settings.number('haListenPort') : 0;
   const listenPort = settings.number('listenPort');
   return { haPort: given > 0 ? given : listenPort && listenPort + 1 };
+}
+
+/** The banner's line; undefined for a broker that is alone. */
+export function roleText({ context: { config, role, store }, haAddress }: Broker): string | undefined {
+  if (!role.isOnline) return 'none yet: this broker serves no clients until it has joined its group';
+  if (role.isSlave) return `slave ${config.brokerId} of ${role.masterAddr ?? 'a master that is not known yet'}`;
+  return haAddress && `${store.config.brokerRole}; slaves copy the log from ${haAddress}, without a login`;
 }
 
 export function brokerIdOf(settings: Settings): number {

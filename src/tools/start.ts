@@ -47,7 +47,7 @@ import {
 import { openDashboard } from './start-dashboard.ts';
 import { monitorProxy, openMonitoring } from './start-monitoring.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
-import { brokerIdOf, haPortOption } from './start-replication.ts';
+import { brokerIdOf, haPortOption, roleText } from './start-replication.ts';
 import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
 import { lockStore } from './store-lock.ts';
 
@@ -316,6 +316,7 @@ async function openBroker(
     advertised: broker.address,
     address,
     store,
+    role: roleText(broker),
     flush: String(settings.value('flushDiskType')),
     namesrvAddrs,
   };
