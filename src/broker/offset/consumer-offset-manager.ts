@@ -301,6 +301,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     const version = readDataVersion(json);
     // An older table may lack a reset to an earlier offset.
     if (what === 'further' && version !== undefined && this.dataVersion.isNewerThan(version)) return;
+    if (what === 'all') this.#keepOnly(new Map(loaded));
     for (const [key, offsets] of loaded) {
       const at = groupAt(key);
       const entry = this.of(key.slice(at + 1), key.slice(0, at));
@@ -314,6 +315,16 @@ export class ConsumerOffsetManager extends ConfigManager {
       }
     }
     if (version !== undefined) this.dataVersion.assign(version);
+  }
+
+  #keepOnly(table: ReadonlyMap<string, ReadonlyMap<number, number>>): void {
+    for (const { key, committed } of this.entries()) {
+      for (const queueId of committed.keys()) {
+        if (table.get(key)?.has(queueId)) continue;
+        committed.delete(queueId);
+        this.markChanged();
+      }
+    }
   }
 
   #read(json: JsonObject): Array<[key: string, offsets: ReadonlyMap<number, number>]> {

@@ -27,13 +27,14 @@ export type ReplicationParts = Pick<
   | 'store'
   | 'role'
   | 'reach'
+  | 'topics'
   | 'offsets'
   | 'schedule'
   | 'timer'
   | 'brokerAddress'
 >;
 
-/** Ms between two questions to the name servers while a slave has no master. */
+/** Ms between two questions to the name servers while a slave has no master. Each topic to send adds one. */
 const FIND_MASTER_MS = 1000;
 /** Most ms that a master's stop waits for its slaves to have the whole log, and ms between two looks. */
 const DRAIN_MS = 2000;
@@ -66,7 +67,7 @@ export class Replication {
       failure: 'cannot find the master',
       // The answer to a slave's registration names its master.
       work: async () => (role.isOnline && !role.hasMaster ? registration.registerAll() : undefined),
-      pauseMs: () => FIND_MASTER_MS,
+      pauseMs: () => FIND_MASTER_MS + parts.topics.size,
     });
   }
 

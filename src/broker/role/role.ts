@@ -23,6 +23,8 @@ export interface RoleChange {
 export class Role {
   /** Registers the broker under its present id. Set by the broker. */
   announce: () => Promise<void> = async () => {};
+  /** Runs when a slave has its final log, before it accepts sends as master. */
+  beforeLeading: () => Promise<void> = async () => {};
   /** Whether this slave's log is known to be a copy of its master's. Set by whoever copies the log. */
   isFollowing: () => boolean = () => true;
   /** The group's other brokers by id. Known only with enableSlaveActingMaster or lockInStrictMode. */
@@ -94,7 +96,8 @@ export class Role {
       this.#isActing = false;
       await this.#duties.change(this.#dutySet);
       await step?.();
-      if (!toSlave) {
+      if (!toSlave && this.isSlave) {
+        await this.beforeLeading();
         this.#lastCopy?.restoreTopics();
         this.#lastCopy = undefined;
       }
@@ -103,7 +106,7 @@ export class Role {
         store.config.brokerRole = change.brokerRole;
         config.brokerId = change.brokerId;
       });
-      if (toSlave) this.follow(change.masterAddr);
+      this.follow(change.masterAddr);
       if (change.epoch !== undefined) topics.dataVersion.stateVersion = change.epoch;
       logger.info(`this broker is now ${toSlave ? `slave ${change.brokerId}` : 'the master'} of ${config.brokerName}`);
       void this.announce();

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { Broker } from '../broker.ts';
+import { decodeProgress } from '../timer/peer-progress.ts';
 import { TIMER_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './group.test.support.ts';
 
@@ -82,6 +83,8 @@ test('a consumer offset reaches the slave only after the log that it describes',
   await slave.registration.registerAll();
   await group.until(() => offsetOf(slave) === 2);
   assert.equal(stored(slave), 2);
+  master.context.offsets.removeGroup(GROUP);
+  await group.until(() => offsetOf(slave) === -1);
 });
 
 test('a topic that is deleted and created again begins at offset 0 on the slave too', async (t) => {
@@ -127,6 +130,29 @@ test('a new master has a topic whose messages were copied before its settings', 
   assert.equal(slave.context.topics.has(TOPIC), false);
   await promote(slave);
   assert.equal((await group.pull(slave, 0)).code, ResponseCode.SUCCESS);
+});
+
+test('a new master recognises a send that its predecessor has stored', async (t) => {
+  const group = new Group(t);
+  const master = await group.start();
+  const slave = await group.startSlave({ gantrySendDeduplicationEnable: true });
+  await group.send(master, { UNIQ_KEY: 'AB01' });
+  await group.copied(master, slave);
+  await promote(slave);
+  assert.equal(await group.send(slave, { UNIQ_KEY: 'AB01' }), ResponseCode.SUCCESS);
+  assert.equal(slave.context.store.watermarks.wrote, master.context.store.watermarks.wrote);
+});
+
+test('an idle timer tells slaves the present, and not the time of its last save', async (t) => {
+  const group = new Group(t);
+  const master = await group.start();
+  const { clock, timer } = master.context;
+  const lagMs = (): number => clock.now() - decodeProgress(timer.checkpoint!).readMs;
+  await group.until(() => lagMs() < HOUR_MS);
+  await deliverAll(group, master);
+  await group.until(() => lagMs() < HOUR_MS / 2);
+  group.aheadMs += 500 * HOUR_MS;
+  await group.until(() => lagMs() < HOUR_MS);
 });
 
 test('a cut of the log takes back timed messages and offsets', async (t) => {

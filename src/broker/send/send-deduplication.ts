@@ -80,20 +80,28 @@ export class SendDeduplication {
    * @throws GantryError IO.
    */
   static async open(context: BrokerContext): Promise<SendDeduplication | undefined> {
-    const { config, store, clock, logger } = context;
+    const { config, role, store } = context;
     if (!config.gantrySendDeduplicationEnable) return undefined;
     const own = new SendDeduplication(context);
-    const began = clock.monotonic();
-    await store.scanSince(clock.now() - config.gantrySendDeduplicationWindowMs, (bytes, record) => {
-      own.#learn(bytes, record);
-    });
+    if (!role.isSlave) await own.#readLog();
+    // Producers repeat to a new master what its predecessor has not answered.
+    role.beforeLeading = () => own.#readLog();
     store.watchLog({
       cut: (offset) => own.#window.forgetFrom(offset),
       topicDeleted: (topic) => own.#window.forgetTopic(topic),
     });
-    const ms = (clock.monotonic() - began).toFixed(0);
-    logger.info(`send de-duplication: ${own.#window.size} messages are remembered, read from the log in ${ms} ms`);
     return own;
+  }
+
+  async #readLog(): Promise<void> {
+    const { config, store, clock, logger } = this.#context;
+    const began = clock.monotonic();
+    this.#window.forgetFrom(0);
+    await store.scanSince(clock.now() - config.gantrySendDeduplicationWindowMs, (bytes, record) => {
+      this.#learn(bytes, record);
+    });
+    const ms = (clock.monotonic() - began).toFixed(0);
+    logger.info(`send de-duplication: ${this.size} messages are remembered, read from the log in ${ms} ms`);
   }
 
   /** Number of remembered messages, and the memory they take in bytes. */
