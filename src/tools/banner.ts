@@ -12,6 +12,8 @@ export interface BrokerFacts {
   readonly address: AdvertisedAddress;
   readonly store: string;
   readonly flush: string;
+  /** Only for a broker of a group. */
+  readonly role?: string | undefined;
   /** Name servers that the broker registers with, its own aside. */
   readonly namesrvAddrs: readonly string[];
 }
@@ -37,6 +39,7 @@ export function banner(facts: ServerFacts): string {
   if (facts.controller !== undefined) add('controller', facts.controller);
   if (broker !== undefined) {
     add('broker', `${broker.name} in ${broker.cluster}, listening on ${broker.listening}`);
+    if (broker.role !== undefined) add('role', broker.role);
     add('clients', `connect to ${broker.advertised}, ${broker.address.why}`);
     add('store', `${broker.store} (${broker.flush})`);
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
