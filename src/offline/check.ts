@@ -3,6 +3,7 @@
 import { type Fault, hasRocksDbQueues, listIndexFiles, type StoreReport, verifyStore } from '../store/index.ts';
 import { readConfigFiles } from './config-files.ts';
 import { limitedOffsets, offsetsPath } from './consumer-offsets.ts';
+import { unfinishedJournal } from './journal.ts';
 import { settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 
@@ -24,6 +25,8 @@ export async function checkStore(
   const faults = distinct([...report.faults, ...fileFaults(store, report.end)]);
   const notes = [...report.notes, ...store.foreignFiles().map((path) => `${path} does not belong there`)];
   if (!store.looksLikeStore) notes.push(`${store.root} has no files of a store`);
+  const journal = unfinishedJournal(store);
+  if (journal !== undefined) notes.push(`a tool was interrupted (${journal}); gantry store undo takes its changes back`);
   if (report.indexLag > 0) notes.push(`the keys of ${report.indexLag} messages are not in the index`);
   if (report.lag === 0 && !hasRocksDbQueues(store.fs, store.root)) {
     for (const { group, topic, queueId, offset } of limitedOffsets(store).beyond)

@@ -85,7 +85,7 @@ export class StoreDirectory {
   /** False for a topic that was deleted. Its messages stay in the log until they expire. */
   hasTopic(topic: string): boolean {
     if (this.topics.has(topic) || this.#kinds.has(topic) || isInternalTopic(topic)) return true;
-    return this.topics.size === 0 && !isLightQueue(topic) && this.queues.length === 0;
+    return this.topics.size === 0 && !isLightQueue(topic);
   }
 
   isBatchTopic(topic: string): boolean | undefined {

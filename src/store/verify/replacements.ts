@@ -17,6 +17,8 @@ import { only } from './reading-disk.ts';
 const MOST_FILES = 16;
 
 export interface Replacements {
+  /** The damaged ranges, each within one file. */
+  readonly runs: ReadonlyArray<{ start: number; end: number }>;
   readonly records: readonly Placeholder[];
   bytesOf(record: Placeholder): Uint8Array;
 }
@@ -70,6 +72,7 @@ export function planReplacements(
     }
   }
   return {
+    runs,
     records: placeholdersFor(runs, trails, (run) => times.get(run) ?? 0, propertyCrc),
     bytesOf: (record) =>
       record.topic === undefined ? fillerBytes(record.size) : placeholderBytes(record, propertyCrc),

@@ -1,0 +1,108 @@
+// The steps of a repair that change the log itself.
+
+import { countOf } from '../common/index.ts';
+import { isCounted } from '../message/index.ts';
+import { type Damage, IS_FOLDER, type LogFiles, planReplacements, type StoreReport } from '../store/index.ts';
+import { changeFile, copyRange } from './file-changes.ts';
+import type { Journal } from './journal.ts';
+import { requireSettings } from './settings.ts';
+import type { StoreDirectory } from './store-directory.ts';
+
+const NAMED_MESSAGES = 10;
+
+export interface Step {
+  readonly text: string;
+  run(journal: Journal): unknown;
+}
+
+/** Why the log can't be repaired; undefined if it can, or is sound. */
+export function logObstacle(store: StoreDirectory, { faults, damage }: StoreReport, skipDamaged: boolean): string | undefined {
+  const { log } = store;
+  const unreadable = faults.find(({ of, reason }) => of === 'log' && reason.startsWith('it cannot be read'));
+  if (unreadable !== undefined) return `make ${unreadable.file} readable first`;
+  if (log.files.length === 0 && faults.some(({ of }) => of !== 'config')) return `${log.folder} has no log files: mount its disk, or name it with --storePathCommitLog`;
+  if (log.headBytes > 0 && faults.some(({ of }) => of === 'log')) return 'this is a DLedger log: copy it from another member';
+  if (damage.every(({ isTail }) => isTail)) return undefined;
+  if (store.isReplicated) return 'other brokers have the same log: copy the damaged file from one of them';
+  if (skipDamaged) return undefined;
+  return 'sound records lie behind the damage: restore the file from a copy, or give up the damaged messages with --skip-damaged';
+}
+
+export function logSteps(store: StoreDirectory, { damage, end }: StoreReport): Step[] {
+  const { log, writableFs: fs } = store;
+  const inside = damage.filter(({ isTail }) => !isTail);
+  const tail = damage.find(({ isTail }) => isTail);
+  const replacing = inside.length === 0 ? [] : [replaceStep(store, inside)];
+  const steps = [...fileSteps(store, end), ...replacing];
+  if (tail === undefined) return steps;
+  if (tail.end >= log.limit - 8) requireSettings(store, ['mappedFileSizeCommitLog']);
+  const length = Math.min(tail.end, log.baseOf(end) + log.fileBytes) - end;
+  const cut = (journal: Journal): void => {
+    journal.keep(log.pathOf(end), end % log.fileBytes, length);
+    copyRange(fs, undefined, { path: log.pathOf(end), byte: end % log.fileBytes }, length);
+  };
+  return [...steps, { text: `cut ${countOf(length, 'byte')} off the log at offset ${end}; no sound record lies behind`, run: cut }];
+}
+
+export function setAsideStep(path: string): Step {
+  return { text: `move ${path} into the journal`, run: (journal) => journal.setAside(path) };
+}
+
+/** Makes the files up to the log's end a row without gaps, each of the right name and length. */
+function fileSteps(store: StoreDirectory, end: number): Step[] {
+  const { log, writableFs: fs } = store;
+  const { fileBytes } = log;
+  const folders = store.unreadable.filter(({ of, reason }) => of === 'log' && reason === IS_FOLDER).map(({ file }) => file);
+  const foreign = store.foreignFiles().filter((path) => log.foreign.includes(path));
+  const behind = log.files.filter((file) => file.base > end && (file.isUsed || log.faults.length > 0)).map(({ path }) => path);
+  const steps = [...folders, ...foreign, ...behind].map(setAsideStep);
+  const files = new Map(log.files.filter(({ base }) => base <= end).map((file) => [file.base, file]));
+  const renamed = [...files.values()].filter(({ path, base }) => path !== log.pathOf(base));
+  if (renamed.length > 0) steps.push(renameStep(log, renamed));
+  for (let base = log.start; base < end || files.has(base); base += fileBytes) {
+    const path = log.pathOf(base);
+    const size = files.get(base)?.size;
+    if (size === undefined) steps.push({ text: `create the missing file ${path}`, run: (journal) => journal.create(path, fileBytes) });
+    else if (size !== fileBytes) {
+      const resize = (journal: Journal): void => {
+        journal.keep(path, fileBytes, Math.max(0, size - fileBytes));
+        changeFile(fs, path, (file) => file.truncateSync(fileBytes));
+      };
+      steps.push({ text: `set the length of ${path} to ${fileBytes} bytes`, run: resize });
+    }
+  }
+  return steps;
+}
+
+function renameStep(log: LogFiles, files: LogFiles['files']): Step {
+  return {
+    text: `rename ${files.map(({ path, base }) => `${path} to ${log.pathOf(base)}`).join(', ')}`,
+    run(journal) {
+      // Two files may have each other's names.
+      for (const { path } of files) journal.move(path, `${path}.moving`);
+      for (const { path, base } of files) journal.move(`${path}.moving`, log.pathOf(base));
+    },
+  };
+}
+
+function replaceStep({ log, queues, writableFs: fs }: StoreDirectory, damage: readonly Damage[]): Step {
+  const { records, runs, bytesOf } = planReplacements(log, queues, damage);
+  const lost = records.filter(({ topic, sysFlag }) => topic !== undefined && isCounted(sysFlag));
+  const names = lost.slice(0, NAMED_MESSAGES).map((one) => `; ${one.topic} queue ${one.queueId} offset ${one.queueOffset}`);
+  const more = lost.length > NAMED_MESSAGES ? '; and more' : '';
+  return {
+    text: `put marked records in ${countOf(damage.length, 'damaged place')}, giving up ${countOf(lost.length, 'message')}${names.join('')}${more}`,
+    run(journal) {
+      let next = 0;
+      for (const { start, end } of runs) {
+        journal.keep(log.pathOf(start), start % log.fileBytes, end - start);
+        changeFile(fs, log.pathOf(start), (file) => {
+          for (; next < records.length && records[next]!.start < end; next++) {
+            const bytes = bytesOf(records[next]!);
+            file.writeSync(bytes, 0, bytes.length, records[next]!.start % log.fileBytes);
+          }
+        });
+      }
+    },
+  };
+}

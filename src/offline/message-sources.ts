@@ -1,0 +1,86 @@
+// Where an import takes its messages from: a file of JSON lines, or another store.
+
+import { ENCODING_BYTES, errorText, GantryError, type JsonObject, textEncoding } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import { isCounted, type StoredMessage } from '../message/index.ts';
+import { readAt } from '../store/index.ts';
+import { type CopiedMessage, messageFromJson } from './message-json.ts';
+import { type FinderOptions, MessageFinder, type Selection } from './select.ts';
+import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+
+const BLOCK_BYTES = 256 * 1024;
+const MAX_LINE_CHARS = 64 * 1024 * 1024;
+
+export interface MessageSource {
+  /** Called twice: first all messages are checked, then they are written. */
+  each(visit: (message: CopiedMessage) => void): void;
+  /** Settings for topics that the target does not have. */
+  readonly topics?: ReadonlyMap<string, JsonObject>;
+}
+
+/**
+ * The messages that consumers can get. A broker's internal topics are left out unless one is asked for: without their
+ * progress, another broker would deliver all delayed messages again.
+ */
+export function* exportedMessages(store: StoreDirectory, wanted: Selection, options: FinderOptions): Generator<StoredMessage> {
+  for (const message of new MessageFinder(store, { ...wanted, scan: true }, options).all()) {
+    const { topic, sysFlag, physicalOffset } = message;
+    if (!isCounted(sysFlag) || physicalOffset < store.marks.deleted.endOf(topic)) continue;
+    if (topic === wanted.topic || (!isInternalTopic(topic) && store.hasTopic(topic))) yield message;
+  }
+}
+
+export function storeSource(store: StoreDirectory, wanted: Selection, options: FinderOptions): MessageSource {
+  // A running broker goes on writing between the two passes.
+  let last: number | undefined;
+  return {
+    topics: store.topics,
+    each(visit) {
+      const limit = last ?? Number.POSITIVE_INFINITY;
+      for (const message of exportedMessages(store, wanted, options)) {
+        if (message.physicalOffset > limit) break;
+        last = message.physicalOffset;
+        visit(message);
+      }
+    },
+  };
+}
+
+export function linesSource(fs: FileSystem, path: string, now: number, progress?: Progress): MessageSource {
+  return {
+    each(visit) {
+      let number = 1;
+      try {
+        for (const line of linesOf(fs, path, progress)) {
+          if (line.trim() !== '') visit(messageFromJson(line.trim(), now));
+          number++;
+        }
+      } catch (error) {
+        throw new GantryError('MESSAGE', `${path}: line ${number}: ${errorText(error)}`, { cause: error });
+      }
+    },
+  };
+}
+
+function* linesOf(fs: FileSystem, path: string, progress?: Progress): Generator<string> {
+  const size = fs.stat(path)?.size ?? 0;
+  const encoding = textEncoding(readAt(fs, path, 0, new Uint8Array(Math.min(size, ENCODING_BYTES))));
+  // UTF-8 is decoded line by line, so that an error names the right line.
+  const wide = encoding === 'utf-8' ? undefined : new TextDecoder(encoding, { fatal: true });
+  const utf8 = new TextDecoder('utf-8', { fatal: true });
+  const decode = (line: string): string => (wide ? line : utf8.decode(Buffer.from(line, 'latin1')));
+  let rest = '';
+  let endedWithCr = false;
+  for (let at = 0; at < size; at += BLOCK_BYTES) {
+    progress?.(at, size);
+    const block = readAt(fs, path, at, Buffer.alloc(Math.min(BLOCK_BYTES, size - at)));
+    const text = wide?.decode(block, { stream: true }) ?? block.toString('latin1');
+    const lines = text.slice(endedWithCr && text.startsWith('\n') ? 1 : 0).split(/\r\n?|\n/);
+    endedWithCr = text.endsWith('\r');
+    lines[0] = rest + lines[0];
+    rest = lines.pop()!;
+    for (const line of lines) yield decode(line);
+    if (rest.length > MAX_LINE_CHARS) throw new GantryError('MESSAGE', 'it is longer than 64 MiB');
+  }
+  yield decode(rest);
+}

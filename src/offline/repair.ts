@@ -1,0 +1,121 @@
+// Turns the faults of a store into steps that leave it ready for any broker. Planning changes nothing, so the steps'
+// texts are the dry run. The order is: config files, the log, what is derived from the log, what refers to that.
+
+import { viewOf, writeI64 } from '../common/index.ts';
+import { readWhole } from '../io/index.ts';
+import { type Fault, hasRocksDbQueues, IS_FOLDER, isLightQueue, repairStore, type StoreReport } from '../store/index.ts';
+import { readConfigFile, readConfigFiles, topicsWith } from './config-files.ts';
+import { limitedOffsets, offsetsPath, offsetsText } from './consumer-offsets.ts';
+import { type Journal, journaled } from './journal.ts';
+import { logObstacle, logSteps, type Step, setAsideStep } from './log-repair.ts';
+import { checkCanBuild, dropOwnMarks, type Part, rebuild } from './rebuild.ts';
+import { settingsOf } from './settings.ts';
+import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+
+export interface RepairPlan {
+  readonly steps: Step[];
+  /** What the user has to do or decide. */
+  readonly advice: string[];
+}
+
+export interface RepairOptions {
+  skipDamaged?: boolean;
+  progress?: Progress;
+}
+
+/** `report` must come from a thorough check. @throws GantryError CONFIG_VALUE if the size of new files is unknown. */
+export function planRepair(store: StoreDirectory, report: StoreReport, options: RepairOptions = {}): RepairPlan {
+  const { faults, end } = report;
+  const folders = faults.filter(({ of, reason }) => of !== 'log' && reason === IS_FOLDER).map(({ file }) => file);
+  const foreign = store.foreignFiles().filter((path) => !store.log.foreign.includes(path));
+  const plan: RepairPlan = { steps: [...folders, ...foreign].map(setAsideStep), advice: [] };
+  planConfig(store, plan);
+  const obstacle = logObstacle(store, report, options.skipDamaged === true);
+  if (obstacle !== undefined) return { ...plan, advice: [...plan.advice, obstacle] };
+  plan.steps.push(...logSteps(store, report));
+
+  const hasLoss = report.damage.length > 0 || store.marks.knownEnd > end || store.queues.some((queue) => queue.physicalEnd > end);
+  const parts = partsToBuild(store, report, hasLoss);
+  if (parts.length > 0) {
+    checkCanBuild(store, parts);
+    const settings = { ...settingsOf(store), mappedFileSizeCommitLog: store.log.fileBytes };
+    const run = (journal: Journal): unknown => rebuild(store.reread(settings), journal, { parts, progress: options.progress });
+    plan.steps.push({ text: `build again from the log: ${parts.join(', ')}`, run });
+  }
+  if (hasLoss || faults.some(({ file }) => file === store.marks.checkpoint.path)) plan.steps.push(marksStep(store, end));
+  if (!hasRocksDbQueues(store.fs, store.root) && (hasLoss || limitedOffsets(store).beyond.length > 0)) plan.steps.push(offsetsStep(store));
+  const ofCompaction = faults.filter(({ file }) => file.startsWith(`${store.root}/compaction/compaction`));
+  if (ofCompaction.length > 0) {
+    plan.steps.push({ text: 'move damaged queue files of compaction logs aside', run: (journal) => moveDerivedAside(store, journal, ofCompaction) });
+    plan.advice.push('start Gantry on this store once: it mends compaction logs, which a Java broker does not');
+  }
+  return plan;
+}
+
+/** Returns the journal's folder. If a step fails, the earlier ones are undone. */
+export function applyRepair(store: StoreDirectory, { steps }: RepairPlan): Promise<string> {
+  return journaled(store, 'repair', async (journal) => {
+    for (const step of steps) await step.run(journal);
+  });
+}
+
+/** Moves damaged derived files to `gantry/derived-damaged`. Gantry's next start builds them again. */
+export function moveDerivedAside(store: StoreDirectory, journal: Journal, faults: readonly Fault[]): ReturnType<typeof repairStore> {
+  return repairStore(store.writableFs, store.root, { faults }, (from, to) => journal.move(from, to));
+}
+
+function partsToBuild(store: StoreDirectory, report: StoreReport, hasLoss: boolean): Part[] {
+  const has = (part: Fault['of']): boolean => report.faults.some(({ of }) => of === part);
+  const { messageIndexEnable = report.indexFiles > 0 || report.indexLag > 0 } = store.given;
+  const parts: Part[] = [];
+  if (hasLoss || has('queue') || report.lag > 0) parts.push('queues');
+  if (has('index') || (messageIndexEnable && (hasLoss || report.indexLag > 0))) parts.push('index');
+  if (has('timer') || (hasLoss && report.timerUnits > 0)) parts.push('timer');
+  return parts;
+}
+
+function planConfig(store: StoreDirectory, { steps, advice }: RepairPlan): void {
+  const { fs, root } = store;
+  for (const { path, json, fault, isRenewed } of readConfigFiles(fs, root)) {
+    if (fault === undefined) continue;
+    const replace = (text: string, content: Uint8Array | string): unknown => steps.push({ text, run: (journal) => journal.replace(path, content) });
+    if (store.unreadable.some(({ file, reason }) => file === path && reason !== IS_FOLDER)) advice.push(`make ${path} readable`);
+    else if (json !== undefined) replace(`restore ${path} from its .bak`, readWhole(fs, `${path}.bak`)!);
+    else if (isRenewed) steps.push(setAsideStep(path), setAsideStep(`${path}.bak`));
+    else if (path === `${root}/config/topics.json` && store.queues.length > 0) {
+      const queues = store.queues.filter(({ topic }) => !isLightQueue(topic) && !isInternalTopic(topic));
+      replace(`write ${path} from the queues; permissions, attributes and unused queues are not restored`, topicsWith(fs, path, queues));
+    } else if (path === offsetsPath(store)) advice.push(`restore ${path} from a copy, or run gantry store rebuild --offsets`);
+    else advice.push(`restore ${path} from a copy, or remove it and its .bak to begin with an empty table`);
+  }
+}
+
+/** Nothing that is saved may point behind the log's end: new records will be written there. */
+function marksStep(store: StoreDirectory, end: number): Step {
+  const { fs, root, marks } = store;
+  return {
+    text: 'fit the checkpoint to the log',
+    run(journal) {
+      dropOwnMarks(store, journal);
+      const { time = 0 } = store.reread().logEnd();
+      const page = new Uint8Array(4096);
+      // Three times, then three offsets.
+      for (const [i, value] of marks.checkpoint.values.entries()) writeI64(viewOf(page), 8 * i, Math.max(0, Math.min(value, i < 3 ? time : end)));
+      journal.replace(marks.checkpoint.path, page);
+      const deleted = readConfigFile(fs, `${root}/gantry/deleted-topics.json`);
+      const ends = Object.entries(deleted.json?.['ends'] ?? {}).map(([topic, at]) => [topic, Math.min(end, Number(at))]);
+      if (ends.length > 0) journal.replace(deleted.path, JSON.stringify({ version: 1, ends: Object.fromEntries(ends) }));
+    },
+  };
+}
+
+function offsetsStep(before: StoreDirectory): Step {
+  return {
+    text: 'lower consumer offsets that lie beyond the end of their queue, if any are left',
+    run(journal) {
+      const store = before.reread();
+      const { offsets, beyond } = limitedOffsets(store);
+      if (beyond.length > 0) journal.replace(offsetsPath(store), offsetsText(store, offsets));
+    },
+  };
+}

@@ -1,0 +1,94 @@
+// Chooses the parts of the log that can hold the wanted messages, with the help of queues and index. What these don't
+// cover yet, or where they look damaged, the log itself is read.
+
+import { MIN_RECORD_BYTES } from '../message/index.ts';
+import { isLightQueue, keyCandidates, LogCursor, listIndexFiles, listQueues, type QueueFiles } from '../store/index.ts';
+import type { Selection } from './select.ts';
+import { defaultSettings, indexSizesOf } from './settings.ts';
+import type { StoreDirectory } from './store-directory.ts';
+
+/** The records that begin in [from, to). A range of one byte names a single record, and may be wrong. */
+export type Range = readonly [from: number, to: number];
+
+export class SearchPlan {
+  readonly #store: StoreDirectory;
+  readonly #wanted: Selection;
+  readonly #queues: readonly QueueFiles[];
+  /** The queues have units for all their records below this offset. */
+  readonly #covered: number;
+
+  constructor(store: StoreDirectory, wanted: Selection) {
+    const { topic, queue, scan } = wanted;
+    this.#store = store;
+    this.#wanted = wanted;
+    const all = topic === undefined || scan ? [] : [...listQueues(store.fs, store.root, { topic })];
+    const queues = all.filter(({ queueId }) => queueId === (queue ?? queueId));
+    this.#queues = queues.every((one) => this.#looksSound(one)) ? queues : [];
+    const shortest = this.#queues.reduce((least, one) => Math.min(least, one.physicalEnd), Number.POSITIVE_INFINITY);
+    this.#covered = this.#queues.length === 0 ? 0 : Math.max(shortest, store.offsetAt(store.marks.checkpoint.logicsMsgTimestamp));
+  }
+
+  /** In log order. */
+  *ranges([from, to]: Range): Generator<Range> {
+    const { topic, key, id, scan } = this.#wanted;
+    const indexed = key ?? id;
+    const hasIndex = topic !== undefined && indexed !== undefined && !scan && !isLightQueue(topic) && !this.#queues[0]?.isBatch;
+    for (const range of hasIndex ? this.#byIndex(topic, indexed) : this.#byQueues(from)) {
+      if (range[0] >= to) return;
+      if (range[1] > from) yield [Math.max(from, range[0]), Math.min(to, range[1])];
+    }
+  }
+
+  /** Where the last `count` records of the queues before an offset begin; undefined if no queues are used. */
+  startOfLast(count: number, before: number): number | undefined {
+    if (this.#queues.length === 0) return undefined;
+    const places = this.#queues.map((queue) => queue.unit(queue.firstFrom(before) - count)?.physicalOffset ?? 0);
+    const place = places.reduce((most, one) => Math.max(most, one));
+    if (place <= this.#store.log.start) return this.#store.log.start;
+    return place < before && new LogCursor(this.#store.log).at(place) ? place : undefined;
+  }
+
+  #looksSound({ bytes, last, first, topic, queueId }: QueueFiles): boolean {
+    const { log } = this.#store;
+    if (bytes.odd.length > 0 || bytes.foreign.length > 0 || last === undefined || (first > 0 && log.start === 0)) return false;
+    const cursor = new LogCursor(log);
+    if (last.physicalOffset < log.start) return true;
+    return cursor.at(last.physicalOffset) && (isLightQueue(topic) || (cursor.topic === topic && cursor.record.queueId === queueId));
+  }
+
+  *#byQueues(from: number): Generator<Range> {
+    const { offset = 0, endOffset = Number.POSITIVE_INFINITY } = this.#wanted;
+    // A unit that can't be read yields a place out of order, and the reader then turns to the log.
+    const placeOf = (queue: QueueFiles, n: number): number =>
+      n >= queue.end || (queue.unit(n)?.queueOffset ?? 0) >= endOffset ? Number.POSITIVE_INFINITY : Math.max(from, queue.unit(n)?.physicalOffset ?? 0);
+    const heads = this.#queues.map((queue) => {
+      const n = queue.find((unit) => unit.physicalOffset >= from && unit.queueOffset + unit.count > offset);
+      return { queue, n, place: placeOf(queue, n) };
+    });
+    while (heads.length > 0) {
+      const head = heads.reduce((a, b) => (b.place < a.place ? b : a));
+      if (head.place >= this.#covered) break;
+      yield [head.place, head.place + 1];
+      head.place = placeOf(head.queue, ++head.n);
+    }
+    yield [this.#covered, Number.POSITIVE_INFINITY];
+  }
+
+  *#byIndex(topic: string, key: string): Generator<Range> {
+    const { fs, root, marks } = this.#store;
+    const sizes = { ...defaultSettings(root), ...indexSizesOf(this.#store) };
+    // The slots of the newest file are written only when it is full or the broker stops.
+    const files = listIndexFiles(fs, root).slice(0, marks.isClean ? undefined : -1);
+    let done = 0;
+    for (const file of files) {
+      const { beginPhyOffset, endPhyOffset, unitCount } = file.header;
+      const places = keyCandidates(fs, file, sizes, topic, key);
+      if (places === undefined || unitCount === 0 || beginPhyOffset < done) continue;
+      yield [done, beginPhyOffset + MIN_RECORD_BYTES];
+      // A record's keys may lie in two files, so the first and the last record of each are always read.
+      for (const place of places) if (place < endPhyOffset && place > beginPhyOffset) yield [place, place + 1];
+      done = endPhyOffset;
+    }
+    yield [done, Number.POSITIVE_INFINITY];
+  }
+}

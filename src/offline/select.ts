@@ -1,0 +1,169 @@
+// Finds messages in a store, in the order of the log.
+
+import { errorText } from '../common/index.ts';
+import { innerMessages, isInnerBatch, PropertyName, type StoredMessage, SysFlag, toMessage } from '../message/index.ts';
+import { type Fault, furtherPlaces, isLightQueue, LogCursor } from '../store/index.ts';
+import { type Range, SearchPlan } from './search-plan.ts';
+import type { Progress, StoreDirectory } from './store-directory.ts';
+
+const FIRST_TAIL_BYTES = 64 * 1024;
+const MOST_TAIL_BYTES = 16 * 1024 * 1024;
+
+/** A message must meet all conditions that are given. */
+export interface Selection {
+  topic?: string;
+  queue?: number;
+  /** Queue offsets [offset, endOffset). */
+  offset?: number;
+  endOffset?: number;
+  /** Store times [since, until). */
+  since?: number;
+  until?: number;
+  tag?: string;
+  key?: string;
+  /** The id that the producer made, or the one with the broker's address and the physical offset. */
+  id?: string;
+  /** Without a value, the property only has to exist. */
+  property?: ReadonlyArray<{ name: string; value: string | undefined }>;
+  body?: (body: Buffer) => boolean;
+  /** Use neither queues nor index. */
+  scan?: boolean;
+}
+
+export interface FinderOptions {
+  onFault: (fault: Fault) => void;
+  /** Without it, messages stay as they are stored: compressed, and a batch as one. */
+  decompress?: ((body: Uint8Array, sysFlag: number) => Uint8Array) | undefined;
+  progress?: Progress | undefined;
+}
+
+export class MessageFinder {
+  /** Behind the last record that was read. */
+  position = 0;
+  readonly #store: StoreDirectory;
+  readonly #wanted: Selection;
+  readonly #options: FinderOptions;
+  readonly #plan: SearchPlan;
+  /** Bytes that every wanted record has. Most others are refused by them without being decoded. */
+  readonly #needle: Buffer | undefined;
+
+  constructor(store: StoreDirectory, wanted: Selection, options: FinderOptions) {
+    this.#store = store;
+    this.#wanted = wanted;
+    this.#options = options;
+    this.#plan = new SearchPlan(store, wanted);
+    const [property] = wanted.property ?? [];
+    const needle = wanted.key ?? wanted.id ?? property?.value ?? property?.name ?? wanted.tag ?? wanted.topic;
+    this.#needle = needle === undefined ? undefined : Buffer.from(needle);
+  }
+
+  *all(from = 0): Generator<StoredMessage> {
+    const { id = '' } = this.#wanted;
+    const byPlace = /^([0-9A-F]{32}|[0-9A-F]{56})$/.test(id) ? (this.at(Number(`0x${id.slice(-16)}`)) ?? []) : [];
+    const [start, end] = this.#bounds();
+    if (byPlace[0]?.offsetMessageId === id) yield* byPlace.filter(({ physicalOffset }) => physicalOffset >= from);
+    else yield* this.#within([Math.max(from, start), end]);
+  }
+
+  /** The wanted messages of the record at a physical offset; undefined if no sound record begins there. */
+  at(offset: number): StoredMessage[] | undefined {
+    const cursor = new LogCursor(this.#store.log);
+    return Number.isSafeInteger(offset) && cursor.at(offset) ? this.#wantedOf(cursor) : undefined;
+  }
+
+  /** Goes back from the log's end in growing steps. */
+  last(count: number): StoredMessage[] {
+    const [start, limit] = this.#bounds();
+    const { end } = this.#store.logEnd();
+    let found = this.#wanted.id === undefined ? [] : [...this.all()];
+    let to = this.#wanted.id === undefined ? Math.min(limit, end) : start;
+    for (let step = 1; to > start && found.length < count; step = Math.min(2 * step, MOST_TAIL_BYTES / FIRST_TAIL_BYTES)) {
+      const near = to - step * FIRST_TAIL_BYTES;
+      const from = this.#plan.startOfLast(count * step, to) ?? new LogCursor(this.#store.log).seek((record) => record.physicalOffset >= near);
+      let part: StoredMessage[] = [];
+      for (const message of this.#within([Math.max(start, from), to])) if (part.push(message) > 2 * count) part = part.slice(-count);
+      found = part.concat(found);
+      to = from;
+    }
+    this.position = end;
+    return found.slice(Math.max(0, found.length - count));
+  }
+
+  #bounds(): Range {
+    const { since, until, scan } = this.#wanted;
+    const store = this.#store;
+    return [since === undefined || scan ? store.log.start : store.offsetAt(since), until === undefined || scan ? Number.POSITIVE_INFINITY : store.offsetAt(until)];
+  }
+
+  *#within(whole: Range): Generator<StoredMessage> {
+    const { log, marks } = this.#store;
+    const { onFault, progress } = this.#options;
+    const cursor = new LogCursor(log, whole[0]);
+    cursor.onRead = (position) => progress?.(position - log.start, log.limit - log.start);
+    cursor.onDamage = ({ start, reason, isTail }) => {
+      // A running broker may be in the middle of its last record.
+      if (!isTail || marks.isClean || start < marks.knownEnd) onFault(log.faultAt(start, reason));
+    };
+    this.position = whole[0];
+    for (const [from, to] of this.#plan.ranges(whole)) {
+      const isWrong = to === from + 1 && (from < this.position || !cursor.at(from));
+      const end = isWrong ? whole[1] : to;
+      cursor.position = isWrong ? this.position : Math.max(from, this.position);
+      while (this.#nextCandidate(cursor, end)) yield* this.#wantedOf(cursor);
+      if (isWrong) return;
+    }
+  }
+
+  #nextCandidate(cursor: LogCursor, end: number): boolean {
+    const { record } = cursor;
+    const { body } = this.#wanted;
+    while (cursor.position < end && cursor.next() && record.physicalOffset < end) {
+      this.position = cursor.position;
+      if (record.sysFlag & SysFlag.INNER_BATCH) return true;
+      const { bytes } = cursor;
+      if (this.#needle && !bytes.subarray(record.topicStart, record.propertiesEnd).includes(this.#needle)) continue;
+      if (!body || record.sysFlag & SysFlag.COMPRESSED || body(bytes.subarray(record.bodyStart, record.bodyEnd))) return true;
+    }
+    return false;
+  }
+
+  #wantedOf({ bytes, record }: LogCursor): StoredMessage[] {
+    const stored = toMessage(bytes, record);
+    return this.#unpack(stored).filter((message) => isInPlace(message, this.#wanted) && hasContent(message, this.#wanted));
+  }
+
+  #unpack(stored: StoredMessage): StoredMessage[] {
+    const { decompress, onFault } = this.#options;
+    if (decompress === undefined || (stored.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) === 0) return [stored];
+    try {
+      const body = decompress(stored.body, stored.sysFlag);
+      const sysFlag = stored.sysFlag & ~(SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK);
+      return isInnerBatch(stored) ? innerMessages(stored, body) : [{ ...stored, body, sysFlag }];
+    } catch (error) {
+      onFault(this.#store.log.faultAt(stored.physicalOffset, errorText(error)));
+      return [stored];
+    }
+  }
+}
+
+function isInPlace(message: StoredMessage, { topic, queue, offset = 0, endOffset, since, until }: Selection): boolean {
+  const place =
+    topic === undefined || topic === message.topic
+      ? { queueId: message.queueId, ordinal: message.queueOffset }
+      : isLightQueue(topic) && furtherPlaces(message.properties, 0)?.places.find(({ name }) => name === topic);
+  if (!place || place.queueId !== (queue ?? place.queueId)) return false;
+  return isWithin(place.ordinal, offset, endOffset) && isWithin(message.storeTimestamp, since, until);
+}
+
+function isWithin(value: number, from = Number.NEGATIVE_INFINITY, to = Number.POSITIVE_INFINITY): boolean {
+  return value >= from && value < to;
+}
+
+function hasContent(message: StoredMessage, { tag, key, id, property = [], body }: Selection): boolean {
+  const { properties } = message;
+  if (tag !== undefined && properties.get(PropertyName.TAGS) !== tag) return false;
+  if (key !== undefined && !properties.get(PropertyName.KEYS)?.split(' ').includes(key)) return false;
+  if (id !== undefined && id !== message.messageId && id !== message.offsetMessageId) return false;
+  if (!property.every(({ name, value }) => (value === undefined ? properties.has(name) : properties.get(name) === value))) return false;
+  return body?.(Buffer.from(message.body)) ?? true;
+}
