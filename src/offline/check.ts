@@ -26,7 +26,8 @@ export async function checkStore(
   const notes = [...report.notes, ...store.foreignFiles().map((path) => `${path} does not belong there`)];
   if (!store.looksLikeStore) notes.push(`${store.root} has no files of a store`);
   const journal = unfinishedJournal(store);
-  if (journal !== undefined) notes.push(`a tool was interrupted (${journal}); gantry store undo takes its changes back`);
+  if (journal !== undefined)
+    notes.push(`a tool was interrupted (${journal}); gantry store undo takes its changes back`);
   if (report.indexLag > 0) notes.push(`the keys of ${report.indexLag} messages are not in the index`);
   if (report.lag === 0 && !hasRocksDbQueues(store.fs, store.root)) {
     for (const { group, topic, queueId, offset } of limitedOffsets(store).beyond)

@@ -85,16 +85,14 @@ export function rebuiltOffsets(store: StoreDirectory, wishes: OffsetWishes, prog
   }
   const { readers, popped } = tracesInLog(store, progress);
   const from = store.offsetAt(wishes.since ?? 0);
-  const guessed = [...readers, ...(wishes.readers ?? [])]
-    .map(splitReader)
-    .flatMap(({ topic, group }) =>
-      [...(queues.get(topic)?.values() ?? [])].map((queue) => ({
-        topic,
-        group,
-        queueId: queue.queueId,
-        offset: queue.minOffset(from),
-      })),
-    );
+  const guessed = [...readers, ...(wishes.readers ?? [])].map(splitReader).flatMap(({ topic, group }) =>
+    [...(queues.get(topic)?.values() ?? [])].map((queue) => ({
+      topic,
+      group,
+      queueId: queue.queueId,
+      offset: queue.minOffset(from),
+    })),
+  );
   const possible = popped.filter(
     ({ topic, queueId, offset }) => offset <= (queues.get(topic)?.get(queueId)?.maxOffset ?? -1),
   );

@@ -7,7 +7,14 @@ import { LogCursor } from '../store/index.ts';
 import type { FinderOptions } from './select.ts';
 import { isInternalTopic, type StoreDirectory } from './store-directory.ts';
 
-const CONTENT = ['flag', 'sysFlag', 'bornTimestamp', 'bornHost', 'reconsumeTimes', 'preparedTransactionOffset'] as const;
+const CONTENT = [
+  'flag',
+  'sysFlag',
+  'bornTimestamp',
+  'bornHost',
+  'reconsumeTimes',
+  'preparedTransactionOffset',
+] as const;
 const PLACE = ['physicalOffset', 'storeTimestamp', 'storeHost'] as const;
 
 export interface Difference {
@@ -66,7 +73,8 @@ class Side {
     while (this.topic === undefined && this.cursor.next()) {
       const { topic, record } = this.cursor;
       const lives = isCounted(record.sysFlag) && record.physicalOffset >= this.#store.marks.deleted.endOf(topic);
-      if (topic === (wanted ?? topic) && (strict || (lives && (topic === wanted || !isInternalTopic(topic))))) this.topic = topic;
+      if (topic === (wanted ?? topic) && (strict || (lives && (topic === wanted || !isInternalTopic(topic)))))
+        this.topic = topic;
     }
   }
 }
@@ -139,7 +147,8 @@ function differingFields(one: LogCursor, other: LogCursor, strict: boolean): str
   const fields: string[] = [...CONTENT, ...(strict ? PLACE : [])].filter((name) => a[name] !== b[name]);
   if (Buffer.compare(a.body, b.body) !== 0) fields.push('body');
   for (const name of new Set([...a.properties.keys(), ...b.properties.keys()])) {
-    if (name !== CRC_PROPERTY_NAME && a.properties.get(name) !== b.properties.get(name)) fields.push(`property ${name}`);
+    if (name !== CRC_PROPERTY_NAME && a.properties.get(name) !== b.properties.get(name))
+      fields.push(`property ${name}`);
   }
   return fields;
 }

@@ -32,7 +32,8 @@ export function copyRange(fs: FileSystem, from: Place | undefined, to: Place, le
     for (let done = 0; done < length; done += BLOCK_BYTES) {
       const block = Buffer.alloc(Math.min(BLOCK_BYTES, length - done));
       if (from !== undefined) readAt(fs, from.path, from.byte + done, block);
-      if (!block.equals(readAt(fs, to.path, to.byte + done, Buffer.alloc(block.length)))) file.writeSync(block, 0, block.length, to.byte + done);
+      if (!block.equals(readAt(fs, to.path, to.byte + done, Buffer.alloc(block.length))))
+        file.writeSync(block, 0, block.length, to.byte + done);
     }
   });
 }
@@ -43,7 +44,8 @@ export function moveDurably(fs: FileSystem, from: string, to: string): void {
   try {
     fs.rename(from, to);
   } catch (error) {
-    const isOtherDisk = error instanceof GantryError && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EXDEV';
+    const isOtherDisk =
+      error instanceof GantryError && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EXDEV';
     const stat = fs.stat(from);
     if (!isOtherDisk || stat?.isDirectory !== false) throw error;
     fs.remove(`${to}.part`);

@@ -2,7 +2,19 @@
 
 import { GantryError, viewOf } from '../common/index.ts';
 import {
-  BLANK_BYTES, CRC_PROPERTY_NAME, isCounted, MAX_PROPERTIES_BYTES, PropertyName, propertiesBytes, propertiesText, RecordSource, recordBytes, recordVersion, SysFlag, sysFlagWithHosts, writeRecord,
+  BLANK_BYTES,
+  CRC_PROPERTY_NAME,
+  isCounted,
+  MAX_PROPERTIES_BYTES,
+  PropertyName,
+  propertiesBytes,
+  propertiesText,
+  RecordSource,
+  recordBytes,
+  recordVersion,
+  SysFlag,
+  sysFlagWithHosts,
+  writeRecord,
 } from '../message/index.ts';
 import { fillerBytes, furtherPlaces, isLightQueue, mayNameLightQueues } from '../store/index.ts';
 import { checkStore } from './check.ts';
@@ -25,17 +37,30 @@ export interface Imported {
 }
 
 /** Checks all messages before it writes one. @throws GantryError MESSAGE, STORE_DAMAGED, IO, DISK_FULL. */
-export async function importMessages(store: StoreDirectory, source: MessageSource, write: boolean, progress: Progress = () => {}): Promise<Imported> {
+export async function importMessages(
+  store: StoreDirectory,
+  source: MessageSource,
+  write: boolean,
+  progress: Progress = () => {},
+): Promise<Imported> {
   const { fs, root, log } = store;
   const settings = { ...settingsOf(store), mappedFileSizeCommitLog: log.fileBytes };
   const parts: Part[] = settings.messageIndexEnable ? ['queues', 'index'] : ['queues'];
-  if (store.isReplicated) throw new GantryError('CONFIG_UNSUPPORTED', `other brokers have the log of ${root}; send the messages to the master instead`);
+  if (store.isReplicated)
+    throw new GantryError(
+      'CONFIG_UNSUPPORTED',
+      `other brokers have the log of ${root}; send the messages to the master instead`,
+    );
   checkCanBuild(store, parts);
   const trial = new Encoder(store, settings);
   source.each((message) => trial.encode(message, () => 0));
   const result = { messages: trial.messages, queues: [...trial.queues.values()] };
   const { faults, lag, end } = await checkStore(store, { progress, thorough: true });
-  if (faults.length > 0 || lag > 0) throw new GantryError('STORE_DAMAGED', `${root} is damaged, or its queues lag; run gantry store repair --dry-run first`);
+  if (faults.length > 0 || lag > 0)
+    throw new GantryError(
+      'STORE_DAMAGED',
+      `${root} is damaged, or its queues lag; run gantry store repair --dry-run first`,
+    );
   if (!write || result.messages === 0) return result;
 
   const journal = await journaled(store, 'import', async (changes) => {
@@ -95,7 +120,20 @@ class Encoder {
     // Searches by time need store times that never fall, neither here nor when a broker goes on.
     this.#time = Math.max(this.#time, Math.min(this.#now, message.storeTimestamp));
     const bytes = Buffer.allocUnsafe(size);
-    writeRecord(bytes, viewOf(bytes), 0, source, sysFlagWithHosts(source), version, size, block, hasCrc, queueOffset, placeFor(size), this.#time);
+    writeRecord(
+      bytes,
+      viewOf(bytes),
+      0,
+      source,
+      sysFlagWithHosts(source),
+      version,
+      size,
+      block,
+      hasCrc,
+      queueOffset,
+      placeFor(size),
+      this.#time,
+    );
     this.messages += offsetsTaken(message);
     return bytes;
   }
@@ -169,7 +207,9 @@ class LogWriter {
   flush(): void {
     const { log, writableFs } = this.#store;
     const bytes = Buffer.concat(this.#waiting);
-    changeFile(writableFs, log.pathOf(this.#written), (file) => file.writeSync(bytes, 0, bytes.length, this.#written % log.fileBytes));
+    changeFile(writableFs, log.pathOf(this.#written), (file) =>
+      file.writeSync(bytes, 0, bytes.length, this.#written % log.fileBytes),
+    );
     this.#waiting = [];
     this.#written = this.#end;
   }

@@ -1,14 +1,14 @@
 // Tools for a store directory that is not open: read, check, repair, rebuild, copy and compare.
 
 export { checkStore } from './check.ts';
-export { type Inspection, inspectStore } from './inspect.ts';
-export { defaultSettings, type StoreSettings } from './settings.ts';
-export { isInternalTopic, type Progress, StoreDirectory } from './store-directory.ts';
 export { type Difference, diffStores } from './diff.ts';
 export { type Imported, importMessages } from './import.ts';
+export { type Inspection, inspectStore } from './inspect.ts';
 export { journaled, undoLast } from './journal.ts';
 export { messageToJson } from './message-json.ts';
 export { exportedMessages, linesSource, type MessageSource, storeSource } from './message-sources.ts';
-export { buildInto, checkCanBuild, PARTS, type Part, pathsOf, rebuild, requireLogFiles } from './rebuild.ts';
+export { buildInto, checkCanBuild, PARTS, type Part, rebuild, requireLogFiles } from './rebuild.ts';
 export { applyRepair, moveDerivedAside, planRepair, type RepairPlan } from './repair.ts';
 export { MessageFinder, type Selection } from './select.ts';
+export { defaultSettings, type StoreSettings } from './settings.ts';
+export { isInternalTopic, type Progress, StoreDirectory } from './store-directory.ts';

@@ -70,7 +70,14 @@ export class Journal {
   keep(path: string, byte: number, length: number): void {
     const copy = this.#placeFor(path);
     copyRange(this.#fs, { path, byte }, { path: copy, byte: 0 }, length);
-    this.#note({ op: 'keep', path: this.#relative(path), size: this.#fs.stat(path)!.size, byte, length, copy: this.#relative(copy) });
+    this.#note({
+      op: 'keep',
+      path: this.#relative(path),
+      size: this.#fs.stat(path)!.size,
+      byte,
+      length,
+      copy: this.#relative(copy),
+    });
   }
 
   /** Call this before the unused end of a file is written. */
@@ -95,7 +102,11 @@ export class Journal {
 }
 
 /** Runs `change`, and undoes its steps if it fails. Nobody else may have the store open. Returns the journal's folder. */
-export async function journaled(store: StoreDirectory, command: string, change: (journal: Journal) => unknown): Promise<string> {
+export async function journaled(
+  store: StoreDirectory,
+  command: string,
+  change: (journal: Journal) => unknown,
+): Promise<string> {
   const fs = store.writableFs;
   const folder = `${store.root}/gantry/journal/${lastNumber(store) + 1}`;
   makeDirectoryDurably(fs, `${folder}/old`);
@@ -108,7 +119,10 @@ export async function journaled(store: StoreDirectory, command: string, change: 
     try {
       rollBack(store, folder);
     } catch (second) {
-      throw new GantryError('IO', `${errorText(error)}. Undoing failed too (${errorText(second)}); run gantry store undo`);
+      throw new GantryError(
+        'IO',
+        `${errorText(error)}. Undoing failed too (${errorText(second)}); run gantry store undo`,
+      );
     }
     throw error;
   }
@@ -134,11 +148,21 @@ export function undoLast(store: StoreDirectory, write: boolean): Undo {
       ? last.state !== stateOf(store)
       : begin !== undefined && (store.logEnd().time ?? 0) > Math.max(begin.time, begin.newest);
   if (isUsed) {
-    throw new GantryError('STORE_DAMAGED', `the store was used after the ${begin?.command}, and undoing that could lose messages; the old files are in ${journal}/old`);
+    throw new GantryError(
+      'STORE_DAMAGED',
+      `the store was used after the ${begin?.command}, and undoing that could lose messages; the old files are in ${journal}/old`,
+    );
   }
-  const paths = entries.flatMap((entry) => (entry.op === 'move' ? [entry.path, entry.to] : 'path' in entry ? [entry.path] : []));
+  const paths = entries.flatMap((entry) =>
+    entry.op === 'move' ? [entry.path, entry.to] : 'path' in entry ? [entry.path] : [],
+  );
   if (write) rollBack(store, journal);
-  return { journal, command: begin?.command, time: begin?.time, paths: [...new Set(paths)].filter((path) => !path.startsWith('gantry/journal/')) };
+  return {
+    journal,
+    command: begin?.command,
+    time: begin?.time,
+    paths: [...new Set(paths)].filter((path) => !path.startsWith('gantry/journal/')),
+  };
 }
 
 /** The folder of the newest journal, if its tool was interrupted. */
@@ -149,7 +173,8 @@ export function unfinishedJournal(store: StoreDirectory): string | undefined {
 }
 
 function rollBack({ writableFs: fs, root, log }: StoreDirectory, folder: string): void {
-  const resolve = (path: string): string => (path.startsWith(`${LOG}/`) ? log.folder + path.slice(LOG.length) : `${root}/${path}`);
+  const resolve = (path: string): string =>
+    path.startsWith(`${LOG}/`) ? log.folder + path.slice(LOG.length) : `${root}/${path}`;
   const entries = readEntries(fs, folder);
   for (const entry of entries.reverse()) {
     if ('path' in entry) undoStep(fs, entry, resolve);
@@ -172,7 +197,8 @@ function undoStep(fs: FileSystem, entry: Extract<Entry, { path: string }>, resol
     fs.remove(path);
     fs.syncDirectory(dirname(path));
   } else {
-    if (entry.op === 'keep') copyRange(fs, { path: resolve(entry.copy), byte: 0 }, { path, byte: entry.byte }, entry.length);
+    if (entry.op === 'keep')
+      copyRange(fs, { path: resolve(entry.copy), byte: 0 }, { path, byte: entry.byte }, entry.length);
     changeFile(fs, path, (file) => {
       if (entry.op === 'append') file.truncateSync(entry.byte);
       file.truncateSync(entry.size);
@@ -181,7 +207,13 @@ function undoStep(fs: FileSystem, entry: Extract<Entry, { path: string }>, resol
 }
 
 function lastNumber({ fs, root }: StoreDirectory): number {
-  return Math.max(0, ...fs.list(`${root}/gantry/journal`).filter((name) => /^[1-9]\d{0,8}$/.test(name)).map(Number));
+  return Math.max(
+    0,
+    ...fs
+      .list(`${root}/gantry/journal`)
+      .filter((name) => /^[1-9]\d{0,8}$/.test(name))
+      .map(Number),
+  );
 }
 
 function addEntry(fs: FileSystem, folder: string, entry: Entry): void {
@@ -192,14 +224,19 @@ function addEntry(fs: FileSystem, folder: string, entry: Entry): void {
 /** `at` is the entry's first byte. A torn last line is left out: its step was not made. */
 function readEntries(fs: FileSystem, folder: string): Array<Entry & { at: number }> {
   const path = `${folder}/journal.jsonl`;
-  const lines = Buffer.from(readWhole(fs, path) ?? []).toString().split('\n').slice(0, -1);
+  const lines = Buffer.from(readWhole(fs, path) ?? [])
+    .toString()
+    .split('\n')
+    .slice(0, -1);
   if (lines.at(-1)?.includes('\0')) lines.pop();
   // Undoing removes the folder, and the old files in it would be lost.
-  if (lines.length === 0 && fs.list(`${folder}/old`).length > 0) throw new GantryError('STORE_DAMAGED', `${path} is missing or empty`);
+  if (lines.length === 0 && fs.list(`${folder}/old`).length > 0)
+    throw new GantryError('STORE_DAMAGED', `${path} is missing or empty`);
   let end = 0;
   return lines.map((line, i) => {
     const entry = parseEntry(line);
-    if (entry === undefined) throw new GantryError('STORE_DAMAGED', `${path}: line ${i + 1} is damaged; nothing was undone`);
+    if (entry === undefined)
+      throw new GantryError('STORE_DAMAGED', `${path}: line ${i + 1} is damaged; nothing was undone`);
     const at = end;
     end += Buffer.byteLength(line) + 1;
     return { ...entry, at };
@@ -224,8 +261,16 @@ function crcOf(entry: Entry): number {
 /** A hash that changes when a broker uses the store. */
 function stateOf(store: StoreDirectory): string {
   const { fs, root, log, marks } = store;
-  const hash = createHash('sha256').update(JSON.stringify([log.start, store.logEnd(), marks.isClean, marks.checkpoint.values]));
-  for (const name of ['gantry/durable', ...fs.list(`${root}/config`).sort().map((file) => `config/${file}`)]) {
+  const hash = createHash('sha256').update(
+    JSON.stringify([log.start, store.logEnd(), marks.isClean, marks.checkpoint.values]),
+  );
+  for (const name of [
+    'gantry/durable',
+    ...fs
+      .list(`${root}/config`)
+      .sort()
+      .map((file) => `config/${file}`),
+  ]) {
     if (fs.stat(`${root}/${name}`)?.isDirectory === false) hash.update(readWhole(fs, `${root}/${name}`)!);
   }
   return hash.digest('hex');

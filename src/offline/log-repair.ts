@@ -16,12 +16,18 @@ export interface Step {
 }
 
 /** Why the log can't be repaired; undefined if it can, or is sound. */
-export function logObstacle(store: StoreDirectory, { faults, damage }: StoreReport, skipDamaged: boolean): string | undefined {
+export function logObstacle(
+  store: StoreDirectory,
+  { faults, damage }: StoreReport,
+  skipDamaged: boolean,
+): string | undefined {
   const { log } = store;
   const unreadable = faults.find(({ of, reason }) => of === 'log' && reason.startsWith('it cannot be read'));
   if (unreadable !== undefined) return `make ${unreadable.file} readable first`;
-  if (log.files.length === 0 && faults.some(({ of }) => of !== 'config')) return `${log.folder} has no log files: mount its disk, or name it with --storePathCommitLog`;
-  if (log.headBytes > 0 && faults.some(({ of }) => of === 'log')) return 'this is a DLedger log: copy it from another member';
+  if (log.files.length === 0 && faults.some(({ of }) => of !== 'config'))
+    return `${log.folder} has no log files: mount its disk, or name it with --storePathCommitLog`;
+  if (log.headBytes > 0 && faults.some(({ of }) => of === 'log'))
+    return 'this is a DLedger log: copy it from another member';
   if (damage.every(({ isTail }) => isTail)) return undefined;
   if (store.isReplicated) return 'other brokers have the same log: copy the damaged file from one of them';
   if (skipDamaged) return undefined;
@@ -41,7 +47,10 @@ export function logSteps(store: StoreDirectory, { damage, end }: StoreReport): S
     journal.keep(log.pathOf(end), end % log.fileBytes, length);
     copyRange(fs, undefined, { path: log.pathOf(end), byte: end % log.fileBytes }, length);
   };
-  return [...steps, { text: `cut ${countOf(length, 'byte')} off the log at offset ${end}; no sound record lies behind`, run: cut }];
+  return [
+    ...steps,
+    { text: `cut ${countOf(length, 'byte')} off the log at offset ${end}; no sound record lies behind`, run: cut },
+  ];
 }
 
 export function setAsideStep(path: string): Step {
@@ -52,9 +61,13 @@ export function setAsideStep(path: string): Step {
 function fileSteps(store: StoreDirectory, end: number): Step[] {
   const { log, writableFs: fs } = store;
   const { fileBytes } = log;
-  const folders = store.unreadable.filter(({ of, reason }) => of === 'log' && reason === IS_FOLDER).map(({ file }) => file);
+  const folders = store.unreadable
+    .filter(({ of, reason }) => of === 'log' && reason === IS_FOLDER)
+    .map(({ file }) => file);
   const foreign = store.foreignFiles().filter((path) => log.foreign.includes(path));
-  const behind = log.files.filter((file) => file.base > end && (file.isUsed || log.faults.length > 0)).map(({ path }) => path);
+  const behind = log.files
+    .filter((file) => file.base > end && (file.isUsed || log.faults.length > 0))
+    .map(({ path }) => path);
   const steps = [...folders, ...foreign, ...behind].map(setAsideStep);
   const files = new Map(log.files.filter(({ base }) => base <= end).map((file) => [file.base, file]));
   const renamed = [...files.values()].filter(({ path, base }) => path !== log.pathOf(base));
@@ -62,7 +75,8 @@ function fileSteps(store: StoreDirectory, end: number): Step[] {
   for (let base = log.start; base < end || files.has(base); base += fileBytes) {
     const path = log.pathOf(base);
     const size = files.get(base)?.size;
-    if (size === undefined) steps.push({ text: `create the missing file ${path}`, run: (journal) => journal.create(path, fileBytes) });
+    if (size === undefined)
+      steps.push({ text: `create the missing file ${path}`, run: (journal) => journal.create(path, fileBytes) });
     else if (size !== fileBytes) {
       const resize = (journal: Journal): void => {
         journal.keep(path, fileBytes, Math.max(0, size - fileBytes));
@@ -88,7 +102,9 @@ function renameStep(log: LogFiles, files: LogFiles['files']): Step {
 function replaceStep({ log, queues, writableFs: fs }: StoreDirectory, damage: readonly Damage[]): Step {
   const { records, runs, bytesOf } = planReplacements(log, queues, damage);
   const lost = records.filter(({ topic, sysFlag }) => topic !== undefined && isCounted(sysFlag));
-  const names = lost.slice(0, NAMED_MESSAGES).map((one) => `; ${one.topic} queue ${one.queueId} offset ${one.queueOffset}`);
+  const names = lost
+    .slice(0, NAMED_MESSAGES)
+    .map((one) => `; ${one.topic} queue ${one.queueId} offset ${one.queueOffset}`);
   const more = lost.length > NAMED_MESSAGES ? '; and more' : '';
   return {
     text: `put marked records in ${countOf(damage.length, 'damaged place')}, giving up ${countOf(lost.length, 'message')}${names.join('')}${more}`,

@@ -7,7 +7,10 @@ import { canBeFolder } from '../store/index.ts';
 import { isObject } from './config-files.ts';
 
 /** What is kept when a message is copied into another store. */
-export type CopiedMessage = Omit<StoredMessage, 'physicalOffset' | 'storeSize' | 'bodyCrc' | 'offsetMessageId' | 'messageId'>;
+export type CopiedMessage = Omit<
+  StoredMessage,
+  'physicalOffset' | 'storeSize' | 'bodyCrc' | 'offsetMessageId' | 'messageId'
+>;
 
 const INT = 2 ** 31;
 const LONG = 2 ** 63;
@@ -70,7 +73,8 @@ export function messageFromJson(line: string, now: number): CopiedMessage {
 
 /** The bytes of `ip:port` or `[ip]:port`. */
 export function hostBytes(text: string): Uint8Array {
-  const [, ip, port] = /^\[?([^\]]{1,45})\]?:(\d{1,5})$/.exec(text) ?? refuse('a host must be an IP address with a port');
+  const [, ip, port] =
+    /^\[?([^\]]{1,45})\]?:(\d{1,5})$/.exec(text) ?? refuse('a host must be an IP address with a port');
   return hostField(ip!, Number(port));
 }
 
@@ -100,7 +104,8 @@ function propertiesOf(json: JsonValue): Map<string, string> {
   if (!isObject(json)) refuse('"properties" must be an object');
   const properties = new Map(Object.keys(json).map((name) => [name, textOf(json, name)]));
   for (const [name, value] of properties) {
-    if (name.includes('\x01') || `${name}${value}`.includes('\x02')) refuse('a property has the separator U+0001 or U+0002');
+    if (name.includes('\x01') || `${name}${value}`.includes('\x02'))
+      refuse('a property has the separator U+0001 or U+0002');
   }
   return properties;
 }

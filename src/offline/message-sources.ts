@@ -22,7 +22,11 @@ export interface MessageSource {
  * The messages that consumers can get. A broker's internal topics are left out unless one is asked for: without their
  * progress, another broker would deliver all delayed messages again.
  */
-export function* exportedMessages(store: StoreDirectory, wanted: Selection, options: FinderOptions): Generator<StoredMessage> {
+export function* exportedMessages(
+  store: StoreDirectory,
+  wanted: Selection,
+  options: FinderOptions,
+): Generator<StoredMessage> {
   for (const message of new MessageFinder(store, { ...wanted, scan: true }, options).all()) {
     const { topic, sysFlag, physicalOffset } = message;
     if (!isCounted(sysFlag) || physicalOffset < store.marks.deleted.endOf(topic)) continue;

@@ -17,7 +17,7 @@ export interface RebuildOptions extends OffsetWishes {
 }
 
 /** The files and folders of a part, below the store. */
-export function pathsOf(store: StoreDirectory, part: Part): string[] {
+function pathsOf(store: StoreDirectory, part: Part): string[] {
   if (part === 'queues') return ['consumequeue', 'batchconsumequeue', 'consumequeue_ext'];
   if (part === 'index') return ['index'];
   if (part === 'offsets') return [offsetsPath(store).slice(store.root.length + 1)];
@@ -28,13 +28,17 @@ export function pathsOf(store: StoreDirectory, part: Part): string[] {
 /** @throws GantryError CONFIG_VALUE, CONFIG_UNSUPPORTED if it is not clear what the new files must look like. */
 export function checkCanBuild(store: StoreDirectory, parts: readonly Part[]): void {
   if (hasRocksDbQueues(store.fs, store.root) && (parts.includes('queues') || parts.includes('offsets'))) {
-    throw new GantryError('CONFIG_UNSUPPORTED', `the queues of ${store.root} lie in a RocksDB, which this tool cannot change`);
+    throw new GantryError(
+      'CONFIG_UNSUPPORTED',
+      `the queues of ${store.root} lie in a RocksDB, which this tool cannot change`,
+    );
   }
   if (parts.includes('index')) requireSettings(store, ['maxHashSlotNum', 'maxIndexNum']);
   if (parts.includes('timer')) requireSettings(store, ['mappedFileSizeTimerLog']);
   if (!parts.includes('queues')) return;
   requireSettings(store, ['mappedFileSizeConsumeQueue']);
-  if ([...store.topics.keys()].some((topic) => store.isBatchTopic(topic))) requireSettings(store, ['mapperFileSizeBatchConsumeQueue']);
+  if ([...store.topics.keys()].some((topic) => store.isBatchTopic(topic)))
+    requireSettings(store, ['mapperFileSizeBatchConsumeQueue']);
   if (settingsOf(store).enableConsumeQueueExt) requireSettings(store, ['mappedFileSizeConsumeQueueExt']);
 }
 
@@ -42,7 +46,8 @@ export function checkCanBuild(store: StoreDirectory, parts: readonly Part[]): vo
 export function requireLogFiles(store: StoreDirectory): void {
   const { log } = store;
   const [fault] = [...store.unreadable.filter(({ of }) => of === 'log'), ...log.faults];
-  if (fault !== undefined) throw new GantryError('STORE_DAMAGED', `${fault.file}: ${fault.reason}; run gantry store repair --dry-run first`);
+  if (fault !== undefined)
+    throw new GantryError('STORE_DAMAGED', `${fault.file}: ${fault.reason}; run gantry store repair --dry-run first`);
   if (log.files.length === 0) throw new GantryError('STORE_DAMAGED', `${log.folder} has no log files`);
 }
 
@@ -62,13 +67,24 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
       notes.push(`the topic ${topic} has neither queues nor an entry in topics.json: it counts as deleted`);
       return false;
     };
-    const built = await buildDerived(input, { queues, index, hasTopic, isBatchTopic: (topic) => store.isBatchTopic(topic) });
+    const built = await buildDerived(input, {
+      queues,
+      index,
+      hasTopic,
+      isBatchTopic: (topic) => store.isBatchTopic(topic),
+    });
     notes.push(`the log has ${countOf(built.records, 'record')}`, ...built.notes);
   }
-  if (parts.includes('timer')) notes.push(`the timer holds ${countOf(await buildTimer(input, config, store.marks.timer), 'message')}`);
+  if (parts.includes('timer'))
+    notes.push(`the timer holds ${countOf(await buildTimer(input, config, store.marks.timer), 'message')}`);
   if (parts.includes('offsets')) {
     makeDirectoryDurably(fs, `${target}/config`);
-    writeWhole(fs, `${target}/${pathsOf(store, 'offsets')[0]}`, offsetsText(store, rebuiltOffsets(store, options, progress)), true);
+    writeWhole(
+      fs,
+      `${target}/${pathsOf(store, 'offsets')[0]}`,
+      offsetsText(store, rebuiltOffsets(store, options, progress)),
+      true,
+    );
   }
   // A read that failed on the way has looked like the log's end.
   requireLogFiles(store);
@@ -89,5 +105,6 @@ export async function rebuild(store: StoreDirectory, journal: Journal, options: 
 
 /** After the log has changed, Gantry's own notes about it are wrong. Without them a start checks the files. */
 export function dropOwnMarks({ root }: StoreDirectory, journal: Journal): void {
-  for (const name of ['durable', 'queue-bounds.json', 'skip.json', 'skip.json.bak']) journal.setAside(`${root}/gantry/${name}`);
+  for (const name of ['durable', 'queue-bounds.json', 'skip.json', 'skip.json.bak'])
+    journal.setAside(`${root}/gantry/${name}`);
 }

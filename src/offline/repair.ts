@@ -3,7 +3,14 @@
 
 import { viewOf, writeI64 } from '../common/index.ts';
 import { readWhole } from '../io/index.ts';
-import { type Fault, hasRocksDbQueues, IS_FOLDER, isLightQueue, repairStore, type StoreReport } from '../store/index.ts';
+import {
+  type Fault,
+  hasRocksDbQueues,
+  IS_FOLDER,
+  isLightQueue,
+  repairStore,
+  type StoreReport,
+} from '../store/index.ts';
 import { readConfigFile, readConfigFiles, topicsWith } from './config-files.ts';
 import { limitedOffsets, offsetsPath, offsetsText } from './consumer-offsets.ts';
 import { type Journal, journaled } from './journal.ts';
@@ -34,19 +41,26 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
   if (obstacle !== undefined) return { ...plan, advice: [...plan.advice, obstacle] };
   plan.steps.push(...logSteps(store, report));
 
-  const hasLoss = report.damage.length > 0 || store.marks.knownEnd > end || store.queues.some((queue) => queue.physicalEnd > end);
+  const hasLoss =
+    report.damage.length > 0 || store.marks.knownEnd > end || store.queues.some((queue) => queue.physicalEnd > end);
   const parts = partsToBuild(store, report, hasLoss);
   if (parts.length > 0) {
     checkCanBuild(store, parts);
     const settings = { ...settingsOf(store), mappedFileSizeCommitLog: store.log.fileBytes };
-    const run = (journal: Journal): unknown => rebuild(store.reread(settings), journal, { parts, progress: options.progress });
+    const run = (journal: Journal): unknown =>
+      rebuild(store.reread(settings), journal, { parts, progress: options.progress });
     plan.steps.push({ text: `build again from the log: ${parts.join(', ')}`, run });
   }
-  if (hasLoss || faults.some(({ file }) => file === store.marks.checkpoint.path)) plan.steps.push(marksStep(store, end));
-  if (!hasRocksDbQueues(store.fs, store.root) && (hasLoss || limitedOffsets(store).beyond.length > 0)) plan.steps.push(offsetsStep(store));
+  if (hasLoss || faults.some(({ file }) => file === store.marks.checkpoint.path))
+    plan.steps.push(marksStep(store, end));
+  if (!hasRocksDbQueues(store.fs, store.root) && (hasLoss || limitedOffsets(store).beyond.length > 0))
+    plan.steps.push(offsetsStep(store));
   const ofCompaction = faults.filter(({ file }) => file.startsWith(`${store.root}/compaction/compaction`));
   if (ofCompaction.length > 0) {
-    plan.steps.push({ text: 'move damaged queue files of compaction logs aside', run: (journal) => moveDerivedAside(store, journal, ofCompaction) });
+    plan.steps.push({
+      text: 'move damaged queue files of compaction logs aside',
+      run: (journal) => moveDerivedAside(store, journal, ofCompaction),
+    });
     plan.advice.push('start Gantry on this store once: it mends compaction logs, which a Java broker does not');
   }
   return plan;
@@ -60,7 +74,11 @@ export function applyRepair(store: StoreDirectory, { steps }: RepairPlan): Promi
 }
 
 /** Moves damaged derived files to `gantry/derived-damaged`. Gantry's next start builds them again. */
-export function moveDerivedAside(store: StoreDirectory, journal: Journal, faults: readonly Fault[]): ReturnType<typeof repairStore> {
+export function moveDerivedAside(
+  store: StoreDirectory,
+  journal: Journal,
+  faults: readonly Fault[],
+): ReturnType<typeof repairStore> {
   return repairStore(store.writableFs, store.root, { faults }, (from, to) => journal.move(from, to));
 }
 
@@ -78,14 +96,20 @@ function planConfig(store: StoreDirectory, { steps, advice }: RepairPlan): void 
   const { fs, root } = store;
   for (const { path, json, fault, isRenewed } of readConfigFiles(fs, root)) {
     if (fault === undefined) continue;
-    const replace = (text: string, content: Uint8Array | string): unknown => steps.push({ text, run: (journal) => journal.replace(path, content) });
-    if (store.unreadable.some(({ file, reason }) => file === path && reason !== IS_FOLDER)) advice.push(`make ${path} readable`);
+    const replace = (text: string, content: Uint8Array | string): unknown =>
+      steps.push({ text, run: (journal) => journal.replace(path, content) });
+    if (store.unreadable.some(({ file, reason }) => file === path && reason !== IS_FOLDER))
+      advice.push(`make ${path} readable`);
     else if (json !== undefined) replace(`restore ${path} from its .bak`, readWhole(fs, `${path}.bak`)!);
     else if (isRenewed) steps.push(setAsideStep(path), setAsideStep(`${path}.bak`));
     else if (path === `${root}/config/topics.json` && store.queues.length > 0) {
       const queues = store.queues.filter(({ topic }) => !isLightQueue(topic) && !isInternalTopic(topic));
-      replace(`write ${path} from the queues; permissions, attributes and unused queues are not restored`, topicsWith(fs, path, queues));
-    } else if (path === offsetsPath(store)) advice.push(`restore ${path} from a copy, or run gantry store rebuild --offsets`);
+      replace(
+        `write ${path} from the queues; permissions, attributes and unused queues are not restored`,
+        topicsWith(fs, path, queues),
+      );
+    } else if (path === offsetsPath(store))
+      advice.push(`restore ${path} from a copy, or run gantry store rebuild --offsets`);
     else advice.push(`restore ${path} from a copy, or remove it and its .bak to begin with an empty table`);
   }
 }
@@ -100,11 +124,16 @@ function marksStep(store: StoreDirectory, end: number): Step {
       const { time = 0 } = store.reread().logEnd();
       const page = new Uint8Array(4096);
       // Three times, then three offsets.
-      for (const [i, value] of marks.checkpoint.values.entries()) writeI64(viewOf(page), 8 * i, Math.max(0, Math.min(value, i < 3 ? time : end)));
+      for (const [i, value] of marks.checkpoint.values.entries())
+        writeI64(viewOf(page), 8 * i, Math.max(0, Math.min(value, i < 3 ? time : end)));
       journal.replace(marks.checkpoint.path, page);
       const deleted = readConfigFile(fs, `${root}/gantry/deleted-topics.json`);
-      const ends = Object.entries(deleted.json?.['ends'] ?? {}).map(([topic, at]) => [topic, Math.min(end, Number(at))]);
-      if (ends.length > 0) journal.replace(deleted.path, JSON.stringify({ version: 1, ends: Object.fromEntries(ends) }));
+      const ends = Object.entries(deleted.json?.['ends'] ?? {}).map(([topic, at]) => [
+        topic,
+        Math.min(end, Number(at)),
+      ]);
+      if (ends.length > 0)
+        journal.replace(deleted.path, JSON.stringify({ version: 1, ends: Object.fromEntries(ends) }));
     },
   };
 }

@@ -25,14 +25,16 @@ export class SearchPlan {
     const queues = all.filter(({ queueId }) => queueId === (queue ?? queueId));
     this.#queues = queues.every((one) => this.#looksSound(one)) ? queues : [];
     const shortest = this.#queues.reduce((least, one) => Math.min(least, one.physicalEnd), Number.POSITIVE_INFINITY);
-    this.#covered = this.#queues.length === 0 ? 0 : Math.max(shortest, store.offsetAt(store.marks.checkpoint.logicsMsgTimestamp));
+    this.#covered =
+      this.#queues.length === 0 ? 0 : Math.max(shortest, store.offsetAt(store.marks.checkpoint.logicsMsgTimestamp));
   }
 
   /** In log order. */
   *ranges([from, to]: Range): Generator<Range> {
     const { topic, key, id, scan } = this.#wanted;
     const indexed = key ?? id;
-    const hasIndex = topic !== undefined && indexed !== undefined && !scan && !isLightQueue(topic) && !this.#queues[0]?.isBatch;
+    const hasIndex =
+      topic !== undefined && indexed !== undefined && !scan && !isLightQueue(topic) && !this.#queues[0]?.isBatch;
     for (const range of hasIndex ? this.#byIndex(topic, indexed) : this.#byQueues(from)) {
       if (range[0] >= to) return;
       if (range[1] > from) yield [Math.max(from, range[0]), Math.min(to, range[1])];
@@ -50,17 +52,23 @@ export class SearchPlan {
 
   #looksSound({ bytes, last, first, topic, queueId }: QueueFiles): boolean {
     const { log } = this.#store;
-    if (bytes.odd.length > 0 || bytes.foreign.length > 0 || last === undefined || (first > 0 && log.start === 0)) return false;
+    if (bytes.odd.length > 0 || bytes.foreign.length > 0 || last === undefined || (first > 0 && log.start === 0))
+      return false;
     const cursor = new LogCursor(log);
     if (last.physicalOffset < log.start) return true;
-    return cursor.at(last.physicalOffset) && (isLightQueue(topic) || (cursor.topic === topic && cursor.record.queueId === queueId));
+    return (
+      cursor.at(last.physicalOffset) &&
+      (isLightQueue(topic) || (cursor.topic === topic && cursor.record.queueId === queueId))
+    );
   }
 
   *#byQueues(from: number): Generator<Range> {
     const { offset = 0, endOffset = Number.POSITIVE_INFINITY } = this.#wanted;
     // A unit that can't be read yields a place out of order, and the reader then turns to the log.
     const placeOf = (queue: QueueFiles, n: number): number =>
-      n >= queue.end || (queue.unit(n)?.queueOffset ?? 0) >= endOffset ? Number.POSITIVE_INFINITY : Math.max(from, queue.unit(n)?.physicalOffset ?? 0);
+      n >= queue.end || (queue.unit(n)?.queueOffset ?? 0) >= endOffset
+        ? Number.POSITIVE_INFINITY
+        : Math.max(from, queue.unit(n)?.physicalOffset ?? 0);
     const heads = this.#queues.map((queue) => {
       const n = queue.find((unit) => unit.physicalOffset >= from && unit.queueOffset + unit.count > offset);
       return { queue, n, place: placeOf(queue, n) };

@@ -77,11 +77,18 @@ export class MessageFinder {
     const { end } = this.#store.logEnd();
     let found = this.#wanted.id === undefined ? [] : [...this.all()];
     let to = this.#wanted.id === undefined ? Math.min(limit, end) : start;
-    for (let step = 1; to > start && found.length < count; step = Math.min(2 * step, MOST_TAIL_BYTES / FIRST_TAIL_BYTES)) {
+    for (
+      let step = 1;
+      to > start && found.length < count;
+      step = Math.min(2 * step, MOST_TAIL_BYTES / FIRST_TAIL_BYTES)
+    ) {
       const near = to - step * FIRST_TAIL_BYTES;
-      const from = this.#plan.startOfLast(count * step, to) ?? new LogCursor(this.#store.log).seek((record) => record.physicalOffset >= near);
+      const from =
+        this.#plan.startOfLast(count * step, to) ??
+        new LogCursor(this.#store.log).seek((record) => record.physicalOffset >= near);
       let part: StoredMessage[] = [];
-      for (const message of this.#within([Math.max(start, from), to])) if (part.push(message) > 2 * count) part = part.slice(-count);
+      for (const message of this.#within([Math.max(start, from), to]))
+        if (part.push(message) > 2 * count) part = part.slice(-count);
       found = part.concat(found);
       to = from;
     }
@@ -92,7 +99,10 @@ export class MessageFinder {
   #bounds(): Range {
     const { since, until, scan } = this.#wanted;
     const store = this.#store;
-    return [since === undefined || scan ? store.log.start : store.offsetAt(since), until === undefined || scan ? Number.POSITIVE_INFINITY : store.offsetAt(until)];
+    return [
+      since === undefined || scan ? store.log.start : store.offsetAt(since),
+      until === undefined || scan ? Number.POSITIVE_INFINITY : store.offsetAt(until),
+    ];
   }
 
   *#within(whole: Range): Generator<StoredMessage> {
@@ -122,19 +132,23 @@ export class MessageFinder {
       if (record.sysFlag & SysFlag.INNER_BATCH) return true;
       const { bytes } = cursor;
       if (this.#needle && !bytes.subarray(record.topicStart, record.propertiesEnd).includes(this.#needle)) continue;
-      if (!body || record.sysFlag & SysFlag.COMPRESSED || body(bytes.subarray(record.bodyStart, record.bodyEnd))) return true;
+      if (!body || record.sysFlag & SysFlag.COMPRESSED || body(bytes.subarray(record.bodyStart, record.bodyEnd)))
+        return true;
     }
     return false;
   }
 
   #wantedOf({ bytes, record }: LogCursor): StoredMessage[] {
     const stored = toMessage(bytes, record);
-    return this.#unpack(stored).filter((message) => isInPlace(message, this.#wanted) && hasContent(message, this.#wanted));
+    return this.#unpack(stored).filter(
+      (message) => isInPlace(message, this.#wanted) && hasContent(message, this.#wanted),
+    );
   }
 
   #unpack(stored: StoredMessage): StoredMessage[] {
     const { decompress, onFault } = this.#options;
-    if (decompress === undefined || (stored.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) === 0) return [stored];
+    if (decompress === undefined || (stored.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) === 0)
+      return [stored];
     try {
       const body = decompress(stored.body, stored.sysFlag);
       const sysFlag = stored.sysFlag & ~(SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK);
@@ -164,6 +178,9 @@ function hasContent(message: StoredMessage, { tag, key, id, property = [], body 
   if (tag !== undefined && properties.get(PropertyName.TAGS) !== tag) return false;
   if (key !== undefined && !properties.get(PropertyName.KEYS)?.split(' ').includes(key)) return false;
   if (id !== undefined && id !== message.messageId && id !== message.offsetMessageId) return false;
-  if (!property.every(({ name, value }) => (value === undefined ? properties.has(name) : properties.get(name) === value))) return false;
+  if (
+    !property.every(({ name, value }) => (value === undefined ? properties.has(name) : properties.get(name) === value))
+  )
+    return false;
   return body?.(Buffer.from(message.body)) ?? true;
 }

@@ -1,0 +1,69 @@
+// Options that several store commands have.
+
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { command } from '../frame.ts';
+
+const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+export const WRITE_HELP = 'make the changes; without it nothing is changed';
+
+export function storeCommand(parent: Command, name: string, description: string): Command {
+  return command(parent, name, description)
+    .argument('<directory>', 'the store')
+    .option('-c, --configFile <file>', "the broker's configuration (default: what the store's files tell)")
+    .option('--storePathCommitLog <directory>', 'where the log lies (default: commitlog in the store)')
+    .option('--json', 'print JSON');
+}
+
+export function withSettings(of: Command): Command {
+  return of
+    .option('--maxHashSlotNum <n>', 'slots of an index file')
+    .option('--maxIndexNum <n>', 'units of an index file')
+    .option('--messageDelayLevel <levels>', "the broker's delay levels (default: RocketMQ's)")
+    .option('--timerPrecisionMs <ms>', "the precision of the broker's timer (default: 1000)");
+}
+
+export function withSelection(of: Command): Command {
+  return of
+    .option('-t, --topic <topic>', 'only this topic')
+    .option('-q, --queue <id>', 'only this queue', zeroOrMore)
+    .option('-o, --offset <n>', 'from this queue offset on', zeroOrMore)
+    .option('--end-offset <n>', 'before this queue offset', zeroOrMore)
+    .option('--since <time>', 'stored then or later: 2026-01-31T08:15Z, 10m (ago), or milliseconds', pointInTime)
+    .option('--until <time>', 'stored before then', pointInTime)
+    .option('--tag <tag>', 'with this tag')
+    .option('-k, --key <key>', 'with this key')
+    .option('--id <id>', 'with this message id, of either kind')
+    .option('-p, --property <name[=value]>', 'with this property; may be repeated', addProperty);
+}
+
+export function withMessageOutput(of: Command): Command {
+  return withSelection(of)
+    .option('--scan', 'read the whole log, and trust neither queues nor index')
+    .addOption(new Option('--raw', 'print only the bodies, each followed by a line break').conflicts(['json', 'hex']))
+    .option('--hex', 'print each record field by field');
+}
+
+export function zeroOrMore(text: string): number {
+  if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
+    throw new InvalidArgumentError('It must be a whole number, 0 or more.');
+  return Number(text);
+}
+
+/** A time without a zone is UTC, like the times that are printed. */
+export function pointInTime(text: string): number {
+  const [, amount, unit] = /^(\d{1,9})([smhd])$/.exec(text) ?? [];
+  if (unit !== undefined) return Date.now() - Number(amount) * UNIT_MS[unit]!;
+  if (/^(0|\d{12,15})$/.test(text)) return Number(text);
+  const [, day = '', time = '00:00', zone = 'Z'] =
+    /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+)(Z|[+-]\d\d:\d\d)?)?$/.exec(text) ?? [];
+  const ms = Date.parse(`${day}T${time}${zone}`);
+  if (!Number.isNaN(ms) && new Date(day).toJSON()?.startsWith(day)) return ms;
+  throw new InvalidArgumentError('It must look like 2026-01-31T08:15Z, 10m, 2h, 3d, or be milliseconds since 1970.');
+}
+
+function addProperty(text: string, earlier: readonly object[] = []): object[] {
+  const [name, ...value] = text.split('=');
+  if (name === '') throw new InvalidArgumentError('It must begin with the name of a property.');
+  return [...earlier, { name, value: value.length === 0 ? undefined : value.join('=') }];
+}

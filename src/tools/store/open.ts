@@ -1,0 +1,113 @@
+// What the store commands share: from the command line to a store, its lock, and progress.
+
+import { existsSync, readdirSync, realpathSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { bytesText } from '../../common/index.ts';
+import { nodeFileSystem } from '../../io/index.ts';
+import { defaultSettings, StoreDirectory, type StoreSettings, type Progress as Update } from '../../offline/index.ts';
+import { CommandFailure } from '../exit.ts';
+import { Progress } from '../output/index.ts';
+
+const NUMBERS = ['maxHashSlotNum', 'maxIndexNum', 'timerPrecisionMs'] as const;
+
+export interface StoreOptions extends Partial<Record<(typeof NUMBERS)[number], string>> {
+  configFile?: string;
+  storePathCommitLog?: string;
+  messageDelayLevel?: string;
+  json?: boolean;
+}
+
+/** @throws CommandFailure if the directory is no store. */
+export async function openStore(directory: string, options: StoreOptions): Promise<StoreDirectory> {
+  const store = await openDirectory(directory, options);
+  if (!store.looksLikeStore)
+    throw new CommandFailure(`${directory} is no store: it has no commitlog and no checkpoint`);
+  return store;
+}
+
+export async function openDirectory(directory: string, options: StoreOptions): Promise<StoreDirectory> {
+  const given = await givenSettings(directory, options);
+  const { mappedFileSizeCommitLog: stated, ...others } = given;
+  const store = new StoreDirectory(nodeFileSystem, directory, others);
+  if (stated === undefined) return store;
+  // With another broker's configuration, a repair would take every file for damaged.
+  const { files, fileBytes } = store.log;
+  if (files.length > 1 ? fileBytes !== stated : files.length === 1 && fileBytes >= 2 * stated) {
+    throw new CommandFailure(
+      `${options.configFile} is for log files of ${stated} bytes, and those of ${directory} have ${fileBytes}`,
+    );
+  }
+  return store.reread(given);
+}
+
+export async function givenSettings(directory: string, options: StoreOptions): Promise<Partial<StoreSettings>> {
+  const { configFile, storePathCommitLog, messageDelayLevel } = options;
+  const given = configFile === undefined ? {} : await settingsInFile(directory, configFile);
+  for (const name of NUMBERS) {
+    const text = options[name];
+    if (text === undefined) continue;
+    const least = name === 'maxIndexNum' ? 2 : 1;
+    if (!/^\d{1,9}$/.test(text) || Number(text) < least)
+      throw new CommandFailure(`--${name} ${text} is no number from ${least} to 999999999`);
+    given[name] = Number(text);
+  }
+  if (storePathCommitLog !== undefined) given.storePathCommitLog = resolve(storePathCommitLog);
+  if (messageDelayLevel !== undefined) given.messageDelayLevel = messageDelayLevel;
+  return given;
+}
+
+async function settingsInFile(directory: string, configFile: string): Promise<Partial<StoreSettings>> {
+  const { brokerSettings } = await import('../server-settings.ts');
+  const { storePathRootDir, storePathCommitLog, ...settings } = brokerSettings(
+    { configFile, logLevel: 'warn' },
+    {},
+  ).fill(defaultSettings(directory));
+  // The directory may be a copy, and the file's paths then lead to the original's log.
+  const isOriginal = realPath(storePathRootDir ?? '') === realPath(directory);
+  if (!isOriginal || !storePathCommitLog || realPath(storePathCommitLog) === realPath(`${directory}/commitlog`))
+    return settings;
+  return { ...settings, storePathCommitLog: resolve(storePathCommitLog) };
+}
+
+/** With `writes`, `work` has the store's lock, and gets the store as it is under the lock. */
+export async function withLock<T>(
+  store: StoreDirectory,
+  writes: boolean,
+  work: (store: StoreDirectory) => T,
+): Promise<Awaited<T>> {
+  if (!writes) return await work(store);
+  const { lockStore } = await import('../store-lock.ts');
+  const lock = lockStore(store.root);
+  try {
+    return await work(store.reread());
+  } finally {
+    lock.release(true);
+  }
+}
+
+export async function withProgress<T>(label: string, work: (progress: Update) => T): Promise<Awaited<T>> {
+  const bar = new Progress(label, bytesText);
+  try {
+    return await work((done, total) => bar.update(done, total));
+  } finally {
+    bar.end();
+  }
+}
+
+/** A command that only reads a store must not put its output there either. */
+export function requireOutside({ root, log }: StoreDirectory, path: string): void {
+  if ([root, log.folder].some((folder) => `${realPath(path)}/`.startsWith(`${realPath(folder)}/`))) {
+    throw new CommandFailure(`${path} lies inside the store; choose another place`);
+  }
+}
+
+export function requireEmpty(path: string): void {
+  if (existsSync(path) && readdirSync(path).length > 0)
+    throw new CommandFailure(`${path} is not empty; choose a new folder`);
+}
+
+/** Also for a path whose end does not exist yet. */
+function realPath(path: string): string {
+  const full = resolve(path);
+  return existsSync(full) ? realpathSync(full) : join(realPath(dirname(full)), basename(full));
+}
