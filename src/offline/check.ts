@@ -1,10 +1,17 @@
 // The whole check of a store: `verifyStore` compares log and derived files, and this adds the files around them.
 
-import { type Fault, hasRocksDbQueues, listIndexFiles, type StoreReport, verifyStore } from '../store/index.ts';
+import {
+  type Fault,
+  FileBytes,
+  hasRocksDbQueues,
+  listIndexFiles,
+  type StoreReport,
+  verifyStore,
+} from '../store/index.ts';
 import { readConfigFiles } from './config-files.ts';
 import { limitedOffsets, offsetsPath } from './consumer-offsets.ts';
 import { unfinishedJournal } from './journal.ts';
-import { settingsOf } from './settings.ts';
+import { knownSettings, settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 
 const CHECKPOINT_BYTES = 4096;
@@ -59,18 +66,19 @@ export function fileFaults(store: StoreDirectory, logEnd: number): Fault[] {
 
 function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
   const { fs, root, marks } = store;
-  const settings = settingsOf(store);
+  const settings = knownSettings(store);
   const faults: Fault[] = [];
   const fault = (path: string, reason: string): unknown => faults.push(store.fault(path, reason));
+  const checkSizes = ({ files, odd }: FileBytes, wanted: number | undefined): void => {
+    for (const { path, size } of files)
+      if (size !== (wanted ?? size)) fault(path, `it has ${size} bytes, not ${wanted}`);
+    for (const { file, reason } of odd) fault(file, reason);
+  };
+  const queueBytes = settings.mappedFileSizeConsumeQueue && Math.ceil(settings.mappedFileSizeConsumeQueue / 20) * 20;
+  for (const folder of store.extFolders) checkSizes(folder, settings.mappedFileSizeConsumeQueueExt);
+  checkSizes(new FileBytes(fs, `${root}/timerlog`, 1, 0), settings.mappedFileSizeTimerLog);
   for (const { bytes, isBatch, physicalEnd } of store.queues) {
-    const wanted = isBatch
-      ? settings.mapperFileSizeBatchConsumeQueue
-      : Math.ceil(settings.mappedFileSizeConsumeQueue / 20) * 20;
-    for (const { file, reason } of bytes.odd) fault(file, reason);
-    const isComparable =
-      store.queues.length > 1 && (!isBatch || store.given.mapperFileSizeBatchConsumeQueue !== undefined);
-    for (const { path, size } of bytes.files)
-      if (isComparable && size !== wanted) fault(path, `it has ${size} bytes, not ${wanted}`);
+    checkSizes(bytes, isBatch ? settings.mapperFileSizeBatchConsumeQueue : queueBytes);
     if (marks.isClean && physicalEnd > logEnd)
       fault(bytes.folder, `it reaches to ${physicalEnd}, and the log to ${logEnd}`);
   }

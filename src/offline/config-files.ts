@@ -37,7 +37,7 @@ const FILES: Readonly<Record<string, { table: string; isEntry: EntryCheck; renew
     renewed: true,
   },
   timermetrics: { table: 'timingCount', isEntry: hasNumbers('count'), renewed: true },
-  transactionMetrics: { table: 'transactionCounts', isEntry: hasNumbers('count'), renewed: true },
+  transactionMetrics: { table: 'transactionCount', isEntry: hasNumbers('count'), renewed: true },
 };
 
 export interface ConfigFile {

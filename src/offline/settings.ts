@@ -54,7 +54,7 @@ export function indexSizesOf({ fs, root, given }: StoreDirectory): Partial<Store
   return files.map((file) => (file.size === size ? guessIndexSizes(fs, file) : undefined)).find(Boolean) ?? {};
 }
 
-function knownSettings(store: StoreDirectory): Partial<StoreSettings> {
+export function knownSettings(store: StoreDirectory): Partial<StoreSettings> {
   const { fs, root, queues, log } = store;
   const sizeOf = (folders: readonly FileBytes[], multipleOf: number): number | undefined =>
     believable(
@@ -63,11 +63,7 @@ function knownSettings(store: StoreDirectory): Partial<StoreSettings> {
     );
   const ofKind = (isBatch: boolean): FileBytes[] =>
     queues.filter((queue) => queue.isBatch === isBatch).map(({ bytes }) => bytes);
-  const below = (folder: string): string[] =>
-    fs.stat(folder)?.isDirectory ? fs.list(folder).map((name) => `${folder}/${name}`) : [];
-  const ext = below(`${root}/consumequeue_ext`)
-    .flatMap(below)
-    .map((folder) => new FileBytes(fs, folder, 1, 0));
+  const ext = store.extFolders;
   const found = {
     mappedFileSizeCommitLog: log.files.length > 1 ? log.fileBytes : believable([log.fileBytes], 1024 ** 2),
     mappedFileSizeConsumeQueue: sizeOf(ofKind(false), 1000),

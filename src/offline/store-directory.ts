@@ -4,6 +4,7 @@ import { type Clock, GantryError, type JsonObject, systemClock } from '../common
 import type { FileSystem } from '../io/index.ts';
 import {
   type Fault,
+  FileBytes,
   faultOfPath,
   isLightQueue,
   LogCursor,
@@ -74,6 +75,16 @@ export class StoreDirectory {
   get queues(): readonly QueueFiles[] {
     this.#queues ??= [...listQueues(this.fs, this.root, { onForeign: (path) => this.#foreign.push(path) })];
     return this.#queues;
+  }
+
+  /** The folders with the extended units of queues. */
+  get extFolders(): FileBytes[] {
+    const { fs, root } = this;
+    const below = (folder: string): string[] =>
+      fs.stat(folder)?.isDirectory ? fs.list(folder).map((name) => `${folder}/${name}`) : [];
+    return below(`${root}/consumequeue_ext`)
+      .flatMap(below)
+      .map((folder) => new FileBytes(fs, folder, 1, 0));
   }
 
   /** The entries of `topics.json`; none if it can't be read. */

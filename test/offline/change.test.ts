@@ -148,7 +148,7 @@ test('two log files with swapped names get their own again, and topics come back
 });
 
 test('a repair that a power cut interrupts at any rename can be undone', async () => {
-  for (let skip = 0; ; skip++) {
+  for (let skip = 0; skip < 30; skip++) {
     const fs = new MemoryFileSystem();
     const store = features.open(fs);
     flipInLog(store, 90);
@@ -163,6 +163,7 @@ test('a repair that a power cut interrupts at any rename can be undone', async (
     assert.deepEqual(fingerprint(store), before, `rename ${skip}`);
     if (failure === '') return assert.ok(skip > 5);
   }
+  assert.fail('the repair never succeeded');
 });
 
 test('a damaged journal undoes nothing', async () => {

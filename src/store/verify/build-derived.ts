@@ -64,7 +64,7 @@ export async function buildDerived(
   const logger = new CollectingLogger();
   if (choice.queues) makeDirectoryDurably(input.fs, `${target}/consumequeue`);
   const kinds = openQueues(input, choice);
-  const index = choice.index ? openIndex(input) : undefined;
+  const index = choice.index ? openIndex(input, logger) : undefined;
   try {
     const dispatcher = new LogDispatcher({
       clock,
@@ -92,7 +92,7 @@ export async function buildDerived(
     kinds.syncLanes = SYNC_LANES;
     const flushed = new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
     await index?.close().finally(() => flushed);
-    const failure = (await flushed)?.message ?? index?.standstill ?? logger.texts('error')[0];
+    const failure = (await flushed)?.message ?? logger.texts('error')[0];
     if (failure !== undefined) throw new GantryError('IO', failure);
     return { records, notes: logger.texts('warn').slice(0, 20) };
   } finally {
@@ -117,14 +117,14 @@ function openQueues({ fs, clock, config, target }: BuildInput, choice: DerivedCh
   return openQueueKinds(plain, { ...config, storePathRootDir: target }, common, choice.isBatchTopic);
 }
 
-function openIndex({ fs, clock, config, target }: BuildInput): IndexService {
+function openIndex({ fs, clock, config, target }: BuildInput, logger: CollectingLogger): IndexService {
   const path = `${target}/index`;
   makeDirectoryDurably(fs, path);
   const layout = new IndexLayout(config.maxHashSlotNum, config.maxIndexNum);
   return IndexService.open({
     fs,
     clock,
-    logger: silentLogger,
+    logger,
     path,
     layout,
     lastExitClean: true,
