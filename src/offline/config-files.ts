@@ -112,9 +112,8 @@ export function topicsWith(
 ): string {
   const table = savedTable(fs, path, 'topicConfigTable');
   for (const { topic, queueId, isBatch } of queues) {
-    const attributes = isBatch ? { 'queue.type': 'BatchCQ' } : {};
     const plain = {
-      attributes,
+      attributes: {},
       order: false,
       perm: 6,
       topicFilterType: 'SINGLE_TAG',
@@ -123,6 +122,7 @@ export function topicsWith(
     };
     const entry: JsonObject = { ...(table.get(topic) ?? models?.get(topic) ?? plain) };
     if (queueId >= Number(entry['readQueueNums'] ?? 0)) entry['readQueueNums'] = entry['writeQueueNums'] = queueId + 1;
+    if (isBatch) entry['attributes'] = { ...(entry['attributes'] as JsonObject), 'queue.type': 'BatchCQ' };
     table.set(topic, entry);
   }
   return withTable(fs, path, 'topicConfigTable', table);

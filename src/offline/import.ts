@@ -142,8 +142,8 @@ class Encoder {
   #number(message: CopiedMessage, properties: Map<string, string>): number {
     const { topic, queueId, sysFlag } = message;
     const isBatch = (sysFlag & SysFlag.INNER_BATCH) !== 0;
-    if (isBatch !== (this.#store.isBatchTopic(topic) ?? isBatch)) {
-      throw new GantryError('MESSAGE', `the message does not fit the queue.type that ${topic} has in this store`);
+    if (isBatch && this.#store.isBatchTopic(topic) === false) {
+      throw new GantryError('MESSAGE', `it is a batch, and ${topic} has no batch queues in this store`);
     }
     const offset = this.#take({ topic, queueId, isBatch }, message.queueOffset, offsetsTaken(message));
     if (isBatch) properties.set(PropertyName.INNER_BASE, String(offset));
@@ -161,6 +161,7 @@ class Encoder {
     const from = this.#ends.get(key) ?? (this.#store.log.files.length === 0 ? original : 0);
     const queue = this.queues.get(key) ?? { ...of, from, to: from };
     this.queues.set(key, queue);
+    queue.isBatch ||= of.isBatch;
     queue.to += count;
     return queue.to - count;
   }

@@ -64,18 +64,21 @@ export class SearchPlan {
 
   *#byQueues(from: number): Generator<Range> {
     const { offset = 0, endOffset = Number.POSITIVE_INFINITY } = this.#wanted;
-    // A unit that can't be read yields a place out of order, and the reader then turns to the log.
-    const placeOf = (queue: QueueFiles, n: number): number =>
-      n >= queue.end || (queue.unit(n)?.queueOffset ?? 0) >= endOffset
-        ? Number.POSITIVE_INFINITY
-        : Math.max(from, queue.unit(n)?.physicalOffset ?? 0);
+    // -1 for a unit that is damaged.
+    const placeOf = (queue: QueueFiles, n: number): number => {
+      const { queueOffset = 0, physicalOffset = -1 } = queue.unit(n) ?? {};
+      if (n >= queue.end || queueOffset >= endOffset) return Number.POSITIVE_INFINITY;
+      return physicalOffset < (queue.unit(n + 1)?.physicalOffset ?? queue.physicalEnd) ? physicalOffset : -1;
+    };
     const heads = this.#queues.map((queue) => {
       const n = queue.find((unit) => unit.physicalOffset >= from && unit.queueOffset + unit.count > offset);
       return { queue, n, place: placeOf(queue, n) };
     });
-    while (heads.length > 0) {
+    for (let last = from; heads.length > 0; ) {
       const head = heads.reduce((a, b) => (b.place < a.place ? b : a));
+      if (head.place < last) return yield [last, Number.POSITIVE_INFINITY];
       if (head.place >= this.#covered) break;
+      last = head.place;
       yield [head.place, head.place + 1];
       head.place = placeOf(head.queue, ++head.n);
     }

@@ -89,6 +89,7 @@ for (const [field, at] of [
   ['body', 90],
   ['queue offset', 22],
   ['queue id', 15],
+  ['topic', 90 + victim.bodyLength],
 ] as const) {
   test(`a damaged ${field} refuses a rebuild, and is replaced only on request`, async () => {
     const store = plain.open();
@@ -164,6 +165,19 @@ test('a repair that a power cut interrupts at any rename can be undone', async (
     if (failure === '') return assert.ok(skip > 5);
   }
   assert.fail('the repair never succeeded');
+});
+
+test('new files that cannot be written or synced never take the place of the old ones', async () => {
+  for (const path of ['/new/index/', '/new/consumequeue/']) {
+    for (const operation of ['write', 'sync'] as const) {
+      const fs = new MemoryFileSystem();
+      const store = features.open(fs);
+      const before = fingerprint(store);
+      fs.fail({ operation, path, code: 'DISK_FULL', times: Number.POSITIVE_INFINITY });
+      await assert.rejects(rebuilt(store, 'queues', 'index'), { name: 'GantryError' });
+      assert.deepEqual(fingerprint(store), before);
+    }
+  }
 });
 
 test('a damaged journal undoes nothing', async () => {

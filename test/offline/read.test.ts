@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { SeededRandom } from '../../src/common/index.ts';
 import { describeRecord } from '../../src/message/index.ts';
 import { type Difference, diffStores, inspectStore, MessageFinder, type Selection } from '../../src/offline/index.ts';
-import { type GoldenMessage, overwrite } from '../compat/golden.ts';
+import { type GoldenMessage, overwrite, unpack } from '../compat/golden.ts';
 import { flipInLog, golden, messagesOf, ROOT } from './stores.ts';
 
 const plain = golden('497-plain-clean');
@@ -62,6 +62,22 @@ test("inspect has Java's ends of the log and of plain, light and batch queues", 
     messagesOf(open(), { topic: '%LMQ%a' }).length,
     queues.find(({ topic }) => topic === '%LMQ%a')!.maxOffset,
   );
+});
+
+test('the log of a store that was switched to DLedger is read from both folders', () => {
+  const { manifest, open } = golden('550-dledger');
+  const store = open();
+  store.writableFs.remove(store.log.pathOf(0));
+  unpack(
+    store.writableFs,
+    `${ROOT}/commitlog`,
+    new Map([['0'.repeat(20), plain.open().log.read(0, new Uint8Array(65_536))]]),
+  );
+  const expected = [
+    ...places(plain.manifest.messages).filter((at) => at < 65_536),
+    ...places(manifest.messages).filter((at) => at >= 65_536),
+  ];
+  assert.deepEqual(places([...new MessageFinder(store.reread(), {}, { onFault }).all()]), expected);
 });
 
 test('a damaged queue unit hides no message', () => {

@@ -22,7 +22,7 @@ import { startCrcThread } from './crc-thread.ts';
 import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
 import { findMisfiled, MOST_SUSPECTS } from './misfiled.ts';
-import { listQueues } from './queue-files.ts';
+import { listQueues, type QueueFiles } from './queue-files.ts';
 import { ReadingDisk } from './reading-disk.ts';
 import { readMarks } from './saved-marks.ts';
 
@@ -76,7 +76,7 @@ export async function buildDerived(
       delayLevels: parseDelayLevels(config.messageDelayLevel),
       onArrival: () => {},
     });
-    const suspects = watchOrder(dispatcher, log);
+    const suspects = watchOrder(dispatcher, log, (topic) => [...listQueues(fs, root, { topic })]);
     const records = await dispatchAll(input, dispatcher, kinds);
     for (const [start, reason] of findMisfiled(log, listQueues(fs, root), suspects))
       refuseDamage(log, { start, reason });
@@ -94,6 +94,8 @@ export async function buildDerived(
     await index?.close().finally(() => flushed);
     const failure = (await flushed)?.message ?? logger.texts('error')[0];
     if (failure !== undefined) throw new GantryError('IO', failure);
+    if (index !== undefined && index.progress === undefined)
+      throw new GantryError('IO', `${target}/index could not be written`);
     return { records, notes: logger.texts('warn').slice(0, 20) };
   } finally {
     index?.release();
@@ -132,14 +134,19 @@ function openIndex({ fs, clock, config, target }: BuildInput, logger: Collecting
   });
 }
 
-/** Collects the records that don't follow the end of their queue. */
-function watchOrder(dispatcher: LogDispatcher, log: LogFiles): number[] {
+/** Collects the records that don't follow the end of their queue, and those that the old queue has there. */
+function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic: string) => QueueFiles[]): number[] {
   const suspects: number[] = [];
   dispatcher.onRecovered = (queue: AnyQueue, ordinal, start) => {
     const { maxOffset } = queue;
     if (ordinal === maxOffset || isLightQueue(queue.topic)) return;
     // After retention, every queue begins in the middle.
-    if ((maxOffset > 0 || log.start === 0) && suspects.length < MOST_SUSPECTS) suspects.push(start);
+    if ((maxOffset > 0 || log.start === 0) && suspects.length < MOST_SUSPECTS) {
+      const expected = oldQueues(queue.topic)
+        .find(({ queueId }) => queueId === queue.queueId)
+        ?.unit(maxOffset);
+      suspects.push(start, expected?.physicalOffset ?? start);
+    }
     if (maxOffset > 0 && Math.abs(ordinal - maxOffset) > MAX_GAP && ordinal > 0)
       refuseDamage(log, { start, reason: `its queue offset is ${ordinal}, and ${maxOffset} is expected` });
   };

@@ -30,6 +30,7 @@ export class DamagedRuns {
 
 const PARTS: ReadonlyArray<[RegExp, Fault['of']]> = [
   [/^(batch)?consumequeue/, 'queue'],
+  [/^commitlog/, 'log'],
   [/^index/, 'index'],
   [/^(timer|config\/timercheck)/, 'timer'],
   [/^compaction/, 'compaction'],

@@ -73,7 +73,7 @@ export class LogCursor {
   next(): boolean {
     const log = this.#log;
     for (;;) {
-      if (this.at(this.position + log.headBytes)) return true;
+      if (this.at(this.position + log.headBytesAt(this.position))) return true;
       if (log.headBytes > 0 && this.at(this.position)) return true;
       if (!this.#stepOver()) return false;
     }
@@ -162,7 +162,7 @@ export class LogCursor {
     const { position } = this;
     const head = this.#log.read(position, Buffer.alloc(BLANK_BYTES));
     const [first, second, rest] = [head.readInt32BE(0), head.readInt32BE(4), this.#restOfFile(position)];
-    const { headBytes } = this.#log;
+    const headBytes = this.#log.headBytesAt(position);
     if (headBytes === 0 ? first === rest && second === MAGIC_BLANK : first === -1 && second === rest) return FILLER;
     this.#have = 0;
     return this.#read(position + headBytes);

@@ -32,7 +32,7 @@ export class LogFiles {
   /** In log order. */
   readonly files: readonly LogFile[];
   readonly fileBytes: number;
-  /** Bytes before each record. */
+  /** Bytes before each record of `folder`. */
   readonly headBytes: number;
   /** Files in the folder that are no part of the log. */
   readonly foreign: string[] = [];
@@ -42,6 +42,9 @@ export class LogFiles {
   readonly rejected: Map<number, string> = new Map();
   /** The log is known to have reached this offset. Zeros before it are searched for later records, however many. */
   knownEnd = 0;
+  /** A store that was switched to DLedger has its log below this offset in `commitlog`. */
+  readonly folderStart: number;
+  readonly #olderFolder: string;
   readonly #fs: FileSystem;
   readonly #byBase = new Map<number, LogFile>();
 
@@ -50,10 +53,16 @@ export class LogFiles {
     const dledger = fs.list(root).find((name) => name.startsWith('dledger-'));
     this.folder = options.commitLog ?? `${root}/${dledger === undefined ? 'commitlog' : `${dledger}/data`}`;
     this.headBytes = /dledger-[^/]*\/data$/.test(this.folder) ? ENTRY_HEAD_BYTES : 0;
-    const found = fs
-      .list(this.folder)
-      .sort()
-      .map((name) => this.#identify(name));
+    const filesIn = (folder: string, headBytes: number): LogFile[] =>
+      fs
+        .list(folder)
+        .sort()
+        .map((name) => this.#identify(folder, name, headBytes));
+    const own = filesIn(this.folder, this.headBytes);
+    this.#olderFolder = `${root}/commitlog`;
+    this.folderStart = this.headBytes === 0 ? 0 : (own.find(({ base }) => base >= 0)?.base ?? Number.POSITIVE_INFINITY);
+    const older = this.folderStart === 0 ? [] : filesIn(this.#olderFolder, 0);
+    const found = [...older.filter(({ base }) => base < this.folderStart), ...own];
     this.fileBytes = options.mappedFileSizeCommitLog ?? fileBytesOf(found.filter(({ base }) => base >= 0));
     const isRenamed = (file: LogFile): number => Number(file.path !== this.pathOf(file.base));
     for (const file of found.sort((a, b) => isRenamed(a) - isRenamed(b))) {
@@ -79,13 +88,17 @@ export class LogFiles {
     return (this.files.findLast((file) => file.isUsed)?.base ?? this.start) + this.fileBytes;
   }
 
+  headBytesAt(offset: number): number {
+    return offset < this.folderStart ? 0 : this.headBytes;
+  }
+
   baseOf(offset: number): number {
     return offset - (offset % this.fileBytes);
   }
 
   /** The path that the file with this offset should have. */
   pathOf(offset: number): string {
-    return `${this.folder}/${segmentName(this.baseOf(offset))}`;
+    return `${offset < this.folderStart ? this.#olderFolder : this.folder}/${segmentName(this.baseOf(offset))}`;
   }
 
   faultAt(offset: number, reason: string): Fault {
@@ -99,19 +112,19 @@ export class LogFiles {
     return file === undefined ? target.fill(0) : readAt(this.#fs, file.path, offset - file.base, target);
   }
 
-  #identify(name: string): LogFile {
-    const path = `${this.folder}/${name}`;
+  #identify(folder: string, name: string, headBytes: number): LogFile {
+    const path = `${folder}/${name}`;
     const { size = 0, modifiedMs = 0, isDirectory = false } = this.#fs.stat(path) ?? {};
     const head = (at: number): DataView =>
-      viewOf(readAt(this.#fs, path, at + this.headBytes, new Uint8Array(PHYSICAL_OFFSET_AT + 8)));
+      viewOf(readAt(this.#fs, path, at + headBytes, new Uint8Array(PHYSICAL_OFFSET_AT + 8)));
     if (isDirectory) return { path, base: -1, size, modifiedMs, isUsed: false };
     const first = head(0);
     let base = SEGMENT_NAME.test(name) ? Number(name) : -1;
-    const named = peekI64(first, PHYSICAL_OFFSET_AT) - this.headBytes;
-    const next = first.getInt32(0) + this.headBytes;
+    const named = peekI64(first, PHYSICAL_OFFSET_AT) - headBytes;
+    const next = first.getInt32(0) + headBytes;
     if (named !== base && next > 0 && [MAGIC_V1, MAGIC_V2].includes(first.getInt32(4))) {
       // One record may be damaged. Two that agree overrule the name.
-      if (base < 0 || peekI64(head(next), PHYSICAL_OFFSET_AT) === named + next + this.headBytes) base = named;
+      if (base < 0 || peekI64(head(next), PHYSICAL_OFFSET_AT) === named + next + headBytes) base = named;
     }
     return { path, base: Number.isSafeInteger(base) ? base : -1, size, modifiedMs, isUsed: peekI64(first, 0) !== 0 };
   }

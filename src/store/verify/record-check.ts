@@ -111,7 +111,14 @@ export class RecordCheck {
     const { isClean, checkpoint } = this.#marks;
     const [index, timer, damaged] = [this.#index, this.#timer, this.#damaged];
     index.close();
-    timer.end({ folder: this.#log.folder, start: this.#logStart, end, newestMs: this.#newestMs, damaged, isClean });
+    timer.end({
+      folder: this.#log.folder,
+      start: Math.max(this.#logStart, this.#log.folderStart),
+      end,
+      newestMs: this.#newestMs,
+      damaged,
+      isClean,
+    });
     const topics = [...this.#topics.values()];
     const plain = topics.flatMap(({ queues }) => [...(queues?.values() ?? [])]);
     const batches = topics.flatMap((topic) => [...(topic.batches?.values() ?? [])]);

@@ -29,6 +29,11 @@ export async function openDirectory(directory: string, options: StoreOptions): P
   const given = await givenSettings(directory, options);
   const { mappedFileSizeCommitLog: stated, ...others } = given;
   const store = new StoreDirectory(nodeFileSystem, directory, others);
+  if (store.log.headBytes === 0 && store.fs.list(directory).some((name) => name.startsWith('dledger-'))) {
+    throw new CommandFailure(
+      `${directory} has a DLedger log; in place of storePathCommitLog, link the older log as ${directory}/commitlog`,
+    );
+  }
   if (stated === undefined) return store;
   // With another broker's configuration, a repair would take every file for damaged.
   const { files, fileBytes } = store.log;
