@@ -12,7 +12,7 @@ import { addProduce } from './commands/produce.ts';
 import { addProxy } from './commands/proxy.ts';
 import { addReplay } from './commands/replay.ts';
 import { addStart } from './commands/start.ts';
-import { addStore } from './commands/store.ts';
+import { addStore } from './commands/store/index.ts';
 import { addTransactions } from './commands/transactions.ts';
 import { CommandFailure, ExitCode, reportFailure } from './exit.ts';
 import { packageVersion } from './package-version.ts';

@@ -27,6 +27,7 @@ import { replication, replicationLong } from './replication.ts';
 import { restarts } from './restarts.ts';
 import { retention } from './retention.ts';
 import { roundTrip } from './round-trip.ts';
+import { storeDamage, storeTools } from './store-tools.ts';
 import { timers } from './timers.ts';
 import { topicKinds } from './topic-kinds.ts';
 import { transactions } from './transactions.ts';
@@ -65,6 +66,8 @@ export const suites: readonly Suite[] = [
   timers,
   pop,
   configFiles,
+  storeTools,
+  storeDamage,
   mixedCluster,
   dashboard,
   packed,
