@@ -2,7 +2,8 @@
 // writes each response by itself would wake the generator for each one; so after a chunk with few responses reading rests for a
 // moment, until more have come. A broker that answers in large writes is read at once.
 
-import { connect, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import { dial, splitAddress } from '../src/remoting/index.ts';
 
 /** Gets the frames of one connection. */
 export interface FrameHandler {
@@ -25,13 +26,10 @@ export class Connection {
 
   /** Chunks with less than `restBelow` frames are followed by a rest; 0 never rests. */
   constructor(addr: string, handler: FrameHandler, restBelow: number, connected: () => void) {
-    const colon = addr.lastIndexOf(':');
+    const tls = addr.startsWith('tls://') ? { clientOptions: () => ({ rejectUnauthorized: false }) } : undefined;
     this.#handler = handler;
     this.#restBelow = restBelow;
-    this.#socket = connect(
-      { host: addr.slice(0, colon), port: Number(addr.slice(colon + 1)), noDelay: true },
-      connected,
-    );
+    this.#socket = dial({ ...splitAddress(addr.replace('tls://', '')), noDelay: true }, tls, connected);
     this.#socket.on('data', (chunk) => this.#data(chunk));
     this.#socket.once('error', (error) => handler.closed(error));
     this.#socket.once('close', () => handler.closed(new Error('the broker closed the connection')));

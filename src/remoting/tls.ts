@@ -95,11 +95,15 @@ export class Tls implements TlsDialer {
   /** Does the handshake of a paused socket whose first bytes were put back. A failure closes the socket. */
   handshake(socket: Socket, ready: (socket: TLSSocket) => void, protocol?: string): void {
     const ends = endsOf(socket);
+    // A client that gives up during the handshake is closed at once.
+    const { allowHalfOpen } = socket;
+    socket.allowHalfOpen = false;
     const inTime = this.#deadline(socket);
     socket.once('close', () => this.#handshakes.delete(ends));
     this.#handshakes.set(ends, (secure) => {
       this.#handshakes.delete(ends);
       inTime();
+      secure.allowHalfOpen = allowHalfOpen;
       ready(secure);
     });
     this.#server(protocol).emit('connection', socket);

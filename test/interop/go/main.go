@@ -27,6 +27,8 @@ type options struct {
 	namesrv, topic, group, mode, tags, prefix, expression, sql, model, instance, local, check string
 	count, batch, delayLevel, failFirst, maxReconsume                                         int
 	keys, orderly                                                                             bool
+
+	credentials primitive.Credentials
 }
 
 var stdout sync.Mutex
@@ -61,6 +63,8 @@ func main() {
 	flags.StringVar(&o.check, "check", "commit", "what the answer to a check says")
 	flags.StringVar(&o.model, "model", "cluster", "cluster or broadcast")
 	flags.StringVar(&o.instance, "instance", "go", "instance name")
+	flags.StringVar(&o.credentials.AccessKey, "user", "", "signs requests")
+	flags.StringVar(&o.credentials.SecretKey, "password", "", "of that user")
 	flags.IntVar(&o.count, "count", 1, "messages")
 	flags.IntVar(&o.batch, "batch", 8, "messages of a batch")
 	flags.BoolVar(&o.keys, "keys", false, "add keys")
@@ -120,7 +124,7 @@ func sent(index int, r *primitive.SendResult) map[string]any {
 func produce(o options) error {
 	p, err := rocketmq.NewProducer(
 		producer.WithNameServer([]string{o.namesrv}), producer.WithGroupName(o.group), producer.WithInstanceName(o.instance),
-		producer.WithRetry(2), producer.WithSendMsgTimeout(15*time.Second),
+		producer.WithRetry(2), producer.WithCredentials(o.credentials), producer.WithSendMsgTimeout(15*time.Second),
 	)
 	if err != nil {
 		return err
@@ -257,6 +261,7 @@ func consume(o options) error {
 		consumer.WithNameServer([]string{o.namesrv}), consumer.WithGroupName(o.group), consumer.WithInstance(o.instance),
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithConsumerModel(model),
 		consumer.WithConsumerOrder(o.orderly), consumer.WithMaxReconsumeTimes(int32(o.maxReconsume)),
+		consumer.WithCredentials(o.credentials),
 	)
 	if err != nil {
 		return err

@@ -40,6 +40,8 @@ def sent(index, result):
 def produce(o):
     p = Producer(o.group, timeout=15_000)
     p.set_namesrv_addr(o.namesrv)
+    if o.user:
+        p.set_session_credentials(o.user, o.password, "ALIYUN")
     p.start()
     indexes = range(o.start, o.start + o.count)
     if o.mode == "sync":
@@ -98,6 +100,8 @@ def consume(o):
     c = PushConsumer(o.group, orderly=o.orderly)
     c.set_namesrv_addr(o.namesrv)
     c.set_instance_name(o.instance)
+    if o.user:
+        c.set_session_credentials(o.user, o.password, "ALIYUN")
     deliveries = collections.Counter()
     lock = threading.Lock()
 
@@ -145,6 +149,8 @@ def main():
     parser.add_argument("--fail-first", type=int, default=0, help="deliveries of each message to refuse")
     parser.add_argument("--keys", type=lambda value: value == "true", default=False)
     parser.add_argument("--orderly", type=lambda value: value == "true", default=False)
+    parser.add_argument("--user")
+    parser.add_argument("--password")
     o = parser.parse_args()
     try:
         COMMANDS[o.command](o)

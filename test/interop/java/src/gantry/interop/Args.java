@@ -2,6 +2,8 @@ package gantry.interop;
 
 import java.util.HashMap;
 import java.util.Map;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 
 /** The options of a sub-command: pairs of {@code --name value}. */
 final class Args {
@@ -32,6 +34,12 @@ final class Args {
     int number(String name, int other) {
         String value = values.get(name);
         return value == null ? other : Integer.parseInt(value);
+    }
+
+    /** Signs requests if a user was given; otherwise null. */
+    AclClientRPCHook signer() {
+        String user = values.get("user");
+        return user == null ? null : new AclClientRPCHook(new SessionCredentials(user, need("password")));
     }
 
     boolean flag(String name) {

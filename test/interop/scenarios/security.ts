@@ -1,0 +1,232 @@
+// Access control and TLS with RocketMQ's clients, its mqadmin, and its broker on the same files.
+
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Credentials, type ExtFields, selfSignedCertificate } from '../../../src/remoting/index.ts';
+import {
+  ACL_CONF,
+  ADMIN,
+  createShop,
+  createTopic,
+  grant,
+  type Name,
+  ok,
+  SHOP,
+  sendFields,
+  World,
+} from '../../security/world.ts';
+import type { Child } from '../child.ts';
+import type { Options } from '../clients.ts';
+import { received, sent } from '../rows.ts';
+import type { Env, Scenario, Suite } from '../runner.ts';
+import type { RunningBroker } from '../system.ts';
+import { until } from '../wait.ts';
+
+const WRONG: Credentials = { ...SHOP, secretKey: 'wrong' };
+const SIGNED = { user: SHOP.accessKey, password: SHOP.secretKey };
+
+function scenario(name: string, run: (env: Env, world: World) => Promise<void>): Scenario {
+  const world = new World();
+  return { name, run: (env) => run(env, world).finally(() => world.close()) };
+}
+
+/** One client sends and consumes as SHOP. Then the audit log must show it refused for two reasons. */
+function client(
+  name: string,
+  of: (env: Env) => { start(command: string, options: Options): Child },
+  refusal: RegExp,
+): Scenario {
+  return scenario(`${name}: served with the right password, refused with a wrong one`, async (env, world) => {
+    const isGrpc = name.includes('gRPC');
+    const broker = await env.startBroker('gantry', { conf: ACL_CONF, grpcPort: 0 });
+    await createShop(world.asker(broker.brokerAddr, ADMIN));
+    const options = {
+      ...SIGNED,
+      topic: 'orders',
+      ...(isGrpc ? { endpoints: broker.grpcAddr! } : { namesrv: broker.namesrvAddr }),
+    };
+    const produce = (more: Options) =>
+      of(env)
+        .start('produce', { ...options, ...more })
+        .finish();
+    assert.equal(sent(await produce({ count: 3 })).length, 3);
+    const consumer = of(env).start(isGrpc ? 'push' : 'consume', { ...options, group: 'shop' });
+    await consumer.until('3 messages', (rows) => received(rows).length >= 3).finally(() => consumer.kill());
+    assert.doesNotMatch(broker.tail(), /is Deny|is refused/);
+    await Promise.all(
+      [{ password: 'wrong' }, { topic: 'secret' }].map((more) => assert.rejects(produce(more), refusal)),
+    );
+    await until(
+      'both refusals are logged',
+      () => /check signature failed/.test(broker.tail()) && /Topic:secret for request = (?!17)/.test(broker.tail()),
+    );
+  });
+}
+
+const PULL = {
+  queueId: 0,
+  queueOffset: 0,
+  maxMsgNums: 1,
+  sysFlag: 4,
+  commitOffset: 0,
+  suspendTimeoutMillis: 0,
+  subVersion: 0,
+};
+const acl = (subject: string, entry: object) => ({
+  subject,
+  policies: [{ entries: [{ resource: 'Topic:a', actions: ['Pub'], decision: 'Allow', ...entry }] }],
+});
+const QUESTIONS: Array<[Credentials | undefined, Name, ExtFields?, (object | string)?]> = [
+  ...[undefined, WRONG, SHOP, { ...SHOP, accessKey: 'gone' }, { ...SHOP, accessKey: 'off' }].map(
+    (user): (typeof QUESTIONS)[number] => [user, 'SEND_MESSAGE_V2', sendFields('orders'), 'x'],
+  ),
+  ...['secret', 'orders-closed', 'far', '%RETRY%other'].map((topic): (typeof QUESTIONS)[number] => [
+    SHOP,
+    'SEND_MESSAGE_V2',
+    sendFields(topic),
+    'x',
+  ]),
+  [SHOP, 'PULL_MESSAGE', { ...PULL, topic: 'orders', consumerGroup: 'other' }],
+  [SHOP, 'PULL_MESSAGE', { ...PULL, topic: 'secret', consumerGroup: 'shop' }],
+  [SHOP, 'HEART_BEAT', {}, { consumerDataSet: [{ groupName: 'shop', subscriptionDataSet: [{ topic: 'secret' }] }] }],
+  [SHOP, 'DELETE_TOPIC_IN_BROKER', { topic: 'orders' }],
+  [SHOP, 'AUTH_LIST_USER'],
+  [ADMIN, 'AUTH_LIST_USER'],
+  [ADMIN, 'AUTH_LIST_ACL'],
+  [ADMIN, 'AUTH_LIST_ACL', { resourceFilter: 'Group' }],
+  [ADMIN, 'AUTH_GET_USER', { username: 'gone' }],
+  [ADMIN, 'AUTH_GET_ACL', { subject: 'User:gone' }],
+  [ADMIN, 'AUTH_CREATE_USER', { username: 'shop' }, { password: 'x' }],
+  [ADMIN, 'AUTH_CREATE_USER', { username: 'blank' }, {}],
+  [ADMIN, 'AUTH_UPDATE_USER', { username: 'gone' }, {}],
+  [ADMIN, 'AUTH_DELETE_ACL', { subject: 'User:off' }],
+  [ADMIN, 'AUTH_CREATE_ACL', { subject: 'User:gone' }, acl('User:gone', {})],
+  ...[{ resource: 'Queue:a' }, { sourceIps: ['1.2.3'] }, { actions: ['Any'] }, { decision: 'Maybe' }].map(
+    (entry): (typeof QUESTIONS)[number] => [
+      ADMIN,
+      'AUTH_CREATE_ACL',
+      { subject: 'User:shop' },
+      acl('User:shop', entry),
+    ],
+  ),
+];
+
+async function answersOf(world: World, { brokerAddr }: RunningBroker): Promise<string[]> {
+  const lines: string[] = [];
+  for (const [user, ...request] of QUESTIONS) {
+    const { body, code, remark } = await world.asker(brokerAddr, user)(...request);
+    lines.push(`${request[0]} ${code} ${code === 0 ? Buffer.from(body) : remark}`);
+  }
+  return lines;
+}
+
+async function sameFiles(env: Env, world: World): Promise<void> {
+  const options = {
+    conf: ACL_CONF,
+    storeDir: join(env.dir, 'store'),
+    namesrvAddr: (await env.startNamesrv('gantry')).addr,
+  };
+  let answers: string[] | undefined;
+  for (const [turn, kind] of (['java', 'gantry', 'java', 'gantry'] as const).entries()) {
+    const broker = await env.startBroker(kind, options);
+    const admin = world.asker(broker.brokerAddr, ADMIN);
+    if (answers !== undefined) assert.deepEqual(await answersOf(world, broker), answers, `${kind} in turn ${turn}`);
+    else {
+      await createShop(admin);
+      await grant(admin, 'Topic:orders-closed', 'All', { decision: 'Deny' });
+      await grant(admin, 'Topic:far', 'Pub', { sourceIps: ['192.0.2.0/24'] });
+      await ok(admin('AUTH_CREATE_USER', { username: 'off' }, { password: SHOP.secretKey, userStatus: 'disable' }));
+    }
+    await ok(admin('AUTH_CREATE_USER', { username: `用户${turn}` }, { password: 'Größe' }));
+    await ok(admin('AUTH_DELETE_USER', { username: `用户${turn - 1}` }));
+    await grant(admin, `Group:turn${turn}`, 'Sub,Get');
+    answers = await answersOf(world, broker);
+    await (turn === 2 ? broker.kill() : broker.stop());
+  }
+}
+
+async function mqadmin(env: Env): Promise<void> {
+  const one = await env.startBroker(env.sutKind, { conf: ACL_CONF });
+  const two = await env.startBroker(env.sutKind, {
+    conf: ACL_CONF,
+    namesrvAddr: one.namesrvAddr,
+    brokerName: 'second',
+  });
+  mkdirSync(join(env.dir, 'conf'));
+  writeFileSync(join(env.dir, 'conf/tools.yml'), `accessKey: ${ADMIN.accessKey}\nsecretKey: ${ADMIN.secretKey}\n`);
+  const java = env.java.start('mqadmin', {});
+  const steps: Array<[string, RegExp?]> = [
+    ['createUser -b ONE -u ann -p first -t Normal'],
+    ['updateUser -b ONE -u ann -p second'],
+    ['createAcl -b ONE -s User:ann -r Topic:a*,Group:g -a Pub -d Allow'],
+    ['updateAcl -b ONE -s User:ann -r Group:g -a Sub -i 127.0.0.0/8 -d Deny'],
+    ['copyUser -f ONE -t TWO'],
+    ['copyAcl -f ONE -t TWO'],
+    ['getUser -b TWO -u ann', /ann +second +Normal +enable/],
+    ['getAcl -b TWO -s User:ann', /Group:g +\[Sub\] +\[127.0.0.0\/8\] +Deny/],
+    ['deleteAcl -b TWO -s User:ann -r Group:g'],
+    ['listAcl -b TWO', /^(?!.*Group:g).*Topic:a\*/s],
+    [`deleteUser -c ${one.clusterName} -u ann`],
+    ['listUser -b TWO', /^(?!.*\bann\b).*admin/s],
+  ];
+  for (const [i, [line, expected = /success/]] of steps.entries()) {
+    const words = `${line.replace('ONE', one.brokerAddr).replace('TWO', two.brokerAddr)} -n ${one.namesrvAddr}`;
+    java.write(JSON.stringify({ words: words.split(' ') }));
+    assert.match(String((await java.until(line, (rows) => rows[i + 1]))['output']), expected);
+  }
+  await java.close();
+}
+
+async function mutualTls(env: Env, world: World): Promise<void> {
+  const pair = selfSignedCertificate(Date.now());
+  const [key, cert, file] = ['key.pem', 'cert.pem', 'tls.properties'].map((name) => join(env.dir, name)) as [
+    string,
+    string,
+    string,
+  ];
+  writeFileSync(key, pair.key);
+  writeFileSync(cert, pair.cert);
+  const lines = ['server', 'client'].flatMap((side) => [
+    `${side}.keyPath=${key}`,
+    `${side}.certPath=${cert}`,
+    `${side}.trustCertPath=${cert}`,
+  ]);
+  lines.push('test.mode.enable=false', 'server.need.client.auth=require', 'server.authClient=true');
+  writeFileSync(file, [...lines, 'client.authServer=false'].map((line) => `tls.${line}\n`).join(''));
+  const namesrv = (await env.startNamesrv('java')).addr;
+  const conf = { 'tls.config.file': file, 'tls.server.mode': 'enforcing' };
+  const broker = await env.startBroker('gantry', { conf, namesrvAddr: namesrv });
+  await createTopic(
+    world.asker(broker.brokerAddr, undefined, { ...pair, ca: pair.cert, servername: 'gantry' }),
+    'orders',
+  );
+  const options = { namesrv, topic: 'orders', count: 3 };
+  const jvm = ['-Dtls.enable=true', `-Dtls.config.file=${file}`];
+  assert.equal(sent(await env.java.run('produce', options, jvm)).length, 3);
+  assert.equal(received(await env.java.run('consume', { ...options, group: 'readers' }, jvm)).length, 3);
+  await Promise.all(
+    [[], ['-Dtls.enable=true']].map((flags) =>
+      assert.rejects(env.java.run('produce', { ...options, 'timeout-ms': 8000 }, flags)),
+    ),
+  );
+  assert.match(broker.tail(), /requires TLS/);
+  assert.match(broker.tail(), /handshake failed: .*CERTIFICATE/);
+}
+
+export const security: Suite = {
+  name: 'security',
+  needs: ['java', 'go', 'python', 'grpc-java', 'grpc-python'],
+  shared: 'none',
+  scenarios: [
+    client('Java', (env) => env.java, /CODE: 16/),
+    client('Go', (env) => env.go, /check signature failed|no permission/),
+    client('Python', (env) => env.python, /SendSyncFailed/),
+    ...(['java', 'python', 'node'] as const).map((language) =>
+      client(`${language} gRPC`, (env) => env.grpc(language), /40100|Unauthorized/),
+    ),
+    scenario('Java and Gantry take turns on the same users and ACLs, and give the same answers', sameFiles),
+    scenario('mqadmin manages users and ACLs', mqadmin),
+    scenario("mutual TLS from one tls.properties, with Java's client and name server", mutualTls),
+  ],
+};
