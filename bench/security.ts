@@ -14,7 +14,7 @@ import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { JavaSystem } from '../test/interop/java-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
-import { prepareJava } from '../test/interop/toolchain.ts';
+import { prepareJava, withJavaProxy } from '../test/interop/toolchain.ts';
 import { ACL_CONF, ADMIN, createShop, createTopic, SHOP, STATEFUL, sendFields, World } from '../test/security/world.ts';
 import { Connection } from './connection.ts';
 import { cpuMicros } from './process-figures.ts';
@@ -110,7 +110,11 @@ try {
   await add(gantry, 'Gantry, ACL', ACL_CONF);
   await add(gantry, 'Gantry, ACL stateful', { ...ACL_CONF, authenticationStrategy: STATEFUL });
   await add(gantry, 'Gantry, TLS');
-  if (!values['no-java']) await add(new JavaSystem(prepareJava(console.error), ports, base, []), 'Java, TLS');
+  if (!values['no-java']) {
+    // The proxy's jars bring the native TLS library that a release of RocketMQ has.
+    const tools = withJavaProxy(prepareJava(console.error), console.error);
+    await add(new JavaSystem({ ...tools, classPath: tools.proxyClassPath! }, ports, base, []), 'Java, TLS');
+  }
   for (let round = 1; round <= Number(values.rounds); round++) {
     console.error(`round ${round}`);
     for (const one of cases) one.rounds.push(await measure(one, Number(values.seconds)));

@@ -100,8 +100,8 @@ function deleteUser({ changed, isSuper, request, store }: Call): void {
 }
 
 /** RocketMQ shows passwords to everybody who may read the cluster, who could then act as a super user. */
-function shown(user: User, isSuper: boolean): object {
-  return isSuper ? user : { ...user, password: undefined };
+function shown({ password, username, userStatus, userType }: User, isSuper: boolean): object {
+  return { password: isSuper ? password : undefined, userStatus, userType, username };
 }
 
 function getUser({ isSuper, request, store }: Call): object | undefined {

@@ -32,17 +32,13 @@ export function authConfigOf(settings: Settings | undefined): AuthConfig {
     const off = { enabled: false, whitelist: new Set<string>() };
     return { authentication: off, authorization: off, statefulMs: 0, signatureAgeMs: 0, trustedProxies: [] };
   }
-  const trustedProxies = listOf(settings.text('gantryTrustedProxies'));
-  if (!trustedProxies.every(isAddressRange)) {
-    throw notAllowed(settings, 'gantryTrustedProxies', 'use IP addresses or ranges such as 10.0.0.0/8, with commas');
-  }
   const isStateful = settings.text('authenticationStrategy')?.includes('Stateful');
   return {
     authentication: stageOf(settings, 'authentication'),
     authorization: stageOf(settings, 'authorization'),
     statefulMs: isStateful ? 1000 * settings.number('statefulAuthenticationCacheExpiredSecond') : 0,
     signatureAgeMs: 1000 * settings.number('gantrySignatureMaxAgeSecond'),
-    trustedProxies,
+    trustedProxies: rangesIn(settings, 'gantryTrustedProxies'),
   };
 }
 
@@ -61,6 +57,12 @@ function stageOf(settings: Settings, stage: string): Stage {
     throw new GantryError('CONFIG_UNSUPPORTED', `${key}=${name} (${settings.origin(key)}) is not supported: ${why}`);
   }
   return { enabled, whitelist: new Set(listOf(settings.text(`${stage}Whitelist`))) };
+}
+
+export function rangesIn(settings: Settings, key: string): string[] {
+  const ranges = listOf(settings.text(key));
+  if (ranges.every(isAddressRange)) return ranges;
+  throw notAllowed(settings, key, 'use IP addresses or ranges such as 10.0.0.0/8, with commas');
 }
 
 export function listOf(text: string | undefined): string[] {

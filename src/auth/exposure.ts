@@ -13,3 +13,12 @@ export function exposureWarning(host: string, authenticates: boolean): string | 
     'set authenticationEnabled=true and authorizationEnabled=true (docs/security.md), or use --host 127.0.0.1'
   );
 }
+
+/** The warning for a broker whose log other machines can copy in spite of access control. */
+export function replicaExposureWarning(host: string, isRestricted: boolean): string | undefined {
+  if (isRestricted || !isExposed(host)) return undefined;
+  return (
+    `haListenPort on ${host} asks for no password, so anyone who reaches it can copy all messages: ` +
+    'set gantryHaAllowedAddresses to the addresses of the slaves, or to 127.0.0.1 if there are none'
+  );
+}

@@ -1,10 +1,11 @@
 export { AccessControl } from './access-control.ts';
 export { type AuthConfig, authConfigOf, innerCredentials } from './auth-config.ts';
 export { protectBroker } from './broker-access.ts';
-export { exposureWarning, isExposed } from './exposure.ts';
+export { exposureWarning, isExposed, replicaExposureWarning } from './exposure.ts';
 export { GrpcGuard } from './grpc-guard.ts';
 export type { Action, Need } from './model.ts';
 export { RemoteAccounts } from './remote-accounts.ts';
 export { RemotingGuard } from './remoting-guard.ts';
+export { type ReplicaAccess, replicaAccessOf } from './replica-access.ts';
 export { groupNeed, topicNeed } from './request-needs.ts';
 export { hasTlsSettings, tlsOf } from './tls-settings.ts';

@@ -79,13 +79,13 @@ export class Tls implements TlsDialer {
   }
 
   /** Waits for a new connection's first byte. Then `ready` gets the plain or the decrypted socket, or it is closed. */
-  accept(socket: Socket, ready: (socket: Socket) => void): void {
+  accept(socket: Socket, ready: (socket: Socket) => void, refusalText?: string): void {
     const inTime = this.#deadline(socket);
     socket.once('data', (chunk: Buffer) => {
       inTime();
       socket.pause().unshift(chunk);
       const refusal = this.refusal(chunk[0]);
-      if (refusal !== undefined) this.refuse(socket, refusal);
+      if (refusal !== undefined) this.refuse(socket, refusalText ?? refusal);
       else if (chunk[0] === TLS_HELLO) this.handshake(socket, ready);
       else ready(socket.resume());
     });

@@ -111,7 +111,16 @@ export class World {
     }
     const config = { ...settings.fill(defaultBrokerConfig()), listenPort: 0 };
     const storeConfig = settings.fill(defaultStoreConfig(store));
-    const broker = await Broker.start({ config, storeConfig, settings, host, namesrvAddrs: this.namesrvAddr, deps });
+    const replication = 'brokerRole' in conf ? { haPort: 0 } : {};
+    const broker = await Broker.start({
+      ...replication,
+      config,
+      storeConfig,
+      settings,
+      host,
+      namesrvAddrs: this.namesrvAddr,
+      deps,
+    });
     this.atEnd.push(() => broker.stop());
     return broker;
   }

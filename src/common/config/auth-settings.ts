@@ -66,6 +66,20 @@ export const AUTH_SETTINGS: SettingTable = {
       '',
       "Not needed. Naming RocketMQ's class makes a broker keep users even while access control is off.",
     ),
+    honoured(
+      'gantryHaAllowedAddresses',
+      'text',
+      null,
+      '',
+      'Addresses or ranges that may connect to haListenPort. Default: all.',
+    ),
+    honoured(
+      'gantryHaTlsEnable',
+      'bool',
+      null,
+      '',
+      'Whether replication requires TLS, which Java brokers cannot do. Default: if tls.server.mode is enforcing.',
+    ),
     honoured('authenticationProvider', 'text', null, '', "Not needed. Only RocketMQ's own class is accepted."),
     honoured('authorizationProvider', 'text', null, '', "Not needed. Only RocketMQ's own class is accepted."),
     honoured(

@@ -1,0 +1,34 @@
+// Protects haListenPort. Its stream is the whole CommitLog, and RocketMQ's protocol for it has no users and no TLS.
+
+import type { Socket } from 'node:net';
+import type { Settings } from '../common/config/index.ts';
+import type { Tls } from '../remoting/index.ts';
+import { addressMatcher } from './address-ranges.ts';
+import { rangesIn } from './auth-config.ts';
+
+export interface ReplicaAccess {
+  /** For connections to the master. */
+  readonly tls: Tls | undefined;
+  /** Whether strangers are kept out, by address or by certificate. */
+  readonly isRestricted: boolean;
+  /** Hands a new connection to `ready`, or closes it. */
+  accept(socket: Socket, ready: (socket: Socket) => void): void;
+}
+
+/** `serverTls` is that of the broker's main port. @throws GantryError CONFIG_VALUE or CONFIG_FILE */
+export function replicaAccessOf(settings: Settings | undefined, serverTls: Tls): ReplicaAccess {
+  const ranges = settings === undefined ? [] : rangesIn(settings, 'gantryHaAllowedAddresses');
+  const isAllowed = addressMatcher(ranges);
+  const encrypts = settings?.value('gantryHaTlsEnable') ?? serverTls.mode === 'enforcing';
+  const tls = encrypts ? serverTls.with({ mode: 'enforcing', outgoing: true }) : undefined;
+  return {
+    tls,
+    isRestricted: ranges.length > 0 || tls?.config.clientAuth === 'require',
+    accept(socket, ready) {
+      if (ranges.length > 0 && !isAllowed(socket.remoteAddress ?? '')) {
+        serverTls.refuse(socket, 'gantryHaAllowedAddresses does not name it');
+      } else if (tls === undefined) ready(socket);
+      else tls.accept(socket, ready, 'replicas must use TLS; for a Java slave, set gantryHaTlsEnable=false');
+    },
+  };
+}
