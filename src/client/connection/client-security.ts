@@ -6,8 +6,8 @@ import { type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
 import type { Credentials, TlsDialer } from '../../remoting/index.ts';
 
 export interface SecurityOptions {
-  /** The user who signs all requests. Default: the environment's ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. */
-  credentials?: Credentials | undefined;
+  /** Who signs requests; null for nobody. Default: the environment's ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. */
+  credentials?: Credentials | null | undefined;
   /**
    * Encrypts all connections. `true` checks servers as Node does; an object is passed to `tls.connect`.
    * Default: the environment's GANTRY_TLS, GANTRY_TLS_CA, GANTRY_TLS_CERT and GANTRY_TLS_KEY.
@@ -28,7 +28,7 @@ export function clientSecurity(
   options: SecurityOptions & { fs?: FileSystem } = {},
   environment: Environment = process.env,
 ): ClientSecurity {
-  const credentials = options.credentials ?? credentialsIn(environment);
+  const credentials = options.credentials === null ? undefined : (options.credentials ?? credentialsIn(environment));
   if (credentials !== undefined && !(credentials.accessKey && credentials.secretKey)) {
     const names = options.credentials ? 'accessKey and secretKey' : 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';
     throw new GantryError('CONFIG_VALUE', `credentials need both ${names}`);

@@ -55,7 +55,11 @@ function client(
     await consumer.until('3 messages', (rows) => received(rows).length >= 3).finally(() => consumer.kill());
     assert.doesNotMatch(broker.tail(), /is Deny|is refused/);
     await Promise.all(
-      [{ password: 'wrong' }, { topic: 'secret' }].map((more) => assert.rejects(produce(more), refusal)),
+      [{ password: 'wrong' }, { topic: 'secret' }].map((more) =>
+        produce(more)
+          .then(JSON.stringify, String)
+          .then((outcome) => assert.match(outcome, refusal)),
+      ),
     );
     await until(
       'both refusals are logged',
@@ -205,13 +209,14 @@ async function mutualTls(env: Env, world: World): Promise<void> {
   const jvm = ['-Dtls.enable=true', `-Dtls.config.file=${file}`];
   assert.equal(sent(await env.java.run('produce', options, jvm)).length, 3);
   assert.equal(received(await env.java.run('consume', { ...options, group: 'readers' }, jvm)).length, 3);
-  await Promise.all(
-    [[], ['-Dtls.enable=true']].map((flags) =>
-      assert.rejects(env.java.run('produce', { ...options, 'timeout-ms': 8000 }, flags)),
-    ),
-  );
-  assert.match(broker.tail(), /requires TLS/);
-  assert.match(broker.tail(), /handshake failed: .*CERTIFICATE/);
+  for (const [useTls, reason] of [
+    [true, /handshake failed: .*CERTIFICATE/],
+    [false, /requires TLS/],
+  ] as const) {
+    const stranger = env.java.start('produce', options, [`-Dtls.enable=${useTls}`]);
+    await until('the broker refuses it', () => reason.test(broker.tail())).finally(() => stranger.kill());
+    assert.deepEqual(sent(stranger.rows), []);
+  }
 }
 
 export const security: Suite = {
