@@ -3,7 +3,15 @@
 // Order matters. Tables are loaded before a request can change them. A stop first sends clients to other brokers, and saves
 // consumer offsets after the messages that they refer to. RocketMQ: BrokerController.
 
-import { type AccessControl, exposureWarning, innerCredentials, protectBroker, tlsOf } from '../auth/index.ts';
+import {
+  type AccessControl,
+  exposureWarning,
+  innerCredentials,
+  protectBroker,
+  replicaAccessOf,
+  replicaExposureWarning,
+  tlsOf,
+} from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
   type Clock,
@@ -178,7 +186,10 @@ export class Broker {
         folder: `${options.storeConfig.storePathRootDir}/config`,
         topicAt: async (offset) => topicAt(store, offset),
       });
-      const exposure = exposureWarning(host, access.config.authentication.enabled);
+      const replicaAccess = replicaAccessOf(settings, tls);
+      const exposure =
+        exposureWarning(host, access.config.authentication.enabled) ??
+        replicaExposureWarning(host, options.haPort === undefined || replicaAccess.isRestricted);
       if (exposure !== undefined) logger.warn(exposure);
       // Stored messages contain the broker's port. With port 0 the system chooses it, so the server must listen first.
       const early = config.listenPort === 0 ? await server.listen(host, 0) : undefined;
@@ -219,7 +230,12 @@ export class Broker {
       registration = createRegistration(context, client, options.namesrvAddrs ?? '', () => replication?.haAddress);
       context.role.announce = async () => registration?.start();
       if (options.haPort !== undefined) {
-        replication = new (await import('./role/replication.ts')).Replication(context, registration, client);
+        replication = new (await import('./role/replication.ts')).Replication(
+          context,
+          registration,
+          client,
+          replicaAccess,
+        );
         undo.push(async () => replication?.close());
         await replication.listen(host, options.haPort);
       }

@@ -1,8 +1,9 @@
 // The network as replication sees it. It is passed in, so that a simulation can delay, split and drop.
 
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import type { ReplicaAccess } from '../auth/index.ts';
 import { GantryError } from '../common/index.ts';
-import { addressText, plainIp, splitAddress } from '../remoting/index.ts';
+import { addressText, dial, plainIp, splitAddress } from '../remoting/index.ts';
 
 const READ_BYTES = 1024 * 1024;
 
@@ -40,13 +41,16 @@ export interface HANetwork {
   connect(address: string, receiver: HAReceiver): HASocket;
 }
 
-export const tcpNetwork: HANetwork = {
+/** TCP, with the TLS and the allowed addresses of `access`. */
+export const guardedNetwork = (access?: ReplicaAccess): HANetwork => ({
   listen(host, port, accept) {
-    const server = createServer({ noDelay: true }, (socket) => {
-      const receiver = accept(wrap(socket, addressText(plainIp(socket.remoteAddress ?? ''), socket.remotePort ?? 0)));
+    const serve = (socket: Socket): void => {
+      const address = addressText(plainIp(socket.remoteAddress ?? ''), socket.remotePort ?? 0);
+      const receiver = server.listening ? accept(wrap(socket, address)) : undefined;
       if (receiver === undefined) socket.destroy();
       else report(socket, receiver);
-    });
+    };
+    const server = createServer({ noDelay: true }, (socket) => (access ? access.accept(socket, serve) : serve(socket)));
     return new Promise((resolve, reject) => {
       server.on('error', (cause: NodeJS.ErrnoException) => {
         const code = cause.code === 'EADDRINUSE' ? 'PORT_TAKEN' : 'ADDRESS';
@@ -64,11 +68,17 @@ export const tcpNetwork: HANetwork = {
       receiver.received(buffer.subarray(0, length));
       return true;
     };
-    const socket = connect({ ...splitAddress(address), noDelay: true, onread: { buffer, callback } });
+    const socket = dial(
+      { ...splitAddress(address), noDelay: true, onread: { buffer, callback } },
+      access?.tls,
+      () => {},
+    );
     report(socket, receiver);
     return wrap(socket, address);
   },
-};
+});
+
+export const tcpNetwork: HANetwork = guardedNetwork();
 
 function report(socket: Socket, receiver: HAReceiver): void {
   let reason = 'the peer closed the connection';

@@ -3,7 +3,7 @@
 // election with a higher number (epoch) changes anything. RocketMQ: ReplicasManager.
 
 import { GantryError, type JsonObject, type Timer } from '../../common/index.ts';
-import { AutoSwitchHAService, type SyncStateSet } from '../../ha/index.ts';
+import { AutoSwitchHAService, type HANetwork, type SyncStateSet } from '../../ha/index.ts';
 import {
   parseJson,
   type RemotingClient,
@@ -61,7 +61,7 @@ export class ReplicasManager {
   #election: Election | undefined;
   #changes: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: Parts, client: RemotingClient) {
+  constructor(parts: Parts, client: RemotingClient, network: HANetwork) {
     const { config, fs, logger, peerClock: clock, role, store } = parts;
     this.#parts = parts;
     this.#controller = new ControllerClient(parts, client);
@@ -69,6 +69,7 @@ export class ReplicasManager {
     store.config.brokerRole = 'SLAVE';
     role.isolate();
     this.ha = new AutoSwitchHAService({
+      network,
       store,
       clock,
       logger,

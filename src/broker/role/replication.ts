@@ -1,8 +1,9 @@
 // Connects a broker with the others of its group: the port that slaves copy the log from, the stream from the master,
 // and whoever decides the role. Loaded only by a broker that has such a port.
 
+import type { ReplicaAccess } from '../../auth/index.ts';
 import { errorText } from '../../common/index.ts';
-import { type AutoSwitchHAService, DefaultHAService } from '../../ha/index.ts';
+import { type AutoSwitchHAService, DefaultHAService, guardedNetwork } from '../../ha/index.ts';
 import {
   addressText,
   type RemotingClient,
@@ -51,13 +52,19 @@ export class Replication {
   readonly #search: Rounds;
 
   /** @throws GantryError CONFIG_FILE if the store belongs to another group. */
-  constructor(parts: ReplicationParts, registration: NameServerRegistration, client: RemotingClient) {
+  constructor(
+    parts: ReplicationParts,
+    registration: NameServerRegistration,
+    client: RemotingClient,
+    access: ReplicaAccess,
+  ) {
+    const network = guardedNetwork(access);
     const { config, logger, peerClock: clock, role, store } = parts;
     const { enableSlaveActingMaster } = config;
     this.#parts = parts;
     this.#registration = registration;
-    this.#replicas = store.config.enableControllerMode ? new ReplicasManager(parts, client) : undefined;
-    this.ha = this.#replicas?.ha ?? new DefaultHAService({ store, clock, logger, enableSlaveActingMaster });
+    this.#replicas = store.config.enableControllerMode ? new ReplicasManager(parts, client, network) : undefined;
+    this.ha = this.#replicas?.ha ?? new DefaultHAService({ store, network, clock, logger, enableSlaveActingMaster });
     if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(parts, registration, this);
     role.isFollowing = () => this.ha.isFollowing;
     registration.onMaster = (masterAddr, haAddress) => void this.follow(masterAddr, haAddress);

@@ -33,12 +33,13 @@ export function* notRegistered({ network: { nameServers } }: BrokerSnapshot): It
 
 export function* openToAll({ network: { exposure, listenHost } }: BrokerSnapshot): Iterable<Finding> {
   if (exposure === undefined) return;
+  const [risk, remedy = 'authenticationEnabled=true'] = exposure.split(': set ');
   yield {
     id: 'open-to-all',
     severity: 'note',
     figures: { listenHost },
-    text: `The broker listens on ${listenHost} without access control: whoever reaches it can read and delete everything.`,
-    advice: 'Set authenticationEnabled=true and authorizationEnabled=true, or keep the port behind a firewall.',
+    text: `The broker is ${risk}.`,
+    advice: `Set ${remedy}. Or keep the port behind a firewall.`,
   };
 }
 

@@ -56,7 +56,8 @@ export class ClusterBrokers implements Brokers {
     this.#clock = clock;
     this.#client = new ClientInstance({
       namesrvAddr,
-      credentials: options.credentials,
+      // A key in the operator's shell must not become the key of every client.
+      credentials: options.credentials ?? null,
       tls: options.tls,
       clock,
       random,

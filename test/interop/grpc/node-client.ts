@@ -38,6 +38,8 @@ const { positionals, values: o } = parseArgs({
     pause: text('false'),
     wait: text('false'),
     tls: text('false'),
+    user: text(''),
+    password: text(''),
   },
 });
 
@@ -45,6 +47,7 @@ const line = (row: object): void => void process.stdout.write(`${JSON.stringify(
 const common = {
   endpoints: o.endpoints,
   namespace: '',
+  ...(o.user === '' ? {} : { sessionCredentials: { accessKey: o.user, accessSecret: o.password } }),
   // The machine may be busy.
   requestTimeout: 15_000,
   logger: { debug() {}, info() {}, warn: console.error, error: console.error },

@@ -27,7 +27,17 @@ import { replication, replicationLong } from './replication.ts';
 import { restarts } from './restarts.ts';
 import { retention } from './retention.ts';
 import { roundTrip } from './round-trip.ts';
+
+<<<<<<< /tmp/team/drafts/auth/test/interop/scenarios/index.ts
+
+import { security } from './security.ts';
+
+=======
+
 import { storeDamage, storeTools } from './store-tools.ts';
+
+>>>>>>> /tmp/wt/auth/test/interop/scenarios/index.ts
+
 import { timers } from './timers.ts';
 import { topicKinds } from './topic-kinds.ts';
 import { transactions } from './transactions.ts';
@@ -42,6 +52,7 @@ export const suites: readonly Suite[] = [
   filters,
   javaAdmin,
   javaRest,
+  security,
   mqadmin,
   clientJava,
   grpcJava,

@@ -150,9 +150,11 @@ p.add_argument("--fail", type=int, default=0)
 p.add_argument("--pause", type=json.loads, default=False)
 p.add_argument("--wait", type=json.loads, default=False)
 p.add_argument("--tls", type=json.loads, default=False)
+p.add_argument("--user", default="")
+p.add_argument("--password", default="")
 o = p.parse_args()
 # The machine may be busy.
-configuration = ClientConfiguration(o.endpoints, Credentials(), request_timeout=15)
+configuration = ClientConfiguration(o.endpoints, Credentials(o.user, o.password), request_timeout=15)
 {"produce": produce, "simple": simple, "push": push}[o.command](o, configuration)
 # The client has threads that go on.
 os._exit(0)

@@ -31,7 +31,7 @@ final class Consume {
 
     static void run(Args args) throws Exception {
         String topic = args.need("topic");
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(args.need("group"));
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(args.need("group"), args.signer());
         consumer.setNamesrvAddr(args.need("namesrv"));
         consumer.setInstanceName(args.text("instance", "consumer"));
         consumer.setConsumeFromWhere(args.text("from", "first").equals("first")

@@ -99,7 +99,7 @@ final class Produce {
     }
 
     static DefaultMQProducer producer(Args args) throws Exception {
-        DefaultMQProducer producer = new DefaultMQProducer(args.text("group", "interop-producer"));
+        DefaultMQProducer producer = new DefaultMQProducer(args.text("group", "interop-producer"), args.signer());
         producer.setEnableTrace(args.flag("trace"));
         producer.setNamesrvAddr(args.need("namesrv"));
         producer.setInstanceName(args.text("instance", "producer"));

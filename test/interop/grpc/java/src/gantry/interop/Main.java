@@ -7,6 +7,7 @@ import java.util.HashMap;
 import java.util.Map;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.consumer.FilterExpressionType;
@@ -37,6 +38,7 @@ public final class Main {
             .setEndpoints(option("endpoints", ""))
             // The machine may be busy.
             .setRequestTimeout(Duration.ofSeconds(15))
+            .setCredentialProvider(new StaticSessionCredentialsProvider(option("user", ""), option("password", "")))
             .enableSsl(Boolean.parseBoolean(option("tls", "false")))
             .build();
         int status = 0;
@@ -55,7 +57,11 @@ public final class Main {
                     throw new IllegalArgumentException(args[0]);
             }
         } catch (Exception e) {
-            line("error", e);
+            Throwable cause = e;
+            while (cause.getCause() != null) {
+                cause = cause.getCause();
+            }
+            line("error", cause);
             status = 1;
         }
         // The client has threads that go on.
