@@ -18,6 +18,11 @@ export function checkSameLog(slave: Machine, master: Machine): void {
   }
 }
 
+export function checkSameEpochs(slave: Machine, master: Machine): void {
+  const [ours, theirs] = [slave, master].map(({ fs }) => String(readWhole(fs, `${ROOT}/epochFileCheckpoint`)));
+  assert.ok(ours === theirs, `the epoch file differs on ${slave.name}`);
+}
+
 /** Every record of the log is in its queue, once, and nothing else is. */
 export async function checkQueue(machine: Machine, queueId: number): Promise<void> {
   const store = machine.store!;

@@ -19,6 +19,7 @@ export class Elections {
   readonly #clock: Life;
   readonly #isUnclean: boolean;
   #core: ControllerCore;
+  #earlierMaster = 1;
 
   constructor(network: Network, ids: readonly number[], isUnclean: boolean) {
     this.#network = network;
@@ -81,7 +82,7 @@ export class Elections {
       known = set.masterEpoch;
       // The address comes from a name server, which may still know an earlier master.
       const { isLossy, time } = this.#network;
-      ha.setMaster(String(isLossy && time.random.int(40) === 0 ? 1 + time.random.int(3) : set.masterBrokerId));
+      ha.setMaster(String(isLossy && time.random.int(12) === 0 ? this.#earlierMaster : set.masterBrokerId));
     }
   }
 
@@ -116,6 +117,8 @@ export class Elections {
 
   #apply(change: Change | undefined): void {
     if (change === undefined) return;
+    const before = this.#core.sets.get(GROUP.brokerName)?.masterBrokerId;
+    if (before !== undefined && before !== change.set?.masterBrokerId) this.#earlierMaster = before;
     this.#core.apply(change);
     this.onChange();
   }

@@ -12,7 +12,7 @@ import type { Random } from '../../../src/common/index.ts';
 import { DefaultHAService } from '../../../src/ha/index.ts';
 import type { InjectedFault } from '../../../src/io/index.ts';
 import { type MessageStoreConfig, PutMessageStatus } from '../../../src/store/index.ts';
-import { checkQueue, checkSameLog } from './checks.ts';
+import { checkQueue, checkSameEpochs, checkSameLog } from './checks.ts';
 import { CONTROLLER, Elections } from './elections.ts';
 import { Machine, type Running } from './machine.ts';
 import { Network } from './network.ts';
@@ -206,6 +206,10 @@ class History {
         for (const other of [...IDS.map(String), CONTROLLER]) this.#network.cut(victim.name, other, ms);
       },
       'controller restarts': () => this.#elections?.restart(),
+      'deposed, and not told': () => {
+        this.#network.cut(CONTROLLER, victim.name, ms);
+        this.#elections?.designate(Number(any().name));
+      },
       'made master': () => this.#elections?.designate(Number(any().name)),
     });
     const [name, trouble] = troubles[random.int(troubles.length)]!;
@@ -260,6 +264,7 @@ class History {
     for (const machine of this.#machines) {
       if (this.#lies(machine)) continue;
       checkSameLog(machine, master);
+      checkSameEpochs(machine, master);
       for (const queueId of [0, 1]) await this.#time.settle(checkQueue(machine, queueId));
     }
   }
