@@ -22,6 +22,11 @@ export function commonEnd(ours: readonly EpochEntry[], theirs: readonly EpochEnt
   const own = ours.findLast(({ epoch }) => byEpoch.has(epoch));
   if (own === undefined) return undefined;
   const other = byEpoch.get(own.epoch)!;
+  // A Java broker ignores an epoch that follows an empty one, and counts its bytes for the empty one.
+  const isHidden = (later: Epoch): boolean =>
+    later.epoch > own.epoch &&
+    theirs.some(({ epoch, startOffset }) => epoch < later.epoch && startOffset === later.startOffset);
+  if (ours.some(isHidden)) return undefined;
   // A restarted Java master moves the start of its epoch to the end of its log, although the bytes before it stay.
   return other.startOffset === own.startOffset ? Math.min(own.endOffset, other.endOffset) : undefined;
 }
