@@ -82,7 +82,7 @@ export class RawAppender {
     this.#partBytes = length;
   }
 
-  /** Appends the record or filler at `bytes[at, end)`. Returns the number of used bytes; 0 if it is not whole, or wrong. */
+  /** Appends records or a filler at `bytes[at, end)`. Returns the number of used bytes; 0 if it is not whole, or wrong. */
   #take(bytes: Uint8Array, view: DataView, at: number, end: number): number {
     const log = this.#log;
     const record = this.#record;
@@ -105,11 +105,20 @@ export class RawAppender {
     if (record.physicalOffset !== log.wrote)
       return this.#refuse(`the record says that it lies at ${record.physicalOffset}`);
     const chunk = log.reserve(size);
-    chunk.bytes.set(bytes.subarray(at, at + size), chunk.used);
-    log.appended(chunk, size);
-    this.#appender.lastStoreTimestamp = record.storeTimestamp;
-    this.#offsets.add(bytes, record);
-    return size;
+    // The sound records behind it that fit into the chunk are copied with it.
+    const limit = Math.min(end, at + chunk.bytes.length - chunk.used, at + room - BLANK_BYTES);
+    let length = 0;
+    do {
+      this.#appender.lastStoreTimestamp = record.storeTimestamp;
+      this.#offsets.add(bytes, record);
+      length += record.totalSize;
+    } while (
+      readRecord(bytes, view, at + length, limit, Verify.STRUCTURE, record) === RecordOutcome.RECORD &&
+      record.physicalOffset === log.wrote + length
+    );
+    chunk.bytes.set(bytes.subarray(at, at + length), chunk.used);
+    log.appended(chunk, length);
+    return length;
   }
 
   #refuse(reason: string): 0 {
