@@ -229,7 +229,7 @@ export class Follower {
     this.problem = undefined;
     this.#options.logger.info(`following the master ${this.address} from offset ${first.offset}`);
     const endRead = (): void => {
-      this.#store.endTurn();
+      this.#store.replication.endRead();
       this.progressed();
     };
     return link.stream({ take: (piece) => this.#take(piece), endRead });

@@ -450,14 +450,14 @@ export class CommitLog {
     this.dispatched = base;
     this.#ownFrom = base;
     this.#sync.flushed = base;
-    try {
-      this.#fs.syncDirectory(folder);
-    } catch (error) {
-      this.#sync.fail(error as GantryError);
-      this.#options.onSyncFailed(error as GantryError);
-      return;
-    }
+    this.#fs.syncDirectory(folder);
     this.#newFiles.prepare(file.end);
+  }
+
+  /** Ends all appends, as a failed sync does. */
+  fail(error: GantryError): void {
+    this.#sync.fail(error);
+    this.#options.onSyncFailed(error);
   }
 
   /**

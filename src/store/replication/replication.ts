@@ -60,6 +60,12 @@ export class Replication {
     this.#engine.replicas.onWritten = listener;
   }
 
+  /** Writes and dispatches a master's bytes now. One turn of the event loop can bring many megabytes of them. */
+  endRead(): void {
+    this.#engine.turns.endTurn();
+    this.#engine.turns.progress();
+  }
+
   /** Answers FLUSH_SLAVE_TIMEOUT to all that wait for replicas. */
   abandonWaits(reason: string): void {
     this.#engine.acks.abandonReplicas(-1, reason);
@@ -115,7 +121,7 @@ export class Replication {
     const { fs, clock, config } = this.#parts;
     await this.settle();
     const path = await copyAside(fs, clock, this.#engine.log, offset, `${config.storePathRootDir}/gantry/cut`);
-    await truncate(this.#engine.truncation, offset);
+    await this.#truncate(offset);
     return path;
   }
 
@@ -127,6 +133,16 @@ export class Replication {
       if (clock.monotonic() > deadline) throw new GantryError('IO', 'the first files of the log are not made yet');
       await new Promise<void>((resolve) => clock.after(1, resolve));
     }
-    await truncate(this.#engine.truncation, 0, base);
+    await this.#truncate(0, base);
+  }
+
+  /** After half a cut, log and queues don't fit each other. The store takes nothing until a start has recovered it. */
+  async #truncate(offset: number, base?: number): Promise<void> {
+    try {
+      await truncate(this.#engine.truncation, offset, base);
+    } catch (error) {
+      if (error instanceof GantryError) this.#engine.log.fail(error);
+      throw error;
+    }
   }
 }

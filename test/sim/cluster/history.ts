@@ -10,7 +10,6 @@
 import assert from 'node:assert/strict';
 import type { Random } from '../../../src/common/index.ts';
 import { DefaultHAService } from '../../../src/ha/index.ts';
-import type { InjectedFault } from '../../../src/io/index.ts';
 import { type MessageStoreConfig, PutMessageStatus } from '../../../src/store/index.ts';
 import { checkQueue, checkSameEpochs, checkSameLog } from './checks.ts';
 import { CONTROLLER, Elections } from './elections.ts';
@@ -70,7 +69,6 @@ class History {
   readonly #crashing = new Set<Machine>();
   #acknowledgedTo = 0;
   #isLoaded = true;
-  #writeFault: InjectedFault | undefined;
 
   constructor(seed: number, trace: Trace) {
     this.#mode = MODES[seed % MODES.length]!;
@@ -193,9 +191,8 @@ class History {
       'power cut': () => this.#crash(victim, 'powerCut'),
       'power cut in the middle of something': () => this.#crash(victim, 'powerCut', random.int(40)),
       'a write fails': () => {
-        // Only once: after two failures in a row a store asks to be restarted.
         const rule = { operation: 'write', path: /commitlog|epochFile/, keepBytes: random.int(300) } as const;
-        if (victim.store !== undefined) this.#writeFault ??= victim.fs.fail(rule);
+        if (victim.store !== undefined) victim.fs.fail(rule);
       },
       freeze: () => victim.life.freeze(ms),
       'lost connections': () => this.#network.reset(victim.name),
@@ -239,8 +236,12 @@ class History {
 
   /** Waits until a last message has reached all brokers. Returns the master. */
   async #rest(): Promise<Machine> {
-    await this.#time.until(() => this.#crashing.size === 0, 'all machines run');
     for (let tries = 0; tries < 40; tries++) {
+      for (const machine of this.#machines) {
+        // An operator restarts a broker that asks for it.
+        if (machine.store?.unwritableReason?.includes('a sync of the CommitLog failed')) this.#crash(machine, 'kill');
+      }
+      await this.#time.until(() => this.#crashing.size === 0, 'all machines run');
       const master = this.#master;
       const body = Buffer.from(`the last, try ${tries}`);
       master?.life.run(() => master.store && void master.send(body));
