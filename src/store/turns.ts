@@ -129,7 +129,9 @@ export class Turns {
   /** See `MessageStore.endTurn`. */
   endTurn(): void {
     if (!this.#asked) return;
-    if (this.#pool === undefined) this.#log.commit();
+    // Only written bytes are replicated and acknowledged, so the pool must not hold them back.
+    const isAwaited = this.#replicas.needed > 0 || this.#config.brokerRole === 'SLAVE';
+    if (this.#pool === undefined || isAwaited) this.#log.commit();
     else this.#pool.endTurn();
     this.#afterCommit();
     this.#acks.progress(this.#answered, this.#log.flushed);

@@ -18,8 +18,16 @@ export function checkSameLog(slave: Machine, master: Machine): void {
   }
 }
 
+/** Epochs without messages don't count: the stream tells a slave of an epoch with its first byte. */
 export function checkSameEpochs(slave: Machine, master: Machine): void {
-  const [ours, theirs] = [slave, master].map(({ fs }) => String(readWhole(fs, `${ROOT}/epochFileCheckpoint`)));
+  const [ours, theirs] = [slave, master].map(({ fs, store }) => {
+    const lines = Buffer.from(readWhole(fs, `${ROOT}/epochFileCheckpoint`) ?? [])
+      .toString()
+      .split('\n')
+      .slice(2, -1);
+    const starts = [...lines.map((line) => Number(line.split('-')[1])), store!.watermarks.wrote];
+    return lines.filter((_, i) => starts[i] !== starts[i + 1]).join();
+  });
   assert.ok(ours === theirs, `the epoch file differs on ${slave.name}`);
 }
 
