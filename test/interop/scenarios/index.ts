@@ -28,15 +28,9 @@ import { restarts } from './restarts.ts';
 import { retention } from './retention.ts';
 import { roundTrip } from './round-trip.ts';
 
-<<<<<<< /tmp/team/drafts/auth/test/interop/scenarios/index.ts
-
 import { security } from './security.ts';
 
-=======
-
 import { storeDamage, storeTools } from './store-tools.ts';
-
->>>>>>> /tmp/wt/auth/test/interop/scenarios/index.ts
 
 import { timers } from './timers.ts';
 import { topicKinds } from './topic-kinds.ts';
