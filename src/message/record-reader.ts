@@ -70,6 +70,18 @@ export class RecordView {
   propertiesStart = 0;
   propertiesEnd = 0;
   reason = '';
+  /** Set by `readFrame`: the length of the DLedger entry head before the record, and what it says. 0 in a plain log. */
+  headBytes = 0;
+  entryIndex = 0;
+  entryTerm = 0;
+
+  get frameOffset(): number {
+    return this.physicalOffset - this.headBytes;
+  }
+
+  get frameSize(): number {
+    return this.totalSize + this.headBytes;
+  }
 }
 
 /**

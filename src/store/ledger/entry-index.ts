@@ -1,0 +1,171 @@
+// DLedger's index: where each entry lies in the log. Unit N is at byte 32 N (docs/formats/dledger.md).
+// It is derived from the log. The newest units wait in memory and are written in large pieces.
+
+import { GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
+import type { FileHandle, FileSystem } from '../../io/index.ts';
+import { ENTRY_MAGIC, type EntryHead } from '../../message/index.ts';
+import { segmentName } from '../segment/segment-directory.ts';
+
+const UNIT_BYTES = 32;
+const UNITS_PER_FILE = 5 * 1024 * 1024;
+const FILE_BYTES = UNITS_PER_FILE * UNIT_BYTES;
+const BUFFER_UNITS = 8192;
+
+export class EntryIndex {
+  /** The first and the last entry; -1 if there is none. */
+  begin = -1;
+  end = -1;
+  endTerm = -1;
+  readonly #fs: FileSystem;
+  readonly #folder: string;
+  readonly #files = new Map<number, FileHandle>();
+  readonly #unsynced = new Set<FileHandle>();
+  #buffer = new Uint8Array(BUFFER_UNITS * UNIT_BYTES);
+  #view = viewOf(this.#buffer);
+  /** The buffer holds the last so many units. */
+  #buffered = 0;
+
+  constructor(fs: FileSystem, folder: string) {
+    this.#fs = fs;
+    this.#folder = folder;
+  }
+
+  /** Adds the entry after `end`, or any entry to an empty index. Never throws. */
+  add(index: number, term: number, pos: number, size: number): void {
+    if (this.#buffered * UNIT_BYTES === this.#buffer.length) this.#makeRoom();
+    const view = this.#view;
+    const at = this.#buffered++ * UNIT_BYTES;
+    view.setInt32(at, ENTRY_MAGIC);
+    writeI64(view, at + 4, pos);
+    view.setInt32(at + 12, size);
+    writeI64(view, at + 16, index);
+    writeI64(view, at + 24, term);
+    if (this.begin < 0) this.begin = index;
+    this.end = index;
+    this.endTerm = term;
+  }
+
+  /** For an index from `begin` to `end`. @throws GantryError STORE_DAMAGED, IO */
+  get(index: number): EntryHead {
+    const inBuffer = index - (this.end + 1 - this.#buffered);
+    const unit = inBuffer >= 0 ? unitAt(this.#view, inBuffer * UNIT_BYTES) : this.stored(index);
+    if (unit?.index === index) return unit;
+    const advice = 'stop the broker and remove this folder, and the next start builds it again';
+    throw new GantryError('STORE_DAMAGED', `${this.#folder}: the unit of entry ${index} is damaged; ${advice}`);
+  }
+
+  /** What the files hold in the place of this entry. */
+  stored(index: number): EntryHead | undefined {
+    const unit = new Uint8Array(UNIT_BYTES);
+    this.#fileOf(index).readSync(unit, 0, UNIT_BYTES, (index % UNITS_PER_FILE) * UNIT_BYTES);
+    return unitAt(viewOf(unit), 0);
+  }
+
+  endOf(index: number): number {
+    const { pos, size } = this.get(index);
+    return pos + size;
+  }
+
+  /** The last entry that ends at or before `offset`; -1 if there is none. Quickest near the end. */
+  lastBelow(offset: number): number {
+    if (this.end < 0) return -1;
+    let [low, high] = [this.end, this.end + 1];
+    for (let step = 1; this.endOf(low) > offset; step *= 2) {
+      if (low === this.begin) return -1;
+      [low, high] = [Math.max(this.begin, low - step), low];
+    }
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2);
+      if (this.endOf(middle) > offset) high = middle;
+      else low = middle;
+    }
+    return low;
+  }
+
+  /** Forgets all entries after `index`. Their old units stay in the files until they are overwritten. */
+  cutAfter(index: number): void {
+    this.endTerm = index < 0 ? -1 : this.get(index).term;
+    this.#buffered = Math.max(0, this.#buffered - (this.end - index));
+    this.end = index;
+    if (index < 0) this.begin = -1;
+  }
+
+  /** Makes all units durable. One call at a time. @throws GantryError IO, DISK_FULL */
+  async sync(): Promise<void> {
+    this.#write();
+    this.#removeUnusedFiles();
+    const files = [...this.#unsynced];
+    this.#unsynced.clear();
+    for (const file of files) await synced(file);
+  }
+
+  close(): void {
+    for (const file of this.#files.values()) file.close();
+    this.#files.clear();
+  }
+
+  #makeRoom(): void {
+    try {
+      this.#write();
+    } catch {
+      // The units stay in memory. The next `sync` reports the failure.
+      const longer = new Uint8Array(2 * this.#buffer.length);
+      longer.set(this.#buffer);
+      this.#buffer = longer;
+      this.#view = viewOf(longer);
+    }
+  }
+
+  #write(): void {
+    for (let done = 0; done < this.#buffered; ) {
+      const index = this.end + 1 - this.#buffered + done;
+      const place = index % UNITS_PER_FILE;
+      const count = Math.min(this.#buffered - done, UNITS_PER_FILE - place);
+      const file = this.#fileOf(index);
+      file.writeSync(this.#buffer, done * UNIT_BYTES, count * UNIT_BYTES, place * UNIT_BYTES);
+      this.#unsynced.add(file);
+      done += count;
+    }
+    this.#buffered = 0;
+  }
+
+  #fileOf(index: number): FileHandle {
+    const base = baseOf(index);
+    const open = this.#files.get(base);
+    if (open !== undefined) return open;
+    const file = this.#fs.open(`${this.#folder}/${segmentName(base)}`, 'create');
+    this.#files.set(base, file);
+    if (file.size() !== FILE_BYTES) {
+      file.truncateSync(FILE_BYTES);
+      file.syncSync();
+      this.#fs.syncDirectory(this.#folder);
+    }
+    return file;
+  }
+
+  #removeUnusedFiles(): void {
+    for (const name of this.#fs.list(this.#folder).sort()) {
+      const base = Number(name);
+      if (!/^\d{20}$/.test(name) || (base >= baseOf(this.begin) && base <= baseOf(this.end))) continue;
+      const file = this.#files.get(base);
+      this.#files.delete(base);
+      if (file !== undefined) this.#unsynced.delete(file);
+      file?.close();
+      this.#fs.remove(`${this.#folder}/${name}`);
+    }
+  }
+}
+
+export function synced(file: FileHandle): Promise<void> {
+  return new Promise((resolve, reject) => file.sync((error) => (error === undefined ? resolve() : reject(error))));
+}
+
+function baseOf(index: number): number {
+  return Math.floor(index / UNITS_PER_FILE) * FILE_BYTES;
+}
+
+function unitAt(view: DataView, at: number): EntryHead | undefined {
+  if (view.getInt32(at) !== ENTRY_MAGIC) return undefined;
+  const [pos, size] = [peekI64(view, at + 4), view.getInt32(at + 12)];
+  return { index: peekI64(view, at + 16), term: peekI64(view, at + 24), pos, size };
+}

@@ -1,0 +1,100 @@
+// DLedger's file `checkpoint`, and the recovery of the index from it. `endIndex` says how far the index is durable.
+
+import { isDeepStrictEqual } from 'node:util';
+import { GantryError, viewOf } from '../../common/index.ts';
+import { readWhole, writeWhole } from '../../io/index.ts';
+import { ENTRY_HEAD_BYTES, type EntryHead, readEntryHead, Verify } from '../../message/index.ts';
+import type { StoreParts } from '../load-store.ts';
+import { bytesAt } from '../recovery/resync.ts';
+import { scanLog, scanProgress } from '../recovery/scan-log.ts';
+import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import { type EntryIndex, synced } from './entry-index.ts';
+import { ledgerFolderOf } from './ledger-folders.ts';
+
+/** Java's checkpoint can be a little ahead of its synced index, so a recovery begins this many entries earlier. */
+const DISTRUSTED_ENTRIES = 10_000;
+
+export class LedgerCheckpoint {
+  readonly #parts: StoreParts;
+  readonly #index: EntryIndex;
+  readonly #folder: string;
+  #text: string;
+  #saving: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: StoreParts, index: EntryIndex) {
+    this.#parts = parts;
+    this.#index = index;
+    this.#folder = ledgerFolderOf(parts.config);
+    this.#text = Buffer.from(readWhole(parts.fs, `${this.#folder}/checkpoint`) ?? []).toString();
+  }
+
+  /** Brings the index up to the entries in [from, to) of the log. @throws GantryError STORE_DAMAGED, IO */
+  async recoverIndex(from: number, to: number): Promise<void> {
+    if (from >= to) return;
+    const { clock, logger } = this.#parts;
+    const files = this.#parts.files.filter((file) => file.base < to);
+    const index = this.#index;
+    const first = headAt(files, from)!;
+    const start = this.#lastTrusted(files, first, to) ?? { ...first, pos: from };
+    index.begin = first.index;
+    index.end = start.index - 1;
+    const scan = await scanLog({
+      files,
+      first: files.indexOf(segmentAt(files, start.pos)!),
+      from: start.pos,
+      to,
+      verify: Verify.STRUCTURE,
+      visit: (_bytes, { headBytes, entryIndex, entryTerm, frameOffset, frameSize }) => {
+        if (headBytes === 0 || entryIndex !== index.end + 1 || entryTerm < index.endTerm) return false;
+        return index.add(entryIndex, entryTerm, frameOffset, frameSize);
+      },
+      progress: scanProgress(clock, logger, to - start.pos, 'the DLedger index is built'),
+    });
+    if (scan.fillerEnd >= to) return;
+    const place = `${segmentAt(files, scan.end)?.path}: offset ${scan.end}`;
+    const reason = scan.damage ?? `entry ${index.end + 1} of term ${index.endTerm} or later should follow`;
+    throw new GantryError('STORE_DAMAGED', `${place}: ${reason}; an empty store gets the log from the leader again`);
+  }
+
+  /** Calls run in order. No entry up to `endIndex` may be cut before a lower one is saved. @throws GantryError */
+  save(endIndex: number, committedIndex: number): Promise<void> {
+    const text = `committedIndex=${Math.min(committedIndex, endIndex)}\nendIndex=${endIndex}\n`;
+    const saved = this.#saving.then(() => this.#write(text));
+    this.#saving = saved.catch(() => {});
+    return saved;
+  }
+
+  async #write(text: string): Promise<void> {
+    const { fs } = this.#parts;
+    const path = `${this.#folder}/checkpoint`;
+    await this.#index.sync();
+    if (text === this.#text) return;
+    this.#text = '';
+    writeWhole(fs, `${path}.tmp`, text);
+    const file = fs.open(`${path}.tmp`, 'write');
+    await synced(file).finally(() => file.close());
+    fs.rename(`${path}.tmp`, path);
+    await new Promise<void>((resolve, reject) =>
+      fs.syncDirectoryLater(this.#folder, (error) => (error ? reject(error) : resolve())),
+    );
+    this.#text = text;
+  }
+
+  /** An entry near the checkpoint whose unit agrees with the log. */
+  #lastTrusted(files: readonly SegmentFile[], first: EntryHead, to: number): EntryHead | undefined {
+    const saved = Number(/^endIndex=(\d{1,15})\s/m.exec(this.#text)?.[1] ?? -1);
+    if (saved < first.index || !isDeepStrictEqual(this.#index.stored(first.index), first)) return undefined;
+    for (let back = this.#parts.report.clean ? 1 : DISTRUSTED_ENTRIES; saved - back > first.index; back *= 4) {
+      const unit = this.#index.stored(saved - back);
+      if (unit?.index === saved - back && unit.pos < to && isDeepStrictEqual(unit, headAt(files, unit.pos)))
+        return unit;
+    }
+    return undefined;
+  }
+}
+
+function headAt(files: readonly SegmentFile[], offset: number): EntryHead | undefined {
+  const file = segmentAt(files, offset);
+  const bytes = file && bytesAt(file, offset, ENTRY_HEAD_BYTES);
+  return bytes && readEntryHead(viewOf(bytes), 0);
+}

@@ -1,0 +1,299 @@
+// The log as numbered entries (`MessageStore.ledger`), for a member of a DLedger group. Entries travel as they lie in
+// the log, without fillers. Any method may throw a GantryError if the disk fails.
+
+import { errorText, GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
+import { makeDirectoryDurably } from '../../io/index.ts';
+import {
+  BLANK_BYTES,
+  ENTRY_HEAD_BYTES,
+  type EntryHead,
+  frameSizeAt,
+  headBytesAt,
+  RecordOutcome,
+  RecordView,
+  readFrame,
+  Verify,
+} from '../../message/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { Engine } from '../engine.ts';
+import type { StoreParts } from '../load-store.ts';
+import { PutMessageStatus } from '../put/put.ts';
+import { ReservedOffsets } from '../put/reserved-offsets.ts';
+import { RawReader } from '../read/raw-reader.ts';
+import { truncate } from '../recovery/truncation.ts';
+import type { Replication } from '../replication/replication.ts';
+import { EntryIndex } from './entry-index.ts';
+import { EntryWriter } from './entry-writer.ts';
+import { LedgerCheckpoint } from './ledger-checkpoint.ts';
+import { ledgerFolderOf } from './ledger-folders.ts';
+
+const CHECKPOINT_MS = 3_000;
+
+/** Whole entries in a row, up to and including the index `last`. */
+export interface Entries {
+  readonly bytes: Uint8Array;
+  readonly last: number;
+}
+
+export class Ledger {
+  readonly folder: string;
+  /** The last entry that a majority is known to have; -1 if there is none. */
+  committedIndex = -1;
+  readonly #parts: StoreParts;
+  readonly #engine: Engine;
+  readonly #log: CommitLog;
+  readonly #replication: Replication;
+  readonly #index: EntryIndex;
+  readonly #checkpoint: LedgerCheckpoint;
+  readonly #writer: EntryWriter;
+  readonly #reader: RawReader;
+  readonly #offsets: ReservedOffsets;
+  readonly #record = new RecordView();
+  /** The start of the log when `index.begin` was last adjusted to it. */
+  #minimum = 0;
+  #isCutting = false;
+  #timer: Timer | undefined;
+
+  constructor(parts: StoreParts, engine: Engine, replication: Replication) {
+    this.folder = ledgerFolderOf(parts.config);
+    this.#parts = parts;
+    this.#engine = engine;
+    this.#log = engine.log;
+    this.#replication = replication;
+    this.#index = new EntryIndex(parts.fs, `${this.folder}/index`);
+    this.#checkpoint = new LedgerCheckpoint(parts, this.#index);
+    this.#writer = new EntryWriter(engine.log, this.#index);
+    this.#reader = new RawReader(engine.log);
+    this.#offsets = new ReservedOffsets(parts.kinds);
+    engine.appender.entries = this.#writer;
+    // Answers wait for one "replica", the committed offset. Clients take FLUSH_SLAVE_TIMEOUT for a success.
+    engine.replicas.needed = 1;
+    engine.acks.unreplicatedStatus = PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH;
+    engine.watchers.push({ cut: (offset) => this.#wasCut(offset) });
+  }
+
+  /** Closes a plain log that lies below, and recovers the index. */
+  async open(): Promise<void> {
+    const { fs, clock, logger, logFolder, report } = this.#parts;
+    makeDirectoryDurably(fs, `${this.folder}/index`);
+    const log = this.#log;
+    log.entriesFrom = log.files.findLast((file) => !file.path.startsWith(`${logFolder}/`))?.end ?? 0;
+    if (log.wrote < log.entriesFrom) {
+      log.endFile();
+      await this.#replication.settle();
+    }
+    this.#confirm(Math.max(log.entriesFrom, report.confirmed));
+    await this.#checkpoint.recoverIndex(this.#firstOffset, log.wrote);
+    this.committedIndex = this.#index.lastBelow(report.confirmed);
+    await this.#save();
+    const seldom = new SeldomWarning(clock, logger);
+    this.#timer = clock.every(CHECKPOINT_MS, () => {
+      this.#save().catch((error) => seldom.warn('save', `${this.folder} cannot be saved: ${errorText(error)}`));
+    });
+  }
+
+  /** Called after the log has closed. */
+  async close(): Promise<void> {
+    if (this.#timer !== undefined) {
+      this.#timer.cancel();
+      this.#timer = undefined;
+      await this.#save().catch((error) => this.#parts.logger.warn(`${this.folder}: ${errorText(error)}`));
+    }
+    this.#index.close();
+  }
+
+  get beginIndex(): number {
+    this.#forgetExpired();
+    return this.#index.begin;
+  }
+
+  get endIndex(): number {
+    return this.#index.end;
+  }
+
+  get endTerm(): number {
+    return this.#index.endTerm;
+  }
+
+  /** The last entry that can be read. */
+  get writtenIndex(): number {
+    return this.#index.lastBelow(this.#log.committed);
+  }
+
+  /** The last entry that this member may acknowledge: synced under SYNC_FLUSH, otherwise written. */
+  get safeIndex(): number {
+    const isSync = this.#parts.config.flushDiskType === 'SYNC_FLUSH';
+    return this.#index.lastBelow(isSync ? this.#log.flushed : this.#log.committed);
+  }
+
+  /** After a failed sync the log takes nothing until a restart. */
+  get hasFailed(): boolean {
+    return this.#log.syncFailure !== undefined;
+  }
+
+  /** Why puts are refused; undefined lets them in. */
+  set refusal(reason: string | undefined) {
+    this.#writer.refusal = reason;
+  }
+
+  /** Appends a new leader's first entry. Puts belong to this term from now on. */
+  beginTerm(term: number): void {
+    const { appender, turns } = this.#engine;
+    appender.lastStoreTimestamp = Math.max(appender.lastStoreTimestamp, this.#parts.clock.now());
+    this.#writer.beginTerm(term, appender.lastStoreTimestamp);
+    turns.ask();
+  }
+
+  /** Answers the senders of all entries up to `index`, and lets consumers see them. */
+  commit(index: number): void {
+    if (index <= this.committedIndex || index < this.beginIndex) return;
+    this.committedIndex = index;
+    this.#confirm(this.#index.endOf(index));
+  }
+
+  /** Fails all answers that wait for a majority. */
+  abandon(reason: string): void {
+    this.#engine.acks.abandonReplicas(-1, reason);
+  }
+
+  /** Reads about `maxBytes`, at least one entry. `index` lies from `beginIndex` to `writtenIndex`. */
+  read(index: number, maxBytes: number): Entries | Promise<Entries> {
+    const { pos, size } = this.#index.get(index);
+    const bytes = Buffer.allocUnsafe(Math.min(Math.max(size, maxBytes), this.#log.committed - pos));
+    let copied = -1;
+    const fromDisk = new Promise<number>((resolve, reject) => {
+      copied = this.#reader.read(pos, bytes, (error, length) => (error ? reject(error) : resolve(length)));
+    });
+    return copied >= 0
+      ? wholeEntries(bytes, copied, index)
+      : fromDisk.then((length) => wholeEntries(bytes, length, index));
+  }
+
+  /** Appends a leader's entries, except those up to `endIndex`. Returns the index of the last one. */
+  append(bytes: Uint8Array): number {
+    const { guard, appender, turns } = this.#engine;
+    if (guard.unwritableReason !== undefined) throw new GantryError('STORE_UNWRITABLE', guard.unwritableReason);
+    const [log, record, view] = [this.#log, this.#record, viewOf(bytes)];
+    turns.ask();
+    for (let at = 0; at < bytes.length; at += record.frameSize) {
+      checkEntry(bytes, view, at, record);
+      if (record.entryIndex <= this.#index.end) continue;
+      this.#checkPlace(record);
+      const chunk = log.reserve(record.frameSize);
+      chunk.bytes.set(bytes.subarray(at, at + record.frameSize), chunk.used);
+      log.appended(chunk, record.frameSize);
+      this.#index.add(record.entryIndex, record.entryTerm, record.frameOffset, record.frameSize);
+      appender.lastStoreTimestamp = record.storeTimestamp;
+      this.#offsets.add(bytes, record);
+    }
+    return record.entryIndex;
+  }
+
+  /** Durably cuts all entries after `index`, and keeps their bytes in `gantry/cut`. -1 cuts all. */
+  async cutAfter(index: number): Promise<void> {
+    if (index >= this.#index.end) return;
+    const offset = index < this.beginIndex ? this.#firstOffset : this.#index.endOf(index);
+    const text = `the entries after ${index}, up to ${this.#index.end}, are not in the leader's log`;
+    await this.#cut(index, async () => {
+      this.#parts.logger.warn(`${text}; they are kept in ${await this.#replication.cutAndKeep(offset)}`);
+    });
+  }
+
+  /** Empties the log, so that it can begin with the oldest entry that the leader still has. */
+  async restartAt({ index, pos }: EntryHead): Promise<void> {
+    const log = this.#log;
+    if (pos % log.fileSize !== 0 || pos < 0) throw misplaced(index, pos, 'the start of a file');
+    if (pos === this.#firstOffset) return this.cutAfter(-1);
+    if (pos < log.entriesFrom || (this.#index.end < 0 && log.wrote > log.minimum)) {
+      const advice = "give this member a copy of the leader's store, or an empty one";
+      throw new GantryError(
+        'STORE_DAMAGED',
+        `the leader's entries begin at ${pos}, not after this plain log; ${advice}`,
+      );
+    }
+    await this.cutAfter(Math.min(this.committedIndex, index - 1));
+    this.#parts.logger.warn(`the leader's log begins with entry ${index} at ${pos}; this log starts anew there`);
+    await this.#cut(-1, async () => {
+      await truncate(this.#engine.truncation, log.minimum);
+      await this.#replication.beginAt(pos);
+      log.entriesFrom = 0;
+    });
+  }
+
+  get #firstOffset(): number {
+    return Math.max(this.#log.minimum, this.#log.entriesFrom);
+  }
+
+  #checkPlace({ entryIndex, entryTerm, frameOffset, frameSize }: RecordView): void {
+    const { end, endTerm } = this.#index;
+    if ((end >= 0 && entryIndex !== end + 1) || entryTerm < endTerm) {
+      throw new GantryError(
+        'MESSAGE',
+        `entry ${entryIndex} of term ${entryTerm} cannot follow ${end} of term ${endTerm}`,
+      );
+    }
+    const { wrote, fileSize } = this.#log;
+    const room = fileSize - (wrote % fileSize);
+    const place = frameSize + BLANK_BYTES > room ? wrote + room : wrote;
+    if (frameOffset !== place || !this.#log.fits(frameSize)) throw misplaced(entryIndex, frameOffset, place);
+  }
+
+  async #cut(index: number, cut: () => Promise<void>): Promise<void> {
+    this.#isCutting = true;
+    try {
+      await this.#replication.settle();
+      await this.#checkpoint.save(index, this.committedIndex);
+      await cut();
+    } finally {
+      this.#isCutting = false;
+    }
+  }
+
+  #wasCut(offset: number): void {
+    this.#index.cutAfter(this.#index.lastBelow(offset));
+    this.committedIndex = Math.min(this.committedIndex, this.#index.end);
+    this.#engine.acks.abandonReplicas(offset, 'the log was cut');
+  }
+
+  #confirm(offset: number): void {
+    this.#replication.confirm(offset);
+    this.#engine.acks.replicated([offset]);
+  }
+
+  #forgetExpired(): void {
+    const index = this.#index;
+    if (this.#minimum === this.#log.minimum || index.end < 0) return;
+    this.#minimum = this.#log.minimum;
+    index.begin = Math.min(index.end, Math.max(index.begin, index.lastBelow(this.#minimum) + 1));
+  }
+
+  async #save(): Promise<void> {
+    if (this.#isCutting) return;
+    this.#forgetExpired();
+    await this.#checkpoint.save(this.#index.lastBelow(this.#log.flushed), this.committedIndex);
+  }
+}
+
+/** Reads the entry at `at` into `record`. @throws GantryError MESSAGE if it is none. */
+export function checkEntry(bytes: Uint8Array, view: DataView, at: number, record: RecordView): void {
+  const outcome = readFrame(bytes, view, at, bytes.length, Verify.STRUCTURE, record);
+  const isEntry = outcome === RecordOutcome.RECORD && record.headBytes > 0;
+  if (isEntry && record.entryIndex >= 0 && Number.isSafeInteger(record.entryIndex + record.entryTerm)) return;
+  const reason = outcome === RecordOutcome.BAD ? record.reason : 'no whole entry';
+  throw new GantryError('MESSAGE', `byte ${at} of the leader's entries: ${reason}`);
+}
+
+function misplaced(index: number, pos: number, here: number | string): GantryError {
+  const advice = 'all members need the same mappedFileSizeCommitLog';
+  return new GantryError('STORE_FILE_SIZE', `the leader has entry ${index} at ${pos}, not at ${here}; ${advice}`);
+}
+
+function wholeEntries(bytes: Uint8Array, length: number, first: number): Entries {
+  const view = viewOf(bytes);
+  let [at, last] = [0, first - 1];
+  for (; at + ENTRY_HEAD_BYTES <= length && headBytesAt(view, at) > 0 && at + frameSizeAt(view, at) <= length; last++) {
+    at += frameSizeAt(view, at);
+  }
+  if (at === 0) throw new GantryError('STORE_DAMAGED', `the log has no entry ${first} where its index says`);
+  return { bytes: bytes.subarray(0, at), last };
+}
