@@ -5,7 +5,7 @@ import type { Settings } from '../common/config/index.ts';
 import { type Clock, errorText, type Logger, type Random, type Timer, toJsonBytes } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { NamesrvSettings } from '../namesrv/index.ts';
-import { type Envelope, firstSaved, type Saved } from '../raft/index.ts';
+import type { Envelope, Saved } from '../raft/index.ts';
 import {
   addressText,
   type Channel,
@@ -22,6 +22,7 @@ import { ControllerCore, type Decision } from './controller-core.ts';
 import { DecisionQueue } from './decision-queue.ts';
 import { ELECTION_TICKS, GroupMember, type StateMachine } from './group-member.ts';
 import { checkMembers, folderOf, type GroupPlan, planGroup } from './group-plan.ts';
+import { importJavaLog } from './java-log.ts';
 import type { ControllerMetadata } from './protocol.ts';
 import { RaftFile, readRaftFile } from './raft-file.ts';
 import { CONTROLLER_RAFT_MESSAGE, decodeRaftMessage } from './raft-wire.ts';
@@ -67,7 +68,7 @@ export class Controller {
     const bound = await server.listen(options.host ?? host, port);
     try {
       const peers = { ...plan.peers, [plan.selfId]: addressText(host, bound) };
-      const saved = readRaftFile(fs, folder, logger) ?? firstSaved(peers, '[]');
+      const saved = readRaftFile(fs, folder, logger) ?? importJavaLog(fs, options.storePath, { ...plan, peers });
       checkMembers(plan, saved.entries.findLast((entry) => entry.members)?.members ?? saved.snapshot.members, logger);
       const controller = new Controller(options, { ...plan, peers }, server, saved, new RaftFile(fs, folder, saved));
       await controller.#member.catchUp();
