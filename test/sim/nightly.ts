@@ -4,10 +4,12 @@
 // instead, `--pop`: of pops, `--compaction`: of a compaction topic, `--raft`: of a Raft group.
 // `--cluster`: of a master, two slaves and a controller.
 // Ends with exit code 1 if any seed fails, after naming each.
+// `--dledger`: of a DLedger group on real stores.
 
 import { parseArgs } from 'node:util';
 import { runClusterHistory } from './cluster/history.ts';
 import { runCompactionHistory } from './compaction-history.ts';
+import { runLedgerHistory } from './dledger/history.ts';
 import { type HistoryOptions, SEGMENTS, type SegmentsUnderTest } from './history-options.ts';
 import { runKindsHistory } from './kinds-history.ts';
 import { runPopHistory } from './pop-history.ts';
@@ -25,6 +27,7 @@ const { values } = parseArgs({
     kinds: { type: 'boolean', default: false },
     plain: { type: 'boolean', default: false },
     pop: { type: 'boolean', default: false },
+    dledger: { type: 'boolean', default: false },
     raft: { type: 'boolean', default: false },
     'first-failure': { type: 'boolean', default: false },
     damage: { type: 'string' },
@@ -54,8 +57,11 @@ const flags =
   (segments === 'buffered' ? '' : ` --segments ${segments}`) +
   `${options.syncLies ? ' --sync-lies' : ''}${options.plain ? ' --plain' : ''}${options.retention ? ' --retention' : ''}` +
   (values.cluster ? ' --cluster' : '') +
-  (['kinds', 'pop', 'compaction', 'raft'] as const).map((kind) => (values[kind] ? ` --${kind}` : '')).join('');
+  (['kinds', 'pop', 'compaction', 'raft', 'dledger'] as const)
+    .map((kind) => (values[kind] ? ` --${kind}` : ''))
+    .join('');
 const run = async (seed: number, more: HistoryOptions): Promise<object> => {
+  if (values.dledger) return await runLedgerHistory(seed, more.trace);
   if (values.raft) return runRaftHistory(seed, more.trace);
   if (values.cluster) return await runClusterHistory(seed, more.trace);
   if (values.kinds) return await runKindsHistory(seed);

@@ -4,6 +4,7 @@ import { GantryError } from '../index.ts';
 import { AUTH_SETTINGS } from './auth-settings.ts';
 import { BROKER_SETTINGS } from './broker-settings.ts';
 import { DASHBOARD_SETTINGS } from './dashboard-settings.ts';
+import { checkDLedger } from './dledger-settings.ts';
 import { CONTROLLER_SETTINGS, NAMESRV_SETTINGS } from './namesrv-settings.ts';
 import { PROXY_SETTINGS } from './proxy-settings.ts';
 import { CLIENT_SETTINGS, SERVER_SETTINGS, TLS_SETTINGS } from './remoting-settings.ts';
@@ -40,6 +41,7 @@ export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settin
   const settings = new Settings({ ...input, tables: BROKER_TABLES });
   checkIdentity(settings);
   checkReplication(settings);
+  checkDLedger(settings);
   checkStore(settings);
   checkAddresses(settings, 'controllerAddr');
   checkAddresses(settings, 'haMasterAddress');

@@ -101,7 +101,6 @@ test('a value of the wrong type or out of range says what is allowed', () => {
 
 test('a setting that decides who may write, who may connect, what is durable or where data lies refuses the start', () => {
   const refused = [
-    'enableDLegerCommitLog=true',
     'storeType=defaultRocksDB',
     'duplicationEnable=true',
     'timerRocksDBEnable=true',

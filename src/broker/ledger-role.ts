@@ -1,0 +1,95 @@
+// Makes a broker's role follow its DLedger group: the leader is the master, all others are slaves.
+
+import { errorText, GantryError } from '../common/index.ts';
+import { LedgerServer, type LedgerServerOptions } from '../dledger/index.ts';
+import type { BrokerContext } from './broker-context.ts';
+import type { NameServerRegistration } from './register/name-server-registration.ts';
+import { MASTER_ID } from './role/role.ts';
+import { pause, Rounds } from './role/rounds.ts';
+
+type Parts = Pick<BrokerContext, 'fs' | 'peerClock' | 'logger' | 'random' | 'store' | 'role' | 'brokerAddress'>;
+
+const FIND_MASTER_MS = 1000;
+/** How long a stopping leader waits for its last entries to be committed, and how often it looks. */
+const DRAIN_MS = 1000;
+const DRAIN_LOOK_MS = 10;
+
+export class LedgerRole {
+  readonly #parts: Parts;
+  readonly #server: LedgerServer;
+  readonly #search: Rounds;
+  /** The term in which this broker is master, or becomes it. */
+  #masterTerm: number | undefined;
+  /** Name servers may still name the old master when a new one is elected, so they are asked a few times. */
+  #searchesLeft = 0;
+
+  constructor(parts: Parts, registration: NameServerRegistration, tls: LedgerServerOptions['tls']) {
+    const { fs, peerClock: clock, logger, random, role, store } = parts;
+    this.#parts = parts;
+    this.#server = new LedgerServer({ fs, clock, logger, random, store, tls, changed: () => this.#changed() });
+    store.config.brokerRole = 'SLAVE';
+    role.isolate();
+    const { member } = this.#server;
+    role.isFollowing = () => member.isFollowing;
+    registration.onMaster = (address) => {
+      if (member.isFollowing && address !== parts.brokerAddress) role.follow(address);
+    };
+    this.#search = new Rounds({
+      clock,
+      logger,
+      failure: 'cannot find the master',
+      work: async () => {
+        if (member.isFollowing && (this.#searchesLeft-- > 0 || !role.hasMaster)) await registration.registerAll();
+      },
+      pauseMs: () => FIND_MASTER_MS,
+    });
+  }
+
+  /** @throws GantryError PORT_TAKEN, ADDRESS */
+  async start(): Promise<void> {
+    await this.#server.listen();
+    await this.#becomeSlave();
+    this.#server.member.start();
+    void this.#search.run();
+  }
+
+  /** The role changes no more. The log is still copied, because the last answers wait for that. */
+  stop(): void {
+    this.#search.stop();
+  }
+
+  /** Called when nothing is appended any more, before the store closes. */
+  async close(): Promise<void> {
+    const { peerClock, store } = this.#parts;
+    const isWaiting = () => this.#server.member.isMaster && store.ledger!.committedIndex < store.ledger!.endIndex;
+    this.stop();
+    for (let ms = 0; ms < DRAIN_MS && isWaiting(); ms += DRAIN_LOOK_MS) await pause(peerClock, DRAIN_LOOK_MS);
+    await this.#server.close();
+  }
+
+  #changed(): void {
+    if (this.#search.stopped) return;
+    const { isMaster, term } = this.#server.member;
+    this.#parts.role.follow(undefined);
+    this.#searchesLeft = 5;
+    if (this.#masterTerm === (isMaster ? term : undefined)) return;
+    this.#masterTerm = isMaster ? term : undefined;
+    const change = isMaster ? this.#becomeMaster(term) : this.#becomeSlave();
+    change.catch((error) => this.#parts.logger.warn(`the role was not changed: ${errorText(error)}`));
+  }
+
+  #becomeMaster(term: number): Promise<void> {
+    const { role, store } = this.#parts;
+    return role.become({ brokerRole: 'SYNC_MASTER', brokerId: MASTER_ID }, async () => {
+      if (this.#masterTerm === term) await store.replication.prepareToLead();
+      if (this.#masterTerm !== term) throw new GantryError('STORE_UNWRITABLE', `term ${term} is over`);
+    });
+  }
+
+  /** As in RocketMQ, the member n2 is the slave with the id 3. */
+  #becomeSlave(): Promise<void> {
+    const { role, store } = this.#parts;
+    store.config.brokerRole = 'SLAVE';
+    return role.become({ brokerRole: 'SLAVE', brokerId: Number(store.config.dLegerSelfId!.slice(1)) + 1 });
+  }
+}

@@ -1,0 +1,61 @@
+// The settings of a DLedger group, and what they must agree on.
+
+import { GantryError } from '../index.ts';
+import { parsePeers } from './peers.ts';
+import { honoured, moot, type Setting } from './setting.ts';
+import type { Settings } from './settings.ts';
+
+export const DLEDGER_SETTINGS: readonly Setting[] = [
+  honoured(
+    'enableDLegerCommitLog',
+    'bool',
+    false,
+    '',
+    'Form a group of brokers that elect their master. A send succeeds once a majority has it.',
+  ),
+  honoured('dLegerGroup', 'text', null, '', 'Name of the DLedger group, usually the brokerName.'),
+  honoured(
+    'dLegerPeers',
+    'text',
+    null,
+    '',
+    'All members of the DLedger group, as in n0-host:40911;n1-host:40911;n2-host:40911.',
+  ),
+  honoured('dLegerSelfId', 'text', null, '', 'Name of this broker in dLegerPeers: a letter and a number.'),
+  honoured(
+    'preferredLeaderId',
+    'text',
+    null,
+    '',
+    'Members of the DLedger group that get the lead once they are up to date. Separate them with a semicolon.',
+  ),
+  moot('enableBatchPush', 'bool', false, '', 'Whether DLedger sends several entries together. Gantry always does.'),
+];
+
+/** RocketMQ's DLedger log has no property CRC, and the group replaces a lost master by itself. */
+const EXCLUDED = ['enabledAppendPropCRC', 'forceVerifyPropCRC', 'enableSlaveActingMaster', 'lockInStrictMode'];
+
+/** @throws GantryError CONFIG_VALUE */
+export function checkDLedger(settings: Settings): void {
+  if (settings.value('enableDLegerCommitLog') !== true) return;
+  const named = (key: string) => `${key}=${settings.value(key)} (${settings.origin(key)})`;
+  const refusal = (key: string, why: string) => new GantryError('CONFIG_VALUE', `${named(key)} ${why}`);
+  const missing = ['dLegerGroup', 'dLegerPeers', 'dLegerSelfId'].filter((key) => settings.text(key) === undefined);
+  if (missing.length > 0) throw refusal('enableDLegerCommitLog', `needs ${missing.join(', ')}`);
+  const ids = Object.keys(parsePeers(settings.text('dLegerPeers')!, named('dLegerPeers')));
+  const numbers = new Set(ids.filter((id) => /^.\d{1,9}$/.test(id)).map((id) => Number(id.slice(1))));
+  if (numbers.size < ids.length) throw refusal('dLegerPeers', 'needs names such as n0 and n1, with different numbers');
+  if (!ids.includes(settings.text('dLegerSelfId')!)) throw refusal('dLegerSelfId', `is not one of ${ids.join(', ')}`);
+  if (
+    settings
+      .text('preferredLeaderId')
+      ?.split(';')
+      .some((id) => id.trim() !== '' && !ids.includes(id.trim()))
+  ) {
+    settings.warnings.push(`${named('preferredLeaderId')} names a broker that is not in dLegerPeers`);
+  }
+  if (settings.text('storePathDLedgerCommitLog')?.includes(','))
+    throw refusal('storePathDLedgerCommitLog', 'must be one directory');
+  const excluded = EXCLUDED.find((key) => settings.value(key) === true);
+  if (excluded !== undefined) throw refusal(excluded, 'cannot be combined with enableDLegerCommitLog');
+}

@@ -1,0 +1,37 @@
+// DLedger's file `currterm`: the member's term and its vote in it.
+
+import { GantryError } from '../common/index.ts';
+import { type FileSystem, readWhole, saveDurably } from '../io/index.ts';
+import type { Ballot } from '../raft/index.ts';
+
+export class BallotFile {
+  saved: Ballot;
+  readonly #fs: FileSystem;
+  readonly #path: string;
+
+  /** A term is never below that of the log's last entry. @throws GantryError STORE_DAMAGED, IO */
+  constructor(fs: FileSystem, folder: string, endTerm: number) {
+    this.#fs = fs;
+    this.#path = `${folder}/currterm`;
+    const found = this.#read();
+    this.saved = found.term >= endTerm ? found : { term: endTerm };
+  }
+
+  /** RocketMQ: does not sync this file, and ignores a failure. @throws GantryError IO, DISK_FULL */
+  save(ballot: Ballot): void {
+    if (ballot.term === this.saved.term && ballot.votedFor === this.saved.votedFor) return;
+    saveDurably(this.#fs, this.#path, `voteLeader=${ballot.votedFor ?? ''}\ncurrTerm=${ballot.term}\n`);
+    this.saved = ballot;
+  }
+
+  #read(): Ballot {
+    // Only the backup is there if a save was interrupted. Nobody was told of the new ballot then.
+    const bytes = readWhole(this.#fs, this.#path) ?? readWhole(this.#fs, `${this.#path}.bak`);
+    if (bytes === undefined) return { term: 0 };
+    const text = Buffer.from(bytes).toString();
+    const term = /^currTerm=(\d{1,15})\s*$/m.exec(text)?.[1];
+    if (term !== undefined) return { term: Number(term), votedFor: /^voteLeader=(\S+)/m.exec(text)?.[1] };
+    const advice = 'remove it while the other members have a leader';
+    throw new GantryError('STORE_DAMAGED', `${this.#path} has no line currTerm=NUMBER; ${advice}`);
+  }
+}

@@ -1,0 +1,140 @@
+// A follower's side of DLedger's pushes.
+//
+//   COMPARE until an entry is equal ─► TRUNCATE what lies behind it ─► APPEND and COMMIT
+//
+// An APPEND does not name the entry before it, as Raft's does. So it is taken only if a comparison on the same
+// connection and in the same term has shown this log to be a prefix of the leader's.
+
+import { errorText, GantryError, viewOf } from '../common/index.ts';
+import { type EntryHead, RecordView, readEntryHead } from '../message/index.ts';
+import { checkEntry, type Ledger, type MessageStore } from '../store/index.ts';
+import { LedgerCode, type Packet, type Reply } from './protocol.ts';
+
+const { SUCCESS, INCONSISTENT_STATE } = LedgerCode;
+
+interface Session {
+  readonly connection: number;
+  hasCompared: boolean;
+  isPrefix: boolean;
+}
+
+export class Follower {
+  /** The comparison or cut that is under way. It never rejects. */
+  work: Promise<void> | undefined;
+  readonly #store: MessageStore;
+  readonly #ledger: Ledger;
+  readonly #warn: (text: string) => void;
+  readonly #record = new RecordView();
+  #session: Session | undefined;
+  /** Appends that are not safe on this disk yet, in log order. */
+  readonly #waiting: Array<{ readonly last: number; answer(code: number): void }> = [];
+
+  constructor(store: MessageStore, ledger: Ledger, warn: (text: string) => void) {
+    this.#store = store;
+    this.#ledger = ledger;
+    this.#warn = warn;
+  }
+
+  get isFollowing(): boolean {
+    return this.#session?.isPrefix === true;
+  }
+
+  /** The leader or the term has changed. */
+  reset(): void {
+    this.#session = undefined;
+  }
+
+  /** Takes a push of the current leader. */
+  push({ type, term = -1, entries, commitIndex = -1 }: Packet, connection: number, reply: Reply): void {
+    const ledger = this.#ledger;
+    if (this.#session?.connection !== connection) this.#session = { connection, hasCompared: false, isPrefix: false };
+    const session = this.#session;
+    const answer = (code: number, index = -1, count = 1): void =>
+      reply({ code, term, index, count, beginIndex: ledger.beginIndex, endIndex: ledger.endIndex });
+    if (type === 'COMMIT') {
+      if (session.isPrefix) this.#commit(commitIndex);
+      return answer(session.isPrefix ? SUCCESS : INCONSISTENT_STATE);
+    }
+    const head = this.#firstOf(entries);
+    if (type === 'APPEND') {
+      if (!session.isPrefix || head.index > ledger.endIndex + 1) return answer(INCONSISTENT_STATE, head.index);
+      const last = ledger.append(entries!);
+      this.#commit(commitIndex);
+      this.#waiting.push({ last, answer: (code) => answer(code, head.index, last - head.index + 1) });
+      if (last < ledger.endIndex || this.#waiting.length === 1) this.written();
+      return;
+    }
+    // Not INCONSISTENT_STATE: the leader would take that for "the entry differs".
+    const isInOrder = type === 'COMPARE' || (type === 'TRUNCATE' && session.hasCompared);
+    if (this.work !== undefined || !isInOrder) return answer(LedgerCode.ILLEGAL_MEMBER_STATE);
+    const entry = Buffer.from(entries!.subarray(0, head.size));
+    session.isPrefix = false;
+    const isEqual = type === 'COMPARE' ? this.#has(entry, head) : this.#truncate(entry, head, session);
+    this.work = this.#finish(isEqual, head, session, answer);
+  }
+
+  /** Answers the appends that have become safe. */
+  written(): void {
+    if (this.#waiting.length === 0) return;
+    const { safeIndex } = this.#ledger;
+    while (this.#waiting.length > 0 && this.#waiting[0]!.last <= safeIndex) this.#waiting.shift()!.answer(SUCCESS);
+  }
+
+  /** A write or sync has failed, or the log was cut. */
+  lostEntries(): void {
+    for (const { answer } of this.#waiting.splice(0)) answer(INCONSISTENT_STATE);
+  }
+
+  #commit(index: number): void {
+    this.#ledger.commit(Math.min(index, this.#ledger.endIndex));
+  }
+
+  #firstOf(entries: Uint8Array | undefined): EntryHead {
+    if (entries === undefined) throw new GantryError('BODY', 'the push has no entry');
+    const view = viewOf(entries);
+    checkEntry(entries, view, 0, this.#record);
+    return readEntryHead(view, 0);
+  }
+
+  async #finish(
+    compared: Promise<boolean>,
+    { index }: EntryHead,
+    session: Session,
+    answer: (code: number, index: number) => void,
+  ): Promise<void> {
+    try {
+      const isEqual = await compared;
+      session.hasCompared = true;
+      session.isPrefix = isEqual && index === this.#ledger.endIndex;
+      answer(isEqual ? SUCCESS : INCONSISTENT_STATE, index);
+    } catch (error) {
+      this.#warn(`cannot follow the leader: ${errorText(error)}`);
+      answer(LedgerCode.DISK_ERROR, index);
+    }
+    this.work = undefined;
+  }
+
+  /** Index and term are not enough: a Java leader can lose entries and lead again in the same term. */
+  async #has(entry: Buffer, { index }: EntryHead): Promise<boolean> {
+    await this.#store.replication.settle();
+    if (index < this.#ledger.beginIndex || index > this.#ledger.endIndex) return false;
+    return entry.equals((await this.#ledger.read(index, 0)).bytes);
+  }
+
+  /** Makes `entry` the last one. If it is not here, it is the oldest that the leader has. */
+  async #truncate(entry: Buffer, head: EntryHead, session: Session): Promise<boolean> {
+    const ledger = this.#ledger;
+    const isHere = await this.#has(entry, head);
+    if (session !== this.#session) return false;
+    if (isHere) await ledger.cutAfter(head.index);
+    else {
+      const continues =
+        head.index > ledger.beginIndex && ledger.beginIndex >= 0 && head.index - 1 <= ledger.committedIndex;
+      await (continues ? ledger.cutAfter(head.index - 1) : ledger.restartAt(head));
+      if (session !== this.#session) return false;
+      ledger.append(entry);
+      await this.#store.replication.settle();
+    }
+    return ledger.endIndex === head.index;
+  }
+}

@@ -1,0 +1,147 @@
+// What the leader of a DLedger group does in one term: it commits what a majority has, and hands the lead over.
+
+import { majorityValue } from '../raft/index.ts';
+import type { Entries, Ledger } from '../store/index.ts';
+import { LedgerCode, LedgerRequest, type Reply, type Send, TICKS_PER_SECOND } from './protocol.ts';
+import { Pusher } from './pusher.ts';
+
+const PUSH_BYTES = 512 * 1024;
+/** Entries that a successor may lack when a transfer begins. */
+const TRANSFER_LAG = 1000;
+const TRANSFER_TICKS = 2 * TICKS_PER_SECOND;
+/** A preferred member follows this long before it gets the lead, so that it has copied the consumers' offsets. */
+const PREFERRED_TICKS = 15 * TICKS_PER_SECOND;
+
+export interface LeaderOptions {
+  readonly selfId: string;
+  readonly term: number;
+  readonly ledger: Ledger;
+  readonly followers: readonly string[];
+  readonly preferred: readonly string[];
+  readonly send: Send;
+  /** The first entry of the term is committed, and with it the whole log. */
+  established(): void;
+  warn(about: string, text: string): void;
+}
+
+export class Leader {
+  readonly #options: LeaderOptions;
+  readonly #ledger: Ledger;
+  readonly #pushers = new Map<string, Pusher>();
+  readonly #firstIndex: number;
+  /** Followers that keep up ask for the same entries, one after the other. */
+  #lastRead: { readonly index: number; readonly entries: Entries } | undefined;
+  #transfer: { readonly to: string; readonly reply: Reply; ticksLeft: number; isAsked: boolean } | undefined;
+  #ticksToPreferred = 0;
+  #stopped = false;
+
+  constructor(options: LeaderOptions) {
+    const { ledger, term, send, warn } = options;
+    this.#options = options;
+    this.#ledger = ledger;
+    ledger.beginTerm(term);
+    this.#firstIndex = ledger.endIndex;
+    for (const id of options.followers) {
+      const pusher = new Pusher({
+        ledger,
+        send: (code, request, done) => send(id, code, request, (answer) => this.#stopped || done(answer)),
+        read: (index) => this.#read(index),
+        advanced: () => this.#advance(),
+        warn: (text) => warn(id, `${id} does not follow: ${text}`),
+      });
+      this.#pushers.set(id, pusher);
+      pusher.tick();
+    }
+  }
+
+  get isEstablished(): boolean {
+    return this.#ledger.committedIndex >= this.#firstIndex;
+  }
+
+  /** More of the log is written or synced. */
+  written(): void {
+    for (const pusher of this.#pushers.values()) pusher.pump();
+    this.#lastRead = undefined;
+    this.#advance();
+  }
+
+  tick(): void {
+    for (const pusher of this.#pushers.values()) pusher.tick();
+    if (this.#transfer === undefined) this.#offerToPreferred();
+    else if (--this.#transfer.ticksLeft <= 0) this.#endTransfer(LedgerCode.TAKE_LEADERSHIP_FAILED);
+  }
+
+  /** Thesis §3.10: takes no more messages, waits until `to` has all, and tells it to begin an election. */
+  transfer(to: string, reply: Reply): void {
+    const pusher = this.#pushers.get(to);
+    if (pusher === undefined) return reply({ code: LedgerCode.UNKNOWN_MEMBER });
+    if (this.#transfer !== undefined || !this.isEstablished) return reply({ code: LedgerCode.LEADER_TRANSFERRING });
+    if (pusher.steadyTicks === 0 || this.#ledger.committedIndex - pusher.matched >= TRANSFER_LAG) {
+      return reply({ code: LedgerCode.FALL_BEHIND_TOO_MUCH });
+    }
+    this.#ledger.refusal = `this broker hands the lead of its DLedger group to ${to}`;
+    this.#transfer = { to, reply, ticksLeft: TRANSFER_TICKS, isAsked: false };
+    this.#ticksToPreferred = PREFERRED_TICKS;
+    this.#handOver();
+  }
+
+  stop(): void {
+    const reason = 'this broker no longer leads its DLedger group';
+    this.#stopped = true;
+    for (const pusher of this.#pushers.values()) pusher.stop();
+    if (this.#transfer?.isAsked === false) this.#endTransfer(LedgerCode.NOT_LEADER);
+    this.#ledger.refusal = reason;
+    this.#ledger.abandon(reason);
+  }
+
+  #advance(): void {
+    const ledger = this.#ledger;
+    const reached = [ledger.safeIndex];
+    for (const pusher of this.#pushers.values()) reached.push(pusher.matched);
+    const index = majorityValue(reached);
+    // §5.4.2. RocketMQ: also commits entries of earlier terms by their copies, and a later leader can undo that.
+    if (index < this.#firstIndex) return;
+    const wasEstablished = this.isEstablished;
+    ledger.commit(index);
+    this.#handOver();
+    if (wasEstablished || !this.isEstablished) return;
+    ledger.refusal = undefined;
+    this.#options.established();
+  }
+
+  #read(index: number): Entries | Promise<Entries> {
+    if (this.#lastRead?.index === index) return this.#lastRead.entries;
+    const entries = this.#ledger.read(index, PUSH_BYTES);
+    if (!(entries instanceof Promise)) this.#lastRead = { index, entries };
+    return entries;
+  }
+
+  #offerToPreferred(): void {
+    const { preferred, selfId } = this.#options;
+    if (--this.#ticksToPreferred > 0 || preferred.includes(selfId)) return;
+    const to = preferred.find((id) => (this.#pushers.get(id)?.steadyTicks ?? 0) >= PREFERRED_TICKS);
+    if (to !== undefined) this.transfer(to, () => {});
+  }
+
+  #handOver(): void {
+    const transfer = this.#transfer;
+    const { endIndex, committedIndex } = this.#ledger;
+    if (transfer === undefined || transfer.isAsked) return;
+    if (Math.min(committedIndex, this.#pushers.get(transfer.to)!.matched) < endIndex) return;
+    transfer.isAsked = true;
+    const request = {
+      transferId: this.#options.selfId,
+      transfereeId: transfer.to,
+      takeLeadershipLedgerIndex: endIndex,
+    };
+    this.#options.send(transfer.to, LedgerRequest.LEADERSHIP_TRANSFER, request, ({ code }) => {
+      if (transfer === this.#transfer) this.#endTransfer(code ?? LedgerCode.TAKE_LEADERSHIP_FAILED);
+    });
+  }
+
+  #endTransfer(code: number): void {
+    this.#transfer?.reply({ code });
+    this.#transfer = undefined;
+    if (!this.#stopped) this.#ledger.refusal = undefined;
+  }
+}
