@@ -3,6 +3,7 @@
 // found out at once.
 
 import { CLUSTER_MUTATIONS } from './cluster/mutation-list.ts';
+import { DLEDGER_MUTATIONS } from './dledger/mutation-list.ts';
 import { RAFT_MUTATIONS } from './raft/mutation-list.ts';
 
 export interface Change {
@@ -236,4 +237,5 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   ...CLUSTER_MUTATIONS,
   ...RAFT_MUTATIONS,
+  ...DLEDGER_MUTATIONS,
 ];

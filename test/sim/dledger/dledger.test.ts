@@ -1,0 +1,197 @@
+// DLedger groups in chosen situations, many of them from public fault reports about RocketMQ's, and a few seeds.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LedgerCode, LedgerRequest, type Packet } from '../../../src/dledger/protocol.ts';
+import { decodePacket } from '../../../src/dledger/wire.ts';
+import { PutMessageStatus } from '../../../src/store/index.ts';
+import { Group, type Node, type Sent, TOPIC } from './group.ts';
+import { assertSameEverywhere, isAcknowledged, runLedgerHistory } from './history.ts';
+
+async function setUp(config: Node['config'] = {}) {
+  const group = await new Group(1, 3, config).start();
+  const leader = await group.inStep();
+  const [follower, other] = group.nodes.filter((node) => node !== leader) as [Node, Node];
+  return { group, leader, follower, other };
+}
+
+async function send(group: Group, node: Node, count: number): Promise<Sent[]> {
+  const sent = Array.from({ length: count }, (_, i) => node.put(`${node.id}-${i}`.padEnd(300, '.'))).flat();
+  await group.until('all answers', () => sent.every(({ status }) => status !== undefined));
+  return sent;
+}
+
+/** A request on a connection of its own. */
+function ask(group: Group, from: Node, to: Node, code: number, fields: Packet): Promise<Packet> {
+  const packet = { group: 'g', remoteId: to.id, leaderId: from.id, term: to.member!.term, ...fields };
+  return group.finish(new Promise((reply) => to.member!.receive(code, packet, -1, reply)));
+}
+
+test('a leader without a majority acknowledges nothing, shows nothing, and later keeps its entries aside', async () => {
+  const { group, leader } = await setUp();
+  group.cutOff = [leader];
+  const lonely = await send(group, leader, 30);
+  assert.deepEqual(
+    new Set(lonely.map(({ status }) => status)),
+    new Set([PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH]),
+  );
+  assert.equal(leader.store.maxOffsetInQueue(TOPIC, 0), 0);
+  await group.until('it steps down', () => !leader.member!.isMaster);
+  assert.equal(leader.put('late')[0]!.status, PutMessageStatus.SERVICE_NOT_AVAILABLE);
+  const kept = await send(group, await group.master(), 5);
+  assert.ok(kept.every(isAcknowledged));
+  group.cutOff = [];
+  await group.inStep();
+  await assertSameEverywhere(group, kept);
+  assert.equal(leader.fs.list('/store/gantry/cut').length, 1);
+});
+
+test('the committed index does not stay beyond the end when a Java leader cuts committed entries', async () => {
+  const { group, leader, follower } = await setUp();
+  await send(group, leader, 5);
+  await group.inStep();
+  group.cutOff = [follower];
+  const entries = (await leader.ledger.read(2, 0)).bytes;
+  for (const type of ['COMPARE', 'TRUNCATE'] as const)
+    await ask(group, leader, follower, LedgerRequest.PUSH, { type, entries });
+  assert.deepEqual([follower.ledger.endIndex, follower.ledger.committedIndex], [2, 2]);
+  assert.equal(follower.store.maxOffsetInQueue(TOPIC, 0), 2);
+});
+
+test('a member that was isolated returns without an election', async () => {
+  const { group, leader, follower } = await setUp();
+  const { term } = leader.member!;
+  group.cutOff = [follower];
+  await group.step(1_000);
+  group.cutOff = [];
+  assert.equal((await group.inStep()).member!.term, term);
+});
+
+test('a member with a higher term and a shorter log is neither elected nor left out', async () => {
+  const { group, leader, follower, other } = await setUp();
+  group.cutOff = [follower];
+  const sent = await send(group, leader, 5);
+  await ask(group, other, follower, LedgerRequest.VOTE, { term: 50 });
+  group.cutOff = [];
+  assert.notEqual(await group.inStep(), follower);
+  await assertSameEverywhere(group, sent);
+});
+
+test('a vote outlives a power cut, and is not given if it cannot be saved', async () => {
+  const { group, leader, follower, other } = await setUp();
+  const vote = (from: Node, term: number) => ask(group, from, follower, LedgerRequest.VOTE, { term, ledgerEndTerm: 8 });
+  group.cutOff = [follower];
+  assert.equal((await vote(leader, 9)).voteResult, 'ACCEPT');
+  follower.crash('powerCut');
+  await follower.start();
+  assert.equal((await vote(other, 9)).voteResult, 'REJECT_ALREADY_VOTED');
+  follower.fs.fail({ operation: 'sync', path: 'currterm' });
+  assert.equal((await vote(other, 10)).voteResult, undefined);
+});
+
+for (const kind of ['empty', 'outdated']) {
+  test(`an ${kind} member catches up after the leader's oldest files have expired`, async () => {
+    const { group, leader, follower, other } = await setUp({ fileReservedTime: 1 });
+    await send(group, leader, 15);
+    await follower.stop();
+    if (kind === 'empty') follower.fs.removeTree('/store');
+    await send(group, leader, 60);
+    await group.step(200);
+    for (const { clock, store } of [leader, other]) {
+      clock.jump(86_400_000);
+      store.retention.request();
+      await group.until('files expire', () => store.watermarks.wrote - store.watermarks.minimum < 4096);
+    }
+    await follower.start();
+    const sent = await send(group, leader, 15);
+    await group.inStep();
+    await follower.stop();
+    await follower.start();
+    await group.inStep();
+    assert.ok(follower.ledger.beginIndex > 60);
+    await assertSameEverywhere(group, sent);
+  });
+}
+
+test('a follower whose disk lied about its syncs gets the lost entries again', async () => {
+  const { group, leader, follower } = await setUp({ gantryDamagedRecord: 'cut' });
+  follower.fs.fail({ operation: 'sync', path: '/data/', silent: true, times: Number.POSITIVE_INFINITY });
+  const sent = await send(group, leader, 40);
+  await group.inStep();
+  follower.crash('powerCut');
+  await follower.start();
+  assert.ok(follower.ledger.endIndex < leader.ledger.endIndex);
+  await group.inStep();
+  await assertSameEverywhere(group, sent);
+});
+
+test('the preferred member gets the lead back, and no accepted send fails on the way', async () => {
+  const { group } = await setUp({ preferredLeaderId: 'n2' });
+  const preferred = group.nodes[2]!;
+  await preferred.stop();
+  const leader = await group.master();
+  await preferred.start();
+  const sent: Sent[] = [];
+  await group.until('the transfer', () => sent.push(...leader.put('m')) && preferred.member!.isMaster);
+  await group.inStep();
+  assert.ok(sent.every((one) => isAcknowledged(one) || one.status === PutMessageStatus.SERVICE_NOT_AVAILABLE));
+  assert.equal(preferred.store.maxOffsetInQueue(TOPIC, 0), sent.filter(isAcknowledged).length);
+});
+
+test('entries continue a plain log, which then refuses to open without them', async () => {
+  const group = await new Group(1, 1, { enableDLegerCommitLog: false }).start();
+  const [node] = group.nodes as [Node];
+  const sent = await send(group, node, 15);
+  await node.stop();
+  node.config.enableDLegerCommitLog = true;
+  for (let life = 0; life < 2; life++) {
+    await node.start();
+    sent.push(...(await send(group, await group.master(), 15)));
+    await assertSameEverywhere(group, sent);
+    node.crash('powerCut');
+    for (const derived of ['consumequeue', 'dledger-n0/index']) node.fs.removeTree(`/store/${derived}`);
+  }
+  assert.equal(sent.filter(isAcknowledged).length, 45);
+  node.config.enableDLegerCommitLog = false;
+  await assert.rejects(node.start(), /holds a DLedger log: set enableDLegerCommitLog=true and dLegerSelfId=n0/);
+});
+
+test('a member with another file size says so, and the others carry on', async () => {
+  const group = new Group(1, 3);
+  const odd = group.nodes[2]!;
+  odd.config.mappedFileSizeCommitLog = 8192;
+  group.cutOff = [odd];
+  const leader = await (await group.start()).master();
+  group.cutOff = [];
+  assert.ok((await send(group, leader, 20)).every(isAcknowledged));
+  await group.until('the warning', () => odd.warnings.some((text) => text.includes('same mappedFileSizeCommitLog')));
+});
+
+test('pushes that are out of order, malformed or from outside the group change nothing', async () => {
+  const { group, leader, follower } = await setUp();
+  group.cutOff = [follower];
+  await send(group, leader, 1);
+  const entries = (await leader.ledger.read(1, 0)).bytes;
+  for (const [fields, code] of [
+    [{ type: 'APPEND' }, LedgerCode.INCONSISTENT_STATE],
+    [{ type: 'TRUNCATE' }, LedgerCode.ILLEGAL_MEMBER_STATE],
+    [{ type: 'COMPARE', entries: entries.subarray(0, 60) }, LedgerCode.DISK_ERROR],
+    [{ group: 'other' }, LedgerCode.UNKNOWN_GROUP],
+    [{ leaderId: 'constructor' }, LedgerCode.UNKNOWN_MEMBER],
+    [{ term: 0 }, LedgerCode.EXPIRED_TERM],
+  ] as const) {
+    assert.equal((await ask(group, leader, follower, LedgerRequest.PUSH, { entries, ...fields })).code, code);
+  }
+  assert.equal(follower.ledger.endIndex, 0);
+  for (const text of ['null', '{"term":"7"}', '{"entry":{"body":1}}'])
+    assert.throws(() => decodePacket(Buffer.from(text)), /malformed/);
+});
+
+test('an entry that a Java member could not store is refused', async () => {
+  const leader = await (await new Group(1, 1, { mappedFileSizeCommitLog: 8 << 20 }).start()).master();
+  assert.equal(leader.put('.'.repeat(4 << 20))[0]!.status, PutMessageStatus.MESSAGE_ILLEGAL);
+});
+
+test('seeded histories lose no acknowledged message', async () => {
+  for (let seed = 0; seed < 6; seed++) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
+});
