@@ -7,7 +7,7 @@ import type { NameServerRegistration } from './register/name-server-registration
 import { MASTER_ID } from './role/role.ts';
 import { pause, Rounds } from './role/rounds.ts';
 
-type Parts = Pick<BrokerContext, 'fs' | 'peerClock' | 'logger' | 'random' | 'store' | 'role' | 'brokerAddress' | 'settings'>;
+type Parts = Pick<BrokerContext, 'fs' | 'peerClock' | 'logger' | 'random' | 'store' | 'role' | 'brokerAddress'>;
 
 const FIND_MASTER_MS = 1000;
 /** How long a stopping leader waits for its last entries to be committed, and how often it looks. */
@@ -46,9 +46,8 @@ export class LedgerRole {
   }
 
   /** @throws GantryError PORT_TAKEN, ADDRESS */
-  async start(): Promise<void> {
-    const { settings } = this.#parts;
-    await this.#server.listen(settings?.isGiven('bindAddress') ? settings.text('bindAddress') : undefined);
+  async start(host: string): Promise<void> {
+    await this.#server.listen(host);
     await this.#becomeSlave();
     this.#server.member.start();
     void this.#search.run();

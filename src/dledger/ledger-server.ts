@@ -39,10 +39,9 @@ export class LedgerServer {
     this.#server.onDisconnect((channel) => this.member.disconnected(channel.id));
   }
 
-  /** Listens on this member's address in dLegerPeers, or on `bindAddress`. @throws GantryError PORT_TAKEN, ADDRESS */
-  async listen(bindAddress: string | undefined): Promise<void> {
-    const { host, port } = splitAddress(this.#address);
-    await this.#server.listen(bindAddress ?? host, port);
+  /** Listens on this member's port in dLegerPeers. @throws GantryError PORT_TAKEN, ADDRESS */
+  async listen(host: string): Promise<void> {
+    await this.#server.listen(host, splitAddress(this.#address).port);
   }
 
   async close(): Promise<void> {
