@@ -14,6 +14,7 @@ import type { RunningBroker, System, SystemKind } from '../test/interop/system.t
 import { hasCommand, prepareJava, withJavaProxy } from '../test/interop/toolchain.ts';
 import { measureBrokerQueues } from './broker-queues.ts';
 import { measureColdReads } from './cold-reads.ts';
+import { measureDLedger } from './dledger.ts';
 import { measureFilter } from './filter-load.ts';
 import { measureGrpc } from './grpc.ts';
 import { measureKeyLookups } from './key-lookups.ts';
@@ -34,7 +35,7 @@ const USAGE = `usage: npm run bench -- [options] [WORKLOAD…]
   --java-options S   options of the broker's JVM, with blanks (default: none, so the JVM's own heap size)
   --loadgen PATH     another load generator with the same flags, to check this one
   --json             JSON instead of the table
-workloads: start restart queues light-queues broker-queues cold-reads keys replication filter grpc ${workloads.map((workload) => workload.name).join(' ')}`;
+workloads: start restart queues light-queues broker-queues cold-reads keys replication dledger filter grpc ${workloads.map((workload) => workload.name).join(' ')}`;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -123,6 +124,8 @@ async function measure(all: readonly System[], base: string): Promise<WorkloadRe
   if (wanted('keys')) {
     results.push(await measureKeyLookups(own, base, values.quick ? 1000 : 100_000, { ...effort, rounds: 1 }, say));
   }
+  if (wanted('dledger'))
+    results.push(await measureDLedger(all, base, { ...effort, jvmWarmSeconds: JVM_WARM_SECONDS }, say));
   if (wanted('replication')) {
     const more = { behindBytes: values.quick ? 4e8 : 4e9, jvmWarmSeconds: JVM_WARM_SECONDS };
     results.push(...(await measureReplication(all, base, { ...effort, ...more }, say)));

@@ -39,6 +39,7 @@ import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
 import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import { type ConfigManager, saveInTurn } from './config-manager.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
+import type { LedgerRole } from './ledger-role.ts';
 import { writeQueues } from './lite/write-queues.ts';
 import { Arrivals } from './longpolling/arrivals.ts';
 import { PullRequestHold } from './longpolling/pull-request-hold.ts';
@@ -115,6 +116,7 @@ interface BrokerParts {
   readonly client: RemotingClient;
   readonly registration: NameServerRegistration;
   readonly replication: Replication | undefined;
+  readonly ledger: LedgerRole | undefined;
   readonly spread: TopicSpread;
   readonly routes: TopicRoutes;
   readonly hold: PullRequestHold;
@@ -229,7 +231,7 @@ export class Broker {
       let replication: Replication | undefined;
       registration = createRegistration(context, client, options.namesrvAddrs ?? '', () => replication?.haAddress);
       context.role.announce = async () => registration?.start();
-      if (options.haPort !== undefined) {
+      if (options.haPort !== undefined && store.ledger === undefined) {
         replication = new (await import('./role/replication.ts')).Replication(
           context,
           registration,
@@ -239,6 +241,9 @@ export class Broker {
         undo.push(async () => replication?.close());
         await replication.listen(host, options.haPort);
       }
+      const ledger =
+        store.ledger && new (await import('./ledger-role.ts')).LedgerRole(context, registration, server.tls);
+      undo.push(async () => ledger?.close());
       spread = createTopicSpread(context, nameServers);
       context.lite.sharding.writeQueues = writeQueues(nameServers);
       const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
@@ -258,6 +263,7 @@ export class Broker {
         client,
         registration,
         replication,
+        ledger,
         spread,
         routes,
         hold,
@@ -275,6 +281,7 @@ export class Broker {
       if ((options.vipPort ?? true) && config.listenPort !== 0) await broker.#listenVip(host, port - VIP_PORT_OFFSET);
       if (context.role.isOnline) await registration.start();
       await replication?.start();
+      await ledger?.start(host);
       return broker;
     } catch (error) {
       for (const step of undo.reverse()) {
@@ -332,6 +339,7 @@ export class Broker {
   async #stop(): Promise<void> {
     const { client, context, hold, server, waits } = this.#parts;
     this.#parts.replication?.stop();
+    this.#parts.ledger?.stop();
     await this.registration.stop();
     this.#stopSteps++;
     hold.stop();
@@ -343,6 +351,7 @@ export class Broker {
     await this.#stopServices();
     this.#stopSteps++;
     await this.#parts.replication?.close();
+    await this.#parts.ledger?.close();
     await context.store.close();
     this.#stopSteps++;
     // Progress and offsets are saved last: they must not be ahead of the messages that are on disk (I5).

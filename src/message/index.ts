@@ -20,6 +20,18 @@ export {
   SysFlag,
   storeHostBytes,
 } from './layout.ts';
+export {
+  ENTRY_HEAD_BYTES,
+  ENTRY_MAGIC,
+  type EntryHead,
+  frameSizeAt,
+  headBytesAt,
+  isFillerAt,
+  readEntryHead,
+  readFrame,
+  writeEntryHead,
+  writeFiller,
+} from './log-frame.ts';
 export { decodeMessages, type StoredMessage, toMessage } from './message.ts';
 export {
   createOffsetMessageId,

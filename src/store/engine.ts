@@ -19,6 +19,7 @@ import type { TruncationOptions } from './recovery/truncation.ts';
 import { ReplicaState } from './replication/replica-state.ts';
 import { Retention, TopicDeletion } from './retention/index.ts';
 import { segmentMemory, warmFiles } from './segment/index.ts';
+import { isConfirmedByOthers } from './store-config.ts';
 import { Turns } from './turns.ts';
 
 /** Learns which messages do not count any more, before any sender gets an answer about them. */
@@ -66,7 +67,7 @@ export class Engine {
     const { config, fs, clock, logger, kinds, checkpoint, dispatcher, index } = parts;
     this.#parts = parts;
     this.times = new StageTimes(clock);
-    this.replicas = new ReplicaState(config.enableControllerMode, parts.report.confirmed);
+    this.replicas = new ReplicaState(isConfirmedByOthers(config), parts.report.confirmed);
     this.acks = new AckQueue(clock, config);
     this.lane = config.flushDiskType === 'SYNC_FLUSH' ? fs.openSyncLane(logger) : undefined;
     this.log = this.#openLog(parts);

@@ -5,6 +5,7 @@ export type { ArrivalListener, FilterBits } from './dispatch/dispatcher.ts';
 export { mayNameLightQueues } from './dispatch/multi-dispatch.ts';
 export type { LogWatcher } from './engine.ts';
 export type { AckTarget } from './flush/ack-queue.ts';
+export { checkEntry, type Entries, type Ledger } from './ledger/ledger.ts';
 export type { StoreDependencies } from './load-store.ts';
 export { MessageStore, type Watermarks } from './message-store.ts';
 export type { LongBatch } from './put/index.ts';

@@ -18,6 +18,7 @@ import { ConsumeQueue, ConsumeQueueStore, CQ_UNIT_BYTES, type QueueKinds } from 
 import { parseDelayLevels } from './dispatch/delay-levels.ts';
 import { type ArrivalListener, type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
+import { loadLogFiles, logFolderOf } from './ledger/ledger-folders.ts';
 import { isSameBoot } from './recovery/boot.ts';
 import { DamageCheck } from './recovery/damage.ts';
 import { DeletedTopics } from './recovery/deleted-topics.ts';
@@ -29,15 +30,8 @@ import { headlessQueues, isOfEarlierLife, QueueEnds } from './recovery/recover-q
 import type { RecoveryReport } from './recovery/report.ts';
 import { ShareParser } from './recovery/share-parser.ts';
 import { parseHours } from './retention/index.ts';
-import {
-  loadSegments,
-  planSegments,
-  ReadCache,
-  ReadLane,
-  type SegmentFile,
-  type SegmentPlan,
-} from './segment/index.ts';
-import type { MessageStoreConfig } from './store-config.ts';
+import { planSegments, ReadCache, ReadLane, type SegmentFile, type SegmentPlan } from './segment/index.ts';
+import { isConfirmedByOthers, type MessageStoreConfig } from './store-config.ts';
 
 /** What the caller can pass in. Everything has a default: the real disk, clock and so on. */
 export interface StoreDependencies {
@@ -121,7 +115,7 @@ interface Surroundings {
 export async function loadStore(config: MessageStoreConfig, dependencies: StoreDependencies): Promise<StoreParts> {
   const { fs = nodeFileSystem, clock = systemClock, logger = silentLogger } = dependencies;
   const root = config.storePathRootDir;
-  const logFolder = config.storePathCommitLog ?? `${root}/commitlog`;
+  const logFolder = logFolderOf(config);
   // It starts its threads only if there is much to parse.
   const parser = config.enableBuildConsumeQueueConcurrently
     ? (dependencies.parser ?? new ShareParser(logger))
@@ -215,7 +209,7 @@ async function load(
     phases,
   });
   if (index === undefined) await cutIdleIndex(indexOptions(clean), report.end);
-  if (config.enableControllerMode) checkpoint.confirmPhyOffset = report.confirmed;
+  if (isConfirmedByOthers(config)) checkpoint.confirmPhyOffset = report.confirmed;
   else if (report.lastRecord >= 0) checkpoint.confirmPhyOffset = report.lastRecord;
   if (report.lastRecord < 0) dispatcher.lastStoreTimestamp = checkpoint.physicMsgTimestamp;
   return {
@@ -247,15 +241,8 @@ async function load(
   };
 }
 
-function findLogFiles({ fs, config, logger, logFolder, opened }: Surroundings): SegmentFile[] {
-  const files = loadSegments({
-    fs,
-    path: logFolder,
-    size: config.mappedFileSizeCommitLog,
-    setting: 'mappedFileSizeCommitLog',
-    derived: false,
-    logger,
-  });
+function findLogFiles({ fs, config, logger, opened }: Surroundings): SegmentFile[] {
+  const files = loadLogFiles(fs, config, logger);
   opened.push(() => {
     for (const file of files) file.close();
   });

@@ -9,6 +9,7 @@ import { type ConsumeQueue, canBeFolder, type QueueKinds } from './consume-queue
 import type { ArrivalListener, LogDispatcher } from './dispatch/dispatcher.ts';
 import { Engine, type LogWatcher, type StoreFigures } from './engine.ts';
 import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
+import { Ledger } from './ledger/ledger.ts';
 import { loadStore, type StoreDependencies, type StoreParts } from './load-store.ts';
 import {
   BatchEncoder,
@@ -62,6 +63,9 @@ export class MessageStore {
   /** The logs of topics that are compacted by key; undefined if enableCompaction is off. */
   readonly compaction: CompactionStore | undefined;
 
+  /** The log as DLedger entries; undefined without enableDLegerCommitLog. */
+  readonly ledger: Ledger | undefined;
+
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -86,6 +90,7 @@ export class MessageStore {
     this.retention = engine.retention;
     this.times = engine.times;
     this.replication = new Replication(parts, engine);
+    this.ledger = parts.config.enableDLegerCommitLog ? new Ledger(parts, engine, this.replication) : undefined;
     this.compaction = engine.compaction;
     this.#engine = engine;
     this.#clock = parts.clock;
@@ -122,9 +127,11 @@ export class MessageStore {
       store.#arrival(topic, queueId, maxOffset, tagsCode, bytes, start, end),
     );
     try {
+      await store.ledger?.open();
       await engine.start();
     } catch (error) {
       await engine.release();
+      await store.ledger?.close();
       throw error;
     }
     return store;
@@ -275,7 +282,7 @@ export class MessageStore {
    * and on the replicas that are needed. Offsets must not fall from call to call.
    */
   park(offset: number, flush: boolean, target: AckTarget): void {
-    this.#acks.park(offset, flush && this.#syncFlush, target, flush ? this.#engine.replicas.needed : 0);
+    this.#acks.park(offset, flush && this.#syncFlush, target, flush || this.ledger ? this.#engine.replicas.needed : 0);
   }
 
   /** Reports how far each connected replica has the log. Answers that wait for replicas depend on it. */
@@ -476,8 +483,9 @@ export class MessageStore {
   }
 
   /** Closes the store in order: refuses new messages, makes all earlier ones durable, and removes the file `abort`. */
-  close(): Promise<void> {
-    return this.#engine.close();
+  async close(): Promise<void> {
+    await this.#engine.close();
+    await this.ledger?.close();
   }
 
   /**

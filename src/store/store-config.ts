@@ -79,6 +79,13 @@ export interface MessageStoreConfig {
   slaveTimeout: number;
   /** Whether masters are elected. Other brokers then have a say in the confirm offset. */
   enableControllerMode: boolean;
+  /** The log consists of DLedger entries, and a majority of the group confirms them. */
+  enableDLegerCommitLog: boolean;
+  dLegerGroup: string | null;
+  dLegerPeers: string | null;
+  dLegerSelfId: string | null;
+  preferredLeaderId: string | null;
+  storePathDLedgerCommitLog: string | null;
   /** null means `<root>/epochFileCheckpoint`. */
   storePathEpochFile: string | null;
   haListenPort: number;
@@ -240,6 +247,12 @@ export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig
     syncFlushTimeout: 2500,
     slaveTimeout: 3000,
     enableControllerMode: false,
+    enableDLegerCommitLog: false,
+    dLegerGroup: null,
+    dLegerPeers: null,
+    dLegerSelfId: null,
+    preferredLeaderId: null,
+    storePathDLedgerCommitLog: null,
     storePathEpochFile: null,
     haListenPort: 10_912,
     haMasterAddress: null,
@@ -311,4 +324,9 @@ export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig
     gantryColdReadBytesInFlight: 512 * 1024,
     gantryColdReadBytesPerSecond: 64 * 1024 * 1024,
   };
+}
+
+/** Whether other brokers have a say in the confirm offset. */
+export function isConfirmedByOthers(config: MessageStoreConfig): boolean {
+  return config.enableControllerMode || config.enableDLegerCommitLog;
 }

@@ -162,7 +162,7 @@ describe('a start fails with one line', { concurrency: 3 }, () => {
   }
 
   for (const [key, value] of [
-    ['enableDLegerCommitLog', 'true'],
+    ['duplicationEnable', 'true'],
     ['storeType', 'defaultRocksDB'],
   ] as const) {
     test(`${key}=${value} is not supported and may not be ignored`, async () => {

@@ -35,9 +35,16 @@ export const STORE_FILES: readonly Setting[] = [
     'Further directories with messages that are only read.',
     mustBeEmpty(ONE_DIRECTORY, IF_NEW_STORE),
   ),
-  later('storePathDLedgerCommitLog', 'text', null, '', 'Directory of the log that DLedger replicates.', {
-    important: true,
-  }),
+  honoured(
+    'storePathDLedgerCommitLog',
+    'text',
+    null,
+    '',
+    'Directory of the log of a DLedger group. Without a value it is dledger-ID/data in the store.',
+    {
+      important: true,
+    },
+  ),
   later(
     'storePathEpochFile',
     'text',

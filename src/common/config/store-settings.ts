@@ -1,6 +1,7 @@
 // RocketMQ: MessageStoreConfig. Every key of 5.5.0, in the order in which an operator meets them.
 
 import { IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
+import { DLEDGER_SETTINGS } from './dledger-settings.ts';
 import { honoured, later, moot, must, mustBeOff, type SettingTable } from './setting.ts';
 import { STORE_PUTS_AND_READS } from './store-access-settings.ts';
 import { COMPACTION } from './store-compaction-settings.ts';
@@ -176,22 +177,7 @@ export const STORE_SETTINGS: SettingTable = {
       'Whether this broker fills its CommitLog by copying another one.',
       mustBeOff('Gantry cannot copy messages from another broker yet'),
     ),
-    later(
-      'enableDLegerCommitLog',
-      'bool',
-      false,
-      '',
-      'Whether several brokers replicate the CommitLog and elect a leader with DLedger.',
-      mustBeOff(
-        'Gantry cannot replicate with DLedger yet, nor read a store that DLedger wrote',
-        'set it to false for a single broker with a new store, or keep RocketMQ for the brokers of this group',
-      ),
-    ),
-    later('dLegerGroup', 'text', null, '', 'Name of the DLedger group.'),
-    later('dLegerPeers', 'text', null, '', 'Names and addresses of all members of the DLedger group.'),
-    later('dLegerSelfId', 'text', null, '', 'Name of this broker in the DLedger group.'),
-    later('preferredLeaderId', 'text', null, '', 'Member of the DLedger group that should be the leader.'),
-    later('enableBatchPush', 'bool', false, '', 'Whether DLedger sends several entries together.'),
+    ...DLEDGER_SETTINGS,
 
     // Other consume queues.
     honoured(

@@ -70,7 +70,6 @@ const golden: GoldenConf = JSON.parse(readFileSync(`${fixtures}/golden-broker-co
 /** Which setting refuses the configuration of a golden store; those not named here are accepted. */
 const REFUSED: Readonly<Record<string, string>> = {
   '550-combine': 'rocksdbCQDoubleWriteEnable',
-  '550-dledger': 'enableDLegerCommitLog',
   '550-rdbv2-popkv': 'configManagerVersion',
   '550-rocksdb': 'storeType',
   '550-rocksmessage': 'indexRocksDBEnable',

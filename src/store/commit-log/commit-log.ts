@@ -15,7 +15,7 @@
 
 import { assert, type Clock, type GantryError, type Logger } from '../../common/index.ts';
 import type { Done, FileSystem, SyncLane } from '../../io/index.ts';
-import { BLANK_BYTES, MAGIC_BLANK } from '../../message/index.ts';
+import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import {
   type Block,
   BufferedMemory,
@@ -88,6 +88,9 @@ export class CommitLog {
   appendMs = -1;
   /** Whether a client's message is among the bytes to be written. Set by the appender. */
   hasSends = false;
+
+  /** From this offset on the log consists of DLedger entries. */
+  entriesFrom: number = Number.POSITIVE_INFINITY;
 
   /** Number of cuts since the start. */
   cuts = 0;
@@ -533,8 +536,7 @@ export class CommitLog {
       current !== undefined && current.bytes.length - current.used >= BLANK_BYTES
         ? current
         : this.#chunkFor(file, BLANK_BYTES);
-    chunk.view.setInt32(chunk.used, rest);
-    chunk.view.setInt32(chunk.used + 4, MAGIC_BLANK);
+    writeFiller(chunk.view, chunk.used, rest, file.base >= this.entriesFrom);
     chunk.used += BLANK_BYTES;
     this.wrote = file.end;
     this.#tail.current = undefined;

@@ -24,7 +24,7 @@ import {
   parsePropertyBytes,
   RecordOutcome,
   RecordView,
-  readRecord,
+  readFrame,
   SysFlag,
   Verify,
 } from '../../message/index.ts';
@@ -188,18 +188,18 @@ export class LogDispatcher {
       let at = this.dispatched - chunk.start;
       const end = Math.min(chunk.used, stopAt - chunk.start);
       while (at < end) {
-        const outcome = readRecord(chunk.bytes, chunk.view, at, chunk.used, Verify.STRUCTURE, this.#record);
+        const outcome = readFrame(chunk.bytes, chunk.view, at, chunk.used, Verify.STRUCTURE, this.#record);
         if (outcome === RecordOutcome.BLANK) {
-          at += this.#record.totalSize;
+          at += this.#record.frameSize;
           break;
         }
         assert(outcome === RecordOutcome.RECORD, 'a record that this process wrote cannot be read');
-        if (chunk.start + at + this.#record.totalSize > confirmed) {
-          this.#waitsFor = chunk.start + at + this.#record.totalSize;
+        if (chunk.start + at + this.#record.frameSize > confirmed) {
+          this.#waitsFor = chunk.start + at + this.#record.frameSize;
           return false;
         }
         this.dispatchRecord(chunk.bytes, this.#record, chunk.start + at === this.indexed);
-        at += this.#record.totalSize;
+        at += this.#record.frameSize;
         this.#advance(chunk.start + at);
       }
       this.#advance(chunk.start + at);
@@ -458,14 +458,14 @@ export class LogDispatcher {
         continue;
       }
       const at = this.indexed - chunk.start;
-      const outcome = readRecord(chunk.bytes, chunk.view, at, chunk.used, Verify.STRUCTURE, this.#record);
+      const outcome = readFrame(chunk.bytes, chunk.view, at, chunk.used, Verify.STRUCTURE, this.#record);
       if (outcome === RecordOutcome.RECORD) {
         const topic = this.#topic(chunk.bytes, this.#record.topicStart, this.#record.topicEnd);
         this.#properties.scan(chunk.bytes, this.#record.propertiesStart, this.#record.propertiesEnd);
         this.#index(chunk.bytes, this.#record, topic);
         if (this.#indexRetryAt !== 0) return;
       }
-      this.indexed += this.#record.totalSize;
+      this.indexed += this.#record.frameSize;
     }
   }
 

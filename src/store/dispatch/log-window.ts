@@ -2,7 +2,16 @@
 // written, or in an earlier run.
 
 import { type Clock, type Logger, peekI64, SeldomWarning, viewOf } from '../../common/index.ts';
-import { BLANK_BYTES, PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import {
+  BLANK_BYTES,
+  frameSizeAt,
+  headBytesAt,
+  PHYSICAL_OFFSET_AT,
+  RecordOutcome,
+  RecordView,
+  readFrame,
+  Verify,
+} from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { Chunk } from '../segment/index.ts';
 
@@ -65,7 +74,8 @@ export class LogWindow {
       }
       const records: Records = { start, used: this.#soundBytes(bytes, view, start, room), bytes, view };
       if (records.used === 0) {
-        const size = namesPlace(view, 0, start) ? view.getInt32(0) : 0;
+        const size =
+          bytes.length >= BLANK_BYTES && namesPlace(view, headBytesAt(view, 0), start) ? frameSizeAt(view, 0) : 0;
         if (size > bytes.length && size <= most) return this.#read(log, start, size);
         records.damagedTo = start + nextHead(view, start, bytes.length === most);
         this.#logger.error(`the log is damaged from ${start} to ${records.damagedTo}: these bytes go to no queue`);
@@ -78,10 +88,10 @@ export class LogWindow {
   /** Length of the sound records at the front. `room` is the distance to the end of the file. */
   #soundBytes(bytes: Uint8Array, view: DataView, start: number, room: number): number {
     const record = this.#record;
-    for (let at = 0; ; at += record.totalSize) {
-      const outcome = readRecord(bytes, view, at, bytes.length, Verify.STRUCTURE, record);
+    for (let at = 0; ; at += record.frameSize) {
+      const outcome = readFrame(bytes, view, at, bytes.length, Verify.STRUCTURE, record);
       if (outcome === RecordOutcome.BLANK && record.totalSize === room - at) return at + BLANK_BYTES;
-      if (outcome !== RecordOutcome.RECORD || record.physicalOffset !== start + at) return at;
+      if (outcome !== RecordOutcome.RECORD || record.frameOffset !== start + at) return at;
     }
   }
 }

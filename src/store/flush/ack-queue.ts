@@ -117,6 +117,8 @@ export class AckQueue {
   abandoned = 0;
   /** Number of answers since the start whose messages were not on enough replicas in time. */
   unreplicated = 0;
+  /** What these are answered. */
+  unreplicatedStatus: PutMessageStatus = PutMessageStatus.FLUSH_SLAVE_TIMEOUT;
   readonly #clock: Clock;
   readonly #timeouts: AckTimeouts;
   readonly #committed = new Fifo();
@@ -227,7 +229,7 @@ export class AckQueue {
       for (let waiter = takeLate(list, now); waiter !== undefined; waiter = takeLate(list, now)) {
         this.unreplicated += waiter.target.count ?? 1;
         const reason = `not on ${i + 1} replicas within ${this.#timeouts.slaveTimeout} ms`;
-        waiter.target.settle(PutMessageStatus.FLUSH_SLAVE_TIMEOUT, reason);
+        waiter.target.settle(this.unreplicatedStatus, reason);
       }
     }
   }
@@ -247,7 +249,7 @@ export class AckQueue {
   /** Ends the waits for replicas of everything above `offset`. */
   abandonReplicas(offset: number, reason: string): void {
     for (const list of this.#replicated) {
-      for (const { target } of list.takeAbove(offset)) target.settle(PutMessageStatus.FLUSH_SLAVE_TIMEOUT, reason);
+      for (const { target } of list.takeAbove(offset)) target.settle(this.unreplicatedStatus, reason);
     }
   }
 

@@ -11,7 +11,7 @@ import {
   propertiesBytes,
   RecordOutcome,
   RecordView,
-  readRecord,
+  readFrame,
   recordBytes,
   recordVersion,
   SysFlag,
@@ -28,6 +28,7 @@ import {
   type QueueKinds,
 } from '../consume-queue/index.ts';
 import { furtherPlaces } from '../dispatch/multi-dispatch.ts';
+import type { EntryWriter } from '../ledger/entry-writer.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { BatchEncoder } from './batch-encoder.ts';
 import type { LongBatch } from './long-batch.ts';
@@ -40,6 +41,8 @@ const CLOCK_STEP_MS = 60_000;
 export class MessageAppender {
   /** Store time of the newest record: by this broker's clock, or from the record if a master has sent it. */
   lastStoreTimestamp: number;
+  /** Set if the log consists of DLedger entries. */
+  entries: EntryWriter | undefined;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
   readonly #queues: ConsumeQueueStore;
@@ -115,7 +118,7 @@ export class MessageAppender {
         continue;
       }
       const from = at - chunk.start;
-      const outcome = readRecord(chunk.bytes, chunk.view, from, chunk.used, Verify.STRUCTURE, record);
+      const outcome = readFrame(chunk.bytes, chunk.view, from, chunk.used, Verify.STRUCTURE, record);
       if (outcome === RecordOutcome.RECORD) {
         const topic = Buffer.from(chunk.bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
         const queue = this.#kinds.find(topic, record.queueId);
@@ -123,7 +126,7 @@ export class MessageAppender {
         if (queue !== undefined && isCounted(record.sysFlag))
           queue.nextOffset = Math.min(queue.nextOffset, record.queueOffset);
       }
-      at += record.totalSize;
+      at += record.frameSize;
     }
   }
 
@@ -155,6 +158,8 @@ export class MessageAppender {
       return PutMessageStatus.MESSAGE_ILLEGAL;
     }
     const size = recordBytes(request, version, propertyBytes);
+    const status = this.entries?.check(size, result) ?? PutMessageStatus.PUT_OK;
+    if (status !== PutMessageStatus.PUT_OK) return status;
     if (!this.#log.fits(size)) {
       result.reason = `the record has ${size} bytes and does not fit into a file of ${config.mappedFileSizeCommitLog}`;
       return PutMessageStatus.MESSAGE_ILLEGAL;
@@ -164,7 +169,7 @@ export class MessageAppender {
     const counted = isCounted(request.sysFlag);
     const ordinal = counted ? queue.nextOffset : 0;
     const storeTimestamp = this.#storeTime(request.now);
-    const chunk = this.#log.reserve(size);
+    const chunk = (this.entries ?? this.#log).reserve(size);
     const offset = this.#log.wrote;
     writeRecord(
       chunk.bytes,
@@ -205,6 +210,11 @@ export class MessageAppender {
     const queue = this.#queueOf(request);
     if (queue === undefined) return this.#illegalTopic(request, result);
     encoder.rewind();
+    if (this.entries !== undefined) {
+      const records = Buffer.allocUnsafe(encoder.total);
+      encoder.write(records, viewOf(records), 0, 0, 0, 0, Number.POSITIVE_INFINITY);
+      return this.#asEntries(records, encoder, request, queue, result);
+    }
     const chunk = this.#log.reserve(encoder.total);
     const offset = this.#log.wrote;
     const time = this.#storeTime(request.now);
@@ -220,12 +230,31 @@ export class MessageAppender {
     const queue = this.#queueOf(request);
     if (queue === undefined) return this.#illegalTopic(request, result);
     const bytes = batch.take();
+    if (this.entries !== undefined) {
+      const status = this.#asEntries(bytes, encoder, request, queue, result);
+      this.#log.giveBuffer(bytes);
+      return status;
+    }
     const offset = this.#log.makeRoom(encoder.total);
     const time = this.#storeTime(request.now);
     encoder.place(bytes, viewOf(bytes), queue.nextOffset, offset, time);
     this.#log.adopt(bytes, encoder.total);
     this.#batchAppended(encoder, queue, offset, time, result);
     return PutMessageStatus.PUT_OK;
+  }
+
+  #asEntries(
+    records: Uint8Array,
+    encoder: BatchEncoder,
+    request: PutRequest,
+    queue: AnyQueue,
+    result: PutResult,
+  ): PutMessageStatus {
+    result.queueOffset = queue.nextOffset;
+    result.storeTimestamp = this.#storeTime(request.now);
+    const status = this.entries!.appendBatch(records, encoder, request, result);
+    if (status === PutMessageStatus.PUT_OK) queue.nextOffset += encoder.count;
+    return status;
   }
 
   #batchAppended(

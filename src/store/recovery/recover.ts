@@ -10,13 +10,13 @@
 
 import { type Clock, type Logger, peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT, Verify } from '../../message/index.ts';
+import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT, Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import { type AnyQueue, type BatchQueue, ConsumeQueue, isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import { cutSegments, type SegmentFile, segmentAt } from '../segment/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
+import { isConfirmedByOthers, type MessageStoreConfig } from '../store-config.ts';
 import { cutToLog, dropUnitOf, rebuildFrom } from './cut-queues.ts';
 import type { DamageCheck } from './damage.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
@@ -96,7 +96,7 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
   let start = await lookForDamage(given, chooseStart(given, logger));
   // If damaged records were replaced, nothing that was derived from the old ones is trusted.
   const clean = given.clean && damage.mendedFrom === Number.POSITIVE_INFINITY;
-  const isShared = given.config.enableControllerMode;
+  const isShared = isConfirmedByOthers(given.config);
   const confirmed = isShared ? savedConfirmOffset(given.checkpoint, kinds) : Number.POSITIVE_INFINITY;
   const input: Recovery = { ...given, clean, confirmed, rebuilt: new Set() };
   const report = emptyReport(clean);
@@ -270,7 +270,7 @@ async function scanFrom(
       if (record.physicalOffset < damage.checked.to) again++;
       if (record.physicalOffset < dispatchFrom) return dispatcher.skipRecord(record);
       if (record.physicalOffset + record.totalSize > input.confirmed) {
-        report.confirmed = Math.min(report.confirmed, record.physicalOffset);
+        report.confirmed = Math.min(report.confirmed, record.frameOffset);
         return;
       }
       dispatcher.dispatchRecord(bytes, record, record.physicalOffset >= indexFrom);
@@ -364,7 +364,7 @@ function sync(file: SegmentFile): Promise<void> {
  * there.
  */
 function takeBackClaims({ fs, root, checkpoint, bounds, config }: RecoverInput, end: number): void {
-  if (config.enableControllerMode && checkpoint.confirmPhyOffset > end) {
+  if (isConfirmedByOthers(config) && checkpoint.confirmPhyOffset > end) {
     checkpoint.confirmPhyOffset = end;
     checkpoint.flush(true);
   }
@@ -493,11 +493,11 @@ function recordBeginsAt(file: SegmentFile, offset: number): boolean {
  * logicsMsgTimestamp.
  */
 export function startByTime(files: readonly SegmentFile[], time: number): number {
-  const head = new Uint8Array(80);
-  const view = new DataView(head.buffer);
+  const head = new Uint8Array(ENTRY_HEAD_BYTES + 80);
   for (let i = files.length - 1; i > 0; i--) {
     const file = files[i]!;
     if (file.handle().readSync(head, 0, head.length, 0) < head.length) continue;
+    const view = new DataView(head.buffer, headBytesAt(viewOf(head), 0));
     const born = view.getInt32(36) & 0x10 ? 20 : 8;
     const storeTimestamp = view.getInt32(48 + born) * 0x1_0000_0000 + view.getUint32(52 + born);
     if (view.getInt32(0) > 0 && storeTimestamp > 0 && storeTimestamp <= time) return file.base;

@@ -5,7 +5,8 @@
 import { peekI64, viewOf } from '../../common/index.ts';
 import {
   BLANK_BYTES,
-  MAGIC_BLANK,
+  frameSizeAt,
+  isFillerAt,
   MAGIC_V1,
   MAGIC_V2,
   MIN_RECORD_BYTES,
@@ -111,7 +112,7 @@ export function isFiller(file: SegmentFile, offset: number): boolean {
   const head = bytesAt(file, offset, BLANK_BYTES);
   if (head === undefined) return false;
   const view = viewOf(head);
-  return view.getInt32(4) === MAGIC_BLANK && view.getInt32(0) === file.end - offset;
+  return isFillerAt(view, 0) && frameSizeAt(view, 0) === file.end - offset;
 }
 
 /** Whether the head of a record or a filler stands there. The record itself may be damaged. */

@@ -2,7 +2,15 @@
 // are no record. RocketMQ: CommitLog#recoverNormally and #recoverAbnormally.
 
 import { type Clock, type Logger, viewOf } from '../../common/index.ts';
-import { MAGIC_BLANK, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import {
+  frameSizeAt,
+  isFillerAt,
+  RecordOutcome,
+  RecordView,
+  readFrame,
+  readRecord,
+  Verify,
+} from '../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { SharesScan } from './scan-shares.ts';
 import type { ShareParser } from './share-parser.ts';
@@ -202,14 +210,14 @@ class LogScan {
         return Pause.LOG_ENDS;
       }
       const closely = base + position < checkedTo ? Verify.STRUCTURE : verify;
-      const outcome = readRecord(window, view, at, have, closely, record);
-      if (outcome === RecordOutcome.RECORD && record.physicalOffset === base + position) {
+      const outcome = readFrame(window, view, at, have, closely, record);
+      if (outcome === RecordOutcome.RECORD && record.frameOffset === base + position) {
         const before = this.#pending;
         if (this.#isPending && !this.#visit(before)) return Pause.LOG_ENDS;
         this.#record = before;
         this.#pending = record;
         this.#isPending = true;
-        at += record.totalSize;
+        at += record.frameSize;
         result.end = base + origin + at;
         continue;
       }
@@ -232,7 +240,7 @@ class LogScan {
         propertyCrcHolds(this.#window, this.#view, start, this.#have) ||
         soundFollows(files, this.#fileIndex, this.#origin + this.#at, verify);
       if (!sound) {
-        result.end = record.physicalOffset;
+        result.end = record.frameOffset;
         result.damage = 'the last record has zeros in its topic or properties: it was written in part';
         return false;
       }
@@ -243,7 +251,7 @@ class LogScan {
   #visit(record: RecordView): boolean {
     const result = this.#result;
     if (this.#options.visit(this.#window, record) === false) {
-      result.end = record.physicalOffset;
+      result.end = record.frameOffset;
       return false;
     }
     result.records++;
@@ -280,7 +288,7 @@ class LogScan {
     const position = this.#origin + this.#at;
     const rest = file.size - position;
     const left = this.#have - this.#at;
-    const wanted = left >= 8 ? this.#view.getInt32(this.#at) : 8;
+    const wanted = left >= 8 ? frameSizeAt(this.#view, this.#at) : 8;
     if (wanted > rest) return this.#endsAt(position, wanted, rest);
     const ahead = this.#ahead;
     if (ahead !== undefined && left <= CARRY_BYTES && wanted <= left + WINDOW_BYTES) {
@@ -385,13 +393,12 @@ function soundFollows(files: readonly SegmentFile[], index: number, position: nu
   const head = new Uint8Array(8);
   if (file.handle().readSync(head, 0, 8, position) < 8) return false;
   const view = viewOf(head);
-  const size = view.getInt32(0);
-  if (view.getInt32(4) === MAGIC_BLANK)
-    return size === file.size - position && soundFollows(files, index + 1, 0, verify);
+  const size = frameSizeAt(view, 0);
+  if (isFillerAt(view, 0)) return size === file.size - position && soundFollows(files, index + 1, 0, verify);
   if (size < 8 || size > file.size - position) return false;
   const bytes = new Uint8Array(size);
   file.handle().readSync(bytes, 0, size, position);
   const record = new RecordView();
-  const outcome = readRecord(bytes, viewOf(bytes), 0, size, verify, record);
-  return outcome === RecordOutcome.RECORD && record.physicalOffset === file.base + position;
+  const outcome = readFrame(bytes, viewOf(bytes), 0, size, verify, record);
+  return outcome === RecordOutcome.RECORD && record.frameOffset === file.base + position;
 }

@@ -5,9 +5,11 @@ import { allKinds } from './all-kinds.ts';
 import { clientJava } from './client-java.ts';
 import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
+import { controller } from './controller.ts';
 import { dashboard } from './dashboard.ts';
 import { delayRetry } from './delay-retry.ts';
 import { divergence } from './divergence.ts';
+import { dledger, dledgerLong } from './dledger.ts';
 import { filters } from './filters.ts';
 import { go } from './go.ts';
 import { grpcCluster, grpcGo, grpcJava, grpcNode, grpcPython } from './grpc.ts';
@@ -77,5 +79,8 @@ export const suites: readonly Suite[] = [
   dashboard,
   packed,
   packedJava,
+  controller,
+  dledger,
+  dledgerLong,
   packedGit,
 ];
