@@ -16,7 +16,7 @@ import type { Chunk } from '../segment/index.ts';
 import type { EntryIndex } from './entry-index.ts';
 
 /** A Java member cannot store a longer entry, and would stop following at it. */
-const MAX_ENTRY_BYTES = 4 * 1024 * 1024;
+export const MAX_ENTRY_BYTES: number = 4 * 1024 * 1024;
 const TERM_TOPIC = 'rmq_sys_GANTRY_TERM';
 
 export class EntryWriter {

@@ -28,9 +28,12 @@ export class LedgerCheckpoint {
     this.#text = Buffer.from(readWhole(parts.fs, `${this.#folder}/checkpoint`) ?? []).toString();
   }
 
-  /** Brings the index up to the entries in [from, to) of the log. @throws GantryError STORE_DAMAGED, IO */
-  async recoverIndex(from: number, to: number): Promise<void> {
-    if (from >= to) return;
+  /**
+   * Brings the index up to the entries in [from, to) of the log, and returns where they end. Java does not erase what
+   * it cuts, so unconfirmed entries that are out of order are no part of the log. @throws GantryError STORE_DAMAGED, IO
+   */
+  async recoverIndex(from: number, to: number): Promise<number> {
+    if (from >= to) return to;
     const { clock, logger } = this.#parts;
     const files = this.#parts.files.filter((file) => file.base < to);
     const index = this.#index;
@@ -50,7 +53,8 @@ export class LedgerCheckpoint {
       },
       progress: scanProgress(clock, logger, to - start.pos, 'the DLedger index is built'),
     });
-    if (scan.fillerEnd >= to) return;
+    if (scan.fillerEnd >= to) return to;
+    if (scan.end > start.pos && scan.end >= this.#parts.report.confirmed) return scan.end;
     const place = `${segmentAt(files, scan.end)?.path}: offset ${scan.end}`;
     const reason = scan.damage ?? `entry ${index.end + 1} of term ${index.endTerm} or later should follow`;
     throw new GantryError('STORE_DAMAGED', `${place}: ${reason}; an empty store gets the log from the leader again`);

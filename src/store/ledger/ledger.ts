@@ -83,7 +83,12 @@ export class Ledger {
       await this.#replication.settle();
     }
     this.#confirm(Math.max(log.entriesFrom, report.confirmed));
-    await this.#checkpoint.recoverIndex(this.#firstOffset, log.wrote);
+    const end = await this.#checkpoint.recoverIndex(this.#firstOffset, log.wrote);
+    if (end < log.wrote) {
+      logger.warn(
+        `the entries from ${end} on are out of order; they are kept in ${await this.#replication.cutAndKeep(end)}`,
+      );
+    }
     this.committedIndex = this.#index.lastBelow(report.confirmed);
     await this.#save();
     const seldom = new SeldomWarning(clock, logger);
@@ -105,6 +110,12 @@ export class Ledger {
   get beginIndex(): number {
     this.#forgetExpired();
     return this.#index.begin;
+  }
+
+  /** The physical offset of the log's oldest record. */
+  get firstRecord(): number {
+    const { minimum, entriesFrom } = this.#log;
+    return minimum < entriesFrom ? minimum : minimum + ENTRY_HEAD_BYTES;
   }
 
   get endIndex(): number {
