@@ -1,8 +1,10 @@
 // DLedger groups of Gantry and Java brokers, and each on the other's files.
 
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { readdirSync, readFileSync, renameSync } from 'node:fs';
 import { LedgerCode, LedgerRequest } from '../../../src/dledger/protocol.ts';
+import { GANTRY_ENTRY } from '../gantry-system.ts';
 import { call } from '../probe.ts';
 import { Member } from '../replicas.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
@@ -89,19 +91,43 @@ function leadersKilled(name: string, kinds: readonly SystemKind[], swaps: boolea
   };
 }
 
+/** The member reads `conf` again at each start. */
+async function startPlainJava(env: Env) {
+  const dLegerPeers = `n0-127.0.0.1:${await env.freePort()}`;
+  const conf = { enableDLegerCommitLog: false, dLegerGroup: NAME, dLegerPeers, dLegerSelfId: 'n0' };
+  const member = await new Member(env, (await env.startNamesrv('gantry')).addr, NAME, conf).start('java');
+  const sender = new SteadySender([member]);
+  await sender.createTopic();
+  await sender.send();
+  return { conf, member, sender };
+}
+
 const upgradeInPlace: Scenario = {
   name: "Gantry continues Java's plain log with DLedger entries, and Java and Gantry continue that",
   async run(env) {
-    const dLegerPeers = `n0-127.0.0.1:${await env.freePort()}`;
-    const conf = { enableDLegerCommitLog: false, dLegerGroup: NAME, dLegerPeers, dLegerSelfId: 'n0' };
-    const member = await new Member(env, (await env.startNamesrv('gantry')).addr, NAME, conf).start('java');
-    const sender = new SteadySender([member]);
-    await sender.createTopic();
-    await sender.send();
+    const { conf, member, sender } = await startPlainJava(env);
     conf.enableDLegerCommitLog = true;
     for (const kind of ['gantry', 'java', 'gantry'] as const) {
       await member.stop();
       await member.start(kind);
+      await sender.assertNothingLost(env);
+    }
+  },
+};
+
+const converted: Scenario = {
+  name: 'Java continues its own store after a conversion to DLedger, and after one back',
+  async run(env) {
+    const { conf, member, sender } = await startPlainJava(env);
+    for (const layout of ['dledger', 'plain']) {
+      const { storeDir, confFile } = member.broker;
+      const original = `${storeDir}-before-${layout}`;
+      await member.stop();
+      renameSync(storeDir, original);
+      const words = ['store', 'convert', original, '-c', confFile, '--layout', layout, '--to', storeDir];
+      execFileSync(process.execPath, [GANTRY_ENTRY, ...words]);
+      conf.enableDLegerCommitLog = layout === 'dledger';
+      await member.start();
       await sender.assertNothingLost(env);
     }
   },
@@ -127,5 +153,6 @@ export const dledgerLong: Suite = {
   scenarios: [
     leadersKilled('one Gantry and two Java: leaders are killed in turn', ['gantry', 'java', 'java'], false),
     upgradeInPlace,
+    converted,
   ],
 };

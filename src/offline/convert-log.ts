@@ -1,0 +1,156 @@
+// Copies a log's records into the other layout, and compares the copy with the original.
+
+import { GantryError, viewOf } from '../common/index.ts';
+import { type FileHandle, type FileSystem, makeDirectoryDurably } from '../io/index.ts';
+import {
+  BLANK_BYTES,
+  CRC_PROPERTY_BYTES,
+  ENTRY_HEAD_BYTES,
+  PHYSICAL_OFFSET_AT,
+  placeRecord,
+  RecordOutcome,
+  RecordView,
+  readRecord,
+  Verify,
+  writeEntryHead,
+  writeFiller,
+} from '../message/index.ts';
+import { LogCursor, MAX_ENTRY_BYTES, refuseDamage, segmentName } from '../store/index.ts';
+import type { Progress, StoreDirectory } from './store-directory.ts';
+
+const BUFFER_BYTES = 1024 * 1024;
+
+/**
+ * The new log begins behind the old one. So an old offset id finds no message instead of a wrong one.
+ * Returns the number of records. @throws GantryError STORE_DAMAGED, MESSAGE, IO, DISK_FULL
+ */
+export function copyLog(store: StoreDirectory, folder: string, hasEntries: boolean, progress?: Progress): number {
+  const writer = new LogWriter(store.writableFs, folder, store.log.limit, store.log.fileBytes, hasEntries);
+  try {
+    for (const cursor of recordsOf(store, progress)) writer.add(cursor);
+    writer.finish();
+  } finally {
+    writer.close();
+  }
+  return writer.records;
+}
+
+/** Reads both logs again. Only a record's place may differ, and the CRC that covers it. @throws GantryError */
+export function compareLogs(store: StoreDirectory, copy: StoreDirectory, progress?: Progress): void {
+  const copies = recordsOf(copy, undefined);
+  for (const { recordBytes: a, record } of recordsOf(store, progress)) {
+    const b = copies.next().value?.recordBytes;
+    const isSame = (start: number, end: number) => a.compare(b!, start, end, start, end) === 0;
+    const end = a.length - (hasPropertyCrc(a) ? CRC_PROPERTY_BYTES : 0);
+    if (a.length === b?.length && isSame(0, PHYSICAL_OFFSET_AT) && isSame(PHYSICAL_OFFSET_AT + 8, end)) continue;
+    throw new GantryError('IO', `the copy of the record at ${record.physicalOffset} differs from it`);
+  }
+}
+
+/** Leaves out the records of deleted topics. */
+function* recordsOf({ log, marks }: StoreDirectory, progress: Progress | undefined): Generator<LogCursor, undefined> {
+  const cursor = new LogCursor(log);
+  cursor.onDamage = (damage) => refuseDamage(log, damage);
+  cursor.onRead = (position) => progress?.(position - log.start, log.limit - log.start);
+  while (cursor.next()) {
+    if (marks.deleted.isEmpty || cursor.record.physicalOffset >= marks.deleted.endOf(cursor.topic)) yield cursor;
+  }
+}
+
+function hasPropertyCrc(record: Buffer): boolean {
+  if (!record.includes('__CRC32', -CRC_PROPERTY_BYTES)) return false;
+  return (
+    readRecord(record, viewOf(record), 0, record.length, Verify.PROPERTY_CRC, new RecordView()) === RecordOutcome.RECORD
+  );
+}
+
+class LogWriter {
+  records = 0;
+  readonly #fs: FileSystem;
+  readonly #folder: string;
+  readonly #fileBytes: number;
+  readonly #headBytes: number;
+  #file: FileHandle | undefined;
+  #base: number;
+  /** Bytes of the present file that are written, and those after them that wait in the buffer. */
+  #written = 0;
+  #buffered = 0;
+  #buffer = new Uint8Array(BUFFER_BYTES);
+  #view = viewOf(this.#buffer);
+
+  constructor(fs: FileSystem, folder: string, base: number, fileBytes: number, hasEntries: boolean) {
+    this.#fs = fs;
+    this.#folder = folder;
+    this.#base = base;
+    this.#fileBytes = fileBytes;
+    this.#headBytes = hasEntries ? ENTRY_HEAD_BYTES : 0;
+    makeDirectoryDurably(fs, folder);
+  }
+
+  add({ record, recordBytes }: LogCursor): void {
+    const { totalSize, physicalOffset, queueOffset, storeTimestamp } = record;
+    const head = this.#headBytes;
+    const size = head + totalSize;
+    if (head > 0 && size > Math.min(MAX_ENTRY_BYTES, this.#fileBytes - BLANK_BYTES)) {
+      throw new GantryError('MESSAGE', `the record at ${physicalOffset} has ${totalSize} bytes, too many for an entry`);
+    }
+    if (this.#written + this.#buffered + size + BLANK_BYTES > this.#fileBytes) this.#nextFile();
+    const at = this.#reserve(size);
+    const pos = this.#base + this.#written + at;
+    const [hostBytes, hasCrc] = [record.bornHostEnd - record.bornHostStart, hasPropertyCrc(recordBytes)];
+    if (head > 0) writeEntryHead(this.#view, at, this.records, 0, pos, size);
+    this.#buffer.set(recordBytes, at + head);
+    placeRecord(
+      this.#buffer,
+      this.#view,
+      at + head,
+      totalSize,
+      hostBytes,
+      hasCrc,
+      queueOffset,
+      pos + head,
+      storeTimestamp,
+    );
+    this.records++;
+  }
+
+  /** Makes the present file durable. */
+  finish(): void {
+    const file = this.#write();
+    file.truncateSync(this.#fileBytes);
+    file.syncSync();
+    this.#fs.syncDirectory(this.#folder);
+  }
+
+  close(): void {
+    this.#file?.close();
+    this.#file = undefined;
+  }
+
+  #nextFile(): void {
+    const at = this.#reserve(BLANK_BYTES);
+    writeFiller(this.#view, at, this.#fileBytes - this.#written - at, this.#headBytes > 0);
+    this.finish();
+    this.close();
+    this.#base += this.#fileBytes;
+    this.#written = 0;
+  }
+
+  #reserve(size: number): number {
+    if (this.#buffered + size > this.#buffer.length) this.#write();
+    if (size > this.#buffer.length) {
+      this.#buffer = new Uint8Array(size);
+      this.#view = viewOf(this.#buffer);
+    }
+    this.#buffered += size;
+    return this.#buffered - size;
+  }
+
+  #write(): FileHandle {
+    this.#file ??= this.#fs.open(`${this.#folder}/${segmentName(this.#base)}`, 'create');
+    this.#file.writeSync(this.#buffer, 0, this.#buffered, this.#written);
+    this.#written += this.#buffered;
+    this.#buffered = 0;
+    return this.#file;
+  }
+}
