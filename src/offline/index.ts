@@ -1,6 +1,7 @@
 // Tools for a store directory that is not open: read, check, repair, rebuild, copy and compare.
 
 export { checkStore } from './check.ts';
+export { convertStore } from './convert.ts';
 export { type Difference, diffStores } from './diff.ts';
 export { type Imported, importMessages } from './import.ts';
 export { type Inspection, inspectStore } from './inspect.ts';

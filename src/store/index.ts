@@ -5,6 +5,7 @@ export type { ArrivalListener, FilterBits } from './dispatch/dispatcher.ts';
 export { mayNameLightQueues } from './dispatch/multi-dispatch.ts';
 export type { LogWatcher } from './engine.ts';
 export type { AckTarget } from './flush/ack-queue.ts';
+export { MAX_ENTRY_BYTES } from './ledger/entry-writer.ts';
 export { checkEntry, type Entries, type Ledger } from './ledger/ledger.ts';
 export type { StoreDependencies } from './load-store.ts';
 export { MessageStore, type Watermarks } from './message-store.ts';
@@ -24,7 +25,7 @@ export type { RawRead } from './read/raw-reader.ts';
 export type { RecoveryReport } from './recovery/report.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';
 export { isTimeToDelete } from './retention/index.ts';
-export type { Ready } from './segment/index.ts';
+export { type Ready, segmentName } from './segment/index.ts';
 export {
   type BrokerRole,
   type DamagedRecordPolicy,

@@ -56,7 +56,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
 }
 
 async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
-  const first = await messageAt(store, store.watermarks.minimum).catch(() => undefined);
+  const first = await messageAt(store, store.ledger?.firstRecord ?? store.watermarks.minimum).catch(() => undefined);
   const { config, dispatchBehind, figures, watermarks } = store;
   return {
     folder: figures.logFolder,

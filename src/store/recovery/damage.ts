@@ -192,6 +192,8 @@ export class DamageCheck {
     const { files, verify, fs, root } = this.#input;
     const at = files.findIndex((file) => offset < file.end);
     if (at < 0) return false;
+    // Java's DLedger does not erase what it cuts, so older records may lie behind the newest one.
+    if (this.#input.config.enableDLegerCommitLog && newest >= time) return false;
     const own = recordLike(files[at]!, offset)?.record.storeTimestamp ?? 0;
     // Several records may share the checkpoint's millisecond, and the last of them may not have been synced. If only Java has
     // written the store, they count as durable all the same. A store of Gantry's has its own mark for that; if the mark is lost,

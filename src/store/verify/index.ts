@@ -1,7 +1,7 @@
 // For src/offline: reading and building the files of a store that is not open.
 export { canBeFolder } from '../consume-queue/index.ts';
 export { furtherPlaces } from '../dispatch/multi-dispatch.ts';
-export { type BuildInput, buildDerived } from './build-derived.ts';
+export { type BuildInput, buildDerived, refuseDamage } from './build-derived.ts';
 export { buildTimer, type TimerSettings } from './build-timer.ts';
 export type { Fault } from './fault.ts';
 export { faultOfPath } from './fault.ts';

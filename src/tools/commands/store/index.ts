@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { command } from '../frame.ts';
 import { addCat } from './cat.ts';
 import { addCompaction } from './compaction.ts';
+import { addConvert } from './convert.ts';
 import { addDiff } from './diff.ts';
 import { addExport } from './export.ts';
 import { addGrep } from './grep.ts';
@@ -25,6 +26,7 @@ const COMMANDS = [
   addUndo,
   addExport,
   addImport,
+  addConvert,
   addDiff,
   addCompaction,
 ];
