@@ -18,7 +18,7 @@ export function exposureWarning(host: string, authenticates: boolean): string | 
 export function replicaExposureWarning(host: string, isRestricted: boolean): string | undefined {
   if (isRestricted || !isExposed(host)) return undefined;
   return (
-    `serving slaves on ${host} without a password, so anyone who reaches haListenPort can copy all messages: ` +
-    'set gantryHaAllowedAddresses to the addresses of the slaves, or to 127.0.0.1 if there are none'
+    `serving replicas on ${host} without a password, so anyone who reaches their port has access to all messages: ` +
+    'set gantryHaAllowedAddresses to the addresses of the replicas, or to 127.0.0.1 if there are none'
   );
 }

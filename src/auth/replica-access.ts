@@ -1,4 +1,4 @@
-// Protects haListenPort. Its stream is the whole CommitLog, and RocketMQ's protocol for it has no users and no TLS.
+// Protects haListenPort and DLedger's port. They carry the whole CommitLog, and their protocols know no users.
 
 import type { Socket } from 'node:net';
 import type { Settings } from '../common/config/index.ts';
@@ -11,6 +11,8 @@ export interface ReplicaAccess {
   readonly tls: Tls | undefined;
   /** Whether strangers are kept out, by address or by certificate. */
   readonly isRestricted: boolean;
+  /** Closes a connection from an address that is not allowed, and returns false then. */
+  readonly admit: (socket: Socket) => boolean;
   /** Hands a new connection to `ready`, or closes it. */
   accept(socket: Socket, ready: (socket: Socket) => void): void;
 }
@@ -21,13 +23,18 @@ export function replicaAccessOf(settings: Settings | undefined, serverTls: Tls):
   const isAllowed = addressMatcher(ranges);
   const encrypts = settings?.value('gantryHaTlsEnable') ?? serverTls.mode === 'enforcing';
   const tls = encrypts ? serverTls.with({ mode: 'enforcing', outgoing: true }) : undefined;
+  const admit = (socket: Socket): boolean => {
+    if (ranges.length === 0 || isAllowed(socket.remoteAddress ?? '')) return true;
+    serverTls.refuse(socket, 'gantryHaAllowedAddresses does not name it');
+    return false;
+  };
   return {
+    admit,
     tls,
-    isRestricted: ranges.length > 0 || tls?.config.clientAuth === 'require',
+    isRestricted: ranges.length > 0 || (serverTls.mode === 'enforcing' && tls?.config.clientAuth === 'require'),
     accept(socket, ready) {
-      if (ranges.length > 0 && !isAllowed(socket.remoteAddress ?? '')) {
-        serverTls.refuse(socket, 'gantryHaAllowedAddresses does not name it');
-      } else if (tls === undefined) ready(socket);
+      if (!admit(socket)) return;
+      if (tls === undefined) ready(socket);
       else tls.accept(socket, ready, 'replicas must use TLS; for a Java slave, set gantryHaTlsEnable=false');
     },
   };

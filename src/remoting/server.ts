@@ -23,6 +23,8 @@ export interface RemotingServerOptions {
   limits?: Partial<ConnectionLimits>;
   /** Default: clients may use TLS, and get a self-signed certificate. */
   tls?: Tls | undefined;
+  /** Sees each accepted socket first. Returns false if it has closed it. */
+  admit?: ((socket: Socket) => boolean) | undefined;
 }
 
 /** Input that waited for the owner. */
@@ -58,6 +60,7 @@ export class RemotingServer {
   readonly #hub: ConnectionHub;
   readonly #dispatcher: FrameDispatcher;
   readonly #reading: 'onread' | 'data';
+  readonly #admit: RemotingServerOptions['admit'];
   readonly #servers: Server[] = [];
   readonly #channels = new Set<SocketChannel>();
   readonly #loopbacks = new Set<LoopbackChannel>();
@@ -69,6 +72,7 @@ export class RemotingServer {
   constructor(options: RemotingServerOptions) {
     this.tls = options.tls ?? new Tls({}, options);
     this.#clock = options.clock;
+    this.#admit = options.admit;
     this.#logger = options.logger;
     this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {});
     this.#dispatcher = new FrameDispatcher(options.logger);
@@ -207,6 +211,7 @@ export class RemotingServer {
   }
 
   #accept(accepted: Socket): void {
+    if (this.#admit?.(accepted) === false) return;
     if (this.#reading === 'data') {
       this.#readByData(accepted);
       return;

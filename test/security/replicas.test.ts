@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaExposureWarning } from '../../src/auth/index.ts';
+import { replicaAccessOf, replicaExposureWarning } from '../../src/auth/index.ts';
 import { writeWhole } from '../../src/io/index.ts';
-import { selfSignedCertificate, splitAddress } from '../../src/remoting/index.ts';
+import { RemotingServer, selfSignedCertificate, splitAddress, Tls } from '../../src/remoting/index.ts';
 import { RawPeer, until } from '../../src/remoting/raw-peer.test.support.ts';
-import { ACL_CONF, ADMIN, createShop, ok, sendFields, World } from './world.ts';
+import { ACL_CONF, ADMIN, createShop, ok, sendFields, settingsOf, World } from './world.ts';
 
 const HA = { ...ACL_CONF, brokerRole: 'ASYNC_MASTER' };
 
@@ -40,4 +40,24 @@ test('gantryHaAllowedAddresses keeps other machines from the log', async (t) => 
   await ok(admin('SEND_MESSAGE_V2', sendFields('orders'), 'x'));
   assert.equal(await bytesForStranger((await ok(admin('EXCHANGE_BROKER_HA_INFO'))).ext['masterHaAddress']!), 0);
   assert.match(replicaExposureWarning('0.0.0.0', false)!, /gantryHaAllowedAddresses/);
+});
+
+test("a remoting server such as DLedger's serves only the allowed addresses", async (t) => {
+  const world = new World(t);
+  for (const [gantryHaAllowedAddresses, outcome] of [
+    ['192.0.2.1, 127.0.0.1', 3],
+    ['192.0.2.1', 'closed'],
+  ] as const) {
+    const { admit } = replicaAccessOf(settingsOf({ gantryHaAllowedAddresses }), new Tls({}, world.deps));
+    const server = new RemotingServer({ ...world.deps, admit });
+    world.atEnd.push(() => server.close(0));
+    const ask = world.asker(`127.0.0.1:${await server.listen('127.0.0.1', 0)}`);
+    assert.equal(
+      await ask(1).then(
+        ({ code }) => code,
+        () => 'closed',
+      ),
+      outcome,
+    );
+  }
 });

@@ -71,7 +71,7 @@ export const AUTH_SETTINGS: SettingTable = {
       'text',
       null,
       '',
-      'Addresses or ranges that may connect to haListenPort. Default: all.',
+      'Addresses or ranges that may connect to haListenPort and to the port of DLedger. Default: all.',
     ),
     honoured(
       'gantryHaTlsEnable',
