@@ -242,7 +242,8 @@ export class Broker {
         await replication.listen(host, options.haPort);
       }
       const ledger =
-        store.ledger && new (await import('./ledger-role.ts')).LedgerRole(context, registration, server.tls);
+        store.ledger &&
+        new (await import('./ledger-role.ts')).LedgerRole(context, registration, { tls, admit: replicaAccess.admit });
       undo.push(async () => ledger?.close());
       spread = createTopicSpread(context, nameServers);
       context.lite.sharding.writeQueues = writeQueues(nameServers);

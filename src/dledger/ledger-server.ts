@@ -1,5 +1,6 @@
 // A member of a DLedger group on the network: its port, and one connection to each peer.
 
+import type { ReplicaAccess } from '../auth/index.ts';
 import { parsePeers } from '../common/config/index.ts';
 import { errorText } from '../common/index.ts';
 import type { Members } from '../raft/index.ts';
@@ -13,6 +14,7 @@ const NO_ANSWER: Packet = { code: LedgerCode.NETWORK_ERROR };
 
 export interface LedgerServerOptions extends MemberOptions {
   readonly tls: RemotingServer['tls'];
+  readonly admit?: ReplicaAccess['admit'];
 }
 
 export class LedgerServer {
@@ -32,7 +34,7 @@ export class LedgerServer {
     this.member = new LedgerMember(options, this.#peers, (to, code, packet, done) =>
       this.#send(to, code, packet, done),
     );
-    this.#server = new RemotingServer({ clock, logger, tls });
+    this.#server = new RemotingServer({ clock, logger, tls, admit: options.admit });
     this.#client = new RemotingClient({ clock, logger, tls, connectTimeoutMs: 1_000 });
     for (const code of Object.values(LedgerRequest)) this.#server.register(code, (request) => this.#receive(request));
     this.#server.onTurnEnd(() => store.endTurn());
