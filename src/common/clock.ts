@@ -27,6 +27,18 @@ export function wallTimeOf(clock: Clock, monotonic: number): number {
 /** What Node is to run later than this it runs at once, and again and again. */
 const LONGEST_MS = 2 ** 31 - 1;
 
+/** A clock with the timers of `timers` and the wall time of `wall`. */
+export function withWallTime(timers: Clock, wall: Clock): Clock {
+  if (timers === wall) return wall;
+  return {
+    now: () => wall.now(),
+    monotonic: () => timers.monotonic(),
+    after: (delayMs, fn) => timers.after(delayMs, fn),
+    every: (intervalMs, fn) => timers.every(intervalMs, fn),
+    soon: (fn) => timers.soon(fn),
+  };
+}
+
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),

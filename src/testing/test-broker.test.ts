@@ -169,6 +169,18 @@ for (const clock of ['running', 'standing'] as const) {
   });
 }
 
+test('a delay that begins after an advance lasts its whole time', async (t) => {
+  const broker = await started(t);
+  const producer = await producing(t, broker);
+  await broker.advance('5h');
+  await producer.send({ topic: 'Orders', body: 'by level', delayLevel: 18 });
+  await broker.publish('Orders', { body: 'by time', delaySeconds: 7200 });
+  await broker.advance('1h');
+  assert.deepEqual(await broker.messages('Orders'), []);
+  await broker.advance('1h');
+  assert.equal((await broker.messages('Orders')).length, 2);
+});
+
 test('an open transaction is asked about when its time has come', async (t) => {
   const broker = await started(t);
   let asked = 0;

@@ -150,7 +150,7 @@ export class ClusterBrokers implements Brokers {
       if (error.code === 'NO_ROUTE') throw new ProxyError(Code.BAD_REQUEST, error.message);
       this.#awayUntil.set(brokerName, this.#clock.monotonic() + AWAY_MS);
       // Another broker of this name may have become master. The client's next try then reaches it.
-      this.#client.routes.refresh(topic || brokerName).catch(() => {});
+      void this.#client.routes.refresh(topic || brokerName);
       throw error;
     }
   }
