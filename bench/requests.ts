@@ -9,7 +9,7 @@ import { Code } from './wire.ts';
 const LIMIT_MS = 60_000;
 
 /** Sends to `addr` until a message is accepted; the ms since the call. */
-async function firstAcceptedSend(addr: string): Promise<number> {
+export async function firstAcceptedSend(addr: string): Promise<number> {
   const start = performance.now();
   for (;;) {
     const accepted = await call(

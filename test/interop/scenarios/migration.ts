@@ -1,0 +1,94 @@
+// A running cluster of two Java pairs becomes Gantry and then Java again, one broker at a time.
+// One producer and one consumer of RocketMQ's Java client stay connected throughout.
+
+import assert from 'node:assert/strict';
+import type { Child, Row } from '../child.ts';
+import { assertSameLogs, MASTER, Member, SLAVE } from '../replicas.ts';
+import { received, sent } from '../rows.ts';
+import type { Env, Suite } from '../runner.ts';
+
+const TOPIC = 'Moving';
+const SENDS_BETWEEN_STEPS = 30;
+/** Each of the two masters stops twice. */
+const MASTER_STOPS = 4;
+
+interface Pair {
+  readonly master: Member;
+  readonly slave: Member;
+}
+
+async function startPair(env: Env, namesrv: string, name: string): Promise<Pair> {
+  // While its slave is replaced, a master answers FLUSH_SLAVE_TIMEOUT after this time.
+  const master = await new Member(env, namesrv, name, { ...MASTER, slaveTimeout: 1000 }).start('java');
+  const slave = await new Member(env, namesrv, name, SLAVE).start('java');
+  await env.java.mqadmin(['updateTopic', '-n', namesrv, '-b', master.addr, '-t', TOPIC, '-r', '2', '-w', '2']);
+  return { master, slave };
+}
+
+/** Waits until both brokers of a pair store new messages, and the consumer has all that were answered so far. */
+async function untilServing({ master }: Pair, producer: Child, consumer: Child): Promise<void> {
+  const { brokerName } = master.broker;
+  const from = producer.rows.length;
+  const isCopied = (row: Row): boolean => row['brokerName'] === brokerName && row['status'] === 'SEND_OK';
+  await producer.until(
+    `${brokerName} takes messages`,
+    (rows) => rows.slice(from).filter(isCopied).length >= SENDS_BETWEEN_STEPS,
+  );
+  await untilConsumed(sent(producer.rows), consumer);
+}
+
+async function untilConsumed(sends: readonly Row[], consumer: Child): Promise<void> {
+  await consumer.until(`all ${sends.length} messages`, (rows) => {
+    const came = new Set(rows.map((row) => row['uniqKey']));
+    return sends.every((send) => came.has(send['msgId']));
+  });
+}
+
+/** Duplicates have two causes, which the place of a message in its log tells apart. */
+function account(sends: readonly Row[], deliveries: readonly Row[]): string {
+  const distinct = (field: string): number => new Set(deliveries.map((row) => row[field])).size;
+  const storedTwice = distinct('offsetMsgId') - distinct('uniqKey');
+  const deliveredTwice = deliveries.length - distinct('offsetMsgId');
+  const failed = sends.filter((row) => row['failed'] !== undefined);
+  // The producer has one send under way at a time, so a master's stop can hit only one.
+  assert.ok(storedTwice <= MASTER_STOPS, `${storedTwice} messages were stored twice`);
+  assert.ok(failed.length <= MASTER_STOPS, `${failed.length} sends failed: ${failed[0]?.['reason']}`);
+  return [
+    `${sent(sends).length} messages, none lost; ${failed.length} sends failed`,
+    `${storedTwice} stored twice (the producer repeated a send that a stopping master had not answered)`,
+    `${deliveredTwice} delivered twice (the consumer went back to the offset that a broker had saved)`,
+  ].join('; ');
+}
+
+async function thereAndBack(env: Env): Promise<void> {
+  const { addr: namesrv } = await env.startNamesrv('java');
+  const pairs = [await startPair(env, namesrv, 'pair-a'), await startPair(env, namesrv, 'pair-b')];
+  const consumer = env.java.start('consume', { namesrv, topic: TOPIC, group: 'G-moving' });
+  const producer = env.java.start('produce', { namesrv, topic: TOPIC, count: 1e9, size: 300, 'pause-ms': 10 });
+  try {
+    for (const pair of pairs) await untilServing(pair, producer, consumer);
+    for (const kind of [env.sutKind, 'java'] as const) {
+      for (const pair of pairs) {
+        for (const member of [pair.slave, pair.master]) {
+          await member.stop();
+          await member.start(kind);
+          await untilServing(pair, producer, consumer);
+        }
+      }
+    }
+    await producer.kill();
+    await untilConsumed(sent(producer.rows), consumer);
+    for (const { master, slave } of pairs) await assertSameLogs(master, slave);
+    process.stdout.write(`     migration: ${account(producer.rows, received(consumer.rows))}\n`);
+  } finally {
+    await Promise.all([producer.kill(), consumer.kill()]);
+  }
+}
+
+export const migration: Suite = {
+  name: 'migration',
+  needs: ['java'],
+  shared: 'none',
+  long: true,
+  scenarios: [{ name: 'two Java pairs under load become Gantry and Java again', run: thereAndBack }],
+};
