@@ -4,7 +4,6 @@
 //   SIGURG    until the next SIGUSR2, nothing works but connections to its first port: clients reach a broker
 //             that has lost its replicas and the controllers
 
-import { subscribe } from 'node:diagnostics_channel';
 import { readFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 
@@ -24,11 +23,11 @@ function watch(socket: Socket): void {
   if (isIsolated) process.nextTick(reset, socket);
 }
 
-subscribe('net.server.socket', (message) => watch((message as { socket: Socket }).socket));
-const { connect } = Socket.prototype;
-Socket.prototype.connect = function (this: Socket, ...args: unknown[]): Socket {
-  watch(this);
-  return Reflect.apply(connect, this, args);
+// However a socket was made, its owner listens for errors.
+const { on } = Socket.prototype;
+Socket.prototype.on = function (this: Socket, ...args: unknown[]): Socket {
+  if (args[0] === 'error' && !sockets.has(this)) watch(this);
+  return Reflect.apply(on, this, args);
 };
 
 for (const signal of ['SIGUSR2', 'SIGURG']) {
