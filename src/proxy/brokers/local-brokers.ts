@@ -110,7 +110,7 @@ class LocalLink implements BrokerLink {
   }
 
   async ask({ body, code, ext, waitsFor }: BrokerRequest): Promise<RemotingResponse> {
-    if (waitsFor === undefined) return this.#open().ask(code, ext, body);
+    if (waitsFor === undefined) return await this.#open().ask(code, ext, body);
     if (!waitsFor.isOpen) throw new GantryError('REMOTING_CLOSED', 'the client does not wait any more');
     // A connection of its own, which ends when the client does not wait any more.
     const channel = this.#connect();

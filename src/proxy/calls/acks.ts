@@ -13,7 +13,6 @@ import type {
   ChangeInvisibleDurationRequest,
   ChangeInvisibleDurationResponse,
   ForwardMessageToDeadLetterQueueRequest,
-  Status,
   StatusResponse,
 } from '../protocol/types.ts';
 import { OK, ProxyError, status, statusOf } from '../proxy-error.ts';
@@ -24,6 +23,7 @@ import { commonStatus } from './send-message.ts';
 
 /** Shortest time after which a push consumer's failed message comes back. */
 const LEAST_RETRY_MS = 1_000;
+const ACK_FAILED = status(Code.INTERNAL_SERVER_ERROR, 'ack failed: status is abnormal');
 
 export async function ackMessage(
   parts: ProxyParts,
@@ -37,25 +37,16 @@ export async function ackMessage(
     request.entries.map(async (entry) => {
       // The handle as it was sent: the client knows no other.
       const { messageId, receiptHandle } = entry;
-      return { messageId, receiptHandle, status: await ackOne(parts, caller, group, topic, entry).catch(statusOf) };
+      try {
+        const { held } = newest(parts, caller, group, topic, entry);
+        const { code } = await heldMessages.ackMessage(parts, caller.session, held);
+        return { messageId, receiptHandle, status: code === ResponseCode.SUCCESS ? OK : ACK_FAILED };
+      } catch (error) {
+        return { messageId, receiptHandle, status: statusOf(error) };
+      }
     }),
   );
   return { status: commonStatus(entries), entries };
-}
-
-async function ackOne(
-  parts: ProxyParts,
-  caller: Caller,
-  group: string,
-  topic: string,
-  entry: AckMessageEntry,
-): Promise<Status> {
-  const { code } = await heldMessages.ackMessage(
-    parts,
-    caller.session,
-    newest(parts, caller, group, topic, entry).held,
-  );
-  return code === ResponseCode.SUCCESS ? OK : status(Code.INTERNAL_SERVER_ERROR, 'ack failed: status is abnormal');
 }
 
 export async function changeInvisibleDuration(

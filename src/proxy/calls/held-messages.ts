@@ -39,7 +39,7 @@ function fieldsOf({ group, handle, liteTopic, topic }: Held): ExtFields {
 export async function ackMessage({ clock }: Clocked, { link }: ClientSession, held: Held): Promise<RemotingResponse> {
   checkNotExpired(held.handle, clock.now());
   const { brokerName } = held.handle;
-  return link.ask({ brokerName, code: RequestCode.ACK_MESSAGE, ext: fieldsOf(held), timeoutMs: TIMEOUT_MS });
+  return await link.ask({ brokerName, code: RequestCode.ACK_MESSAGE, ext: fieldsOf(held), timeoutMs: TIMEOUT_MS });
 }
 
 /**

@@ -8,8 +8,7 @@ import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
 import { maxAttempts, UNKNOWN_GROUP } from '../clients/client-settings.ts';
 import { groupName, topicName } from '../messages/names.ts';
-import { poppedLiteMessages, poppedMessages } from '../messages/popped-messages.ts';
-import { readHandle } from '../messages/receipt-handles.ts';
+import { type PoppedMessage, poppedLiteMessages, poppedMessages } from '../messages/popped-messages.ts';
 import { toProtocolMessage } from '../messages/received-message.ts';
 import { msOf, timeOf } from '../messages/times.ts';
 import { Code, FilterType } from '../protocol/codes.ts';
@@ -149,8 +148,7 @@ interface Popped {
   readonly held: Held;
 }
 
-function heldBy({ group, topic }: Wish, message: StoredMessage): Popped {
-  const handle = readHandle(message.properties.get(PropertyName.POP_CK)!);
+function heldBy({ group, topic }: Wish, { handle, message }: PoppedMessage): Popped {
   const liteTopic = message.properties.get(PropertyName.LITE_TOPIC) ?? null;
   return { message, held: { group, topic, messageId: message.messageId, handle, liteTopic } };
 }

@@ -7,29 +7,36 @@ import {
   PropertyName,
   parseNumberInfo,
   parseReceiptHandle,
+  type ReceiptHandle,
   retryFlagOf,
   type StoredMessage,
 } from '../../message/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
 import { plainBody } from './bodies.ts';
-import { proxyHandleText } from './receipt-handles.ts';
+import { type ProxyHandle, proxyHandle } from './receipt-handles.ts';
+
+export interface PoppedMessage {
+  readonly message: StoredMessage;
+  readonly handle: ProxyHandle;
+}
 
 /** RocketMQ: numbers of a pop in order count the deliveries of a queue or of one offset of it. */
 type Counts = ReadonlyMap<string, number>;
 
 /** `brokerName`: who answered. Messages without a place in the header are left out: they come back when their time is over. */
-export function poppedMessages({ body, ext }: RemotingResponse, brokerName: string): StoredMessage[] {
+export function poppedMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
   const { popTime, invisibleTimeMs, reviveQueueId } = timesOf(ext);
   const starts: Counts = parseNumberInfo(ext['startOffsetInfo']) ?? new Map();
   const counts: Counts = parseNumberInfo(ext['orderCountInfo']) ?? new Map();
-  const messages: StoredMessage[] = [];
+  const messages: PoppedMessage[] = [];
   for (const record of decodeMessages(body)) {
     for (const message of isInnerBatch(record) ? innerMessages(record, plainBody(record)) : [record]) {
       const { properties, queueId, queueOffset, topic } = message;
       const retryFlag = retryFlagOf(topic);
       const where = `${retryFlag}@${queueId}`;
       // The broker itself writes the handle of this pop into messages of retry topics and of light queues.
-      const own = parseReceiptHandle(properties.get(PropertyName.POP_CK) ?? '');
+      const ownText = properties.get(PropertyName.POP_CK);
+      const own = ownText === undefined ? '' : parseReceiptHandle(ownText);
       const startOffset = starts.get(where);
       const handle =
         typeof own !== 'string' && own.popTime === popTime
@@ -38,17 +45,16 @@ export function poppedMessages({ body, ext }: RemotingResponse, brokerName: stri
             ? undefined
             : { startOffset, popTime, invisibleTimeMs, reviveQueueId, retryFlag, brokerName, queueId, queueOffset };
       if (handle === undefined) continue;
-      properties.set(PropertyName.POP_CK, proxyHandleText(handle, message.physicalOffset));
-      const count = counts.get(`${retryFlag}@qo${queueId}%${queueOffset}`) ?? counts.get(where) ?? 0;
+      const count = counts.size && (counts.get(`${retryFlag}@qo${queueId}%${queueOffset}`) ?? counts.get(where) ?? 0);
       if (count > 0) message.reconsumeTimes = count;
-      messages.push(message);
+      messages.push(withHandle(message, handle));
     }
   }
   return messages;
 }
 
 /** The same for a lite pop. A handle names the message's place in its lite topic, not in the parent's queue. */
-export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: string): StoredMessage[] {
+export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
   const counts = (ext['orderCountInfo'] ?? '').split(';');
   const common = { ...timesOf(ext), startOffset: 0, brokerName, queueId: 0 };
   const messages = decodeMessages(body);
@@ -56,11 +62,16 @@ export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: 
     const queueOffset = Number(message.properties.get(PropertyName.INNER_MULTI_QUEUE_OFFSET));
     if (!Number.isInteger(queueOffset)) return [];
     const handle = { ...common, retryFlag: retryFlagOf(message.topic), queueOffset };
-    message.properties.set(PropertyName.POP_CK, proxyHandleText(handle, message.physicalOffset));
     // An entry is a count, alone or behind the name of the message's place.
     const reconsumeTimes = counts.length === messages.length ? Number(counts[i]!.split(' ').at(-1)) || 0 : 0;
-    return { ...message, queueOffset, reconsumeTimes };
+    return withHandle({ ...message, queueOffset, reconsumeTimes }, handle);
   });
+}
+
+function withHandle(message: StoredMessage, ofBroker: ReceiptHandle): PoppedMessage {
+  const handle = proxyHandle(ofBroker, message.physicalOffset);
+  message.properties.set(PropertyName.POP_CK, handle.text);
+  return { message, handle };
 }
 
 function timesOf(ext: RemotingResponse['ext']): { popTime: number; invisibleTimeMs: number; reviveQueueId: number } {

@@ -7,6 +7,8 @@ import { parseReceiptHandle, type ReceiptHandle, realTopicOf, receiptHandleText 
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../proxy-error.ts';
 
+const NINTH_WORD = /^(?:[^ ]* ){8}(\d{1,15})(?: |$)/;
+
 export interface ProxyHandle extends ReceiptHandle {
   readonly queueOffset: number;
   /** -1 if the handle does not say. */
@@ -25,9 +27,27 @@ export function readHandle(text: string): ProxyHandle {
   if (queueId < 0 || queueOffset === undefined || realTopicOf('', '', retryFlag) === undefined) {
     throw invalid(`it names no message: ${text.slice(0, 256)}`);
   }
-  const last = text.split(' ')[8];
-  const commitLogOffset = last !== undefined && /^\d{1,15}$/.test(last) ? Number(last) : -1;
-  return { ...handle, queueOffset, commitLogOffset, text };
+  return proxyHandle(handle, Number(NINTH_WORD.exec(text)?.[1] ?? -1), text);
+}
+
+/** `handle` must name a message. The fields are copied one by one, because a spread is slow here. */
+export function proxyHandle(
+  handle: ReceiptHandle,
+  commitLogOffset: number,
+  text: string = proxyHandleText(handle, commitLogOffset),
+): ProxyHandle {
+  return {
+    startOffset: handle.startOffset,
+    popTime: handle.popTime,
+    invisibleTimeMs: handle.invisibleTimeMs,
+    reviveQueueId: handle.reviveQueueId,
+    retryFlag: handle.retryFlag,
+    brokerName: handle.brokerName,
+    queueId: handle.queueId,
+    queueOffset: handle.queueOffset!,
+    commitLogOffset,
+    text,
+  };
 }
 
 function invalid(why: string): ProxyError {

@@ -1,6 +1,7 @@
 // From a stored message to the one that a client receives. RocketMQ: GrpcConverter.
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
+import { setOwn } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { DigestType, Encoding, MessageType } from '../protocol/codes.ts';
 import type { Message, SystemProperties, Timestamp } from '../protocol/types.ts';
@@ -15,7 +16,7 @@ export function toProtocolMessage(stored: StoredMessage, topic: string): Message
   const userProperties: Record<string, string> = {};
   for (const [name, value] of stored.properties) {
     if (RESERVED_PROPERTIES.has(name) || HIDDEN_PROPERTIES.has(name)) continue;
-    Object.defineProperty(userProperties, name, { value, enumerable: true, configurable: true, writable: true });
+    setOwn(userProperties, name, value);
   }
   const isGzip = isGzipped(stored);
   const body = isGzip ? stored.body : plainBody(stored);
@@ -62,5 +63,5 @@ function deliveryOf(properties: ReadonlyMap<string, string>): Timestamp | null {
 
 /** Upper-case hex. */
 function md5(body: Uint8Array): string {
-  return createHash('md5').update(body).digest('hex').toUpperCase();
+  return hash('md5', body).toUpperCase();
 }

@@ -8,6 +8,7 @@ import { Flag, FRAME_HEAD, FrameType } from './http2-protocol.ts';
 /** HPACK: header 8 of the static table, and texts that do not join the other one. */
 const STATUS_200 = Buffer.from([0x88]);
 const HEADERS = Buffer.concat([STATUS_200, literal('content-type', 'application/grpc')]);
+const EMPTY = Buffer.alloc(0);
 const STATUS_OK = literal('grpc-status', '0');
 const FIRST_BYTES = 4096;
 const SHORT = 64;
@@ -16,7 +17,7 @@ export class Http2Output {
   mostFrameBytes: number = 16_384;
   readonly #socket: Duplex;
   readonly #clock: Clock;
-  #bytes: Buffer = Buffer.alloc(0);
+  #bytes: Buffer = EMPTY;
   #length = 0;
   #hint = FIRST_BYTES;
   #isQueued = false;
@@ -125,7 +126,7 @@ export class Http2Output {
     this.#isQueued = false;
     const bytes = this.#bytes.subarray(0, this.#length);
     this.#hint = Math.max(FIRST_BYTES, Math.min(this.#length, 256 * 1024));
-    this.#bytes = Buffer.alloc(0);
+    this.#bytes = EMPTY;
     this.#length = 0;
     if (this.#socket.destroyed || this.#socket.writableEnded) return;
     if (bytes.length > 0) this.#socket.write(bytes);
