@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Child } from '../interop/child.ts';
-import { GANTRY_ENTRY, GantrySystem } from '../interop/gantry-system.ts';
+import { GantrySystem } from '../interop/gantry-system.ts';
 import { untilReady } from '../interop/java-system.ts';
 import { Ports } from '../interop/ports.ts';
 import { call } from '../interop/probe.ts';
@@ -11,6 +11,7 @@ import { type Conf, underController } from '../interop/replicas.ts';
 import { confLines } from '../interop/system.ts';
 
 const HOST = '127.0.0.1';
+const BUNDLE = join(import.meta.dirname, '../../lib/gantry.js');
 const LOOSE_CABLES = new URL('loose-cables.js', import.meta.url).href;
 const UNKNOWN_REQUEST = 9999;
 
@@ -48,7 +49,7 @@ export class Server {
 
   async start(): Promise<void> {
     const { dir } = this;
-    const args = ['--import', LOOSE_CABLES, GANTRY_ENTRY, this.#command, '-c', join(dir, 'conf')];
+    const args = ['--import', LOOSE_CABLES, BUNDLE, this.#command, '-c', join(dir, 'conf')];
     const options = { cwd: dir, env: { ...process.env, HOME: dir }, logFile: join(dir, 'process.log') };
     this.child = Child.server(this.name, process.execPath, args, options);
     await untilReady(this.child, 'answers', async () => Boolean(await call(this.addr, UNKNOWN_REQUEST)));

@@ -43,6 +43,7 @@ const SMALL_NAMESRV_HEAP = ['-Xms64m', '-Xmx128m', '-XX:+UseSerialGC', '-XX:Tier
  */
 const QUIET = { transactionMetricFlushInterval: 300, timerFlushIntervalMs: 20_000 };
 
+const START_LIMIT_MS = 180_000;
 const UPDATE_BROKER_CONFIG = 25;
 
 /** Runs a broker too, in its local mode. */
@@ -201,10 +202,14 @@ function writeProxyConf(
 /** Waits for a condition that a server fulfils when it is ready; connection errors on the way there are not failures. */
 export async function untilReady(child: Child, what: string, condition: () => Promise<boolean>): Promise<void> {
   try {
-    await until(`server ${what}`, async () => {
-      if (child.hasExited) throw new InteropError('the server ended during its start');
-      return await condition().catch(() => false);
-    });
+    await until(
+      `server ${what}`,
+      async () => {
+        if (child.hasExited) throw new InteropError('the server ended during its start');
+        return await condition().catch(() => false);
+      },
+      START_LIMIT_MS,
+    );
   } catch (error) {
     await child.kill();
     throw new InteropError(`${String(error)}\n${child.tail()}`);
