@@ -2,7 +2,9 @@
 // One producer and one consumer of RocketMQ's Java client stay connected throughout.
 
 import assert from 'node:assert/strict';
+import { RequestCode } from '../../../src/remoting/index.ts';
 import type { Child, Row } from '../child.ts';
+import { call } from '../probe.ts';
 import { assertSameLogs, MASTER, Member, SLAVE } from '../replicas.ts';
 import { received, sent } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
@@ -21,7 +23,9 @@ async function startPair(env: Env, namesrv: string, name: string): Promise<Pair>
   // While its slave is replaced, a master answers FLUSH_SLAVE_TIMEOUT after this time.
   const master = await new Member(env, namesrv, name, { ...MASTER, slaveTimeout: 1000 }).start('java');
   const slave = await new Member(env, namesrv, name, SLAVE).start('java');
-  await env.java.mqadmin(['updateTopic', '-n', namesrv, '-b', master.addr, '-t', TOPIC, '-r', '2', '-w', '2']);
+  const queues = { readQueueNums: '2', writeQueueNums: '2', perm: '6' };
+  const topic = { topic: TOPIC, defaultTopic: 'TBW102', ...queues, topicFilterType: 'SINGLE_TAG', order: 'false' };
+  assert.equal((await call(master.addr, RequestCode.UPDATE_AND_CREATE_TOPIC, topic, undefined, 60_000)).code, 0);
   return { master, slave };
 }
 
