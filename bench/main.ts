@@ -15,6 +15,7 @@ import { hasCommand, prepareJava, withJavaProxy } from '../test/interop/toolchai
 import { measureBrokerQueues } from './broker-queues.ts';
 import { measureColdReads } from './cold-reads.ts';
 import { measureDLedger } from './dledger.ts';
+import { measureFailover } from './failover.ts';
 import { measureFilter } from './filter-load.ts';
 import { measureGrpc } from './grpc.ts';
 import { measureKeyLookups } from './key-lookups.ts';
@@ -35,7 +36,7 @@ const USAGE = `usage: npm run bench -- [options] [WORKLOAD…]
   --java-options S   options of the broker's JVM, with blanks (default: none, so the JVM's own heap size)
   --loadgen PATH     another load generator with the same flags, to check this one
   --json             JSON instead of the table
-workloads: start restart queues light-queues broker-queues cold-reads keys replication dledger filter grpc ${workloads.map((workload) => workload.name).join(' ')}`;
+workloads: start restart queues light-queues broker-queues cold-reads keys replication dledger failover filter grpc ${workloads.map((workload) => workload.name).join(' ')}`;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -130,6 +131,7 @@ async function measure(all: readonly System[], base: string): Promise<WorkloadRe
     const more = { behindBytes: values.quick ? 4e8 : 4e9, jvmWarmSeconds: JVM_WARM_SECONDS };
     results.push(...(await measureReplication(all, base, { ...effort, ...more }, say)));
   }
+  if (wanted('failover')) results.push(await measureFailover(all, base, effort.rounds, say));
   if (wanted('filter')) results.push(measureFilters());
   if (wanted('grpc'))
     results.push(...(await measureGrpc(all, base, { ...effort, jvmWarmSeconds: JVM_WARM_SECONDS }, say)));

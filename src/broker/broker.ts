@@ -22,6 +22,7 @@ import {
   systemClock,
   systemRandom,
   type Timer,
+  withWallTime,
 } from '../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../io/index.ts';
 import { hostField } from '../message/index.ts';
@@ -176,7 +177,8 @@ export class Broker {
     const host = options.host ?? '0.0.0.0';
     const { settings } = options;
     const tls = tlsOf(settings, { ...environment, clock: peerClock });
-    const server = new RemotingServer({ clock: peerClock, logger, tls });
+    // The time of a request becomes the store time of its message.
+    const server = new RemotingServer({ clock: withWallTime(peerClock, clock), logger, tls });
     const client = new RemotingClient({ clock: peerClock, logger, tls, credentials: innerCredentials(settings) });
     const undo: Array<() => Promise<unknown>> = [() => client.close(), () => server.close(0)];
     try {

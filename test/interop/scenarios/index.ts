@@ -19,6 +19,7 @@ import { javaProducer } from './java-producer.ts';
 import { javaRest } from './java-rest.ts';
 import { liteTopics } from './lite-topics.ts';
 import { metrics } from './metrics.ts';
+import { migration } from './migration.ts';
 import { mixedCluster } from './mixed-cluster.ts';
 import { mqadmin } from './mqadmin.ts';
 import { packed, packedGit, packedJava } from './package.ts';
@@ -41,6 +42,7 @@ import { wire } from './wire.ts';
 
 export const suites: readonly Suite[] = [
   roundTrip,
+  migration,
   allKinds,
   wire,
   javaProducer,
