@@ -86,7 +86,7 @@ export function position({ context }: Broker, group: string, topic: string, offs
   context.offsets.commit('test', group, topic, 0, offset);
 }
 
-/** A broker with ACL, and the topics "orders" and "secret". "root" may do everything, "reader" only look at "orders". */
+/** A broker with ACL, and the topics "orders" and "secret". "root" may do all, "reader" only look at "orders". */
 export async function guardedWorld(
   t: Ends,
 ): Promise<{ api: ApiClient; admin(code: number, body: object): Promise<void> }> {

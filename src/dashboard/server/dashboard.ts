@@ -46,7 +46,8 @@ export class Dashboard {
       await dashboard.close();
       const { code } = cause as NodeJS.ErrnoException;
       const isTaken = code === 'EADDRINUSE';
-      const text = `the dashboard cannot listen on ${addressText(host, port)}: ${isTaken ? 'the port is in use' : code}`;
+      const why = isTaken ? 'the port is in use' : code;
+      const text = `the dashboard cannot listen on ${addressText(host, port)}: ${why}`;
       throw new GantryError(isTaken ? 'PORT_TAKEN' : 'ADDRESS', text, { cause });
     }
   }

@@ -191,7 +191,7 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '请用 iostat -x 1 检查磁盘，或将 storePathCommitLog 放到更快的磁盘。',
   ],
   'dispatch-behind': [
-    '分发落后 {bytes}（{ms}）：队列或索引写入失败或缓慢。',
+    '队列或索引写入失败或缓慢。{reason}',
     '请查看 Broker 日志，并检查磁盘空间、目录权限和 ulimit -n。',
   ],
   'disk-nearly-full': ['磁盘已使用 {used}，超过 {fullAt} 将拒绝发送。', '请扩容，或调低 fileReservedTime。'],

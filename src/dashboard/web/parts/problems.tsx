@@ -19,7 +19,7 @@ export const isNote = (problem: Problem): boolean => problem.severity === 'note'
 export function wordsOf({ id, text, advice, figures }: Problem): string[] {
   const figure = (_: string, name: string) => {
     const value = figures[name];
-    return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '–');
+    return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '');
   };
   const chinese = isChinese() && CHINESE_PROBLEMS[id]?.map((words) => words.replace(/\{(\w+)\}/g, figure));
   return (chinese || [text, advice]).map(visible);
