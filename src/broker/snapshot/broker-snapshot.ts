@@ -64,6 +64,7 @@ async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
     watermarks,
     ...watch.waits(),
     dispatchBehind,
+    troubles: figures.troubles,
     files: figures.logFiles,
     fileBytes: config.mappedFileSizeCommitLog,
     firstMs: first?.storeTimestamp,

@@ -1,6 +1,7 @@
 // Checks of the ways to the broker, and of its replicas.
 
 import { bytesText, countOf } from '../../common/index.ts';
+import { STALL_MS } from './store-checks.ts';
 import type { BrokerSnapshot, Finding } from './types.ts';
 
 const LOOPBACK = /^(127\.|localhost\b|::1$|\[::1\])/;
@@ -43,7 +44,7 @@ export function* openToAll({ network: { exposure, listenHost } }: BrokerSnapshot
   };
 }
 
-export function* replicas({ replication: { needed, replicas } }: BrokerSnapshot): Iterable<Finding> {
+export function* replicas({ log, replication: { needed, replicas } }: BrokerSnapshot): Iterable<Finding> {
   const inSync = replicas.filter((replica) => replica.inSync).length;
   if (inSync < needed) {
     yield {
@@ -54,12 +55,16 @@ export function* replicas({ replication: { needed, replicas } }: BrokerSnapshot)
       advice: 'Start the slaves, and check that they reach haListenPort. A lower inSyncReplicas accepts fewer copies.',
     };
   }
-  for (const { address, behindBytes: bytes } of replicas.filter((replica) => !replica.inSync)) {
+  const isHeldBack = log.waitMs.confirmed >= STALL_MS;
+  for (const { address, behindBytes: bytes, inSync: counts } of replicas) {
+    if (counts && !(isHeldBack && bytes > 0)) continue;
+    const effect = counts ? '"confirmed" waits for it' : 'does not count as in sync';
     yield {
       id: 'replica-behind',
       severity: 'warning',
+      ...(counts && { watermark: 'confirmed' }),
       figures: { address, bytes },
-      text: `The slave ${address} is ${bytesText(bytes)} behind, and does not count as in sync.`,
+      text: `The slave ${address} is ${bytesText(bytes)} behind, and ${effect}.`,
       advice: 'Run "gantry doctor" against that slave, and check the network to it.',
     };
   }
@@ -75,6 +80,6 @@ export function* noMaster({ replication: { master } }: BrokerSnapshot): Iterable
     watermark: 'wrote',
     figures: { address, reason },
     text: `"wrote" stands still on this slave: ${reason}.`,
-    advice: 'Start the master. Check its brokerIP2 and haListenPort, and that both have the same brokerName.',
+    advice: 'Start the master, or a majority of a DLedger group. Check brokerName, brokerIP2 and haListenPort.',
   };
 }

@@ -1,8 +1,25 @@
 import type { BrokerContext } from '../broker-context.ts';
 import type { ReplicationState } from './types.ts';
 
-export type ReplicationSource = Pick<BrokerContext, 'config' | 'store'>;
+export type ReplicationSource = Pick<BrokerContext, 'config' | 'role' | 'store' | 'watch'>;
 
-export function replicationState({ config, store }: ReplicationSource): ReplicationState {
-  return { role: store.config.brokerRole, brokerId: config.brokerId, replicas: [], needed: 0, master: undefined };
+export function replicationState({ config, role, store, watch }: ReplicationSource): ReplicationState {
+  const info = watch.haInfo();
+  const state = { role: store.config.brokerRole, brokerId: config.brokerId };
+  if (role.isSlave) {
+    const address = role.masterAddr ?? info?.haClientRuntimeInfo.masterAddr;
+    const master = { address, connected: address !== undefined && role.isFollowing(), error: info?.gantryProblem };
+    return { ...state, replicas: [], needed: 0, master };
+  }
+  const replicas = (info?.haConnectionInfo ?? []).map(({ addr, diff, inSync }) => ({
+    address: addr,
+    behindBytes: Math.max(0, diff),
+    inSync,
+  }));
+  return { ...state, replicas, needed: info === undefined ? 0 : neededSlaves(store), master: undefined };
+}
+
+function neededSlaves({ config, figures }: ReplicationSource['store']): number {
+  if (!config.enableControllerMode) return figures.neededReplicas;
+  return Math.max(config.minInSyncReplicas, config.allAckInSyncStateSet ? 1 : config.inSyncReplicas) - 1;
 }

@@ -5,7 +5,7 @@ import { isWriteable } from '../topic/topic-config.ts';
 import type { BrokerSnapshot, Finding } from './types.ts';
 
 /** A watermark that has waited this long stands still. */
-const STALL_MS = 5000;
+export const STALL_MS = 5000;
 /** Mean duration of syncs that is too long: when senders wait for them, and when they don't. */
 const SLOW_SYNC_MS = 100;
 const SLOW_ASYNC_MS = 2000;
@@ -64,23 +64,24 @@ export function* slowSync({ lastMinute, log }: BrokerSnapshot): Iterable<Finding
   };
 }
 
-export function* dispatchBehind({ log: { waitMs, watermarks } }: BrokerSnapshot): Iterable<Finding> {
-  const stages = [
-    ['dispatched', 'messages come faster than the queues take them, so consumers get them late'],
-    ['indexed', 'the index cannot be written, so look-ups by key miss new messages'],
-  ] as const;
-  for (const [watermark, why] of stages) {
-    const ms = waitMs[watermark];
-    if (ms < STALL_MS) continue;
+export function* dispatchBehind({ log: { troubles, waitMs, watermarks } }: BrokerSnapshot): Iterable<Finding> {
+  for (const watermark of ['dispatched', 'indexed'] as const) {
+    const part = watermark === 'dispatched' ? 'queues' : 'index';
+    const [ms, reason] = [waitMs[watermark], troubles[part]];
+    if (ms < STALL_MS && reason === undefined) continue;
     const bytes = Math.max(0, watermarks.confirmed - watermarks[watermark]);
-    yield {
-      id: 'dispatch-behind',
-      severity: watermark === 'dispatched' ? 'error' : 'warning',
-      watermark,
-      figures: { ms, bytes },
-      text: `"${watermark}" is ${bytesText(bytes)} and ${durationText(ms)} behind: ${why}.`,
-      advice: `The broker's log names any error. Check its CPU, the permissions of the folder index, and "ulimit -n".`,
-    };
+    const [text, advice] =
+      reason === undefined
+        ? [
+            `is ${bytesText(bytes)} and ${durationText(ms)} behind: the ${part} cannot keep up with sends`,
+            'Give the broker a core of its own, or spread the load over more brokers.',
+          ]
+        : [
+            `stands still on disk, because the ${part} cannot be written: ${reason}`,
+            'Check space and permissions there, and "ulimit -n". A restart adds what is missing from the log.',
+          ];
+    const figures = { ms, bytes, reason };
+    yield { id: 'dispatch-behind', severity: 'warning', watermark, figures, text: `"${watermark}" ${text}.`, advice };
   }
 }
 

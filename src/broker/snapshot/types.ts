@@ -60,6 +60,8 @@ export interface LogState {
   /** For how long the present sync has been running; 0 if there is none. */
   readonly syncingMs: number;
   readonly dispatchBehind: { readonly bytes: number; readonly ms: number };
+  /** Why what is derived from the log does not reach the disk. */
+  readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
   readonly files: number;
   readonly fileBytes: number;
   /** Store time of the oldest message. */

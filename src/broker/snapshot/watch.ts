@@ -1,6 +1,7 @@
 // Remembers what one look at the broker cannot tell: how totals grow, and for how long a watermark has been waiting.
 
 import type { Clock, Timer } from '../../common/index.ts';
+import type { HARuntimeInfo } from '../../ha/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerStats } from '../broker-stats.ts';
 import type { Follower, NetworkState, Totals } from './types.ts';
@@ -26,8 +27,9 @@ class Pursuit {
 }
 
 export class Watch {
-  /** Set by the broker, which owns the server and the registration. */
+  /** These two are set by the broker, which owns server, registration and replication. */
   network: () => NetworkState = () => ({ listenHost: undefined, connections: 0, nameServers: [], exposure: undefined });
+  haInfo: () => HARuntimeInfo | undefined = () => undefined;
   readonly #clock: Clock;
   readonly #store: MessageStore;
   readonly #stats: BrokerStats;
