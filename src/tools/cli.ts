@@ -2,36 +2,43 @@
 
 import { Command, CommanderError } from 'commander';
 import { addBroker } from './commands/broker.ts';
+import { addCapacity } from './commands/capacity.ts';
+import { addCompletion } from './commands/completion.ts';
 import { addConfig } from './commands/config.ts';
 import { addConsume } from './commands/consume.ts';
 import { addController } from './commands/controller.ts';
+import { addDeadLetters } from './commands/dead-letters.ts';
+import { addDoctor } from './commands/doctor.ts';
+import { addFind } from './commands/find.ts';
 import type { Ends } from './commands/frame.ts';
+import { addGroups } from './commands/groups.ts';
 import { addHelp } from './commands/help.ts';
+import { addLag } from './commands/lag.ts';
+import { addMigrate } from './commands/migrate.ts';
+import { addMqadminNames, isMqadminName } from './commands/mqadmin-names.ts';
 import { addNamesrv } from './commands/namesrv.ts';
 import { addProduce } from './commands/produce.ts';
 import { addProxy } from './commands/proxy.ts';
 import { addReplay } from './commands/replay.ts';
+import { addReset } from './commands/reset.ts';
 import { addStart } from './commands/start.ts';
+import { addStatus } from './commands/status.ts';
 import { addStore } from './commands/store/index.ts';
+import { addTop } from './commands/top.ts';
+import { addTopics } from './commands/topics.ts';
 import { addTransactions } from './commands/transactions.ts';
 import { CommandFailure, ExitCode, reportFailure } from './exit.ts';
 import { packageVersion } from './package-version.ts';
 
-/** In the order of the help. */
-const COMMANDS: ReadonlyArray<(program: Command, ends: Ends) => void> = [
-  addStart,
-  addNamesrv,
-  addBroker,
-  addProxy,
-  addController,
-  addProduce,
-  addConsume,
-  addTransactions,
-  addReplay,
-  addStore,
-  addConfig,
-  addHelp,
-];
+/** By their headings in the help. */
+const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: Ends) => void>>> = {
+  'Servers:': [addStart, addNamesrv, addBroker, addProxy, addController],
+  'Messages:': [addProduce, addConsume, addFind, addDeadLetters, addReplay, addTransactions],
+  'Topics and groups:': [addTopics, addGroups, addLag, addReset],
+  'Health:': [addStatus, addTop, addDoctor, addCapacity],
+  'Files and settings:': [addStore, addMigrate, addConfig],
+  'Other:': [addCompletion, addMqadminNames, addHelp],
+};
 
 /** Runs the command line and answers the exit code. `args` are those behind the program's name. */
 export async function main(args: readonly string[]): Promise<number> {
@@ -42,6 +49,8 @@ export async function main(args: readonly string[]): Promise<number> {
   const program = buildProgram((code) => {
     exitCode = code;
   });
+  // For mqadmin, -v is a value and not the version.
+  program.enablePositionalOptions(isMqadminName(args[0] ?? ''));
   try {
     await program.parseAsync([...args], { from: 'user' });
     return exitCode;
@@ -80,7 +89,9 @@ Examples:
   gantry consume greetings --group readers --from-start
   gantry broker -c broker.conf -n 10.0.0.1:9876`,
     );
-  for (const add of COMMANDS) add(program, ends);
+  for (const [heading, adds] of Object.entries(COMMANDS)) {
+    for (const add of adds) add(program.commandsGroup(heading), ends);
+  }
   return program;
 }
 

@@ -5,6 +5,7 @@ import { type ConsumeStatus, PushConsumer, type ReceivedMessage, SimpleConsumer 
 import { errorText } from '../common/index.ts';
 import { clientAddress, quietLogger, stdoutClosed } from './client-side.ts';
 import { ExitCode } from './exit.ts';
+import { messageJson } from './output/messages.ts';
 import { untilSignal } from './signals.ts';
 
 export interface ConsumeOptions {
@@ -121,32 +122,11 @@ function countdown(from: number): Countdown {
 }
 
 function print(message: ReceivedMessage, { json }: ConsumeOptions): Promise<void> {
-  return write(json === true ? `${JSON.stringify(toJson(message))}\n` : withLineBreak(message.body));
+  return write(json === true ? `${JSON.stringify(messageJson(message))}\n` : withLineBreak(message.body));
 }
 
 function withLineBreak(body: Uint8Array): Uint8Array {
   return Buffer.concat([body, Buffer.from('\n')]);
-}
-
-function toJson(message: ReceivedMessage): object {
-  const text = message.text();
-  const exact = Buffer.from(text, 'utf8').equals(message.body);
-  return {
-    topic: message.topic,
-    ...(exact ? { body: text } : { bodyBase64: Buffer.from(message.body).toString('base64') }),
-    tags: message.tags,
-    keys: message.keys,
-    msgId: message.msgId,
-    offsetMsgId: message.offsetMsgId,
-    brokerName: message.queue.brokerName,
-    queueId: message.queue.queueId,
-    queueOffset: message.queueOffset,
-    reconsumeTimes: message.reconsumeTimes,
-    bornTimestamp: message.bornTimestamp,
-    storeTimestamp: message.storeTimestamp,
-    bornHost: message.bornHost,
-    properties: Object.fromEntries(message.properties),
-  };
 }
 
 /** Waits until stdout takes more, so that a slow reader slows the consumer down and nothing piles up. */

@@ -1,6 +1,7 @@
 // How a command ends. Scripts may rely on these codes; README.md has the same table.
 
 import { errorText, GantryError } from '../common/index.ts';
+import { safeText } from './output/text.ts';
 
 export const ExitCode = {
   /** Done, or stopped by a signal in good order. */
@@ -30,7 +31,7 @@ export function failureLine(error: unknown): string {
 }
 
 function oneLine(text: string): string {
-  return text.replace(/\s*\n\s*/g, ' ');
+  return safeText(text.replace(/\s*\n\s*/g, ' '));
 }
 
 /** Prints the line and gives the exit code. */

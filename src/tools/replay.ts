@@ -3,12 +3,14 @@
 import { replayDeadLetters } from '../client/index.ts';
 import { clientAddress, quietLogger, withHints } from './client-side.ts';
 import { ExitCode } from './exit.ts';
+import { printJson, safeText } from './output/index.ts';
 
 export interface ReplayCommandOptions {
   namesrvAddr?: string;
   to?: string;
   count?: number;
   quiet?: boolean;
+  json?: boolean;
 }
 
 export async function replay(group: string, options: ReplayCommandOptions): Promise<number> {
@@ -22,8 +24,9 @@ export async function replay(group: string, options: ReplayCommandOptions): Prom
       ...(options.count === undefined ? {} : { count: options.count }),
       onSent(message, { queue, queueOffset }) {
         if (options.quiet === true) return;
+        if (options.json === true) return printJson({ msgId: message.msgId, ...queue, queueOffset });
         process.stdout.write(
-          `${message.msgId}  ${queue.topic} ${queue.brokerName} queue ${queue.queueId} offset ${queueOffset}\n`,
+          `${safeText(message.msgId)}  ${queue.topic} ${queue.brokerName} queue ${queue.queueId} offset ${queueOffset}\n`,
         );
       },
     }),

@@ -6,8 +6,9 @@ import { type Command, InvalidArgumentError } from 'commander';
 /** Sets the exit code of the program. Without a call it is 0. */
 export type Ends = (exitCode: number) => void;
 
+/** A command named list also runs when its parent is called alone. */
 export function command(program: Command, name: string, description: string): Command {
-  return program.command(name).description(description);
+  return program.command(name, { isDefault: name === 'list' }).description(description);
 }
 
 /** A command that talks to running servers. */
@@ -18,8 +19,15 @@ export function clientCommand(parent: Command, name: string, description: string
   );
 }
 
+export interface Help {
+  readonly notes?: string;
+  /** When the exit code is 1. */
+  readonly failsIf: string;
+  readonly examples: readonly string[];
+}
+
 /** The end of a command's help, for `addHelpText('after', ...)`. */
-export function helpText(help: { notes?: string; failsIf: string; examples: readonly string[] }): string {
+export function helpText(help: Help): string {
   const codes = `Exit codes: 0 done; 1 ${help.failsIf}; 2 bad command line.`;
   const examples = `Examples:\n  ${help.examples.join('\n  ')}`;
   return `\n${[help.notes, codes, examples].filter((part) => part !== undefined).join('\n\n')}`;

@@ -7,12 +7,13 @@ export function addReplay(program: Command, ends: Ends): void {
     .argument('<group>', 'consumer group that gave them up')
     .option('--to <topic>', 'send them to this topic, for all its groups; otherwise only to the group itself')
     .option('--count <n>', 'end after so many messages', wholeNumber)
+    .option('--json', 'print results as lines of JSON')
     .option('--quiet', 'print no results')
     .addHelpText(
       'after',
       `
-Dead letters stay where they are, and the next replay begins behind those that were sent. A group that consumes in order gets them
-by --to only.
+Dead letters stay where they are, and the next replay begins behind those that were sent.
+A group that consumes in order, or by gRPC, gets them only with --to.
 
 Examples:
   gantry replay GID_orders

@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { everyday } from '../../monitoring/everyday.ts';
+import { Gantry } from '../../monitoring/gantry.ts';
 import { runLoad, settled } from '../../monitoring/load.ts';
 import { Scrape } from '../../monitoring/scrape.ts';
 import type { Env, Suite } from '../runner.ts';
@@ -51,6 +53,12 @@ export const metrics: Suite = {
         const missing = [...java].filter((line) => !ours.has(line));
         const extra = [...ours].filter((line) => !java.has(line));
         assert.deepEqual({ missing, extra }, { missing: [], extra: [] });
+      },
+    },
+    {
+      name: "gantry's everyday commands work with a Java broker",
+      async run(env) {
+        await everyday(new Gantry((await env.startBroker('java', {})).namesrvAddr));
       },
     },
   ],

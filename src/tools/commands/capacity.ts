@@ -1,0 +1,112 @@
+import { type Command, InvalidArgumentError } from 'commander';
+import type { BrokerSnapshot } from '../../broker/index.ts';
+import { bytesText, durationText, percentText } from '../../common/index.ts';
+import { ExitCode } from '../exit.ts';
+import { facts, print, printJson } from '../output/index.ts';
+import { clusterCommand, onCluster } from './cluster-command.ts';
+import { type Ends, wholeNumber } from './frame.ts';
+import { titleOf } from './status.ts';
+
+interface Assumptions {
+  /** Bytes a second. */
+  rate?: number;
+  hours?: number;
+  copies?: number;
+}
+
+export interface Forecast {
+  readonly bytesPerDay: number;
+  /** Undefined for an assumed rate. */
+  readonly measuredMs: number | undefined;
+  readonly hours: number;
+  readonly copies: number;
+  /** What one copy of the store grows to, and what it may grow to. */
+  readonly neededBytes: number;
+  readonly roomBytes: number;
+  /** The fraction of the disk at which messages are removed early, or sends refused. */
+  readonly limit: number;
+  /** Undefined if retention keeps the store below the limit. */
+  readonly daysUntilFull: number | undefined;
+  readonly hoursThatFit: number | undefined;
+}
+
+const DAY_MS = 86_400_000;
+/** A unit of the queue and one of the index. */
+const DERIVED_BYTES_PER_MESSAGE = 40;
+
+export function addCapacity(program: Command, ends: Ends): void {
+  clusterCommand(program, 'capacity', 'Work out whether and when each disk will be full.', {
+    notes: 'The rate is the mean over the messages in the log, or since the start if that is higher.',
+    failsIf: 'a broker did not tell its figures',
+    examples: ['gantry capacity', 'gantry capacity --rate 5MB --hours 168 --copies 3'],
+  })
+    .option('--rate <bytes>', 'assume that the log grows by so much a second, like 500KB or 2MiB', parseBytes)
+    .option('--hours <n>', 'assume this fileReservedTime', wholeNumber)
+    .option('--copies <n>', 'assume so many copies (default: the master and its connected slaves)', wholeNumber)
+    .action(
+      onCluster(async (cluster, assumed: Assumptions) => {
+        const reports = await cluster.reports();
+        const rows = reports.map(({ address, report, error = 'the broker does not tell the size of its disk' }) => {
+          const forecast = report && forecastOf(report.broker, assumed);
+          return { address, forecast, error: forecast === undefined ? error : undefined };
+        });
+        const texts = rows.map(({ forecast, error }) =>
+          forecast ? forecastText(forecast) : facts([['error', error]]),
+        );
+        if (cluster.options.json) printJson(rows);
+        else print(texts.map((text, i) => `${titleOf(reports[i]!)}\n${text}`).join('\n\n'));
+        if (rows.some(({ error }) => error !== undefined)) ends(ExitCode.FAILED);
+      }),
+    );
+}
+
+export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Forecast | undefined {
+  const { disk, log, totals } = broker;
+  if (disk?.totalBytes === undefined) return undefined;
+  const { hours = broker.retention.hours, copies = 1 + broker.replication.replicas.length } = assumed;
+  const withDerived = 1 + (DERIVED_BYTES_PER_MESSAGE * totals.messagesIn) / Math.max(1, totals.bytesIn);
+  const { perMs, measuredMs } = assumed.rate === undefined ? measuredRate(broker) : { perMs: assumed.rate / 1000 };
+  const bytesPerDay = perMs * DAY_MS * withDerived;
+  const limit = Math.min(disk.forcedAt ?? 1, disk.fullAt);
+  const freeBytes = (limit - disk.used) * disk.totalBytes;
+  const roomBytes = Math.max(0, freeBytes + (log.watermarks.wrote - log.watermarks.minimum) * withDerived);
+  // A file goes only when its last message has expired.
+  const neededBytes = (bytesPerDay * hours) / 24 + log.fileBytes;
+  const fills = bytesPerDay > 0 && neededBytes > roomBytes;
+  const daysUntilFull = freeBytes <= 0 ? 0 : fills ? freeBytes / bytesPerDay : undefined;
+  const hoursThatFit =
+    bytesPerDay > 0 ? Math.floor((24 * Math.max(0, roomBytes - log.fileBytes)) / bytesPerDay) : undefined;
+  return { bytesPerDay, measuredMs, hours, copies, neededBytes, roomBytes, limit, daysUntilFull, hoursThatFit };
+}
+
+function measuredRate({ atMs, bootMs, log, totals }: BrokerSnapshot): { perMs: number; measuredMs?: number } {
+  const over = (bytes: number, sinceMs: number) => ({
+    perMs: bytes / Math.max(1, atMs - sinceMs),
+    measuredMs: atMs - sinceMs,
+  });
+  const ofLog = over(log.watermarks.wrote - log.watermarks.minimum, log.firstMs ?? bootMs);
+  // Not the log's growth, which on a slave includes catching up.
+  const sinceStart = over(totals.bytesIn, bootMs);
+  return sinceStart.perMs > ofLog.perMs ? sinceStart : ofLog;
+}
+
+function forecastText(forecast: Forecast): string {
+  const { bytesPerDay, copies, daysUntilFull: days, hoursThatFit, measuredMs, neededBytes } = forecast;
+  const source = measuredMs === undefined ? 'assumed' : `measured over ${durationText(measuredMs)}`;
+  const when = days ? `in ${durationText(days * DAY_MS)}` : 'now';
+  const remedy = hoursThatFit ? `add space, or set fileReservedTime to ${hoursThatFit} or less` : 'add space';
+  return facts([
+    ['growth', `${bytesText(bytesPerDay)} a day, ${source}`],
+    ['needs', `${bytesText(neededBytes)} to keep ${forecast.hours} hours`],
+    [`${copies} copies`, copies > 1 ? `${bytesText(copies * neededBytes)} on all disks together` : undefined],
+    ['room', `${bytesText(forecast.roomBytes)}, up to ${percentText(forecast.limit)} of the disk`],
+    ['full', days === undefined ? 'never at this rate' : `${when}: ${remedy}`],
+  ]);
+}
+
+function parseBytes(text: string): number {
+  const [, amount, prefix = ' ', binary] =
+    /^(\d{1,12}(?:\.\d+)?) ?(?:([KMG])(I)?)?B?(?:\/S)?$/.exec(text.toUpperCase()) ?? [];
+  if (amount === undefined) throw new InvalidArgumentError('It must be a size, like 500KB or 2MiB.');
+  return Number(amount) * (binary === undefined ? 1000 : 1024) ** ' KMG'.indexOf(prefix);
+}

@@ -1,0 +1,84 @@
+// What the commands share that ask running brokers.
+
+import { type Command, InvalidArgumentError } from 'commander';
+import { countText } from '../../common/index.ts';
+import type { Cluster, ClusterOptions } from '../cluster.ts';
+import { type Column, print, printJson, safeText, table } from '../output/index.ts';
+import { clientCommand, type Help, helpText } from './frame.ts';
+
+export { pointInTime, zeroOrMore } from './store/options.ts';
+export type { Cluster, ClusterOptions };
+
+export function clusterCommand(
+  parent: Command,
+  name: string,
+  description: string,
+  help: Partial<Help> & Pick<Help, 'examples'>,
+): Command {
+  return clientCommand(parent, name, description)
+    .option('-b, --broker <broker>', 'only this broker: its name, or host:port')
+    .option('--cluster <name>', 'only the brokers of this cluster')
+    .option('--json', 'print JSON')
+    .addHelpText('after', helpText({ failsIf: 'a name is unknown, or a server refused or did not answer', ...help }));
+}
+
+/** An action that gets the cluster before its arguments and options. */
+export function onCluster<Args extends unknown[]>(act: (cluster: Cluster, ...args: Args) => Promise<void>) {
+  return async function (this: Command, ...args: Args): Promise<void> {
+    const { Cluster } = await import('../cluster.ts');
+    await Cluster.use(this.opts(), (cluster) => act(cluster, ...args));
+  };
+}
+
+export function printRows<Row>(
+  { options }: Cluster,
+  rows: readonly Row[],
+  ifNone: string,
+  columns: readonly Column<Row>[],
+): void {
+  if (options.json) printJson(rows);
+  else print(rows.length === 0 ? ifNone : table(rows, columns));
+}
+
+/** Makes a change on one broker after the other. If one fails, the output shows where it is done already. */
+export async function changeEach(
+  { options }: Cluster,
+  addresses: readonly string[],
+  done: string,
+  change: (address: string) => Promise<unknown>,
+): Promise<void> {
+  const changed: string[] = [];
+  try {
+    for (const address of addresses) {
+      await change(address);
+      changed.push(address);
+      if (!options.json) print(safeText(`${address}: ${done}`));
+    }
+  } finally {
+    if (options.json) printJson({ changed });
+  }
+}
+
+export function figure<Row>(
+  title: string,
+  value: (row: Row) => number | undefined,
+  unit: (value: number | undefined) => string = countText,
+): Column<Row> {
+  return { title, right: true, text: (row) => unit(value(row)) };
+}
+
+export function sumOf<Row>(rows: readonly Row[], value: (row: Row) => number): number {
+  return rows.reduce((sum, row) => sum + value(row), 0);
+}
+
+/** The rows that have the same key, in the order of the keys. */
+export function grouped<Row>(rows: readonly Row[], keyOf: (row: Row) => string): Array<[Row, ...Row[]]> {
+  const groups = new Map<string, [Row, ...Row[]]>();
+  for (const row of rows) if (!groups.get(keyOf(row))?.push(row)) groups.set(keyOf(row), [row]);
+  return [...groups.keys()].sort().map((key) => groups.get(key)!);
+}
+
+export function trueOrFalse(value: string): boolean {
+  if (!/^(true|false)$/i.test(value)) throw new InvalidArgumentError('It must be true or false.');
+  return value.toLowerCase() === 'true';
+}

@@ -1,0 +1,46 @@
+import type { Command } from 'commander';
+import { timeText } from '../../common/index.ts';
+import { printMessages } from '../output/messages.ts';
+import { type Cluster, clusterCommand, figure, onCluster, printRows } from './cluster-command.ts';
+import { command, type Ends, wholeNumber } from './frame.ts';
+import { addReplay } from './replay.ts';
+import { topicSizes, topicsAt } from './topics.ts';
+
+const PREFIX = '%DLQ%';
+
+export function addDeadLetters(program: Command, ends: Ends): void {
+  const dead = command(program, 'dead-letters', 'List, read and resend messages that consumers gave up.').alias('dlq');
+  clusterCommand(dead, 'list', 'List the groups that have dead letters.', { examples: ['gantry dead-letters'] }).action(
+    onCluster(list),
+  );
+  clusterCommand(dead, 'read <group>', 'Print the newest dead letters of a group.', {
+    examples: ['gantry dead-letters read billing --count 3'],
+  })
+    .option('--count <n>', 'how many', wholeNumber, 20)
+    .action(onCluster(read));
+  addReplay(dead, ends);
+}
+
+async function list(cluster: Cluster): Promise<void> {
+  const sizes = await topicSizes(cluster, async (address) =>
+    (await topicsAt(cluster, address)).filter((topic) => topic.startsWith(PREFIX)),
+  );
+  const rows = sizes
+    .filter(({ messages }) => messages > 0)
+    .map(({ topic, messages, lastMs }) => ({ group: topic.slice(PREFIX.length), messages, lastMs }));
+  printRows(cluster, rows, 'No dead letters.', [
+    { title: 'GROUP', text: (row) => row.group },
+    figure('DEAD LETTERS', (row) => row.messages),
+    { title: 'NEWEST', text: (row) => timeText(row.lastMs) },
+  ]);
+}
+
+async function read(cluster: Cluster, group: string, { count }: { count: number }): Promise<void> {
+  const queues = await cluster.fromMasters((address) => cluster.queuesAt(address, PREFIX + group));
+  if (queues.length === 0) await cluster.mastersOf(group);
+  const ends = await Promise.all(
+    queues.map((queue) => cluster.read(queue, Math.max(queue.minOffset, queue.maxOffset - count), queue.maxOffset)),
+  );
+  const messages = ends.flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp);
+  printMessages(messages.slice(-count), cluster.options.json);
+}

@@ -1,0 +1,78 @@
+import type { Command } from 'commander';
+import type { ReceivedMessage } from '../../client/index.ts';
+import type { QueueRange } from '../cluster.ts';
+import { CommandFailure, ExitCode } from '../exit.ts';
+import { printMessages } from '../output/messages.ts';
+import { type Cluster, clusterCommand, grouped, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
+import { wholeNumber } from './frame.ts';
+
+interface FindOptions {
+  queue?: number;
+  offset?: number;
+  since?: number;
+  until?: number;
+  count: number;
+}
+
+const OFFSET_ID = /^([\dA-F]{16}|[\dA-F]{40})000[\dA-F]{13}$/i;
+
+export function addFind(program: Command): void {
+  clusterCommand(program, 'find', 'Print the messages that have a key, an id or an offset.', {
+    notes: 'To find nothing is no failure. A broker returns at most maxMsgsNumBatch (64) messages for a key.',
+    examples: ['gantry find orders order-1017', 'gantry find orders --queue 3 --offset 1200'],
+  })
+    .argument('<topic>', 'topic to search')
+    .argument('[key]', "a key, the producer's message id, or the broker's offset id")
+    .option('--queue <id>', 'the queue of --offset (default: all)', zeroOrMore)
+    .option('--offset <offset>', 'the message at this offset, in place of a key', zeroOrMore)
+    .option('--since <time>', 'only keys stored since then: 30m, or 2026-01-31T08:15:00Z', pointInTime)
+    .option('--until <time>', 'only keys stored by then', pointInTime)
+    .option('--count <n>', 'at most so many from each broker', wholeNumber, 64)
+    .action(onCluster(find));
+}
+
+async function find(cluster: Cluster, topic: string, key: string | undefined, options: FindOptions): Promise<void> {
+  const { offset, queue } = options;
+  if ((key === undefined) === (offset === undefined))
+    throw new CommandFailure('give either a key or --offset; see --help', ExitCode.USAGE);
+  const queues = await cluster.queues(topic);
+  const searches =
+    offset === undefined
+      ? grouped(queues, ({ address }) => address).map(([first]) => search(cluster, first, key!, options))
+      : queues
+          .filter(({ queueId }) => queueId === (queue ?? queueId))
+          .map((one) => cluster.read(one, offset, offset + 1));
+  const messages = (await Promise.all(searches)).flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp);
+  printMessages(messages, cluster.options.json);
+}
+
+/** A Java broker compares only hashes, so every result is checked here. */
+async function search(
+  cluster: Cluster,
+  { address, brokerName, topic }: QueueRange,
+  key: string,
+  options: FindOptions,
+): Promise<ReceivedMessage[]> {
+  const matching = (records: Uint8Array | undefined): ReceivedMessage[] =>
+    cluster
+      .messagesIn(records, brokerName)
+      .filter(
+        (one) =>
+          one.topic === topic && (one.keys.includes(key) || one.msgId === key || one.offsetMsgId === key.toUpperCase()),
+      );
+  const { count: maxNum, since: beginTimestamp = 0, until: endTimestamp = Number.MAX_SAFE_INTEGER } = options;
+  const found = matching(
+    await cluster.find(address, 'QUERY_MESSAGE', { topic, key, maxNum, beginTimestamp, endTimestamp }),
+  );
+  if (found.length > 0 || !OFFSET_ID.test(key)) return found;
+  // The address in the id is not used: the broker may have moved, or the text may only look like an id.
+  const { ResponseCode } = await import('../../remoting/index.ts');
+  const offset = Number.parseInt(key.slice(-16), 16);
+  const { body } = await cluster.ask(
+    address,
+    'VIEW_MESSAGE_BY_ID',
+    { topic, offset },
+    { allowed: [ResponseCode.SYSTEM_ERROR] },
+  );
+  return matching(body);
+}

@@ -1,0 +1,129 @@
+import type { Command } from 'commander';
+import { facts, print, printJson, table } from '../output/index.ts';
+import {
+  type Cluster,
+  changeEach,
+  clusterCommand,
+  figure,
+  grouped,
+  onCluster,
+  printRows,
+  trueOrFalse,
+  zeroOrMore,
+} from './cluster-command.ts';
+import { command } from './frame.ts';
+
+/** Options of `set`, and RocketMQ's fields for them. */
+const FIELDS = {
+  consume: 'consumeEnable',
+  broadcast: 'consumeBroadcastEnable',
+  orderly: 'consumeMessageOrderly',
+  retries: 'retryMaxTimes',
+  retryQueues: 'retryQueueNums',
+};
+/** The groups that every broker has. */
+export const BUILT_IN_GROUP: RegExp =
+  /^(CID_RMQ_SYS_|CID_ONS(API_|-HTTP)|(TOOLS_CONSUMER|FILTERSRV_CONSUMER|SELF_TEST_C_GROUP)$)/;
+
+interface Members {
+  connectionSet: Array<Record<'clientId' | 'clientAddr' | 'language', string>>;
+  subscriptionTable: Record<string, { subString: string }>;
+}
+
+export function addGroups(program: Command): void {
+  const groups = command(program, 'groups', 'List, create, change and delete consumer groups.');
+  clusterCommand(groups, 'list', 'List consumer groups.', { examples: ['gantry groups'] })
+    .option('--all', 'also those of the system')
+    .action(onCluster(list));
+  clusterCommand(groups, 'show <group>', 'Print the settings, subscriptions and clients of a group.', {
+    examples: ['gantry groups show billing'],
+  }).action(onCluster(show));
+  clusterCommand(groups, 'set <group>', 'Create a group, or change the named settings of one.', {
+    examples: ['gantry groups create billing --retries 3', 'gantry groups set billing --consume false'],
+  })
+    .alias('create')
+    .option('--consume <boolean>', 'false suspends the group', trueOrFalse)
+    .option('--broadcast <boolean>', 'whether its clients may broadcast', trueOrFalse)
+    .option('--orderly <boolean>', 'whether gRPC clients get messages in order', trueOrFalse)
+    .option('--retries <n>', 'retries before a message becomes a dead letter (a new group: 16)', zeroOrMore)
+    .option('--retry-queues <n>', 'queues of its retry topic', zeroOrMore)
+    .action(onCluster(set));
+  clusterCommand(groups, 'delete <group>', 'Delete a group. Its dead letters stay.', {
+    examples: ['gantry groups delete billing'],
+  })
+    .option('--offsets <boolean>', 'whether its offsets are deleted, too', trueOrFalse, true)
+    .action(onCluster(remove));
+}
+
+function membersAt(cluster: Cluster, address: string, consumerGroup: string): Promise<Members | undefined> {
+  return cluster.json(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup });
+}
+
+async function list(cluster: Cluster, { all }: { all?: boolean }): Promise<void> {
+  const found = await cluster.fromMasters(async (address) => {
+    const rows = [];
+    for (const [group, settings] of await cluster.groups(address)) {
+      if (!all && BUILT_IN_GROUP.test(group)) continue;
+      const clients = (await membersAt(cluster, address, group))?.connectionSet.length ?? 0;
+      rows.push({
+        group,
+        clients,
+        consumeEnable: settings[FIELDS.consume],
+        retryMaxTimes: Number(settings[FIELDS.retries]),
+      });
+    }
+    return rows;
+  });
+  const rows = grouped(
+    found.sort((a, b) => b.clients - a.clients),
+    ({ group }) => group,
+  ).map(([first]) => first);
+  printRows(cluster, rows, 'No groups yet.', [
+    { title: 'GROUP', text: (row) => row.group },
+    figure('CLIENTS', (row) => row.clients),
+    figure('RETRIES', (row) => row.retryMaxTimes),
+    { title: 'STATE', text: (row) => (row.consumeEnable ? 'enabled' : 'suspended') },
+  ]);
+}
+
+async function show(cluster: Cluster, group: string): Promise<void> {
+  const masters = await cluster.mastersOf(group);
+  const settings = (await cluster.groups(masters[0]!)).get(group) ?? {};
+  const members = (await Promise.all(masters.map((address) => membersAt(cluster, address, group)))).find(Boolean);
+  const clients = members?.connectionSet ?? [];
+  const subscriptions = Object.entries(members?.subscriptionTable ?? {}).map(([topic, { subString }]) => ({
+    topic,
+    expression: subString,
+  }));
+  if (cluster.options.json) return printJson({ settings, subscriptions, clients });
+  print(
+    facts([
+      ...Object.entries(settings).map(([name, value]) => [name, JSON.stringify(value)] as const),
+      ...subscriptions.map(({ topic, expression }) => ['subscribes to', `${topic}: ${expression}`] as const),
+    ]),
+  );
+  print();
+  if (clients.length === 0) return print('No client is connected.');
+  print(
+    table(clients, [
+      { title: 'CLIENT', text: (row) => row.clientId },
+      { title: 'ADDRESS', text: (row) => row.clientAddr },
+      { title: 'LANGUAGE', text: (row) => row.language },
+    ]),
+  );
+}
+
+async function set(cluster: Cluster, group: string, options: Record<string, unknown>): Promise<void> {
+  await changeEach(cluster, await cluster.addresses(), `group ${group} is saved`, async (brokerAddr) => {
+    // In a request, attributes are changes.
+    const settings: Record<string, unknown> = { ...(await cluster.groups(brokerAddr)).get(group), attributes: {} };
+    for (const [option, field] of Object.entries(FIELDS)) if (option in options) settings[field] = options[option];
+    await cluster.admin.createSubscriptionGroup(group, settings, { brokerAddr });
+  });
+}
+
+async function remove(cluster: Cluster, group: string, { offsets }: { offsets: boolean }): Promise<void> {
+  await changeEach(cluster, await cluster.mastersOf(group), `group ${group} is deleted`, (brokerAddr) =>
+    cluster.admin.deleteSubscriptionGroup(group, { brokerAddr, cleanOffset: offsets }),
+  );
+}

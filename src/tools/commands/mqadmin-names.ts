@@ -1,0 +1,111 @@
+// The most used sub-commands of mqadmin, with their options. Each runs the gantry command that does the same.
+
+import { type Command, Option } from 'commander';
+
+/**
+ * The gantry command, then mqadmin's options as `letter longName target`. A target is an option of the gantry command,
+ * <> for its next argument, or [] for an optional one. An option without a target is ignored.
+ * With the target true, that is its only value.
+ */
+type Alias = readonly [command: string, ...options: string[]];
+
+const BROKERS = ['b brokerAddr --broker', 'c clusterName --cluster'];
+const CLUSTER = 'c cluster --cluster';
+const FORCE = 'f force true';
+const TOPIC = 't topic <>';
+const GROUP = 'g groupName <>';
+
+const ALIASES: Readonly<Record<string, Alias>> = {
+  clusterList: ['status', 'c clusterName --cluster', 'm moreStats'],
+  brokerStatus: ['status', ...BROKERS],
+  getBrokerConfig: ['config get', ...BROKERS],
+  updateBrokerConfig: ['config set', 'k key <>', 'v value <>', ...BROKERS],
+  topicList: ['topics list --all', 'c clusterModel'],
+  topicRoute: ['topics route', TOPIC, 'l list'],
+  topicStatus: ['topics show', TOPIC, CLUSTER],
+  updateTopic: [
+    'topics set',
+    TOPIC,
+    ...BROKERS,
+    'r readQueueNums --read-queues',
+    'w writeQueueNums --write-queues',
+    'p perm --perm',
+    'a attributes --attributes',
+  ],
+  deleteTopic: ['topics delete', TOPIC, 'c clusterName --cluster'],
+  updateSubGroup: [
+    'groups set',
+    GROUP,
+    ...BROKERS,
+    's consumeEnable --consume',
+    'd consumeBroadcastEnable --broadcast',
+    'o consumeMessageOrderly --orderly',
+    'q retryQueueNums --retry-queues',
+    'r retryMaxTimes --retries',
+  ],
+  deleteSubGroup: ['groups delete --offsets=false', GROUP, ...BROKERS, 'r removeOffset --offsets'],
+  getConsumerConfig: ['groups show', GROUP],
+  consumerConnection: ['groups show', 'g consumerGroup <>', 'b brokerAddr --broker'],
+  consumerProgress: ['lag', 'g groupName []', 't topicName --topic', CLUSTER],
+  statsAll: ['lag', 't topic --topic', 'a activeTopic'],
+  resetOffsetByTime: [
+    'reset --write',
+    'g group <>',
+    TOPIC,
+    's timestamp --to',
+    'b broker --broker',
+    'q queue --queue',
+    'o offset --offset',
+    FORCE,
+    CLUSTER,
+  ],
+  skipAccumulatedMessage: ['reset --to=end --write', 'g group <>', TOPIC, FORCE, CLUSTER],
+  sendMessage: ['produce', TOPIC, 'p body <>', 'k key --keys', 'c tags --tags'],
+  queryMsgById: ['find', TOPIC, 'i msgId <>', CLUSTER],
+  queryMsgByUniqueKey: ['find', TOPIC, 'i msgId <>', 'a showAll', CLUSTER],
+  queryMsgByKey: [
+    'find',
+    TOPIC,
+    'k msgKey <>',
+    'b beginTimestamp --since',
+    'e endTimestamp --until',
+    'm maxNum --count',
+    CLUSTER,
+  ],
+  queryMsgByOffset: ['find', TOPIC, 'b brokerName --broker', 'i queueId --queue', 'o offset --offset'],
+};
+
+export function addMqadminNames(program: Command): void {
+  for (const [name, [ours, ...texts]] of Object.entries(ALIASES)) {
+    const options = [...texts, 'n namesrvAddr --namesrvAddr'].map((text) => text.split(' '));
+    const alias = program.command(name, { hidden: true }).description(`mqadmin's name for "gantry ${ours}".`);
+    for (const [letter, long, target] of options) {
+      const flags = `-${letter}, --${long}${target === undefined ? '' : ' <value>'}`;
+      if (target === '<>') alias.requiredOption(flags, 'required');
+      else if (target === 'true') alias.addOption(new Option(flags).choices(['true']));
+      else alias.option(flags);
+    }
+    alias.option('--json', 'print JSON').action(async (given: Record<string, string | undefined>) => {
+      const words = [...ours.split(' '), ...(given['json'] ? ['--json'] : [])];
+      const args: string[] = [];
+      for (const [, long = '', target] of options) {
+        const value = given[long];
+        if (value === undefined || target === undefined || target === 'true') continue;
+        if (target.startsWith('--')) words.push(`${target}=${target === '--to' ? withoutLocalTime(value) : value}`);
+        else args.push(value);
+      }
+      await program.parseAsync([...words, '--', ...args], { from: 'user' });
+    });
+  }
+}
+
+export function isMqadminName(name: string): boolean {
+  return Object.hasOwn(ALIASES, name);
+}
+
+/** mqadmin writes a local time as 2026-01-31#08:15:00:000. */
+function withoutLocalTime(text: string): string {
+  return text.replace(/^([\d-]{10})#([\d:]{8}):(\d{3})$/, (_, day, time, ms) =>
+    String(Date.parse(`${day}T${time}.${ms}`)),
+  );
+}

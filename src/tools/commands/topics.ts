@@ -1,0 +1,171 @@
+import type { Command } from 'commander';
+import { timeText } from '../../common/index.ts';
+import { CommandFailure } from '../exit.ts';
+import { Progress } from '../output/index.ts';
+import {
+  type Cluster,
+  changeEach,
+  clusterCommand,
+  figure,
+  grouped,
+  onCluster,
+  printRows,
+  sumOf,
+  trueOrFalse,
+  zeroOrMore,
+} from './cluster-command.ts';
+import { command, wholeNumber } from './frame.ts';
+
+interface SetOptions {
+  queues?: number;
+  readQueues?: number;
+  writeQueues?: number;
+  perm?: number;
+  order?: boolean;
+  attributes?: string;
+}
+
+interface TopicSize {
+  topic: string;
+  queues: number;
+  messages: number;
+  lastMs: number | undefined;
+}
+
+const NEW_TOPIC = {
+  readQueueNums: 8,
+  writeQueueNums: 8,
+  perm: 6,
+  topicFilterType: 'SINGLE_TAG',
+  topicSysFlag: 0,
+  order: false,
+};
+const INTERNAL = /^(%RETRY%|%DLQ%|rmq_sys_)/;
+const REQUESTS_AT_ONCE = 64;
+
+export function addTopics(program: Command): void {
+  const topics = command(program, 'topics', 'List, create, change and delete topics.');
+  clusterCommand(topics, 'list', 'List topics, the fullest first.', { examples: ['gantry topics'] })
+    .option('--all', 'also system, retry and dead-letter topics')
+    .action(onCluster(list));
+  clusterCommand(topics, 'show <topic>', 'Print the queues of a topic.', {
+    examples: ['gantry topics show orders'],
+  }).action(onCluster(show));
+  clusterCommand(topics, 'route <topic>', 'Print where the name server sends clients.', {
+    examples: ['gantry topics route orders'],
+  }).action(onCluster(route));
+  clusterCommand(topics, 'set <topic>', 'Create a topic, or change the named settings of one.', {
+    examples: ['gantry topics create orders --queues 4', 'gantry topics set jobs --attributes +message.type=FIFO'],
+  })
+    .alias('create')
+    .option('--queues <n>', 'queues on each broker (a new topic: 8)', wholeNumber)
+    .option('--read-queues <n>', 'queues that consumers read', wholeNumber)
+    .option('--write-queues <n>', 'queues that producers write', wholeNumber)
+    .option('--perm <bits>', '2 write, 4 read, 6 both', zeroOrMore)
+    .option('--order <boolean>', 'mark it as ordered', trueOrFalse)
+    .option('--attributes <changes>', 'as in +name=value,-name')
+    .action(onCluster(set));
+  clusterCommand(topics, 'delete <topic>', 'Delete a topic with its messages.', {
+    examples: ['gantry topics delete orders'],
+  }).action(onCluster(remove));
+}
+
+export async function topicsAt(cluster: Cluster, address: string): Promise<string[]> {
+  const all = await cluster.json<{ topicConfigTable: object }>(address, 'GET_ALL_TOPIC_CONFIG');
+  return Object.keys(all?.topicConfigTable ?? {});
+}
+
+/** The size of each topic that `namesAt` gives for a master, the fullest first. */
+export async function topicSizes(
+  cluster: Cluster,
+  namesAt: (address: string) => Promise<string[]>,
+): Promise<TopicSize[]> {
+  const places = await cluster.fromMasters(async (address) =>
+    (await namesAt(address)).map((topic) => ({ address, topic })),
+  );
+  const progress = new Progress('topics');
+  const queues = [];
+  for (let at = 0; at < places.length; at += REQUESTS_AT_ONCE) {
+    progress.update(at, places.length);
+    const some = places.slice(at, at + REQUESTS_AT_ONCE);
+    queues.push(...(await Promise.all(some.map(({ address, topic }) => cluster.queuesAt(address, topic)))));
+  }
+  progress.end();
+  return grouped(queues.flat(), ({ topic }) => topic)
+    .map((rows) => ({
+      topic: rows[0].topic,
+      queues: rows.length,
+      messages: sumOf(rows, (row) => row.maxOffset - row.minOffset),
+      lastMs: rows.reduce((last, row) => Math.max(last, row.lastMs ?? 0), 0) || undefined,
+    }))
+    .sort((a, b) => b.messages - a.messages);
+}
+
+async function list(cluster: Cluster, { all }: { all?: boolean }): Promise<void> {
+  const rows = await topicSizes(cluster, async (address) => {
+    const system = await cluster.json<{ topicList: string[] }>(address, 'GET_SYSTEM_TOPIC_LIST_FROM_BROKER');
+    return (await topicsAt(cluster, address)).filter(
+      (name) => all || !(INTERNAL.test(name) || system?.topicList.includes(name)),
+    );
+  });
+  printRows(cluster, rows, 'No topics yet. "gantry topics create NAME" makes one.', [
+    { title: 'TOPIC', text: (row) => row.topic },
+    figure('QUEUES', (row) => row.queues),
+    figure('MESSAGES', (row) => row.messages),
+    { title: 'LAST MESSAGE', text: (row) => timeText(row.lastMs) },
+  ]);
+}
+
+async function show(cluster: Cluster, topic: string): Promise<void> {
+  printRows(cluster, await cluster.queues(topic), '', [
+    { title: 'BROKER', text: (row) => row.brokerName },
+    figure('QUEUE', (row) => row.queueId),
+    figure('FIRST', (row) => row.minOffset),
+    figure('END', (row) => row.maxOffset),
+    { title: 'LAST MESSAGE', text: (row) => timeText(row.lastMs) },
+  ]);
+}
+
+async function route(cluster: Cluster, topic: string): Promise<void> {
+  const found = await cluster.admin.topicRoute(topic);
+  if (found === undefined) throw new CommandFailure(`the name server knows no topic ${topic}`);
+  const rows = found.queueDatas.map((queues) => ({
+    ...queues,
+    ...found.brokerDatas.find(({ brokerName }) => brokerName === queues.brokerName),
+  }));
+  printRows(cluster, rows, 'No queues.', [
+    { title: 'BROKER', text: (row) => row.brokerName },
+    figure('READ QUEUES', (row) => row.readQueueNums),
+    figure('WRITE QUEUES', (row) => row.writeQueueNums),
+    figure('PERM', (row) => row.perm),
+    { title: 'ADDRESSES', text: (row) => Object.values(row.brokerAddrs ?? {}).join(' ') },
+  ]);
+}
+
+async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
+  await changeEach(cluster, await cluster.addresses(), `topic ${topic} is saved`, async (address) => {
+    const old = (await cluster.json<typeof NEW_TOPIC>(address, 'GET_TOPIC_CONFIG', { topic })) ?? NEW_TOPIC;
+    await cluster.ask(address, 'UPDATE_AND_CREATE_TOPIC', {
+      topic,
+      defaultTopic: 'TBW102',
+      readQueueNums: options.readQueues ?? options.queues ?? old.readQueueNums,
+      writeQueueNums: options.writeQueues ?? options.queues ?? old.writeQueueNums,
+      perm: options.perm ?? old.perm,
+      order: options.order ?? old.order,
+      topicFilterType: old.topicFilterType,
+      topicSysFlag: old.topicSysFlag,
+      attributes: options.attributes ?? '',
+    });
+  });
+}
+
+async function remove(cluster: Cluster, topic: string): Promise<void> {
+  const addresses = [...new Set((await cluster.queues(topic)).map(({ address }) => address))];
+  const { broker, cluster: name } = cluster.options;
+  if (broker !== undefined) {
+    throw new CommandFailure('name servers delete a topic for a whole cluster: use --cluster in place of --broker');
+  }
+  await changeEach(cluster, addresses, `topic ${topic} is deleted`, (brokerAddr) =>
+    cluster.admin.deleteTopic(topic, { brokerAddr, ...(name !== undefined && { cluster: name }) }),
+  );
+}

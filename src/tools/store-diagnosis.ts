@@ -1,0 +1,83 @@
+// What `gantry doctor` and `gantry migrate --check` say about a store directory. Both only read the ends of its files.
+
+import { bytesText, countOf, percentText } from '../common/index.ts';
+import { defaultSettings, type Inspection, inspectStore, type StoreSettings } from '../offline/index.ts';
+import type { Remark } from './output/findings.ts';
+import { openStore, type StoreOptions } from './store/open.ts';
+
+const MOST_OF_A_KIND = 10;
+const MANY_MESSAGES = 10_000;
+/** The files of a running broker are always a little behind its memory. */
+const FAR_BEHIND_BYTES = 256 * 1024 ** 2;
+const DISK_MARGIN = 0.05;
+
+export async function diagnoseStore(directory: string, options: StoreOptions): Promise<Remark[]> {
+  const store = await openStore(directory, options);
+  const inspection = inspectStore(store);
+  const settings = { ...defaultSettings(store.root), ...store.given };
+  return [
+    ...damageOf(inspection),
+    ...diskOf(inspection, settings),
+    ...backlogsOf(inspection),
+    ...lastStopOf(inspection),
+  ];
+}
+
+export function damageOf({ problems }: Inspection): Remark[] {
+  return problems.slice(0, MOST_OF_A_KIND).map(({ file, reason }) => ({
+    id: 'damaged-file',
+    severity: 'error',
+    text: `${file}: ${reason}.`,
+    advice: '"gantry store verify" checks everything, and "gantry store repair" shows what it can mend.',
+  }));
+}
+
+export function* lastStopOf({ isClean }: Inspection): Iterable<Remark> {
+  if (isClean) return;
+  yield {
+    id: 'not-stopped',
+    severity: 'note',
+    text: 'A broker has the store open, or did not stop in order.',
+    advice: 'After a crash, the next start checks the end of the log, which takes longer.',
+  };
+}
+
+function* diskOf({ diskUsed = 0, watermarks }: Inspection, settings: StoreSettings): Iterable<Remark> {
+  if (diskUsed >= settings.diskSpaceCleanForciblyRatio / 100 - DISK_MARGIN) {
+    yield {
+      id: 'disk-nearly-full',
+      severity: 'warning',
+      text: `The disk is ${percentText(diskUsed)} full. A broker soon removes messages early, then refuses sends.`,
+      advice: `Add space, or lower fileReservedTime (now ${settings.fileReservedTime} hours).`,
+    };
+  }
+  if (watermarks.expired > watermarks.minimum) {
+    yield {
+      id: 'files-not-deleted',
+      severity: 'note',
+      text: `${bytesText(watermarks.expired - watermarks.minimum)} of the log have expired.`,
+      advice: `A broker deletes them at deleteWhen=${settings.deleteWhen}. To keep them, raise fileReservedTime.`,
+    };
+  }
+}
+
+function* backlogsOf({ groups, log, queues, watermarks }: Inspection): Iterable<Remark> {
+  const { wrote, dispatched = wrote } = watermarks;
+  const hasNoQueues = queues.length === 0 && log.firstTime !== undefined && dispatched < wrote;
+  if (hasNoQueues || wrote - dispatched >= FAR_BEHIND_BYTES) {
+    yield {
+      id: 'dispatch-behind',
+      severity: 'warning',
+      text: `"dispatched" is ${bytesText(wrote - dispatched)} behind: these messages are in no queue.`,
+      advice: 'The next start takes longer to add them. "gantry store rebuild" does it beforehand.',
+    };
+  }
+  for (const { group, topic, lag } of groups.filter((one) => one.lag >= MANY_MESSAGES).slice(0, MOST_OF_A_KIND)) {
+    yield {
+      id: 'consumers-behind',
+      severity: 'warning',
+      text: `${group} is ${countOf(lag, 'message')} behind in ${topic}.`,
+      advice: 'Start more consumers, or skip messages with "gantry reset".',
+    };
+  }
+}

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { after, test } from 'node:test';
+import { brokerSnapshot } from '../../src/broker/index.ts';
+import { nodeFileSystem } from '../../src/io/index.ts';
+import { startBroker } from '../../src/testing/index.ts';
+import { forecastOf } from '../../src/tools/commands/capacity.ts';
+import { goldenFiles, goldenManifest, packed, unpack } from '../compat/golden.ts';
+import { until } from '../interop/wait.ts';
+import { everyday } from './everyday.ts';
+import { Gantry } from './gantry.ts';
+import { runLoad } from './load.ts';
+
+const broker = await startBroker();
+const gantry = new Gantry(broker.namesrvAddress);
+const base = mkdtempSync(`${tmpdir()}/gantry-commands-`);
+after(() => broker.stop().finally(() => rmSync(base, { recursive: true })));
+
+test("topics, groups, offsets, messages and settings, also by mqadmin's names", () => everyday(gantry));
+
+test('status, top and dead letters show what clients have done', async () => {
+  const close = await runLoad(broker.namesrvAddress);
+  await until('a dead letter', async () => (await broker.messages('%DLQ%pushers')).length > 0).finally(close);
+  assert.match(await gantry.run('status'), /2 groups, \d+ messages behind, 1 dead letter\n.* 1 open transaction\n/);
+  assert.match(await gantry.run('top'), /WROTE +FLUSHED.*\npoppers +plain +\S+ +0 +[78] /s);
+  assert.match(await gantry.run('dead-letters'), /^pushers +1 /m);
+  assert.match(await gantry.run('dlq read pushers'), /^body +m0$/m);
+  assert.equal((await gantry.json('dlq replay pushers --to later')).topic, 'later');
+});
+
+test('capacity tells when the disk is full, and which retention fits', async () => {
+  Object.assign(broker.disk!, { reportedBytes: 1000e9, reportedUsedFraction: 0.25 });
+  const now = await brokerSnapshot(broker.broker.context);
+  const log = { ...now.log, firstMs: now.atMs - 86_400_000, watermarks: { ...now.log.watermarks, wrote: 200e9 } };
+  const afterADay = { ...now, log, totals: { ...now.totals, messagesIn: 0, bytesIn: 0 } };
+  assert.equal(forecastOf(afterADay, { hours: 72 })!.daysUntilFull, undefined);
+  const { daysUntilFull, hoursThatFit } = forecastOf(afterADay, { hours: 168 })!;
+  assert.deepEqual([daysUntilFull!.toFixed(3), hoursThatFit], ['3.000', 95]);
+  assert.match(await gantry.run('capacity --rate 10MB --copies 3'), /3 copies .* TiB.*\nfull +in 1\d h/s);
+});
+
+test('wrong input is refused in one line', async () => {
+  assert.match(await gantry.run('reset g t --to yesterday', 2), /^gantry: .*must look like.*\n$/);
+  assert.match(await gantry.run('status --cluster \x1b[2J', 1), /no broker in the cluster \\u001b/);
+  assert.match(await gantry.run('config set flushDiskTyp x', 1), /did you mean flushDiskType/);
+});
+
+test('a shell completes commands, options and their choices', async () => {
+  assert.equal(await gantry.run('__complete -- to'), 'topics\ntop\n');
+  assert.equal(await gantry.run('__complete -- topics create t --re'), '--read-queues\n');
+  assert.equal(await gantry.run('__complete -- start --log-level w'), 'warn\n');
+});
+
+test('stores of three Java versions are ready to move, and what is not ready is named', async () => {
+  const [store, conf] = [`${base}/store`, `${base}/broker.conf`];
+  for (const name of ['497-plain-clean', '533-plain-crash', '550-features']) {
+    rmSync(store, { recursive: true, force: true });
+    unpack(nodeFileSystem, store, goldenFiles(name));
+    const settings = {
+      ...goldenManifest(name).brokerConf,
+      storePathRootDir: store,
+      storePathCommitLog: `${store}/commitlog`,
+    };
+    writeFileSync(
+      conf,
+      Object.entries(settings)
+        .map((pair) => `${pair.join('=')}\n`)
+        .join(''),
+    );
+    const before = packed(nodeFileSystem, store);
+    assert.match(await gantry.run(`migrate --check -c ${conf}`), /[1-9]\d* messages in .*\nReady/s);
+    assert.deepEqual(packed(nodeFileSystem, store), before);
+  }
+  mkdirSync(`${store}/kvStore`);
+  writeFileSync(`${store}/kvStore/CURRENT`, '');
+  writeFileSync(conf, 'storeType=defaultRocksDB\n');
+  assert.match(await gantry.run(`migrate --check ${store} -c ${conf}`, 1), /pops under way in RocksDB.*storeType/s);
+  writeFileSync(`${store}/config/topics.json`, '{');
+  assert.match(await gantry.run(`doctor ${store}`, 1), /error +\S+topics.json/);
+});

@@ -1,0 +1,33 @@
+// Runs the command line as a user does.
+
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+
+export const PROGRAM: string = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
+
+export class Gantry {
+  readonly #namesrv: string;
+
+  constructor(namesrv: string) {
+    this.#namesrv = namesrv;
+  }
+
+  /** Checks the exit code. Returns stdout, or stderr if that is empty. */
+  async run(words: string, exitCode = 0): Promise<string> {
+    const [code, stdout, stderr] = await new Promise<[unknown, string, string]>((resolve) => {
+      const env = { NAMESRV_ADDR: this.#namesrv };
+      execFile(process.execPath, [PROGRAM, ...words.split(' ')], { env }, (error, ...output) =>
+        resolve([error === null ? 0 : error.code, ...output]),
+      );
+    });
+    assert.equal(code, exitCode, `gantry ${words}\n${stdout}${stderr}`);
+    assert.doesNotMatch(stderr, /\n +at /);
+    assert.match(stdout || stderr, /\n$/);
+    return stdout || stderr;
+  }
+
+  async json(words: string, exitCode = 0): Promise<ReturnType<typeof JSON.parse>> {
+    return JSON.parse(await this.run(`${words} --json`, exitCode));
+  }
+}
