@@ -1,8 +1,8 @@
 // Every sub-command of RocketMQ's mqadmin: what is run, in this order, and how far it gets with Gantry. The scenario `mqadmin` runs the list
 // against a Java cluster and against Gantry; the table of docs/mqadmin.md is made from it (page.ts).
 
-/** How far a sub-command gets: it prints what it prints with Java; Gantry says what it lacks yet; there is nothing in Gantry to ask for. */
-export type State = 'works' | 'not yet' | "can't apply";
+/** A sub-command prints what it prints with Java, or is about something that Gantry does not have. */
+export type State = 'works' | "can't apply";
 
 /** One call. `{x}` stands for a value of the system that is asked. */
 export interface Run {
@@ -39,18 +39,12 @@ function works(name: string, runs: readonly Words[], more: Partial<Command> = {}
   return { name, state: 'works', note: '', runs: runsOf(runs), ...more };
 }
 
-function notYet(name: string, note: string, runs: readonly Words[]): Command {
-  return { name, state: 'not yet', note, runs: runsOf(runs) };
-}
-
 function cannotApply(name: string, note: string, runs: readonly Words[]): Command {
   return { name, state: "can't apply", note, runs: runsOf(runs) };
 }
 
 const LIVE = '-g G-AdminLive';
 const BROKER = '-b {broker}';
-const NO_AUTH = 'Gantry has no access control yet.';
-const NO_CONTROLLER = 'Gantry has no controller yet.';
 const NO_ROCKSDB = 'It reads a RocksDB folder on its own disk; Gantry keeps such data in JSON files.';
 
 /** What a monitor asks of a broker that has just been started. */
@@ -220,7 +214,7 @@ export const COMMANDS: readonly Command[] = [
   // The broker.
   works('brokerStatus', [BROKER, '-c {cluster}'], {
     loose: 'figures',
-    note: 'Lines that begin with `gantry` are only here.',
+    note: '`brokerVersion` and the lines that begin with `gantry` are only here.',
   }),
   works('clusterList', ['', '-m', '-c NoSuchCluster'], { loose: 'figures' }),
   works('statsAll', ['', '-t AdminTopic'], { loose: 'figures' }),
@@ -275,33 +269,26 @@ export const COMMANDS: readonly Command[] = [
   works('addWritePerm', ['-b {brokerName}', '-b NoSuchBroker']),
   works('getNamesrvConfig', [''], { loose: 'names' }),
   works('updateNamesrvConfig', ['-k returnOrderTopicConfigToBroker -v true', '-k kvConfigPath -v x']),
-  // Replicas, the controller, containers.
-  works('haStatus', [BROKER, '-c {cluster}'], { loose: 'figures', note: 'A master without replicas.' }),
+  // Replicas and containers.
+  works('haStatus', [BROKER, '-c {cluster}'], { loose: 'figures' }),
   works('resetMasterFlushOffset', [`${BROKER} -o 0`]),
-  notYet('getBrokerEpoch', NO_CONTROLLER, ['-b {brokerName}', '-c {cluster}']),
-  notYet('getSyncStateSet', NO_CONTROLLER, ['-a {namesrv} -b {brokerName}']),
-  notYet('getControllerMetaData', NO_CONTROLLER, ['-a {namesrv}']),
-  notYet('getControllerConfig', NO_CONTROLLER, ['-a {namesrv}']),
-  notYet('updateControllerConfig', NO_CONTROLLER, ['-a {namesrv} -k a -v b']),
-  notYet('electMaster', NO_CONTROLLER, ['-a {namesrv} -b 0 -bn {brokerName} -c {cluster}']),
-  notYet('cleanBrokerMetadata', NO_CONTROLLER, ['-a {namesrv} -b 1 -bn {brokerName} -c {cluster}']),
   cannotApply('addBroker', 'A Gantry process is no broker container: start one process for each broker.', [
     '-c {broker} -b {dir}/broker.conf',
   ]),
   cannotApply('removeBroker', 'A Gantry process is no broker container.', ['-c {broker} -b {cluster}:{brokerName}:0']),
   // Users and access.
-  notYet('createUser', NO_AUTH, [`${BROKER} -u ann -p secret -t Normal`]),
-  notYet('updateUser', NO_AUTH, [`${BROKER} -u ann -p other`]),
-  notYet('getUser', NO_AUTH, [`${BROKER} -u ann`]),
-  notYet('listUser', NO_AUTH, [BROKER]),
-  notYet('copyUser', NO_AUTH, ['-f {broker} -t {broker} -u ann']),
-  notYet('createAcl', NO_AUTH, [`${BROKER} -s User:ann -r Topic:AdminTopic -a Pub -d Allow`]),
-  notYet('updateAcl', NO_AUTH, [`${BROKER} -s User:ann -r Topic:AdminTopic -a Sub -d Allow`]),
-  notYet('getAcl', NO_AUTH, [`${BROKER} -s User:ann`]),
-  notYet('listAcl', NO_AUTH, [BROKER]),
-  notYet('copyAcl', NO_AUTH, ['-f {broker} -t {broker} -s User:ann']),
-  notYet('deleteAcl', NO_AUTH, [`${BROKER} -s User:ann`]),
-  notYet('deleteUser', NO_AUTH, [`${BROKER} -u ann`]),
+  works('createUser', [`${BROKER} -u ann -p secret -t Normal`]),
+  works('updateUser', [`${BROKER} -u ann -p other`]),
+  works('getUser', [`${BROKER} -u ann`]),
+  works('listUser', [BROKER]),
+  works('copyUser', ['-f {broker} -t {broker} -u ann']),
+  works('createAcl', [`${BROKER} -s User:ann -r Topic:AdminTopic -a Pub -d Allow`]),
+  works('updateAcl', [`${BROKER} -s User:ann -r Topic:AdminTopic -a Sub -d Allow`]),
+  works('getAcl', [`${BROKER} -s User:ann`]),
+  works('listAcl', [BROKER]),
+  works('copyAcl', ['-f {broker} -t {broker} -s User:ann']),
+  works('deleteAcl', [`${BROKER} -s User:ann`]),
+  works('deleteUser', [`${BROKER} -u ann`]),
   // RocksDB.
   works('rocksDBConfigToJson', ['-c {cluster}'], {
     note: 'The broker has nothing to convert: topics, groups and offsets are JSON files.',
@@ -327,3 +314,19 @@ export const COMMANDS: readonly Command[] = [
   ]),
   works('startMonitoring', ['']),
 ];
+
+const CONTROLLER = '-a {controller}';
+const SET = '-bn {brokerName} -c {cluster}';
+
+/** These run against a broker that has a controller. */
+export const CONTROLLED: readonly Command[] = [
+  works('getControllerMetaData', [CONTROLLER]),
+  works('getSyncStateSet', [`${CONTROLLER} -b {brokerName}`, `${CONTROLLER} -c {cluster}`, `${CONTROLLER} -b none`]),
+  works('getBrokerEpoch', ['-b {brokerName}', '-c {cluster}']),
+  works('updateControllerConfig', [`${CONTROLLER} -k enableElectUncleanMaster -v true`]),
+  works('getControllerConfig', [CONTROLLER], { loose: 'names' }),
+  works('electMaster', [`${CONTROLLER} -b 1 ${SET}`]),
+  works('cleanBrokerMetadata', [`${CONTROLLER} -b 1 ${SET}`, `${CONTROLLER} -b 1 ${SET} -l`]),
+];
+
+export const ALL_COMMANDS: readonly Command[] = [...BEFORE, ...COMMANDS, ...CONTROLLED];

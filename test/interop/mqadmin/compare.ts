@@ -50,7 +50,7 @@ export function essence(output: string, values: Values, loose: Command['loose'])
   // Gantry adds lines of its own.
   const lines = text.split('\n').map((line) => line.trim().replace(/,$/, ''));
   return lines
-    .filter((line) => line !== '' && !/^(\{broker\} )?"?gantry/.test(line))
+    .filter((line) => line !== '' && !/^(\{broker\} )?("?gantry|brokerVersion :)/.test(line))
     .sort()
     .join('\n');
 }
@@ -77,7 +77,6 @@ export interface Pair {
 /** How far a command gets, by its runs; undefined if it differs without saying why. Some print the same because no server is asked. */
 export function stateOf(pairs: readonly Pair[], expected: State): State | undefined {
   const refusals = pairs.map(({ gantry }) => REFUSAL.exec(gantry)?.[1]);
-  if (refusals.some((thing) => thing?.endsWith('yet'))) return 'not yet';
   if (refusals.some((thing) => thing !== undefined)) return "can't apply";
   if (pairs.some(({ java, gantry }) => java !== gantry)) return undefined;
   return expected === "can't apply" ? expected : 'works';

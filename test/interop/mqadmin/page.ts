@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../toolchain.ts';
-import { BEFORE, COMMANDS, type Command, type State } from './commands.ts';
+import { ALL_COMMANDS, type Command, type State } from './commands.ts';
 
 /** Where it lies. */
 export const PAGE: string = join(ROOT, 'docs/mqadmin.md');
@@ -20,13 +20,12 @@ sh bin/mqadmin clusterList -n 127.0.0.1:9876
 
 const MEANINGS: Record<State, string> = {
   works: 'it prints what it prints with a Java cluster',
-  'not yet': 'Gantry answers with an error that names what is missing',
   "can't apply": 'it is about something that Gantry does not have',
 };
 
 /** The page as it should be. */
 export function renderPage(): string {
-  const all = [...BEFORE, ...COMMANDS].sort((a, b) => (a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1));
+  const all = [...ALL_COMMANDS].sort((a, b) => (a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1));
   const count = (state: State): number => all.filter((command) => command.state === state).length;
   const states = (Object.keys(MEANINGS) as State[]).map(
     (state) => `| ${state} | ${count(state)} | ${MEANINGS[state]} |`,

@@ -3,14 +3,22 @@
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { BEFORE, COMMANDS, type Command, FRESH } from '../mqadmin/commands.ts';
+import { ALL_COMMANDS, BEFORE, COMMANDS, CONTROLLED, type Command, FRESH } from '../mqadmin/commands.ts';
 import { difference, type Pair, stateOf } from '../mqadmin/compare.ts';
 import { Cluster, Runner } from '../mqadmin/systems.ts';
 import { call } from '../probe.ts';
+import { startController } from '../replicas.ts';
 import type { Env, Suite } from '../runner.ts';
+import type { SystemKind } from '../system.ts';
 import { InteropError } from '../wait.ts';
 
-const CONF = { enableLmq: true, enableMultiDispatch: true };
+const CONF = {
+  enableLmq: true,
+  enableMultiDispatch: true,
+  authenticationMetadataProvider:
+    'org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider',
+  authorizationMetadataProvider: 'org.apache.rocketmq.auth.authorization.provider.LocalAuthorizationMetadataProvider',
+};
 const VIEW_BROKER_STATS_DATA = 315;
 
 /** What is wrong with a command: it differs, or gets further or less far than the list says. */
@@ -58,6 +66,18 @@ async function start(env: Env): Promise<[Cluster, Cluster]> {
   return [new Cluster(java, join(env.dir, 'files-1')), new Cluster(other, join(env.dir, 'files-2'))];
 }
 
+async function startControlled(env: Env, kind: SystemKind, n: number): Promise<Cluster> {
+  const { namesrvAddr, controllerAddr } = await startController(env, kind, `controller-${n}`);
+  const storeDir = join(env.dir, `store-${n}`);
+  const conf = { enableControllerMode: true, controllerAddr };
+  const cluster = new Cluster(
+    await env.startBroker(kind, { storeDir, namesrvAddr, conf }),
+    join(env.dir, `files-${n}`),
+  );
+  cluster.values['controller'] = controllerAddr;
+  return cluster;
+}
+
 export const mqadmin: Suite = {
   name: 'mqadmin',
   needs: ['java'],
@@ -69,7 +89,7 @@ export const mqadmin: Suite = {
         const runner = new Runner(env);
         const clusters = await start(env);
         const named = [...(await runner.help()).matchAll(/^ {3}(\S+) /gm)].map(([, name]) => name!);
-        const listed = [...BEFORE, ...COMMANDS].map(({ name }) => name);
+        const listed = ALL_COMMANDS.map(({ name }) => name);
         assert.deepEqual(named.sort(), listed.sort());
         const faults: string[] = [];
         for (const command of FRESH) faults.push(...(await fault(runner, command, clusters)));
@@ -83,6 +103,16 @@ export const mqadmin: Suite = {
         assert.ok(java!.length > 8);
         assert.deepEqual(gantry, java, 'messages that came to the consumer, some of them by command');
         for (const cluster of clusters) await cluster.close();
+      },
+    },
+    {
+      name: 'the sub-commands for a controller print what they print with Java',
+      async run(env) {
+        const runner = new Runner(env);
+        const clusters = [await startControlled(env, 'java', 1), await startControlled(env, env.sutKind, 2)] as const;
+        const faults: string[] = [];
+        for (const command of CONTROLLED) faults.push(...(await fault(runner, command, clusters)));
+        if (faults.length > 0) throw new InteropError(faults.join('\n\n'));
       },
     },
   ],
