@@ -1,0 +1,107 @@
+// What metrics cost: a scrape with 1,000 groups that are behind, and sends with metrics on and off.
+// node dist/bench/metrics.js [--rounds 9] [--seconds 2]
+
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { silentLogger, systemClock } from '../src/common/index.ts';
+import { type ExtFields, RemotingClient, RequestCode, toJsonBytes } from '../src/remoting/index.ts';
+import { GantrySystem } from '../test/interop/gantry-system.ts';
+import { Ports } from '../test/interop/ports.ts';
+import type { RunningBroker } from '../test/interop/system.ts';
+import { Scrape } from '../test/monitoring/scrape.ts';
+import { type DrivenFigures, drive } from './drive.ts';
+import { cpuMicros } from './process-figures.ts';
+import { spread } from './report.ts';
+import { createTopic } from './requests.ts';
+
+const GROUPS = Array.from({ length: 1000 }, (_, i) => `group-${i}`);
+const SHAPE = {
+  topic: 'Bench',
+  topics: 1,
+  queues: 8,
+  conns: 8,
+  window: 64,
+  size: 128,
+  batch: 1,
+  keys: false,
+  mixQueues: true,
+};
+
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '9' }, seconds: { type: 'string', default: '2' } },
+});
+const base = mkdtempSync(join(tmpdir(), 'gantry-bench-'));
+const ports = new Ports();
+const system = new GantrySystem(ports, base);
+const port = await ports.take();
+
+/** Sends to a new broker. `after` gets the broker with these messages. */
+async function send(
+  metricsExporterType: string,
+  after?: (broker: RunningBroker) => Promise<void>,
+): Promise<DrivenFigures> {
+  const storeDir = join(base, 'store');
+  const conf = { metricsExporterType, metricsPromExporterHost: '127.0.0.1', metricsPromExporterPort: port };
+  const broker = await system.startBroker({ storeDir, plain: true, conf });
+  try {
+    const { brokerAddr: addr, pid } = broker;
+    await createTopic(addr, SHAPE.topic, SHAPE.queues);
+    const figures = await drive('send', { ...SHAPE, addr, pid, seconds: Number(values.seconds), warmup: 2 }, undefined);
+    await after?.(broker);
+    return figures;
+  } finally {
+    await broker.kill();
+    rmSync(storeDir, { recursive: true });
+  }
+}
+
+async function scrape({ brokerAddr, pid }: RunningBroker): Promise<void> {
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  const ask = (code: number, fields: ExtFields, body?: object): Promise<unknown> =>
+    client.invoke(brokerAddr, code, fields, body ? toJsonBytes(body) : null, 30_000);
+  await ask(
+    RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST,
+    {},
+    { groupConfigList: GROUPS.map((groupName) => ({ groupName })) },
+  );
+  for (const [round, moves] of [true, true, true, true, false, false, false].entries()) {
+    for (let queueId = 0; moves && queueId < SHAPE.queues; queueId++) {
+      await Promise.all(
+        GROUPS.map((consumerGroup, i) =>
+          ask(RequestCode.UPDATE_CONSUMER_OFFSET, {
+            consumerGroup,
+            topic: SHAPE.topic,
+            queueId,
+            commitOffset: 4 * i + round,
+          }),
+        ),
+      );
+    }
+    const [start, cpu] = [performance.now(), cpuMicros(pid)];
+    const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    const figures = `${(performance.now() - start).toFixed(0)} ms, ${(cpuMicros(pid) - cpu) / 1000} ms of CPU`;
+    console.log(`scrape of 1,000 groups that ${moves ? 'have all moved' : 'stand still'}: ${figures}`);
+    assert.ok(new Scrape(text).sum('rocketmq_consumer_lag_latency_milliseconds', { consumer_group: 'group-999' })! > 0);
+  }
+  await client.close();
+}
+
+try {
+  await send('PROM', scrape);
+  const runs = { DISABLE: [] as DrivenFigures[], PROM: [] as DrivenFigures[] };
+  for (let round = 0; round < Number(values.rounds); round++) {
+    for (const [type, figures] of Object.entries(runs)) figures.push(await send(type));
+  }
+  for (const [type, figures] of Object.entries(runs)) {
+    const { median, min, max } = spread(figures.map((run) => run.serverCpuMicros / run.messages))!;
+    const rate = spread(figures.map((run) => run.perSecond))!.median.toFixed(0);
+    console.log(
+      `${type}: ${rate} sends/s, ${median.toFixed(3)} µs of CPU each (${min.toFixed(2)} to ${max.toFixed(2)})`,
+    );
+  }
+} finally {
+  rmSync(base, { recursive: true });
+}
