@@ -272,6 +272,7 @@ export class Broker {
         hold,
         waits,
       });
+      context.watch.haInfo = () => replication?.ha.runtimeInfo();
       context.watch.network = () => ({
         listenHost: host,
         connections: server.channels.size,

@@ -34,6 +34,8 @@ export interface StoreFigures {
   readonly logFolder: string;
   readonly logFiles: number;
   readonly syncing: boolean;
+  readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
+  readonly neededReplicas: number;
   readonly diskLimits: { readonly forced: number; readonly full: number };
   readonly readCache: { readonly bytes: number; readonly limitBytes: number };
   readonly keyReads: number;
@@ -127,6 +129,8 @@ export class Engine {
       logFolder: this.#parts.logFolder,
       logFiles: this.log.files.length,
       syncing: this.log.syncing,
+      troubles: { queues: this.derived.trouble, index: this.#parts.index?.trouble },
+      neededReplicas: this.replicas.needed,
       diskLimits: this.disk.limits(),
       readCache: this.#parts.logCache.size,
       keyReads: this.reader.keyReads,

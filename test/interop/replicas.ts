@@ -42,6 +42,7 @@ export function underController(controllerAddr: string): Conf {
 export async function startController(
   env: Env,
   kind: SystemKind,
+  folder = 'controller',
 ): Promise<{ namesrvAddr: string; controllerAddr: string }> {
   const controllerAddr = `127.0.0.1:${await env.freePort()}`;
   const namesrv = await env.startNamesrv(kind, undefined, {
@@ -49,7 +50,7 @@ export async function startController(
     controllerDLegerGroup: 'controllers',
     controllerDLegerPeers: `n0-${controllerAddr}`,
     controllerDLegerSelfId: 'n0',
-    controllerStorePath: join(env.dir, 'controller'),
+    controllerStorePath: join(env.dir, folder),
     mappedFileSize: 1024 * 1024,
   });
   await until('the controller leads', async () => {

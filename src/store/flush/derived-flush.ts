@@ -73,6 +73,8 @@ export interface FurtherStore {
 }
 
 export class DerivedFlush {
+  /** Why a flush has failed since the last thorough one. */
+  trouble: string | undefined;
   readonly #options: DerivedFlushOptions;
   readonly #seldom: SeldomWarning;
   #timers: Array<{ cancel(): void }> = [];
@@ -141,6 +143,7 @@ export class DerivedFlush {
   }
 
   #warnOf(error: GantryError): void {
+    this.trouble = error.message;
     this.#seldom.warn('queues', `the derived files cannot be made durable (${error.message}); tried again`);
   }
 
@@ -166,6 +169,7 @@ export class DerivedFlush {
         this.#warnOf(error);
         return done(error);
       }
+      this.trouble = undefined;
       this.#covered = dispatched;
       this.#coveredIndex = indexed;
       this.durableTo = Math.max(this.durableTo, dispatched);

@@ -105,6 +105,12 @@ export class IndexService implements DerivedStore {
     return this.#standstill;
   }
 
+  /** Why new keys don't reach the disk now. */
+  get trouble(): string | undefined {
+    if (this.#standstill !== undefined) return `${this.#standstill}; it takes no keys until the next start`;
+    return this.#writer?.troubled ? `the disk refuses writes to ${this.#writer.path}` : undefined;
+  }
+
   /** The files' headers, oldest first, for tools and health output. */
   describe(): Array<{ name: string; header: Readonly<IndexHeader>; damaged: boolean }> {
     return this.#files.map(({ name, header, damaged }) => ({ name, header, damaged }));
