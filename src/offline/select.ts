@@ -34,6 +34,8 @@ export interface FinderOptions {
   onFault: (fault: Fault) => void;
   /** Without it, messages stay as they are stored: compressed, and a batch as one. */
   decompress?: ((body: Uint8Array, sysFlag: number) => Uint8Array) | undefined;
+  /** Told why a message could not be unpacked. It is then treated as it is stored. */
+  onPacked?: (reason: string) => void;
   progress?: Progress | undefined;
 }
 
@@ -146,7 +148,7 @@ export class MessageFinder {
   }
 
   #unpack(stored: StoredMessage): StoredMessage[] {
-    const { decompress, onFault } = this.#options;
+    const { decompress, onPacked } = this.#options;
     if (decompress === undefined || (stored.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) === 0)
       return [stored];
     try {
@@ -154,7 +156,7 @@ export class MessageFinder {
       const sysFlag = stored.sysFlag & ~(SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK);
       return isInnerBatch(stored) ? innerMessages(stored, body) : [{ ...stored, body, sysFlag }];
     } catch (error) {
-      onFault(this.#store.log.faultAt(stored.physicalOffset, errorText(error)));
+      if (isInPlace(stored, this.#wanted)) onPacked?.(errorText(error));
       return [stored];
     }
   }

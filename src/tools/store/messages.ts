@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { decompressBody } from '../../client/index.ts';
 import { bytesText, errorText } from '../../common/index.ts';
-import type { StoredMessage } from '../../message/index.ts';
+import { type StoredMessage, SysFlag } from '../../message/index.ts';
 import { MessageFinder, type Selection, type StoreDirectory } from '../../offline/index.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
 import { Progress, print } from '../output/index.ts';
@@ -80,6 +80,9 @@ class MessagePrinter {
   readonly #format: ReturnType<typeof messageFormat>;
   #store: StoreDirectory;
   #count = 0;
+  /** Why some bodies could not be unpacked. */
+  #packed: string | undefined;
+  #showedPacked = false;
 
   constructor(store: StoreDirectory, options: Options) {
     this.#store = store;
@@ -95,12 +98,21 @@ class MessagePrinter {
       else if (!isFollowing) this.#bar.update(done, total);
     };
     const wanted = isFollowing ? { ...this.#options, scan: true } : this.#options;
-    return new MessageFinder(store, wanted, { onFault: this.#faults.add, decompress: decompressBody, progress });
+    const onPacked = (reason: string): void => {
+      this.#packed = reason;
+    };
+    return new MessageFinder(store, wanted, {
+      onFault: this.#faults.add,
+      decompress: decompressBody,
+      onPacked,
+      progress,
+    });
   }
 
   async print(messages: Iterable<StoredMessage>, most?: number): Promise<void> {
     const lineOf = (message: StoredMessage): string | Uint8Array => {
       if (!this.lines.hasLines) this.#bar.end();
+      this.#showedPacked ||= (message.sysFlag & SysFlag.COMPRESSED) !== 0;
       return this.#format(message, this.#store);
     };
     this.#count += await this.lines.writeAll(messages, lineOf, most);
@@ -109,6 +121,8 @@ class MessagePrinter {
 
   end(): void {
     if (this.#count === 0) process.stderr.write('No message was found.\n');
+    if (this.#packed !== undefined && (this.#showedPacked || this.#options.body))
+      process.stderr.write(`note: some bodies were taken as they are stored: ${this.#packed}\n`);
     this.#faults.end(this.#store);
   }
 }
