@@ -103,7 +103,7 @@ function tracesInLog({ log }: StoreDirectory, progress?: Progress): { readers: S
   const readers = new Set<string>();
   const popped = new Map<string, GroupOffset>();
   const cursor = new LogCursor(log);
-  cursor.onRead = (position) => progress?.(position - log.start, log.limit - log.start);
+  cursor.progress = progress;
   while (cursor.next()) {
     const stored = cursor.topic;
     if (!stored.startsWith(RETRY) && !isInternalTopic(stored)) continue;

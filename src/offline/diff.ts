@@ -81,8 +81,7 @@ class Side {
 
 export function diffStores(leftStore: StoreDirectory, rightStore: StoreDirectory, options: DiffOptions): DiffCounts {
   const [left, right] = [new Side('onlyLeft', leftStore, options), new Side('onlyRight', rightStore, options)];
-  const { start, limit } = leftStore.log;
-  left.cursor.onRead = (position) => options.progress?.(position - start, limit - start);
+  left.cursor.progress = options.progress;
   const pairing = new Pairing(options);
   while (left.topic !== undefined || right.topic !== undefined) {
     const [side, other] = left.time <= right.time ? [left, right] : [right, left];

@@ -111,7 +111,7 @@ export class MessageFinder {
     const { log, marks } = this.#store;
     const { onFault, progress } = this.#options;
     const cursor = new LogCursor(log, whole[0]);
-    cursor.onRead = (position) => progress?.(position - log.start, log.limit - log.start);
+    cursor.progress = progress;
     cursor.onDamage = ({ start, reason, isTail }) => {
       // A running broker may be in the middle of its last record.
       if (!isTail || marks.isClean || start < marks.knownEnd) onFault(log.faultAt(start, reason));

@@ -155,17 +155,16 @@ function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic:
 
 async function dispatchAll(input: BuildInput, dispatcher: LogDispatcher, kinds: QueueKinds): Promise<number> {
   const { fs, clock, config, log, progress } = input;
-  const total = new LogCursor(log).seek(() => false) - log.start;
-  const thread = startCrcThread(fs, config.storePathRootDir, log, total);
+  const cursor = new LogCursor(log);
+  const thread = startCrcThread(fs, config.storePathRootDir, log, cursor.total);
   try {
-    const cursor = new LogCursor(log);
     if (thread !== undefined) cursor.verify = Verify.STRUCTURE;
     cursor.onDamage = (damage) => refuseDamage(log, damage);
+    cursor.progress = progress;
     let records = 0;
     for (let count = -1; count !== 0; records += count) {
       count = dispatchSlice(cursor, dispatcher);
       while (kinds.sweep());
-      progress?.(Math.min(total, cursor.position - log.start), total);
       await new Promise<void>((resolve) => clock.soon(resolve));
     }
     for (const damage of (await thread?.result())?.damage ?? []) refuseDamage(log, damage);

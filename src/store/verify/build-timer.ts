@@ -95,9 +95,8 @@ function survey(input: BuildInput): {
 function* timedMessages({ log, progress }: BuildInput): Generator<StoredMessage> {
   const cursor = new LogCursor(log);
   const name = Buffer.from(PropertyName.TIMER_OUT_MS);
-  const total = log.limit - log.start;
   cursor.onDamage = (damage) => refuseDamage(log, damage);
-  cursor.onRead = (position) => progress?.(position - log.start, total);
+  cursor.progress = progress;
   while (cursor.next()) {
     const { bytes, record } = cursor;
     if (!bytes.subarray(record.propertiesStart, record.propertiesEnd).includes(name)) continue;

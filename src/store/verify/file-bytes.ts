@@ -44,7 +44,7 @@ export class FileBytes {
       else if (size !== this.fileBytes) this.odd.push({ file, reason: `it has ${size} bytes, not ${this.fileBytes}` });
       else if (base !== expected) this.odd.push({ file, reason: `${segmentName(expected)} is expected in its place` });
     }
-    this.block = new Uint8Array(blockBytes);
+    this.block = Buffer.allocUnsafe(blockBytes);
     this.view = viewOf(this.block);
   }
 

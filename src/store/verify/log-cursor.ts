@@ -44,13 +44,14 @@ export class LogCursor {
   position: number;
   verify: Verify = Verify.BODY_CRC;
   onDamage: (damage: Damage) => void = () => {};
-  /** Called before each read from disk. */
-  onRead: (position: number) => void = () => {};
+  /** Told now and then, during long reads, how many bytes of the log are done. */
+  progress: ((done: number, total: number) => void) | undefined;
   readonly #log: LogFiles;
   #view = viewOf(this.bytes);
   /** `bytes` hold the log from `#from` on, for `#have` bytes. */
   #from = 0;
   #have = 0;
+  #total: number | undefined;
   #hadPropertyCrc = false;
 
   /** `from` must be the start of a file, or the start or end of a record. */
@@ -63,6 +64,12 @@ export class LogCursor {
   get recordBytes(): Buffer {
     const { propertiesEnd, totalSize } = this.record;
     return this.bytes.subarray(propertiesEnd - totalSize, propertiesEnd);
+  }
+
+  /** About how many bytes the log has. */
+  get total(): number {
+    this.#total ??= new LogCursor(this.#log).seek(() => false) - this.#log.start;
+    return this.#total;
   }
 
   get topic(): string {
@@ -141,7 +148,7 @@ export class LogCursor {
 
   /** Reads more at a time while the reader goes straight on, and little after a jump. */
   #fill(offset: number, atLeast: number): void {
-    this.onRead(offset);
+    if (this.#have >= WINDOW_BYTES) this.progress?.(Math.min(offset - this.#log.start, this.total), this.total);
     const goesOn = offset >= this.#from && offset <= this.#from + this.#have + FIRST_WINDOW_BYTES;
     const wanted = Math.max(atLeast, FIRST_WINDOW_BYTES, goesOn ? Math.min(WINDOW_BYTES, 2 * this.#have) : 0);
     if (wanted > this.bytes.length) {

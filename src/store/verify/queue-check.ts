@@ -16,10 +16,11 @@ import { type DamagedRuns, type Fault, noFilesFault } from './fault.ts';
 import { FileBytes } from './file-bytes.ts';
 import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 
-const BLOCK_UNITS = 128;
+const BLOCK_UNITS = 48;
 /** A queue that turns out to be long is read in larger blocks. */
-const LONG_UNITS = 20_000;
-const LONG_BLOCK_UNITS = 1600;
+const LONG_UNITS = 1000;
+const LONG_BLOCK_UNITS = 800;
+const MOST_LONG_QUEUES = 2000;
 /** Faults of one queue that are named. */
 const MOST_FAULTS = 100;
 
@@ -96,7 +97,8 @@ export class QueueCheck {
       this.#fault(position - this.lacks * CQ_UNIT_BYTES, `${this.lacks} units are missing`);
       this.lacks = 0;
     }
-    if (++this.units === LONG_UNITS) this.#bytes.widen(LONG_BLOCK_UNITS * CQ_UNIT_BYTES);
+    if (++this.units === LONG_UNITS && record.longQueues++ < MOST_LONG_QUEUES)
+      this.#bytes.widen(LONG_BLOCK_UNITS * CQ_UNIT_BYTES);
     const offset = unitOffset(view, at);
     const size = unitSize(view, at);
     const isExt = isExtAddress(view, at);

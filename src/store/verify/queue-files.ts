@@ -13,7 +13,7 @@ import {
 } from '../consume-queue/index.ts';
 import { FileBytes } from './file-bytes.ts';
 
-const BLOCK_UNITS = 64;
+const BLOCK_UNITS = 32;
 const BATCH_BASE_AT = 28;
 const BATCH_COUNT_AT = 36;
 

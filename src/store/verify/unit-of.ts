@@ -10,6 +10,8 @@ export class UnitOf {
   isDelayed = false;
   /** Delayed messages whose time is another one, but may be that of other levels. */
   otherDelays = 0;
+  /** Queues that have taken a large read buffer. */
+  longQueues = 0;
 }
 
 /**

@@ -89,13 +89,12 @@ async function walk(
   check: RecordCheck,
   options: VerifyOptions,
 ): Promise<CrcResult> {
-  const total = new LogCursor(log).seek(() => false) - log.start;
-  const thread = startCrcThread(real, root, log, total);
+  const cursor = new LogCursor(log);
+  const thread = startCrcThread(real, root, log, cursor.total);
   try {
-    const cursor = new LogCursor(log);
     if (thread !== undefined) cursor.verify = Verify.STRUCTURE;
     const damage: Damage[] = [];
-    cursor.onRead = (position) => options.progress?.(Math.min(total, position - log.start), total);
+    cursor.progress = options.progress;
     cursor.onDamage = (found) => {
       damage.push(found);
       check.damage(found);
