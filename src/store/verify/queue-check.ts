@@ -32,7 +32,7 @@ export class QueueCheck {
   #faults: Fault[] = [];
   readonly #bytes: FileBytes;
   /** Of units that have an ext address in the place of their tagsCode. */
-  #ext!: ExtCheck;
+  #ext: ExtCheck | undefined;
   readonly #makeExt: () => ExtCheck;
   /** Newest units whose ext units are not there. */
   #extLacks: { position: number; count: number; reason: string } | undefined;
@@ -55,18 +55,18 @@ export class QueueCheck {
 
   #begin(): void {
     this.#faults = this.#bytes.odd.map(({ file, reason }) => ({ of: 'queue', file, byte: 0, reason }));
-    this.#ext = this.#makeExt();
+    this.#ext = undefined;
     this.#extLacks = undefined;
     this.units = 0;
     this.lacks = 0;
   }
 
   get faults(): Fault[] {
-    return [...this.#faults, ...this.#ext.faults];
+    return [...this.#faults, ...(this.#ext?.faults ?? [])];
   }
 
   get extUnits(): number {
-    return this.#ext.units;
+    return this.#ext?.units ?? 0;
   }
 
   /** Whether a record breaks the order of the queue, and has no unit that confirms it. */
@@ -89,7 +89,7 @@ export class QueueCheck {
     const { view } = this.#bytes;
     if (at < 0 || (unitSize(view, at) === 0 && this.#bytes.isZero(at, CQ_UNIT_BYTES))) {
       if (this.lacks++ === 0) this.lacksFrom = record.offset;
-      this.#ext.skip();
+      this.#ext?.skip();
       return;
     }
     // The queue does not lag: it goes on behind them.
@@ -105,12 +105,12 @@ export class QueueCheck {
     const tags = isExt
       ? this.#checkExt(ordinal, extPosition(view, at), record)
       : tagsCodeFault(peekI64(view, at + 12), record);
-    if (tags !== undefined && !isExt) this.#ext.skip();
+    if (tags !== undefined && !isExt) this.#ext?.skip();
     if (offset !== record.offset || size !== record.size) {
       const what = isUnit(view, at) ? 'it names' : 'it is no unit: it names';
       const wanted = `the record has ${record.size} bytes at ${record.offset}`;
       this.#fault(position, `${what} ${size} bytes at ${offset}; ${wanted}`);
-    } else if (isExt && this.#ext.lacks) {
+    } else if (isExt && this.#ext?.lacks) {
       this.#extLacks ??= { position, count: 0, reason: tags! };
       this.#extLacks.count++;
     } else {
@@ -127,6 +127,7 @@ export class QueueCheck {
   }
 
   #checkExt(ordinal: number, position: number, record: UnitOf): string | undefined {
+    this.#ext ??= this.#makeExt();
     if (ordinal === 0) this.#ext.begin();
     return this.#ext.check(position, record);
   }
