@@ -54,7 +54,8 @@ export function messageFromJson(line: string, now: number): CopiedMessage {
   const unknown = Object.keys(json).find((name) => !FIELDS.has(name));
   if (unknown !== undefined) refuse(`the field ${JSON.stringify(unknown.slice(0, 50))} is unknown`);
   const topic = textOf(json, 'topic');
-  if (!/^[\w%|$+.@-]+$/.test(topic) || !canBeFolder(topic)) refuse('"topic" is not a valid name');
+  if (!/^[\w%|$+.@-]+$/.test(topic) || !canBeFolder(topic))
+    refuse('"topic" is not a valid name: use ASCII letters, digits, _ and -');
   const numbers = Object.entries(NUMBERS).map(([name, [least, limit]]) => {
     const given = json[name] ?? (name.endsWith('Timestamp') ? now : 0);
     const value = typeof given !== 'object' && /^-?\d+$/.test(String(given)) ? Number(given) : Number.NaN;
@@ -90,14 +91,16 @@ function parseLine(line: string): JsonObject {
   try {
     json = JSON.parse(line);
   } catch (error) {
-    refuse(`it is not JSON (${errorText(error)})`);
+    refuse(`each line must be one JSON object (${errorText(error)})`);
   }
   return isObject(json) ? json : refuse('it must be one JSON object');
 }
 
 function textOf(json: JsonObject, name: string, otherwise?: string): string {
   const value = json[name] ?? otherwise;
-  return typeof value === 'string' ? value : refuse(`"${name}" ${value === undefined ? 'is missing' : 'must be text'}`);
+  return typeof value === 'string'
+    ? value
+    : refuse(`"${name}" ${json[name] === undefined ? 'is missing' : 'must be text'}`);
 }
 
 function propertiesOf(json: JsonValue): Map<string, string> {
