@@ -54,11 +54,12 @@ final class Out {
         properties.remove(MessageConst.PROPERTY_MIN_OFFSET);
         properties.remove(MessageConst.PROPERTY_MAX_OFFSET);
         properties.remove(MessageConst.PROPERTY_CONSUME_START_TIMESTAMP);
+        byte[] body = m.getBody() == null ? new byte[0] : m.getBody();
         String offsetMsgId = m instanceof MessageClientExt ? ((MessageClientExt) m).getOffsetMsgId() : m.getMsgId();
         return row("topic", m.getTopic(), "queueId", m.getQueueId(), "queueOffset", m.getQueueOffset(),
             "physicalOffset", m.getCommitLogOffset(), "storeSize", m.getStoreSize(), "offsetMsgId", offsetMsgId,
             "uniqKey", m.getProperty(MessageConst.PROPERTY_UNIQ_CLIENT_MESSAGE_ID_KEYIDX), "bodyCRC", m.getBodyCRC(),
-            "bodyLength", m.getBody().length, "bodySha256", sha256(m.getBody()), "sysFlag", m.getSysFlag(),
+            "bodyLength", body.length, "bodySha256", sha256(body), "sysFlag", m.getSysFlag(),
             "flag", m.getFlag(), "bornTimestamp", String.valueOf(m.getBornTimestamp()),
             "storeTimestamp", String.valueOf(m.getStoreTimestamp()), "bornHost", String.valueOf(m.getBornHost()),
             "storeHost", String.valueOf(m.getStoreHost()), "reconsumeTimes", m.getReconsumeTimes(),
