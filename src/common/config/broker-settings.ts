@@ -414,12 +414,12 @@ export const BROKER_SETTINGS: SettingTable = {
       'Time between two requests in which the broker asks which controller is the leader.',
       { min: 1 },
     ),
-    later(
+    moot(
       'checkSyncStateSetPeriod',
       'long',
       5000,
       'ms',
-      'Time between two checks in which the master looks which replicas are up to date.',
+      'Time between two checks in which RocketMQ looks which replicas are up to date. Gantry does that all the time.',
     ),
     honoured(
       'brokerElectionPriority',

@@ -45,7 +45,7 @@ export const STORE_FILES: readonly Setting[] = [
       important: true,
     },
   ),
-  later(
+  honoured(
     'storePathEpochFile',
     'text',
     null,
