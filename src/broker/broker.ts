@@ -191,9 +191,10 @@ export class Broker {
         topicAt: async (offset) => topicAt(store, offset),
       });
       const replicaAccess = replicaAccessOf(settings, tls);
+      const hasReplicaPort = options.haPort !== undefined || options.storeConfig.enableDLegerCommitLog === true;
       const exposure =
         exposureWarning(host, access.config.authentication.enabled) ??
-        replicaExposureWarning(host, options.haPort === undefined || replicaAccess.isRestricted);
+        replicaExposureWarning(host, !hasReplicaPort || replicaAccess.isRestricted);
       if (exposure !== undefined) logger.warn(exposure);
       // Stored messages contain the broker's port. With port 0 the system chooses it, so the server must listen first.
       const early = config.listenPort === 0 ? await server.listen(host, 0) : undefined;
@@ -231,47 +232,25 @@ export class Broker {
       if (lowered > 0) logger.warn(`${lowered} consumer offsets lay beyond their queue's end and were moved to it`);
 
       let replication: Replication | undefined;
+      let ledger: LedgerRole | undefined;
+      undo.push(async () => (replication ?? ledger)?.close());
       registration = createRegistration(context, client, options.namesrvAddrs ?? '', () => replication?.haAddress);
       context.role.announce = async () => registration?.start();
-      if (options.haPort !== undefined && store.ledger === undefined) {
-        replication = new (await import('./role/replication.ts')).Replication(
-          context,
-          registration,
-          client,
-          replicaAccess,
-        );
-        undo.push(async () => replication?.close());
+      if (store.ledger !== undefined) {
+        const { LedgerRole } = await import('./ledger-role.ts');
+        ledger = new LedgerRole(context, registration, { tls, admit: replicaAccess.admit });
+      } else if (options.haPort !== undefined) {
+        const { Replication } = await import('./role/replication.ts');
+        replication = new Replication(context, registration, client, replicaAccess);
         await replication.listen(host, options.haPort);
       }
-      const ledger =
-        store.ledger &&
-        new (await import('./ledger-role.ts')).LedgerRole(context, registration, { tls, admit: replicaAccess.admit });
-      undo.push(async () => ledger?.close());
       spread = createTopicSpread(context, nameServers);
       context.lite.sharding.writeQueues = writeQueues(nameServers);
-      const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
-      const arrivals = new Arrivals(store);
-      const hold = new PullRequestHold(peerClock, store, arrivals);
-      context.topics.onDeleted = (topic) => hold.answer(topic);
-      const waits = new PopWaits(context, arrivals);
-      const processId = environment.processId ?? process.pid;
-      await registerRequestProcessors(server, context, { hold, waits, routes, processId });
+      const serving = await serveRequests(server, context, nameServers, environment.processId ?? process.pid);
       replication?.register(server);
-      connectServer(server, context);
 
-      const broker = new Broker(port, {
-        access,
-        context,
-        server,
-        client,
-        registration,
-        replication,
-        ledger,
-        spread,
-        routes,
-        hold,
-        waits,
-      });
+      const parts = { access, context, server, client, registration, replication, ledger, spread, ...serving };
+      const broker = new Broker(port, parts);
       context.watch.haInfo = () => replication?.ha.runtimeInfo();
       context.watch.network = () => ({
         listenHost: host,
@@ -514,6 +493,24 @@ function createTopicSpread({ clock, config, logger, topics }: BrokerContext, pee
     },
     { clock, logger, invoke: peers.invoke },
   );
+}
+
+/** Registers the request handlers, and returns the services that they need. */
+async function serveRequests(
+  server: RemotingServer,
+  context: BrokerContext,
+  nameServers: NameServers,
+  processId: number,
+): Promise<Pick<BrokerParts, 'routes' | 'hold' | 'waits'>> {
+  const { clock, config, logger, peerClock, store } = context;
+  const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
+  const arrivals = new Arrivals(store);
+  const hold = new PullRequestHold(peerClock, store, arrivals);
+  context.topics.onDeleted = (topic) => hold.answer(topic);
+  const waits = new PopWaits(context, arrivals);
+  await registerRequestProcessors(server, context, { hold, waits, routes, processId });
+  connectServer(server, context);
+  return { routes, hold, waits };
 }
 
 /** Makes the server hold back heavy senders while the store is behind, and counts connections. */
