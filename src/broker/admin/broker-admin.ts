@@ -11,10 +11,39 @@ import { messagesOf, selectLater } from '../store-reads.ts';
 import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 import { getRuntimeInfo } from './runtime-info.ts';
 
+type Context = Pick<
+  BrokerContext,
+  | 'brokerAddress'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'filters'
+  | 'fs'
+  | 'groups'
+  | 'lite'
+  | 'logger'
+  | 'offsets'
+  | 'orders'
+  | 'pop'
+  | 'producers'
+  | 'revive'
+  | 'role'
+  | 'schedule'
+  | 'settings'
+  | 'stats'
+  | 'store'
+  | 'timer'
+  | 'topics'
+  | 'traffic'
+  | 'transactions'
+  | 'unread'
+  | 'watch'
+>;
+
 /** Units of a queue that one answer shows at most; RocketMQ has no bound. */
 const MOST_UNITS = 1024;
 
-export function registerBrokerAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerBrokerAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_BROKER_CONFIG, (request) => {
     const version = toJson(context.settings.dataVersion.fields());
     request.respond(ResponseCode.SUCCESS, null, { version }, Buffer.from(context.settings.text(), 'utf8'));
@@ -56,7 +85,7 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: BrokerCo
 }
 
 /** Whether a queue is of no topic that is known, or beyond the queues that its topic has now. */
-function nobodySendsTo({ topics }: BrokerContext, topic: string, queueId: number): boolean {
+function nobodySendsTo({ topics }: Context, topic: string, queueId: number): boolean {
   if (topics.systemTopics.isSystem(topic)) return false;
   const config = topics.select(topic);
   // The ordinals of a compaction log must go on.
@@ -64,7 +93,7 @@ function nobodySendsTo({ topics }: BrokerContext, topic: string, queueId: number
   return config === undefined || queueId >= Math.max(config.readQueueNums, config.writeQueueNums);
 }
 
-function queryConsumeQueue(context: BrokerContext, request: Request): void {
+function queryConsumeQueue(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const queueId = header.intOr('queueId', 0);
@@ -102,7 +131,7 @@ function queryConsumeQueue(context: BrokerContext, request: Request): void {
 }
 
 /** The unit that a record has in its queue: place, size, and the hash of its tag or, in a schedule queue, the due time. */
-function unitOf(context: BrokerContext, message: StoredMessage): object {
+function unitOf(context: Context, message: StoredMessage): object {
   const tag = message.properties.get(PropertyName.TAGS) ?? '';
   const tagsCode =
     message.topic === SCHEDULE_TOPIC

@@ -15,10 +15,12 @@ import type { BrokerContext } from '../broker-context.ts';
 import type { ClientChannelInfo } from '../client/consumer-group-info.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'peerClock' | 'producers' | 'store' | 'topics'>;
+
 /** Ms that a client has to answer what is passed on to it. */
 const CLIENT_ANSWER_MS = 10_000;
 
-export function registerClientAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerClientAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_CONSUMER_CONNECTION_LIST, (request) => getConsumerConnections(context, request));
   registry.register(RequestCode.GET_PRODUCER_CONNECTION_LIST, (request) => getProducerConnections(context, request));
   registry.register(RequestCode.GET_ALL_PRODUCER_INFO, (request) => getAllProducers(context, request));
@@ -41,7 +43,7 @@ function connection(client: ClientChannelInfo): object {
   };
 }
 
-function getConsumerConnections(context: BrokerContext, request: Request): void {
+function getConsumerConnections(context: Context, request: Request): void {
   const name = request.header.required('consumerGroup');
   const group = context.consumers.find(name);
   if (group === undefined) {
@@ -58,7 +60,7 @@ function getConsumerConnections(context: BrokerContext, request: Request): void 
   request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
 }
 
-function getProducerConnections(context: BrokerContext, request: Request): void {
+function getProducerConnections(context: Context, request: Request): void {
   const name = request.header.required('producerGroup');
   const channels = context.producers.find(name);
   if (channels === undefined) {
@@ -69,7 +71,7 @@ function getProducerConnections(context: BrokerContext, request: Request): void 
   request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ connectionSet }));
 }
 
-function getAllProducers(context: BrokerContext, request: Request): void {
+function getAllProducers(context: Context, request: Request): void {
   const data = new Map<string, object[]>();
   for (const [group, channels] of context.producers.groups()) {
     data.set(
@@ -96,7 +98,7 @@ interface Question {
 }
 
 /** The client that a request names; undefined after an answer that says why it cannot be asked. */
-function clientOf(context: BrokerContext, request: Request, group: string): ClientChannelInfo | undefined {
+function clientOf(context: Context, request: Request, group: string): ClientChannelInfo | undefined {
   const clientId = request.header.get('clientId') ?? 'null';
   const client = context.consumers.find(group)?.findClient(clientId);
   if (client === undefined) {
@@ -129,7 +131,7 @@ async function passOn(client: ClientChannelInfo, question: Question, responder: 
   }
 }
 
-function getRunningInfo(context: BrokerContext, request: Request): void {
+function getRunningInfo(context: Context, request: Request): void {
   const group = request.header.required('consumerGroup');
   const client = clientOf(context, request, group);
   if (client === undefined) return;
@@ -138,7 +140,7 @@ function getRunningInfo(context: BrokerContext, request: Request): void {
 }
 
 /** A message by either kind of id. RocketMQ: takes a broker's offset id alone, and a producer's id for one. */
-async function messageWithId(context: BrokerContext, topic: string, msgId: string): Promise<Uint8Array | undefined> {
+async function messageWithId(context: Context, topic: string, msgId: string): Promise<Uint8Array | undefined> {
   const { store } = context;
   const offset = offsetIn(msgId);
   const record = offset === undefined ? undefined : await store.recordAt(offset);
@@ -158,7 +160,7 @@ function offsetIn(msgId: string): number | undefined {
 }
 
 /** The client is to consume one message now; the message goes along as the body. */
-function consumeDirectly(context: BrokerContext, request: Request): void {
+function consumeDirectly(context: Context, request: Request): void {
   const { header } = request;
   const group = header.required('consumerGroup');
   const client = clientOf(context, request, group);

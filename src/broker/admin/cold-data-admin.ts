@@ -5,11 +5,13 @@ import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remo
 import type { BrokerContext } from '../broker-context.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
+type Context = Pick<BrokerContext, 'coldData' | 'logger' | 'store'>;
+
 /** RocketMQ: the values of madvise, MADV_NORMAL and MADV_RANDOM. */
 const READ_AHEAD = 0;
 const READ_AT_RANDOM = 1;
 
-export function registerColdDataAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerColdDataAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_COLD_DATA_FLOW_CTR_CONFIG, (request) => setThresholds(context, request));
   registry.register(RequestCode.REMOVE_COLD_DATA_FLOW_CTR_CONFIG, (request) => {
     context.coldData.removeThreshold(Buffer.from(request.bodyCopy()).toString('utf8'));
@@ -23,7 +25,7 @@ export function registerColdDataAdmin(registry: HandlerRegistry, context: Broker
 }
 
 /** Body: `group=bytes`, one a line. RocketMQ leaves out what is no number, and says so in its log only. */
-function setThresholds(context: BrokerContext, request: Request): void {
+function setThresholds(context: Context, request: Request): void {
   const from = request.channel.remoteAddress;
   for (const { key, value } of parseProperties(decodeProperties(request.bodyCopy()).text, 'the request')) {
     const bytes = Number(value);
@@ -33,7 +35,7 @@ function setThresholds(context: BrokerContext, request: Request): void {
   request.respond(ResponseCode.SUCCESS);
 }
 
-function setReadMode(context: BrokerContext, request: Request): void {
+function setReadMode(context: Context, request: Request): void {
   const text = request.header.get('READ_AHEAD_MODE') ?? request.header.get('readAheadMode') ?? '';
   if (!/^-?\d+$/.test(text)) {
     request.respond(ResponseCode.SYSTEM_ERROR, 'set commitlog readahead mode failed');

@@ -5,7 +5,9 @@ import type { BrokerContext } from '../broker-context.ts';
 import { bytesInTurns } from '../in-turns.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
-export function registerOffsetAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'offsets' | 'schedule' | 'store' | 'topics'>;
+
+export function registerOffsetAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.CLONE_GROUP_OFFSET, (request) => cloneGroupOffset(context, request));
   registry.register(RequestCode.QUERY_CORRECTION_OFFSET, (request) => queryCorrectionOffset(context, request));
   registry.register(RequestCode.GET_ALL_CONSUMER_OFFSET, (request) => {
@@ -21,7 +23,7 @@ export function registerOffsetAdmin(registry: HandlerRegistry, context: BrokerCo
   });
 }
 
-function cloneGroupOffset(context: BrokerContext, request: Request): void {
+function cloneGroupOffset(context: Context, request: Request): void {
   const { header } = request;
   const from = header.required('srcGroup');
   const to = header.required('destGroup');
@@ -38,7 +40,7 @@ function cloneGroupOffset(context: BrokerContext, request: Request): void {
 const LONG_MAX = 9_223_372_036_854_775_807n;
 
 /** The lowest offset of all groups on each queue; beyond every number where the compared group is behind even that. */
-function queryCorrectionOffset(context: BrokerContext, request: Request): void {
+function queryCorrectionOffset(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const compare = context.offsets.find(header.required('compareGroup'), topic);

@@ -4,12 +4,14 @@ import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
-export function registerQueryMessage(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<BrokerContext, 'store'>;
+
+export function registerQueryMessage(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.QUERY_MESSAGE, (request) => queryMessage(context, request));
   registry.register(RequestCode.VIEW_MESSAGE_BY_ID, (request) => viewMessage(context, request));
 }
 
-function queryMessage(context: BrokerContext, request: Request): void {
+function queryMessage(context: Context, request: Request): void {
   const { header } = request;
   // RocketMQ: finds nothing without them.
   const topic = header.get('topic') ?? '';
@@ -35,7 +37,7 @@ function queryMessage(context: BrokerContext, request: Request): void {
   });
 }
 
-function viewMessage(context: BrokerContext, request: Request): void {
+function viewMessage(context: Context, request: Request): void {
   const offset = request.header.long('offset');
   answerLater(request, async (responder) => {
     const { store } = context;

@@ -4,6 +4,8 @@ import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts'
 import type { BrokerContext } from '../broker-context.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
+type Context = Pick<BrokerContext, 'role' | 'store'>;
+
 /** Of a slave's connection to its master. */
 const NO_SLAVE = {
   lastReadTimestamp: 0,
@@ -13,7 +15,7 @@ const NO_SLAVE = {
   transferredByteInSecond: 0,
 };
 
-export function registerReplicaAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerReplicaAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_BROKER_HA_STATUS, (request) => {
     const body = {
       haClientRuntimeInfo: NO_SLAVE,

@@ -22,12 +22,17 @@ import { messageQueue } from '../client/message-queues.ts';
 import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 
+type Context = Pick<
+  BrokerContext,
+  'config' | 'consumers' | 'groups' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics'
+>;
+
 /** Ms that a client has to say where it is. */
 const STATUS_ANSWER_MS = 5_000;
 /** Queues that a remark names one by one. */
 const NAMED_QUEUES = 64;
 
-export function registerResetOffset(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerResetOffset(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, (request) => {
     if (context.config.useServerSideResetOffset || isDryRun(request)) resetHere(context, request);
     else resetAtClients(context, request);
@@ -57,7 +62,7 @@ interface ResetWish {
 }
 
 /** Where each queue is to go. A text says why it cannot be. */
-async function resetTargets(context: BrokerContext, wish: ResetWish): Promise<Map<number, number> | string> {
+async function resetTargets(context: Context, wish: ResetWish): Promise<Map<number, number> | string> {
   const { store } = context;
   const { topic, queueId, offset } = wish;
   const targets = new Map<number, number>();
@@ -80,13 +85,13 @@ async function resetTargets(context: BrokerContext, wish: ResetWish): Promise<Ma
   return targets;
 }
 
-function offsetByTime({ store }: BrokerContext, topic: string, queueId: number, timestamp: number): Promise<number> {
+function offsetByTime({ store }: Context, topic: string, queueId: number, timestamp: number): Promise<number> {
   if (timestamp < 0) return Promise.resolve(store.maxOffsetInQueue(topic, queueId));
   return Promise.resolve(store.offsetInQueueByTime(topic, queueId, timestamp, 'LOWER'));
 }
 
 /** The reset waits for the next pull of each queue: no client needs to be connected, and no later commit undoes it. */
-function resetHere(context: BrokerContext, request: Request): void {
+function resetHere(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const group = header.get('group') ?? 'null';
@@ -138,7 +143,7 @@ function movesText(moves: readonly string[]): string {
 }
 
 /** Every client of the group is told where to go on. RocketMQ: Broker2Client#resetOffset. */
-function resetAtClients(context: BrokerContext, request: Request): void {
+function resetAtClients(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const group = header.required('group');
@@ -201,7 +206,7 @@ function tooOldRemark(client: ClientChannelInfo): string {
 }
 
 /** Where the clients of a group say that they are. RocketMQ: Broker2Client#getConsumeStatus. */
-function consumerStatus(context: BrokerContext, request: Request): void {
+function consumerStatus(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const group = header.required('group');
@@ -231,7 +236,7 @@ function consumerStatus(context: BrokerContext, request: Request): void {
 
 /** One client's table; undefined if it gives none. */
 async function statusOf(
-  { logger }: BrokerContext,
+  { logger }: Context,
   client: ClientChannelInfo,
   topic: string,
   group: string,

@@ -16,6 +16,33 @@ import {
   type TopicLag,
 } from '../snapshot/index.ts';
 
+type Context = Pick<
+  BrokerContext,
+  | 'brokerAddress'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'fs'
+  | 'groups'
+  | 'lite'
+  | 'offsets'
+  | 'orders'
+  | 'pop'
+  | 'producers'
+  | 'revive'
+  | 'role'
+  | 'schedule'
+  | 'settings'
+  | 'stats'
+  | 'store'
+  | 'timer'
+  | 'topics'
+  | 'traffic'
+  | 'transactions'
+  | 'unread'
+  | 'watch'
+>;
+
 /** What a tool shows as the broker's version. */
 const VERSION_DESCRIPTION = 'V5_5_0';
 
@@ -25,7 +52,7 @@ const POOLS = ['send', 'pull', 'litePull', 'query', 'ack'];
 type Lines = Record<string, string | undefined>;
 
 /** Answers GET_BROKER_RUNTIME_INFO. With the field `gantryReport` the answer is a BrokerReport in place of the table. */
-export function getRuntimeInfo(context: BrokerContext, request: Request): void {
+export function getRuntimeInfo(context: Context, request: Request): void {
   const wantsReport = request.header.bool('gantryReport', false);
   const group = request.header.get('consumerGroup');
   answerLater(request, async (responder) => {
@@ -38,7 +65,7 @@ export function getRuntimeInfo(context: BrokerContext, request: Request): void {
 }
 
 /** A report of all groups has only the worst queue of each topic, so that it fits into a frame. */
-async function report(context: BrokerContext, broker: BrokerSnapshot, only: string | undefined): Promise<BrokerReport> {
+async function report(context: Context, broker: BrokerSnapshot, only: string | undefined): Promise<BrokerReport> {
   const whole = await groupSnapshots(context, only);
   const groups =
     only === undefined ? whole.map((group) => ({ ...group, topics: group.topics.map(withWorstQueue) })) : whole;
@@ -55,7 +82,7 @@ function withWorstQueue(topic: TopicLag): TopicLag {
   };
 }
 
-export function runtimeTable(context: BrokerContext, broker: BrokerSnapshot): Lines {
+export function runtimeTable(context: Context, broker: BrokerSnapshot): Lines {
   return {
     ...statsInfo(context),
     ...storeInfo(context, broker),
@@ -73,7 +100,7 @@ export function runtimeTable(context: BrokerContext, broker: BrokerSnapshot): Li
   };
 }
 
-function storeInfo({ store, schedule }: BrokerContext, { log, stages: { append } }: BrokerSnapshot): Lines {
+function storeInfo({ store, schedule }: Context, { log, stages: { append } }: BrokerSnapshot): Lines {
   const marks = log.watermarks;
   const lines: Lines = {
     commitLogMinOffset: String(marks.minimum),
@@ -108,7 +135,7 @@ function diskInfo({ disk, log }: BrokerSnapshot): Lines {
   };
 }
 
-function poolInfo({ settings }: BrokerContext): Lines {
+function poolInfo({ settings }: Context): Lines {
   const lines: Lines = {
     EndTransactionQueueSize: '0',
     EndTransactionThreadPoolQueueCapacity: String(settings.value('endTransactionPoolQueueCapacity')),
@@ -123,7 +150,7 @@ function poolInfo({ settings }: BrokerContext): Lines {
 
 /** What RocketMQ does not tell. */
 function gantryInfo(
-  { config, revive, schedule, stats, store, transactions, unread }: BrokerContext,
+  { config, revive, schedule, stats, store, transactions, unread }: Context,
   broker: BrokerSnapshot,
 ): Lines {
   const { counts } = store.retention;
@@ -159,7 +186,7 @@ function timesText(times: Durations): string {
 }
 
 /** The runtime information's numbers of this broker's own counters, in RocketMQ's names and texts. */
-function statsInfo({ stats, clock }: BrokerContext): Lines {
+function statsInfo({ stats, clock }: Context): Lines {
   const average = stats.putMessages === 0 ? 0 : stats.putBytes / stats.putMessages;
   return {
     bootTimestamp: String(stats.bootMs),

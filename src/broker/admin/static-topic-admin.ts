@@ -11,11 +11,16 @@ import { readDetail, type TopicQueueMappingDetail } from '../statictopic/topic-q
 import { TopicConfig } from '../topic/topic-config.ts';
 import { queuesFault, topicFault } from './topic-admin.ts';
 
-export function registerStaticTopicAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'consumers' | 'lite' | 'mappings' | 'offsets' | 'orders' | 'store' | 'timer' | 'topics'
+>;
+
+export function registerStaticTopicAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC, (request) => updateStaticTopic(context, request));
 }
 
-function updateStaticTopic(context: BrokerContext, request: Request): void {
+function updateStaticTopic(context: Context, request: Request): void {
   const { header } = request;
   const name = header.get('topic') ?? '';
   const filterType = header.required('topicFilterType');

@@ -6,7 +6,21 @@ import { messageQueue } from '../client/message-queues.ts';
 import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
-export function registerStatsAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<
+  BrokerContext,
+  | 'brokerAddress'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'groups'
+  | 'mappings'
+  | 'offsets'
+  | 'store'
+  | 'topics'
+  | 'traffic'
+>;
+
+export function registerStatsAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_TOPIC_STATS_INFO, (request) => getTopicStats(context, request));
   registry.register(RequestCode.GET_CONSUME_STATS, (request) => getConsumeStats(context, request));
   registry.register(RequestCode.GET_BROKER_CONSUME_STATS, (request) => getBrokerConsumeStats(context, request));
@@ -30,7 +44,7 @@ export function registerStatsAdmin(registry: HandlerRegistry, context: BrokerCon
   });
 }
 
-function getTopicStats(context: BrokerContext, request: Request): void {
+function getTopicStats(context: Context, request: Request): void {
   const name = request.header.required('topic');
   const topic = context.topics.select(name);
   if (topic === undefined) {
@@ -66,7 +80,7 @@ interface OffsetWrapper {
   readonly pullOffset: number;
 }
 
-async function standOf(context: BrokerContext, group: string, topic: string, queueId: number): Promise<OffsetWrapper> {
+async function standOf(context: Context, group: string, topic: string, queueId: number): Promise<OffsetWrapper> {
   const committed = context.offsets.query(group, topic, queueId);
   // RocketMQ: of a static topic the group may be in another place of the logic queue, and 0 would be taken for its offset.
   const consumerOffset = context.mappings.find(topic) === undefined ? Math.max(0, committed) : committed;
@@ -80,7 +94,7 @@ async function standOf(context: BrokerContext, group: string, topic: string, que
 }
 
 /** The topics that a request about a group names, or those that the group has offsets for. */
-function topicsAskedFor(context: BrokerContext, request: Request, group: string): string[] {
+function topicsAskedFor(context: Context, request: Request, group: string): string[] {
   const list = (request.header.get('topicList') ?? '').split(';').filter((topic) => topic.trim() !== '');
   if (list.length > 0) return list;
   const one = request.header.get('topic') ?? '';
@@ -88,7 +102,7 @@ function topicsAskedFor(context: BrokerContext, request: Request, group: string)
   return topics.filter((topic) => !context.consumers.hasLeft(group, topic));
 }
 
-function getConsumeStats(context: BrokerContext, request: Request): void {
+function getConsumeStats(context: Context, request: Request): void {
   const group = request.header.required('consumerGroup');
   const topics = topicsAskedFor(context, request, group);
   answerLater(request, async (responder) => {
@@ -106,7 +120,7 @@ function getConsumeStats(context: BrokerContext, request: Request): void {
   });
 }
 
-function getBrokerConsumeStats(context: BrokerContext, request: Request): void {
+function getBrokerConsumeStats(context: Context, request: Request): void {
   const orderOnly = request.header.bool('isOrder', false);
   const groups = [...context.groups.all()].map((group) => group.groupName);
   answerLater(request, async (responder) => {
@@ -138,7 +152,7 @@ function getBrokerConsumeStats(context: BrokerContext, request: Request): void {
   });
 }
 
-function getConsumeTimeSpan(context: BrokerContext, request: Request): void {
+function getConsumeTimeSpan(context: Context, request: Request): void {
   const name = request.header.required('topic');
   const group = request.header.required('group');
   const topic = context.topics.select(name);

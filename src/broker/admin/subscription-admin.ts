@@ -16,7 +16,9 @@ import { queueNumsFault } from '../topic/topic-config.ts';
 import { groupNameFault } from '../topic/topic-names.ts';
 import { pageStart } from './topic-admin.ts';
 
-export function registerSubscriptionAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<BrokerContext, 'config' | 'groups' | 'offsets' | 'orders'>;
+
+export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, (request) => {
     if (request.bodyEnd === request.bodyStart) {
       request.respond(ResponseCode.SUCCESS);
@@ -64,7 +66,7 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Br
   });
 }
 
-function update(context: BrokerContext, request: Request, wishes: readonly SubscriptionGroupConfig[]): void {
+function update(context: Context, request: Request, wishes: readonly SubscriptionGroupConfig[]): void {
   for (const wish of wishes) {
     // Less than 0 is as good as 0: failed messages are dropped.
     const fault = groupNameFault(wish.groupName) ?? queueNumsFault('retryQueueNums', Math.max(0, wish.retryQueueNums));
@@ -77,7 +79,7 @@ function update(context: BrokerContext, request: Request, wishes: readonly Subsc
   request.respond(ResponseCode.SUCCESS);
 }
 
-function getAllGroups(context: BrokerContext, request: Request): void {
+function getAllGroups(context: Context, request: Request): void {
   const { header } = request;
   const sequence = header.get('groupSeq');
   const most = header.get('maxGroupNum');

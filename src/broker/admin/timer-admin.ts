@@ -4,12 +4,14 @@ import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts
 import type { BrokerContext } from '../broker-context.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'timer'>;
+
 /** RocketMQ: the field of SWITCH_TIMER_ENGINE, and the engine that is here: the wheel in files. */
 const ENGINE_FIELD = 'E_T';
 const FILE_ENGINE = 'F';
 const ROCKSDB_ENGINE = 'R';
 
-export function registerTimerAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerTimerAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_TIMER_CHECK_POINT, (request) => {
     const checkpoint = context.timer.checkpoint;
     if (checkpoint === undefined) request.respond(ResponseCode.SYSTEM_ERROR, 'The checkpoint is null');
@@ -22,7 +24,7 @@ export function registerTimerAdmin(registry: HandlerRegistry, context: BrokerCon
   registry.register(RequestCode.SWITCH_TIMER_ENGINE, (request) => switchEngine(context, request));
 }
 
-function switchEngine(context: BrokerContext, request: Request): void {
+function switchEngine(context: Context, request: Request): void {
   const engine = request.header.get(ENGINE_FIELD);
   const refuse = (remark: string): void => request.respond(ResponseCode.INVALID_PARAMETER, remark);
   if (!context.config.timerWheelEnable) refuse('broker timerWheelEnable is false');

@@ -15,7 +15,12 @@ import { queueNumsFault, TopicConfig } from '../topic/topic-config.ts';
 import { readTopicConfig, topicFields } from '../topic/topic-json.ts';
 import { popRetryTopicV1, popRetryTopicV2, topicNameFault } from '../topic/topic-names.ts';
 
-export function registerTopicAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'consumers' | 'lite' | 'mappings' | 'offsets' | 'orders' | 'store' | 'timer' | 'topics'
+>;
+
+export function registerTopicAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC, (request) => updateTopic(context, request));
   registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, (request) => updateTopicList(context, request));
   registry.register(RequestCode.DELETE_TOPIC_IN_BROKER, (request) => deleteTopic(context, request));
@@ -28,7 +33,7 @@ export function registerTopicAdmin(registry: HandlerRegistry, context: BrokerCon
 }
 
 /** Why an administrator may not touch a topic of this name; undefined if he may. */
-export function topicFault(context: BrokerContext, topic: string): string | undefined {
+export function topicFault(context: Context, topic: string): string | undefined {
   const fault = topicNameFault(topic);
   if (fault !== undefined) return fault;
   const ours = context.config.validateSystemTopicWhenUpdateTopic && context.topics.systemTopics.isSystem(topic);
@@ -39,12 +44,12 @@ export function queuesFault(topic: TopicConfig): string | undefined {
   return queueNumsFault('readQueueNums', topic.readQueueNums) ?? queueNumsFault('writeQueueNums', topic.writeQueueNums);
 }
 
-function mixedFault(context: BrokerContext, attributes: ReadonlyMap<string, string>): string | undefined {
+function mixedFault(context: Context, attributes: ReadonlyMap<string, string>): string | undefined {
   const refused = !context.config.enableMixedMessageType && attributes.get('+message.type') === 'MIXED';
   return refused ? 'MIXED message type is not supported.' : undefined;
 }
 
-function updateTopic(context: BrokerContext, request: Request): void {
+function updateTopic(context: Context, request: Request): void {
   const { header } = request;
   const name = header.required('topic');
   const fault = topicFault(context, name);
@@ -87,7 +92,7 @@ function updateTopic(context: BrokerContext, request: Request): void {
   });
 }
 
-function updateTopicList(context: BrokerContext, request: Request): void {
+function updateTopicList(context: Context, request: Request): void {
   const wishes: Array<{ topic: TopicConfig; attributes: ReadonlyMap<string, string> }> = [];
   for (const json of objectsOf(bodyObject(request.bodyCopy()), 'topicConfigList')) {
     const topic = readTopicConfig(json, readText(json, 'topicName') ?? '');
@@ -107,7 +112,7 @@ function updateTopicList(context: BrokerContext, request: Request): void {
   });
 }
 
-function deleteTopic(context: BrokerContext, request: Request): void {
+function deleteTopic(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
   if (topic.trim() === '') {
     request.respond(ResponseCode.INVALID_PARAMETER, 'The specified topic is blank.');
@@ -146,7 +151,7 @@ function deleteTopic(context: BrokerContext, request: Request): void {
   });
 }
 
-function getAllTopics(context: BrokerContext, request: Request): void {
+function getAllTopics(context: Context, request: Request): void {
   const { header } = request;
   const sequence = header.get('topicSeq');
   const most = header.get('maxTopicNum');
@@ -201,7 +206,7 @@ export function pageStart(current: DataVersion, wanted: number, seen: string | u
   return same ? wanted : 0;
 }
 
-function getTopic(context: BrokerContext, request: Request): void {
+function getTopic(context: Context, request: Request): void {
   const name = request.header.required('topic');
   const topic = context.topics.select(name);
   if (topic === undefined) {

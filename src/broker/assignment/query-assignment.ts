@@ -13,6 +13,8 @@ import { allocateForPop, compareQueues, STRATEGIES } from './allocate.ts';
 import { type RequestModeSetting, readRequestMode } from './message-request-mode-manager.ts';
 import type { TopicRoutes } from './topic-routes.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'requestModes' | 'topics'>;
+
 /** RocketMQ: QueryAssignmentRequestBody. */
 interface AssignmentRequest {
   readonly topic: string;
@@ -22,7 +24,7 @@ interface AssignmentRequest {
   readonly messageModel: string | undefined;
 }
 
-export function registerQueryAssignment(registry: HandlerRegistry, context: BrokerContext, routes: TopicRoutes): void {
+export function registerQueryAssignment(registry: HandlerRegistry, context: Context, routes: TopicRoutes): void {
   const { requestModes } = context;
   registry.register(RequestCode.QUERY_ASSIGNMENT, (request) => queryAssignment(context, routes, request));
   registry.register(RequestCode.SET_MESSAGE_REQUEST_MODE, (request) => setMessageRequestMode(context, request));
@@ -33,7 +35,7 @@ export function registerQueryAssignment(registry: HandlerRegistry, context: Brok
   registry.register(RequestCode.POP_ROLLBACK, (request) => request.respond(ResponseCode.SUCCESS, NO_REMARK_SET));
 }
 
-function queryAssignment(context: BrokerContext, routes: TopicRoutes, request: Request): void {
+function queryAssignment(context: Context, routes: TopicRoutes, request: Request): void {
   const wanted = readAssignmentRequest(request);
   const answer = (respond: Request['respond'], known: readonly MessageQueue[] | undefined): void => {
     const setting = modeOf(context, wanted);
@@ -70,12 +72,12 @@ function readAssignmentRequest(request: Request): AssignmentRequest {
   };
 }
 
-function lightQueue({ config }: BrokerContext, topic: string): MessageQueue[] {
+function lightQueue({ config }: Context, topic: string): MessageQueue[] {
   return [{ brokerName: config.brokerName, queueId: 0, topic }];
 }
 
 /** What an administrator has set, or else the broker's default; a retry topic is pulled. */
-function modeOf({ config, requestModes }: BrokerContext, { topic, group }: AssignmentRequest): RequestModeSetting {
+function modeOf({ config, requestModes }: Context, { topic, group }: AssignmentRequest): RequestModeSetting {
   const set = requestModes.find(topic, group);
   if (set !== undefined) return set;
   const mode = topic.startsWith(RETRY_GROUP_TOPIC_PREFIX) ? 'PULL' : config.defaultMessageRequestMode;
@@ -85,7 +87,7 @@ function modeOf({ config, requestModes }: BrokerContext, { topic, group }: Assig
 
 /** Undefined: nothing can be said. RocketMQ: doLoadBalance. */
 function assigned(
-  context: BrokerContext,
+  context: Context,
   { group, clientId, strategyName, messageModel }: AssignmentRequest,
   { mode, popShareQueueNum }: RequestModeSetting,
   known: readonly MessageQueue[] | undefined,
@@ -102,7 +104,7 @@ function assigned(
     : strategy(clientId, queues, clientIds);
 }
 
-function setMessageRequestMode({ topics, groups, requestModes }: BrokerContext, request: Request): void {
+function setMessageRequestMode({ topics, groups, requestModes }: Context, request: Request): void {
   const setting = readRequestMode(bodyObject(request.bodyCopy()));
   const { topic, consumerGroup } = setting;
   if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) {

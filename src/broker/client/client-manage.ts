@@ -13,7 +13,12 @@ import { retryTopic } from '../topic/topic-names.ts';
 import type { ClientChannelInfo } from './consumer-group-info.ts';
 import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
 
-export function registerClientManage(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'consumers' | 'filters' | 'groups' | 'peerClock' | 'producers' | 'topics' | 'traffic'
+>;
+
+export function registerClientManage(registry: HandlerRegistry, context: Context): void {
   const processor = new ClientManageProcessor(context);
   registry.register(RequestCode.HEART_BEAT, (request) => processor.heartbeat(request));
   registry.register(RequestCode.UNREGISTER_CLIENT, (request) => processor.unregister(request));
@@ -21,11 +26,11 @@ export function registerClientManage(registry: HandlerRegistry, context: BrokerC
 }
 
 class ClientManageProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   /** Group, fingerprint of the last heartbeat of the second version. */
   readonly #fingerprints = new Map<string, number>();
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

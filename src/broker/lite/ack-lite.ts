@@ -9,12 +9,14 @@ import { lightQueueOf } from '../topic/topic-names.ts';
 import { bindTopicOf } from './lite-metadata.ts';
 import { Acked } from './lite-order.ts';
 
+type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'traffic'>;
+
 export function isAboutLite(header: HeaderView): boolean {
   return (header.get('liteTopic') ?? '').trim() !== '';
 }
 
 /** Handles the acknowledgement of a message from a lite topic. */
-export function ackLite(context: BrokerContext, request: Request): void {
+export function ackLite(context: Context, request: Request): void {
   const { groups, lite, offsets, traffic } = context;
   const { header } = request;
   const group = header.required('consumerGroup');
@@ -58,7 +60,7 @@ export function ackLite(context: BrokerContext, request: Request): void {
 }
 
 /** Changes when a message of a lite topic becomes visible again; with `suspend`, when the whole queue does. */
-export function changeLiteInvisible(context: BrokerContext, request: Request): void {
+export function changeLiteInvisible(context: Context, request: Request): void {
   const { clock, lite, offsets } = context;
   const { header } = request;
   const group = header.required('consumerGroup');

@@ -11,11 +11,13 @@ import type { TopicConfig } from '../topic/topic-config.ts';
 import { lightQueueOf } from '../topic/topic-names.ts';
 import { bindTopicOf, boundGroups, isLiteTopic, isWildcardGroup, liteExpiration, topicTtls } from './lite-metadata.ts';
 
+type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'store' | 'topics'>;
+
 /** Most lite topics listed in one response. */
 const MOST_NAMED = 10_000;
 const DEFAULT_NAMED = 1000;
 
-export function registerLiteAdmin(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerLiteAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_BROKER_LITE_INFO, (request) => getBrokerLiteInfo(context, request));
   registry.register(RequestCode.GET_PARENT_TOPIC_INFO, (request) => getParentTopicInfo(context, request));
   registry.register(RequestCode.GET_LITE_TOPIC_INFO, (request) => getLiteTopicInfo(context, request));
@@ -28,7 +30,7 @@ function answer(responder: Responder, body: object): void {
   responder.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
 }
 
-function getBrokerLiteInfo(context: BrokerContext, request: Request): void {
+function getBrokerLiteInfo(context: Context, request: Request): void {
   const { clock, groups, lite, offsets, store, topics } = context;
   answerLater(request, async (responder) => {
     const tables = new Set<string>();
@@ -57,7 +59,7 @@ function getBrokerLiteInfo(context: BrokerContext, request: Request): void {
 }
 
 /** Returns the parent topic. If it is missing or of another type, sends an error and returns undefined. */
-function parentOf({ topics }: BrokerContext, request: Request, name: string | undefined): TopicConfig | undefined {
+function parentOf({ topics }: Context, request: Request, name: string | undefined): TopicConfig | undefined {
   const topic = name === undefined ? undefined : topics.select(name);
   if (topic === undefined) request.respond(ResponseCode.TOPIC_NOT_EXIST, `Topic [${name ?? null}] not exist.`);
   else if (isLiteTopic(topic)) return topic;
@@ -66,14 +68,14 @@ function parentOf({ topics }: BrokerContext, request: Request, name: string | un
 }
 
 /** Returns the group. If it is missing, sends an error and returns undefined. */
-function groupOf({ groups }: BrokerContext, request: Request, name: string): SubscriptionGroupConfig | undefined {
+function groupOf({ groups }: Context, request: Request, name: string): SubscriptionGroupConfig | undefined {
   const group = groups.find(name);
   if (group === undefined) request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group [${name}] not exist.`);
   return group;
 }
 
 /** Returns the parent topic of a lite group. If the group is missing or of another kind, sends an error and returns undefined. */
-function boundTopicOf(context: BrokerContext, request: Request, name: string): string | undefined {
+function boundTopicOf(context: Context, request: Request, name: string): string | undefined {
   const group = groupOf(context, request, name);
   const topic = bindTopicOf(group) ?? '';
   if (group === undefined || topic !== '') return topic === '' ? undefined : topic;
@@ -81,7 +83,7 @@ function boundTopicOf(context: BrokerContext, request: Request, name: string): s
   return undefined;
 }
 
-function getParentTopicInfo(context: BrokerContext, request: Request): void {
+function getParentTopicInfo(context: Context, request: Request): void {
   const { groups, lite } = context;
   const topic = parentOf(context, request, request.header.required('topic'));
   if (topic === undefined) return;
@@ -94,7 +96,7 @@ function getParentTopicInfo(context: BrokerContext, request: Request): void {
   });
 }
 
-function getLiteTopicInfo(context: BrokerContext, request: Request): void {
+function getLiteTopicInfo(context: Context, request: Request): void {
   const { groups, lite, store } = context;
   const parent = parentOf(context, request, request.header.get('parentTopic'));
   if (parent === undefined) return;
@@ -124,7 +126,7 @@ function getLiteTopicInfo(context: BrokerContext, request: Request): void {
   });
 }
 
-function getLiteClientInfo(context: BrokerContext, request: Request): void {
+function getLiteClientInfo(context: Context, request: Request): void {
   const { lite } = context;
   const { header } = request;
   const parent = parentOf(context, request, header.get('parentTopic'));
@@ -155,7 +157,7 @@ function getLiteClientInfo(context: BrokerContext, request: Request): void {
   });
 }
 
-function getLiteGroupInfo(context: BrokerContext, request: Request): void {
+function getLiteGroupInfo(context: Context, request: Request): void {
   const { header } = request;
   const group = header.required('group');
   const parentTopic = boundTopicOf(context, request, group);
@@ -173,7 +175,7 @@ function getLiteGroupInfo(context: BrokerContext, request: Request): void {
   });
 }
 
-async function groupLag({ lite }: BrokerContext, group: string, parent: string, topK: number): Promise<object> {
+async function groupLag({ lite }: Context, group: string, parent: string, topK: number): Promise<object> {
   const byCount = await lite.lags.byCount(group, topK);
   const byTime = lite.lags.byTime(group, parent, topK);
   return {
@@ -184,7 +186,7 @@ async function groupLag({ lite }: BrokerContext, group: string, parent: string, 
   };
 }
 
-async function topicLag({ lite, offsets, store }: BrokerContext, group: string, queue: string): Promise<object> {
+async function topicLag({ lite, offsets, store }: Context, group: string, queue: string): Promise<object> {
   const brokerOffset = lite.endOf(queue);
   const consumerOffset = offsets.query(group, queue, 0);
   if (brokerOffset <= 0) return { earliestUnconsumedTimestamp: -1, totalLagCount: -1 };
@@ -201,7 +203,7 @@ async function topicLag({ lite, offsets, store }: BrokerContext, group: string, 
   };
 }
 
-function triggerLiteDispatch(context: BrokerContext, request: Request): void {
+function triggerLiteDispatch(context: Context, request: Request): void {
   const { events } = context.lite;
   const group = request.header.required('group');
   if (boundTopicOf(context, request, group) === undefined) return;

@@ -11,6 +11,8 @@ import { isWildcardGroup } from './lite-metadata.ts';
 import { liteTopicFault } from './lite-names.ts';
 import type { OffsetOption } from './lite-subscriptions.ts';
 
+type Context = Pick<BrokerContext, 'groups' | 'lite' | 'logger'>;
+
 const OPTIONS: readonly OffsetOption['type'][] = ['POLICY', 'OFFSET', 'TAIL_N', 'TIMESTAMP'];
 const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const;
 
@@ -24,11 +26,11 @@ interface Wish {
   readonly from: OffsetOption | undefined;
 }
 
-export function registerLiteSubscriptionCtl(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerLiteSubscriptionCtl(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.LITE_SUBSCRIPTION_CTL, (request) => handle(context, request));
 }
 
-function handle(context: BrokerContext, request: Request): void {
+function handle(context: Context, request: Request): void {
   if (request.bodyEnd === request.bodyStart) {
     request.respond(ResponseCode.ILLEGAL_OPERATION, 'Request body is null.');
     return;
@@ -51,7 +53,7 @@ function handle(context: BrokerContext, request: Request): void {
 }
 
 /** Applies the wishes in order. The first refused one ends the request; earlier ones stay applied, as in RocketMQ. */
-function follow(context: BrokerContext, responder: Responder, wishes: readonly Wish[]): void {
+function follow(context: Context, responder: Responder, wishes: readonly Wish[]): void {
   for (const wish of wishes) {
     const { clientId, group, topic } = wish;
     if (clientId.trim() === '' || group.trim() === '' || topic.trim() === '') {
@@ -70,7 +72,7 @@ function follow(context: BrokerContext, responder: Responder, wishes: readonly W
 }
 
 function followOne(
-  { groups, lite: { subscriptions } }: BrokerContext,
+  { groups, lite: { subscriptions } }: Context,
   { channel }: Responder,
   { action, clientId, group, topic, queues, from }: Wish,
 ): { code: number; remark: string } | undefined {

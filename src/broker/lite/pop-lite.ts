@@ -25,6 +25,11 @@ import { isReadable } from '../topic/topic-config.ts';
 import type { HeldPop } from './lite-hold.ts';
 import { bindTopicOf, isLiteTopic } from './lite-metadata.ts';
 
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'groups' | 'lite' | 'logger' | 'offsets' | 'peerClock' | 'stats' | 'store' | 'topics' | 'traffic'
+>;
+
 const MOST_MESSAGES = 32;
 /** A request that arrives more than this many ms after its deadline is refused. */
 const TOO_LATE_MS = 500;
@@ -50,11 +55,11 @@ interface Taken {
 }
 
 export class PopLiteProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   /** Queues that a pop is reading, by `queue@group`. True if another pop wanted the same queue meanwhile. */
   readonly #busy = new Map<string, boolean>();
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

@@ -6,7 +6,12 @@ import { registerLiteAdmin } from './lite-admin.ts';
 import { registerLiteSubscriptionCtl } from './lite-subscription-ctl.ts';
 import { PopLiteProcessor } from './pop-lite.ts';
 
-export function registerLite(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'groups' | 'lite' | 'logger' | 'offsets' | 'peerClock' | 'stats' | 'store' | 'topics' | 'traffic'
+>;
+
+export function registerLite(registry: HandlerRegistry, context: Context): void {
   registerLiteSubscriptionCtl(registry, context);
   registerLiteAdmin(registry, context);
   new PopLiteProcessor(context).register(registry);

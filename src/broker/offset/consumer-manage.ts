@@ -8,7 +8,9 @@ import { isYoungQueue } from '../store-reads.ts';
 import { lightQueueOf } from '../topic/topic-names.ts';
 import { EmptyStarts } from './empty-starts.ts';
 
-export function registerConsumerManage(registry: HandlerRegistry, context: BrokerContext): void {
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'consumers' | 'groups' | 'offsets' | 'store' | 'topics'>;
+
+export function registerConsumerManage(registry: HandlerRegistry, context: Context): void {
   const emptyStarts = new EmptyStarts(context.clock);
   registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
   registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, request));
@@ -37,7 +39,7 @@ export function registerConsumerManage(registry: HandlerRegistry, context: Broke
   });
 }
 
-function getConsumerList(context: BrokerContext, request: Request): void {
+function getConsumerList(context: Context, request: Request): void {
   const group = request.header.required('consumerGroup');
   const consumerIdList = context.consumers.find(group)?.clientIds() ?? [];
   // RocketMQ: an unknown group is an error and no empty list; a client takes an empty list for "nobody consumes".
@@ -48,7 +50,7 @@ function getConsumerList(context: BrokerContext, request: Request): void {
   request.respond(ResponseCode.SUCCESS, null, {}, toJsonBytes({ consumerIdList }));
 }
 
-function updateConsumerOffset(context: BrokerContext, request: Request): void {
+function updateConsumerOffset(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   // RocketMQ: a group that is not named is an unknown one.
@@ -88,7 +90,7 @@ function numberOrNone(read: () => number): number | undefined {
   }
 }
 
-function queryConsumerOffset(context: BrokerContext, emptyStarts: EmptyStarts, request: Request): void {
+function queryConsumerOffset(context: Context, emptyStarts: EmptyStarts, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const queueId = header.int('queueId');
@@ -115,13 +117,7 @@ function queryConsumerOffset(context: BrokerContext, emptyStarts: EmptyStarts, r
 }
 
 /** Offset 0 in a young queue, as RocketMQ has it; else "not found". */
-function answerYoungQueue(
-  context: BrokerContext,
-  request: Request,
-  topic: string,
-  queueId: number,
-  notFound: string,
-): void {
+function answerYoungQueue(context: Context, request: Request, topic: string, queueId: number, notFound: string): void {
   answerLater(request, async (responder) => {
     if (await isYoungQueue(context.store, topic, queueId)) {
       responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
@@ -131,7 +127,7 @@ function answerYoungQueue(
   });
 }
 
-function searchOffset(context: BrokerContext, request: Request): void {
+function searchOffset(context: Context, request: Request): void {
   const { header } = request;
   const parent = header.required('topic');
   const lite = header.get('liteTopic') ?? '';

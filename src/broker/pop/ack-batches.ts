@@ -10,6 +10,8 @@ import type { BrokerContext } from '../broker-context.ts';
 import { ackCode } from '../requests/connection-answers.ts';
 import type { TurnAnswers } from '../requests/turn-answers.ts';
 
+type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
+
 /** Most acknowledgements in one record. A check point has at most 32 messages, but a client may repeat itself. */
 const MOST_OFFSETS = 64;
 const KEPT = 64;
@@ -38,12 +40,12 @@ export class PendingAck {
 }
 
 export class AckBatches {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #answers: TurnAnswers;
   #pending: PendingAck[] = [];
   readonly #free: PendingAck[] = [];
 
-  constructor(context: BrokerContext, answers: TurnAnswers) {
+  constructor(context: Context, answers: TurnAnswers) {
     this.#context = context;
     this.#answers = answers;
   }

@@ -23,17 +23,19 @@ import { AckBatches } from './ack-batches.ts';
 import { ackOrderly } from './orderly-acks.ts';
 import { illegalQueue } from './pop-checks.ts';
 
+type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'>;
+
 /** Far more than the acknowledgements of a client's pops take. */
 const BATCH_BODY_BYTES = 1024 * 1024;
 /** Messages that one record names: those who read it back take no record beyond 64 KiB. */
 const MOST_OFFSETS = 1024;
 
 export class AckMessageProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #answers: TurnAnswers;
   readonly #turn: AckBatches;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
     const pool = new ConnectionAnswersPool((writer, old, status, reason) => {
       if (lacksOnlyReplicas(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());

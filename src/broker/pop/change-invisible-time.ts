@@ -19,6 +19,11 @@ import { TurnAnswers } from '../requests/turn-answers.ts';
 import { noReviveQueue } from './ack-message.ts';
 import { illegalQueue } from './pop-checks.ts';
 
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'groups' | 'lite' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'
+>;
+
 /** RocketMQ: the fields of ChangeInvisibleTimeResponseHeader are there even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0 };
 
@@ -37,10 +42,10 @@ interface Change {
 }
 
 export class ChangeInvisibleTimeProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #answers: TurnAnswers;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
     const pool = new ConnectionAnswersPool((writer, old, status, reason) => {
       if (lacksOnlyReplicas(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());

@@ -26,16 +26,21 @@ import { PopFilters } from './pop-filters.ts';
 import type { WaitingPop } from './pop-parts.ts';
 import type { PopWaits } from './pop-waits.ts';
 
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'groups' | 'orders' | 'peerClock' | 'pop' | 'random' | 'store' | 'topics'
+>;
+
 /** RocketMQ: the fields that are no objects are there even in a refusal. */
 const NOTHING: ExtFields = { hasMsg: false, pollingFull: false };
 
 export class NotificationProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #waits: PopWaits;
   readonly #filters: PopFilters;
   readonly #result = new GetResult();
 
-  constructor(context: BrokerContext, waits: PopWaits) {
+  constructor(context: Context, waits: PopWaits) {
     this.#context = context;
     this.#waits = waits;
     this.#filters = new PopFilters(context.clock);

@@ -5,6 +5,8 @@ import { popQueueKey } from '../../message/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Acknowledged } from './order-info.ts';
 
+type Context = Pick<BrokerContext, 'offsets' | 'pop'>;
+
 export interface OrderlyAck {
   readonly group: string;
   readonly topic: string;
@@ -19,7 +21,7 @@ export interface OrderlyAck {
  * invalid (answered with MESSAGE_ILLEGAL).
  */
 export function ackOrderly(
-  context: BrokerContext,
+  context: Context,
   ack: OrderlyAck,
   peer: string,
   done: (fault: string | undefined) => void,

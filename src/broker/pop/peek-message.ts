@@ -9,6 +9,8 @@ import { copyLater, selectLater } from '../store-reads.ts';
 import { isReadable } from '../topic/topic-config.ts';
 import { illegalQueue, type PopRefusal } from './pop-checks.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'groups' | 'pop' | 'random' | 'store' | 'topics'>;
+
 /** Of all queues together, but for the message that goes beyond it. */
 const MAX_BYTES = 4 * 1024 * 1024;
 /** RocketMQ: one of so many looks at the retries first. */
@@ -24,7 +26,7 @@ interface Peek {
   readonly maxMessages: number;
 }
 
-export function registerPeekMessage(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerPeekMessage(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.PEEK_MESSAGE, (request) => {
     const { header } = request;
     const peek: Peek = {
@@ -47,7 +49,7 @@ export function registerPeekMessage(registry: HandlerRegistry, context: BrokerCo
   });
 }
 
-function refusalOf(context: BrokerContext, request: Request, peek: Peek): PopRefusal | undefined {
+function refusalOf(context: Context, request: Request, peek: Peek): PopRefusal | undefined {
   const { config, groups, topics } = context;
   if (!isReadable(config.brokerPermission)) {
     return {
@@ -81,7 +83,7 @@ function refusalOf(context: BrokerContext, request: Request, peek: Peek): PopRef
 }
 
 /** The queues in the order in which they are looked into. */
-function queuesOf(context: BrokerContext, peek: Peek): Array<{ topic: string; queueId: number }> {
+function queuesOf(context: Context, peek: Peek): Array<{ topic: string; queueId: number }> {
   const { config, random, topics } = context;
   const chance = random.int(HUNDRED);
   const all = (topic: string): Array<{ topic: string; queueId: number }> => {
@@ -93,7 +95,7 @@ function queuesOf(context: BrokerContext, peek: Peek): Array<{ topic: string; qu
   return chance % RETRY_FIRST === 0 ? [...retries, ...own] : [...own, ...retries];
 }
 
-async function look(context: BrokerContext, peek: Peek): Promise<{ body: Uint8Array; rest: number }> {
+async function look(context: Context, peek: Peek): Promise<{ body: Uint8Array; rest: number }> {
   const { pop, store } = context;
   const bodies: Uint8Array[] = [];
   let count = 0;

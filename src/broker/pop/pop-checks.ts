@@ -6,6 +6,8 @@ import type { BrokerContext } from '../broker-context.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'groups' | 'peerClock' | 'topics'>;
+
 /** RocketMQ: how much later than its end a pop may come. */
 const LATE_MS = 500;
 
@@ -27,11 +29,11 @@ export interface PopToCheck {
 
 /** One object for all pops: what `refusalOf` found is valid until it is called again. */
 export class PopChecks {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   topic!: TopicConfig;
   group!: SubscriptionGroupConfig;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

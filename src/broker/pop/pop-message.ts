@@ -20,6 +20,22 @@ import { PopFilters } from './pop-filters.ts';
 import { QueueVisit, type VisitParts } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
 
+type Context = Pick<
+  BrokerContext,
+  | 'clock'
+  | 'config'
+  | 'groups'
+  | 'logger'
+  | 'offsets'
+  | 'peerClock'
+  | 'pop'
+  | 'random'
+  | 'stats'
+  | 'store'
+  | 'topics'
+  | 'traffic'
+>;
+
 const SPARE_RESULTS = 32;
 /** Buffers for found records that are kept for the next pops, and the longest of them. */
 const SPARE_BODIES = 8;
@@ -36,7 +52,7 @@ const HEADER_ROOM = 1024;
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
 
 export class PopMessageProcessor implements PopRunner, VisitParts {
-  readonly context: BrokerContext;
+  readonly context: Context;
   readonly retries: RetryRecords = new RetryRecords();
   readonly #checks: PopChecks;
   readonly #filters: PopFilters;
@@ -45,7 +61,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
   /** RocketMQ: ckMessageNumber. */
   #pops = 0;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.context = context;
     this.#checks = new PopChecks(context);
     this.#filters = new PopFilters(context.clock);

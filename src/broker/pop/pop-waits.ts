@@ -5,12 +5,14 @@ import type { BrokerContext } from '../broker-context.ts';
 import type { Arrivals } from '../longpolling/arrivals.ts';
 import { PopLongPolling } from './pop-long-polling.ts';
 
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'orders' | 'peerClock' | 'pop' | 'store' | 'topics'>;
+
 export class PopWaits {
   readonly pops: PopLongPolling;
   readonly notifications: PopLongPolling;
-  readonly #context: BrokerContext;
+  readonly #context: Context;
 
-  constructor(context: BrokerContext, arrivals: Arrivals) {
+  constructor(context: Context, arrivals: Arrivals) {
     const { config, orders, peerClock: clock, topics } = context;
     this.#context = context;
     const queuesOf = (topic: string): number => topics.select(topic)?.readQueueNums ?? 0;

@@ -14,13 +14,15 @@ import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
 import type { PopQueue } from './pop-queue.ts';
 import type { RetryRecords } from './retry-records.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'logger' | 'offsets' | 'pop' | 'stats' | 'store' | 'traffic'>;
+
 /** Upper limit for the bytes of one read. */
 const MAX_BYTES = 128 * 1024 * 1024;
 const RETRY_PREFIX = '%RETRY%';
 
 /** What a visit needs from the pop processor. */
 export interface VisitParts {
-  readonly context: BrokerContext;
+  readonly context: Context;
   readonly retries: RetryRecords;
   takeResult(): GetResult;
   giveResult(result: GetResult): void;

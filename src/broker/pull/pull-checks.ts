@@ -7,6 +7,8 @@ import type { SubscriptionGroupConfig } from '../subscription/subscription-group
 import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 import { isSystemPullGroup } from '../topic/topic-names.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'topics'>;
+
 /** RocketMQ: ForbiddenType. */
 export const Forbidden = { BROKER: 1, GROUP: 2, TOPIC: 3, BROADCASTING: 4, SUBSCRIPTION: 5 } as const;
 
@@ -19,11 +21,11 @@ export interface PullRefusal {
 
 /** One object for all pulls: what `refusalOf` found is valid until it is called again. */
 export class PullChecks {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   group!: SubscriptionGroupConfig;
   topic!: TopicConfig;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

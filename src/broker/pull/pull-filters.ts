@@ -9,13 +9,15 @@ import { KeptFilters } from '../filter/kept-filters.ts';
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { Forbidden, type PullRefusal } from './pull-checks.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups'>;
+
 /** One object for all pulls, as `PullChecks`: where there is no refusal, `filter` is that of the pull until the next call. */
 export class PullFilters {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #kept = new KeptFilters();
   filter: TagFilter = MATCH_ALL;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

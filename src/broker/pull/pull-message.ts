@@ -33,6 +33,27 @@ import { PullChecks, type PullRefusal } from './pull-checks.ts';
 import { PullFilters } from './pull-filters.ts';
 import { slaveCode } from './slave-reads.ts';
 
+type Context = Pick<
+  BrokerContext,
+  | 'broadcasts'
+  | 'clock'
+  | 'coldData'
+  | 'config'
+  | 'consumers'
+  | 'filters'
+  | 'groups'
+  | 'mappings'
+  | 'offsets'
+  | 'peerClock'
+  | 'peers'
+  | 'role'
+  | 'slowConsumers'
+  | 'stats'
+  | 'store'
+  | 'topics'
+  | 'traffic'
+>;
+
 /** RocketMQ: PullSysFlag. */
 const COMMIT_OFFSET = 1;
 const SUSPEND = 2;
@@ -59,7 +80,7 @@ const SUGGESTED_BROKER = Buffer.from('"suggestWhichBrokerId":"');
 const TOPIC_SYS_FLAG = Buffer.from('"topicSysFlag":"');
 
 export class PullMessageProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #checks: PullChecks;
   readonly #filters: PullFilters;
   readonly #hold: PullRequestHold;
@@ -67,7 +88,7 @@ export class PullMessageProcessor {
   /** Results of pulls that had to wait for the disk, to be used again. */
   readonly #spareResults: GetResult[] = [];
 
-  constructor(context: BrokerContext, hold: PullRequestHold) {
+  constructor(context: Context, hold: PullRequestHold) {
     this.#context = context;
     this.#checks = new PullChecks(context);
     this.#filters = new PullFilters(context);

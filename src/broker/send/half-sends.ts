@@ -9,6 +9,8 @@ import { parseDelayLevel } from '../internal-put.ts';
 import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import type { Refusal } from './send-outcome.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'store'>;
+
 const TRAN_MSG = nameBytes(PropertyName.TRAN_MSG);
 const DELAY = nameBytes(PropertyName.DELAY);
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
@@ -28,14 +30,14 @@ const SMALL = 0x20;
 const FIRST_ROOM = 256;
 
 export class HalfSends {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   #idPair: Uint8Array = pairOf(TRANSACTION_ID, FIRST_ROOM);
   #topicPair: Uint8Array = pairOf(REAL_TOPIC, FIRST_ROOM);
   /** By queue id. */
   readonly #queuePairs: Uint8Array[] = [];
   readonly #halfTopic: Uint8Array = Buffer.from(TRANS_HALF_TOPIC);
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

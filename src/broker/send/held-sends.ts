@@ -6,14 +6,16 @@ import type { BrokerContext } from '../broker-context.ts';
 import { LONG_BATCH_BYTES } from './long-batch-sends.ts';
 import { refuse } from './send-outcome.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'stats' | 'store' | 'topics'>;
+
 /** Bytes of requests that wait; who sends one beyond them sends no more until it is done. */
 const MOST_BYTES = 16 * 1024 * 1024;
 
 export class HeldSends {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   #bytes = 0;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

@@ -13,15 +13,13 @@ import { liteTopicFault } from '../lite/lite-names.ts';
 import { lightQueueOf } from '../topic/topic-names.ts';
 import type { Refusal } from './send-outcome.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'store'>;
+
 const LITE_TOPIC = nameBytes(PropertyName.LITE_TOPIC);
 const QUEUE_NAMES = nameBytes(PropertyName.INNER_MULTI_DISPATCH);
 
 /** Returns why a message would not be listed in the light queues or lite topic that it names, or undefined. */
-export function lightRefusal(
-  { config, store }: BrokerContext,
-  topic: string,
-  table: PropertyTable,
-): Refusal | undefined {
+export function lightRefusal({ config, store }: Context, topic: string, table: PropertyTable): Refusal | undefined {
   const isLite = table.find(LITE_TOPIC) >= 0;
   if (!isLite && table.find(QUEUE_NAMES) < 0) return undefined;
   const { enableLmq, enableMultiDispatch } = store.config;

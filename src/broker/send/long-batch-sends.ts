@@ -12,6 +12,8 @@ import type { BatchKeys, SendDeduplication } from './send-deduplication.ts';
 import { answerPut, refuse } from './send-outcome.ts';
 import type { SendTopic, SendTopics } from './send-topics.ts';
 
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'stats' | 'store' | 'storeHost' | 'topics'>;
+
 /** Longer batches are encoded in shares. */
 export const LONG_BATCH_BYTES: number = 256 * 1024;
 /**
@@ -21,12 +23,12 @@ export const LONG_BATCH_BYTES: number = 256 * 1024;
 const SHARED_BYTES_PER_MS = 256 * 1024;
 
 export class LongBatchSends {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #topics: SendTopics;
   readonly #batches: LongBatches;
   readonly #once: SendDeduplication | undefined;
 
-  constructor(context: BrokerContext, topics: SendTopics, once: SendDeduplication | undefined) {
+  constructor(context: Context, topics: SendTopics, once: SendDeduplication | undefined) {
     this.#context = context;
     this.#once = once;
     this.#topics = topics;

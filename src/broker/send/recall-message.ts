@@ -20,6 +20,8 @@ import { deleteKey, toTimerTopic } from '../timer/timer-put.ts';
 import { isWriteable } from '../topic/topic-config.ts';
 import { TIMER_TOPIC } from '../topic/topic-names.ts';
 
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer' | 'topics'>;
+
 const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
 /** Records of one key that are looked at: the message, its rounds, orders to delete it. */
@@ -28,7 +30,7 @@ const MOST_RECORDS = 32;
 const INDEX_WAIT_MS = 10;
 const INDEX_TRIES = 100;
 
-export function registerRecallMessage(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerRecallMessage(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.RECALL_MESSAGE, (request) => recall(context, request));
 }
 
@@ -38,7 +40,7 @@ interface Refusal {
   readonly remark: string;
 }
 
-function recall(context: BrokerContext, request: Request): void {
+function recall(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
   const producerGroup = request.header.get('producerGroup') ?? '';
   const common = { MSG_REGION: context.config.regionId };
@@ -84,7 +86,7 @@ function done(responder: Responder, handle: RecallHandle, common: Record<string,
 }
 
 /** RocketMQ's checks, in its order. */
-function refusalOf({ config, topics, clock, timer }: BrokerContext, topic: string): Refusal | undefined {
+function refusalOf({ config, topics, clock, timer }: Context, topic: string): Refusal | undefined {
   if (!config.recallMessageEnable) {
     return { code: ResponseCode.NO_PERMISSION, remark: 'recall failed, operation is forbidden' };
   }
@@ -99,7 +101,7 @@ function refusalOf({ config, topics, clock, timer }: BrokerContext, topic: strin
 }
 
 function wrongHandle(
-  { config, clock, timer }: BrokerContext,
+  { config, clock, timer }: Context,
   topic: string,
   handle: RecallHandle | undefined,
   slotMs: number,
@@ -114,7 +116,7 @@ function wrongHandle(
 
 /** What the index knows of the message. Without an index every handle is believed, as RocketMQ does. */
 async function fateOf(
-  context: BrokerContext,
+  context: Context,
   handle: RecallHandle,
   slotMs: number,
 ): Promise<'there' | 'cancelled' | 'unknown'> {
@@ -148,7 +150,7 @@ function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: numbe
 
 /** The order to delete, as RocketMQ stores it. */
 function orderOf(
-  { clock }: BrokerContext,
+  { clock }: Context,
   handle: RecallHandle,
   key: string,
   slotMs: number,

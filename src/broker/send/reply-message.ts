@@ -19,17 +19,22 @@ import { answerLater, type HandlerRegistry } from '../requests/handler-registry.
 import { SendHeader } from './send-header.ts';
 import type { SendMessageProcessor } from './send-message.ts';
 
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'logger' | 'producers' | 'random' | 'schedule' | 'stats' | 'store' | 'storeHost' | 'traffic'
+>;
+
 /** Ms that a client has to take its reply. */
 const CLIENT_ANSWER_MS = 10_000;
 /** A client that leaves more than this unread gets no replies: they would fill the memory. */
 const MOST_UNSENT_BYTES = 8 * 1024 * 1024;
 
 export class ReplyMessageProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #send: SendMessageProcessor;
   readonly #header = new SendHeader();
 
-  constructor(context: BrokerContext, send: SendMessageProcessor) {
+  constructor(context: Context, send: SendMessageProcessor) {
     this.#context = context;
     this.#send = send;
   }

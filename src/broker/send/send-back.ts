@@ -11,10 +11,15 @@ import { messageAt } from '../store-reads.ts';
 import { buildTopicSysFlag, isWriteable, Perm } from '../topic/topic-config.ts';
 import { dlqTopic, retryTopic, SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 
+type Context = Pick<
+  BrokerContext,
+  'config' | 'groups' | 'logger' | 'random' | 'schedule' | 'stats' | 'store' | 'storeHost' | 'topics' | 'traffic'
+>;
+
 /** Queues of a dead-letter topic. */
 const DLQ_QUEUES = 1;
 
-export function registerSendBack(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerSendBack(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => sendBack(context, request));
 }
 
@@ -29,7 +34,7 @@ interface Wish {
   readonly originTopic: string | null;
 }
 
-function sendBack(context: BrokerContext, request: Request): void {
+function sendBack(context: Context, request: Request): void {
   const { header } = request;
   const name = header.required('group');
   const offset = header.long('offset');
@@ -87,7 +92,7 @@ function sendBack(context: BrokerContext, request: Request): void {
 
 /** RocketMQ: counts a copy in its topic only while it is delayed. */
 function count(
-  { stats, traffic }: BrokerContext,
+  { stats, traffic }: Context,
   { group, owner, originTopic }: Wish,
   message: StoredMessage,
   copy: InternalMessage,
@@ -108,7 +113,7 @@ function count(
 }
 
 /** The copy to store: in the dead-letter topic at once, or in the schedule topic on its way to the retry topic. */
-function makeCopy(context: BrokerContext, message: StoredMessage, wish: Wish, queueId: number): InternalMessage {
+function makeCopy(context: Context, message: StoredMessage, wish: Wish, queueId: number): InternalMessage {
   const copy = copyOf(message);
   const { properties } = copy;
   if (!properties.has(PropertyName.RETRY_TOPIC)) properties.set(PropertyName.RETRY_TOPIC, message.topic);

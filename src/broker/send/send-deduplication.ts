@@ -30,6 +30,8 @@ import { answerPut, refuseStatus } from './send-outcome.ts';
 import type { SendTopic } from './send-topics.ts';
 import { type FirstSend, SendWindow } from './send-window.ts';
 
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'random' | 'role' | 'stats' | 'store' | 'storeHost'>;
+
 /** System topics whose messages wait to be stored in another topic. */
 const WAITING_TOPICS: readonly string[] = [names.SCHEDULE_TOPIC, names.TIMER_TOPIC, names.TRANS_HALF_TOPIC];
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS];
@@ -48,7 +50,7 @@ interface Members extends BatchKeys {
 }
 
 export class SendDeduplication {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #clock: Clock;
   readonly #window: SendWindow;
   readonly #key: NameBytes;
@@ -63,7 +65,7 @@ export class SendDeduplication {
   #isPending = false;
   #batch: BatchKeys | undefined;
 
-  private constructor(context: BrokerContext) {
+  private constructor(context: Context) {
     const { config, clock, random } = context;
     this.#context = context;
     this.#clock = clock;
@@ -79,7 +81,7 @@ export class SendDeduplication {
    * Reads recent messages from the end of the log. Returns undefined if the feature is off. Must run before the first put.
    * @throws GantryError IO.
    */
-  static async open(context: BrokerContext): Promise<SendDeduplication | undefined> {
+  static async open(context: Context): Promise<SendDeduplication | undefined> {
     const { config, role, store } = context;
     if (!config.gantrySendDeduplicationEnable) return undefined;
     const own = new SendDeduplication(context);

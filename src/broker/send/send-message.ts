@@ -55,6 +55,25 @@ import { SendPattern, SHARDING_KEY } from './send-pattern.ts';
 import { badDelayLevel, SendRules } from './send-rules.ts';
 import { type SendTopic, SendTopics } from './send-topics.ts';
 
+type Context = Pick<
+  BrokerContext,
+  | 'clock'
+  | 'config'
+  | 'groups'
+  | 'locks'
+  | 'logger'
+  | 'mappings'
+  | 'random'
+  | 'schedule'
+  | 'stats'
+  | 'store'
+  | 'storeHost'
+  | 'timer'
+  | 'topics'
+  | 'traffic'
+  | 'transactions'
+>;
+
 const KEYS = nameBytes(PropertyName.KEYS);
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const WAIT = nameBytes(PropertyName.WAIT);
@@ -64,7 +83,7 @@ const DELAY = nameBytes(PropertyName.DELAY);
 const LONG_BODY_BYTES = 64 * 1024;
 
 export class SendMessageProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #header = new SendHeader();
   readonly #table = new PropertyTable();
   readonly #put = new PutRequest();
@@ -91,7 +110,7 @@ export class SendMessageProcessor {
 
   /** `held` tells how long requests waited for the store. `once` recognises repeated sends. */
   constructor(
-    context: BrokerContext,
+    context: Context,
     uniqueIds: UniqueIds,
     held: HeldInput = { heldMs: 0, heldConnections: 0 },
     once?: SendDeduplication,

@@ -6,6 +6,8 @@ import type { BrokerContext } from '../broker-context.ts';
 import { ackCode } from '../requests/connection-answers.ts';
 import { timerRemark } from '../timer/timer-put.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'stats' | 'store'>;
+
 const NOT_STORED_REMARK =
   "service not available now. It may be caused by one of the following reasons: the broker's disk is full, messages are put to the slave, message store has been shut down, etc.";
 
@@ -17,7 +19,7 @@ export interface Refusal {
 
 /** Answers a send whose put has come to its end: with `place`, if it is stored. */
 export function answerPut(
-  context: BrokerContext,
+  context: Context,
   responder: Responder,
   status: PutMessageStatus,
   reason: string,
@@ -28,12 +30,12 @@ export function answerPut(
   else refuse(context, responder, code, remarkOf(context, status, reason));
 }
 
-export function refuse(context: BrokerContext, responder: Responder, code: number, remark: string): void {
+export function refuse(context: Context, responder: Responder, code: number, remark: string): void {
   responder.respond(code, remark, common(context));
 }
 
 /** What every answer to a send names. */
-function common({ config }: BrokerContext): ExtFields {
+function common({ config }: Context): ExtFields {
   return { MSG_REGION: config.regionId, TRACE_ON: config.traceOn };
 }
 
@@ -41,7 +43,7 @@ function common({ config }: BrokerContext): ExtFields {
  * Refuses a send that has waited too long, if the store is still behind. Returns true if it did. RocketMQ:
  * BrokerFastFailure refuses it even if the store has caught up.
  */
-export function isTooLate(context: BrokerContext, request: Request, held: HeldInput): boolean {
+export function isTooLate(context: Context, request: Request, held: HeldInput): boolean {
   const { config, store, stats } = context;
   const { waitTimeMillsInSendQueue: limit } = config;
   if (!config.brokerFastFailureEnable || held.heldMs < limit || !store.pressed) return false;
@@ -55,7 +57,7 @@ export function isTooLate(context: BrokerContext, request: Request, held: HeldIn
 }
 
 /** Refuses a send with what the store said of its put. */
-export function refuseStatus(context: BrokerContext, request: Request, status: PutMessageStatus, reason: string): void {
+export function refuseStatus(context: Context, request: Request, status: PutMessageStatus, reason: string): void {
   context.stats.putFailed++;
   // RocketMQ: rejectRequest, asked before a send is decoded.
   if (context.store.remainTransientStoreBufferNumbs === 0) {
@@ -66,7 +68,7 @@ export function refuseStatus(context: BrokerContext, request: Request, status: P
 }
 
 /** Java's remark, and behind it what was measured. */
-function remarkOf(context: BrokerContext, status: PutMessageStatus, reason: string): string {
+function remarkOf(context: Context, status: PutMessageStatus, reason: string): string {
   switch (status) {
     case PutMessageStatus.MESSAGE_ILLEGAL:
     case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:

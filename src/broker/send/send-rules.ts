@@ -38,6 +38,11 @@ import type { SendHeader } from './send-header.ts';
 import { type Refusal, refuse, refuseStatus } from './send-outcome.ts';
 import type { SendTopic } from './send-topics.ts';
 
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'groups' | 'locks' | 'random' | 'schedule' | 'stats' | 'store' | 'timer' | 'topics'
+>;
+
 const DELAY = nameBytes(PropertyName.DELAY);
 const RETRY_TOPIC = nameBytes(PropertyName.RETRY_TOPIC);
 const TIMER_WISHES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS].map(
@@ -81,7 +86,7 @@ export class SendRules {
   topic = '';
   /** What its answer says beside its place. */
   more: Record<string, string> | undefined = undefined;
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #uniqueIds: UniqueIds;
   readonly #unsaved: HeldSends;
   readonly #halves: HalfSends;
@@ -93,7 +98,7 @@ export class SendRules {
   /** 1 where a hash's low byte belongs to a special name: one look per property rules out nearly all. */
   readonly #specialBytes = new Uint8Array(256);
 
-  constructor(context: BrokerContext, uniqueIds: UniqueIds, unsaved: HeldSends) {
+  constructor(context: Context, uniqueIds: UniqueIds, unsaved: HeldSends) {
     const { config } = context;
     this.#context = context;
     this.#uniqueIds = uniqueIds;

@@ -13,6 +13,8 @@ import * as names from '../topic/topic-names.ts';
 import { TrafficCount } from '../traffic-stats.ts';
 import type { SendHeader } from './send-header.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'mappings' | 'store' | 'topics' | 'traffic'>;
+
 /** A topic as sends need it, found by its bytes. */
 export interface SendTopic {
   /** Its config, and what most sends need of it, as of this version of the table; another version has it looked up again. */
@@ -40,12 +42,12 @@ export interface SendTopic {
 }
 
 export class SendTopics {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #topics = new ByteTable<SendTopic>();
   /** By length: where the name of the topic that is being put to lies. */
   readonly #names: Uint8Array[] = [];
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

@@ -7,6 +7,8 @@ import { answerLater } from '../requests/handler-registry.ts';
 import { unexpected } from './broker-peers.ts';
 import type { MappedPull } from './mapped-pull.ts';
 
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'peers'>;
+
 /** RocketMQ: PullSysFlag. */
 const COMMIT_OFFSET = 1;
 const SUSPEND = 2;
@@ -17,7 +19,7 @@ const ANSWERS: readonly number[] = [
   ResponseCode.PULL_OFFSET_MOVED,
 ];
 
-export function forwardPull(context: BrokerContext, request: Request, mapped: MappedPull): void {
+export function forwardPull(context: Context, request: Request, mapped: MappedPull): void {
   const { header } = request;
   const { item } = mapped;
   const fields = {
@@ -47,6 +49,6 @@ export function forwardPull(context: BrokerContext, request: Request, mapped: Ma
   });
 }
 
-function pause({ clock, config }: BrokerContext): Promise<void> {
+function pause({ clock, config }: Context): Promise<void> {
   return new Promise((resolve) => clock.after(config.shortPollingTimeMills, resolve));
 }

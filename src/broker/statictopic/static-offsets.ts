@@ -23,6 +23,8 @@ import {
   queueOffsetOf,
 } from './topic-queue-mapping.ts';
 
+type Context = Pick<BrokerContext, 'config' | 'mappings' | 'offsets' | 'peers' | 'store'>;
+
 const CODES: readonly number[] = [
   RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
   RequestCode.GET_MAX_OFFSET,
@@ -33,7 +35,7 @@ const CODES: readonly number[] = [
 ];
 
 /** Returns a registry that translates such requests, so that the registered handlers see only physical queues. */
-export function withStaticOffsets(registry: HandlerRegistry, context: BrokerContext): HandlerRegistry {
+export function withStaticOffsets(registry: HandlerRegistry, context: Context): HandlerRegistry {
   const offsets = new StaticOffsets(context);
   return {
     register(code, handler) {
@@ -43,9 +45,9 @@ export function withStaticOffsets(registry: HandlerRegistry, context: BrokerCont
 }
 
 class StaticOffsets {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

@@ -28,6 +28,21 @@ import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { refusalOf } from './end-outcome.ts';
 import { type End, SlowEnds } from './slow-ends.ts';
 
+type Context = Pick<
+  BrokerContext,
+  | 'clock'
+  | 'config'
+  | 'logger'
+  | 'mappings'
+  | 'schedule'
+  | 'stats'
+  | 'store'
+  | 'storeHost'
+  | 'topics'
+  | 'traffic'
+  | 'transactions'
+>;
+
 /** Half messages with one of these properties take the slow way. */
 const SLOW = [
   PropertyName.CHECK_IMMUNITY_TIME,
@@ -45,7 +60,7 @@ const ZERO = 0x30;
 const MOST_DIGITS = 9;
 
 export class EndTransactionProcessor {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #slow: SlowEnds;
   readonly #record = new RecordView();
   readonly #table = new PropertyTable();
@@ -61,7 +76,7 @@ export class EndTransactionProcessor {
 
   readonly #acks: TurnAnswers;
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
     this.#slow = new SlowEnds(context);
     this.#topics = new SendTopics(context);

@@ -8,14 +8,16 @@ import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
 
+type Context = Pick<BrokerContext, 'store' | 'transactions'>;
+
 const RESUME_FAILED = 'Put message back to RMQ_SYS_TRANS_HALF_TOPIC failed.';
 const RESUME_THROWN = 'Exception was thrown when putting message back to RMQ_SYS_TRANS_HALF_TOPIC.';
 
-export function registerResumeCheck(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerResumeCheck(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.RESUME_CHECK_HALF_MESSAGE, (request) => resumeCheck(context, request));
 }
 
-function resumeCheck(context: BrokerContext, request: Request): void {
+function resumeCheck(context: Context, request: Request): void {
   const id = request.header.required('msgId');
   let offset: number;
   try {

@@ -12,6 +12,11 @@ import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { refusalOf } from './end-outcome.ts';
 import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';
 
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'logger' | 'schedule' | 'stats' | 'store' | 'storeHost' | 'traffic' | 'transactions'
+>;
+
 /** Most commits remembered in `#known`. */
 const MOST_KNOWN = 20_000;
 /** Most records compared when looking for a message that may already be stored. */
@@ -28,11 +33,11 @@ export interface End {
 }
 
 export class SlowEnds {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   /** Commits that the index may not contain yet, by `identityOf`. */
   readonly #known = new Set<string>();
 
-  constructor(context: BrokerContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 
