@@ -51,8 +51,8 @@ export function compareLogs(store: StoreDirectory, copy: StoreDirectory, progres
 function* recordsOf({ log, marks }: StoreDirectory, progress: Progress | undefined): Generator<LogCursor, undefined> {
   const cursor = new LogCursor(log);
   cursor.onDamage = (damage) => refuseDamage(log, damage);
-  cursor.onRead = (position) => progress?.(position - log.start, log.limit - log.start);
-  while (cursor.next()) {
+  for (let count = 0; cursor.next(); count++) {
+    if (count % 1024 === 0) progress?.(cursor.position - log.start, log.limit - log.start);
     if (marks.deleted.isEmpty || cursor.record.physicalOffset >= marks.deleted.endOf(cursor.topic)) yield cursor;
   }
 }

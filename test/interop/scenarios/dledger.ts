@@ -148,7 +148,7 @@ export const dledger: Suite = {
 
 export const dledgerLong: Suite = {
   ...dledger,
-  name: 'dledger, more groups',
+  name: 'dledger-long',
   long: true,
   scenarios: [
     leadersKilled('one Gantry and two Java: leaders are killed in turn', ['gantry', 'java', 'java'], false),

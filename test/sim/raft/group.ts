@@ -147,7 +147,12 @@ export class Group {
     if (this.cutOff.has(from) !== this.cutOff.has(to)) return;
     if (message.type === 'snapshot') this.counts.snapshots++;
     this.onDelivery?.(envelope);
-    this.member(to).do((node) => node.receive(from, message));
+    const member = this.member(to);
+    const isStale =
+      (message.type === 'accepted' || message.type === 'rejected') && message.term < member.node.election.term;
+    const before = this.network.length;
+    member.do((node) => node.receive(from, message));
+    assert.ok(!isStale || this.network.length === before, `${to} acts on a reply of an earlier term`);
   }
 
   /** Completes all writes, then delivers what is on the network; false if that was nothing. */

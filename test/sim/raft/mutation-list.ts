@@ -8,15 +8,15 @@ const LOG = 'raft/raft-log.js';
 const NODE = 'raft/raft-node.js';
 const FILE = 'controller/raft-file.js';
 
-const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string]> = [
+const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string, from?: number]> = [
   ['a member votes twice in a term', ELECTION, '&& isFree', ''],
   ['a shorter log gets the vote', ELECTION, '&& lastIndex >= own.index', ''],
   ['a longer log of an older term gets the vote', ELECTION, 'lastTerm === own.term &&', ''],
   ['half of the votes elect', ELECTION, '.length > voters.length', '.length >= voters.length'],
-  ['votes of an earlier term count', ELECTION, 'term !== (pre ? this.term + 1 : this.term)', 'false'],
+  ['votes of an earlier term count', ELECTION, 'term !== (pre ? this.term + 1 : this.term)', 'false', 500],
   ['an old leader is followed', ELECTION, 'term < this.term', 'false'],
   ['half of the copies commit', ELECTION, 'values.length >> 1', '(values.length - 1) >> 1'],
-  ['copies commit an entry of an earlier term', LEADER, '&& log.termAt(index) === this.#options.term', ''],
+  ['copies commit an entry of an earlier term', LEADER, '&& log.termAt(index) === this.#options.term', '', 300],
   ['the leader counts its unsynced entries', LEADER, 'log.durable', 'log.last.index'],
   ['a read needs no majority', LEADER, "this.#majority('read', this.#read)", 'this.#read'],
   ['a new leader answers reads at once', LEADER, 'this.isEstablished ?', 'true ?'],
@@ -34,8 +34,9 @@ const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, 
   ['the name of a new log is not synced', FILE, 'this.#fs.syncDirectory(this.#folder);', ''],
 ];
 
-export const RAFT_MUTATIONS: readonly Mutation[] = BROKEN.map(([name, file, find, replace]) => ({
+export const RAFT_MUTATIONS: readonly Mutation[] = BROKEN.map(([name, file, find, replace, from = 0]) => ({
   name: `Raft: ${name}`,
   changes: [{ file, find, replace }],
   histories: '--raft',
+  from,
 }));
