@@ -5,6 +5,7 @@ import { silentLogger, systemClock } from '../common/index.ts';
 import { RemotingServer, ResponseCode } from '../remoting/index.ts';
 import type { Broker } from './broker.ts';
 import { Group, HOUR_MS, stored } from './role/group.test.support.ts';
+import { replicationState } from './snapshot/replication.ts';
 
 test('the next leader has the topic, and delivers the delayed and timed messages of the last', async (t) => {
   const group = new Group(t);
@@ -34,6 +35,12 @@ test('the next leader has the topic, and delivers the delayed and timed messages
   const before = stored(master());
   group.aheadMs = HOUR_MS + 60_000;
   await group.until(() => brokers.every((broker) => stored(broker) >= before + 2));
+  await group.until(
+    () =>
+      replicationState(master().context)
+        .replicas.map((one) => one.behindBytes)
+        .join() === '0',
+  );
 });
 
 test('settings of a DLedger group that cannot work refuse the start', () => {

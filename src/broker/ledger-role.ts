@@ -7,7 +7,10 @@ import type { NameServerRegistration } from './register/name-server-registration
 import { MASTER_ID } from './role/role.ts';
 import { pause, Rounds } from './role/rounds.ts';
 
-type Parts = Pick<BrokerContext, 'fs' | 'peerClock' | 'logger' | 'random' | 'store' | 'role' | 'brokerAddress'>;
+type Parts = Pick<
+  BrokerContext,
+  'fs' | 'peerClock' | 'logger' | 'random' | 'store' | 'role' | 'brokerAddress' | 'watch'
+>;
 
 const FIND_MASTER_MS = 1000;
 /** How long a stopping leader waits for its last entries to be committed, and how often it looks. */
@@ -31,6 +34,7 @@ export class LedgerRole {
     role.isolate();
     const { member } = this.#server;
     role.isFollowing = () => member.isFollowing;
+    parts.watch.ledgerInfo = () => member.replication;
     registration.onMaster = (address) => {
       if (member.isFollowing && address !== parts.brokerAddress) role.follow(address);
     };

@@ -58,6 +58,12 @@ export class Leader {
     return this.#ledger.committedIndex >= this.#firstIndex;
   }
 
+  /** The members that follow now, each with the bytes that it lacks. */
+  get followers(): Array<{ id: string; behindBytes: number }> {
+    const steady = [...this.#pushers].filter(([, pusher]) => pusher.steadyTicks > 0);
+    return steady.map(([id, { matched }]) => ({ id, behindBytes: this.#ledger.bytesAfter(matched) }));
+  }
+
   /** More of the log is written or synced. */
   written(): void {
     for (const pusher of this.#pushers.values()) pusher.pump();

@@ -95,6 +95,17 @@ export class LedgerMember {
     return this.#election.term;
   }
 
+  /** For monitors: who follows this leader, and how many must for a majority. */
+  get replication(): { replicas: Array<{ address: string; behindBytes: number; inSync: boolean }>; needed: number } {
+    const { haMaxGapNotInSync } = this.#options.store.config;
+    const replicas = (this.#leader?.followers ?? []).map(({ id, behindBytes }) => ({
+      address: this.#peers[id]!,
+      behindBytes,
+      inSync: behindBytes < haMaxGapNotInSync,
+    }));
+    return { replicas, needed: Object.keys(this.#peers).length >> 1 };
+  }
+
   start(): void {
     const { store, clock } = this.#options;
     const written = () => (this.#leader ?? this.#follower).written();

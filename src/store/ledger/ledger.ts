@@ -147,6 +147,11 @@ export class Ledger {
     this.#writer.refusal = reason;
   }
 
+  /** The length of the log after an entry. */
+  bytesAfter(index: number): number {
+    return this.#log.wrote - (index < Math.max(0, this.beginIndex) ? this.#firstOffset : this.#index.endOf(index));
+  }
+
   /** Appends a new leader's first entry. Puts belong to this term from now on. */
   beginTerm(term: number): void {
     const { appender, turns } = this.#engine;
