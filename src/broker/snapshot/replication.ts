@@ -11,6 +11,7 @@ export function replicationState({ config, role, store, watch }: ReplicationSour
     const master = { address, connected: address !== undefined && role.isFollowing(), error: info?.gantryProblem };
     return { ...state, replicas: [], needed: 0, master };
   }
+  if (watch.ledgerInfo !== undefined) return { ...state, ...watch.ledgerInfo(), master: undefined };
   const replicas = (info?.haConnectionInfo ?? []).map(({ addr, diff, inSync }) => ({
     address: addr,
     behindBytes: Math.max(0, diff),

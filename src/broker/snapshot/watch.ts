@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../common/index.ts';
 import type { HARuntimeInfo } from '../../ha/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerStats } from '../broker-stats.ts';
-import type { Follower, NetworkState, Totals } from './types.ts';
+import type { Follower, NetworkState, ReplicationState, Totals } from './types.ts';
 
 const SAMPLE_MS = 1000;
 const MINUTE_SAMPLES = 60;
@@ -30,6 +30,8 @@ export class Watch {
   /** These two are set by the broker, which owns server, registration and replication. */
   network: () => NetworkState = () => ({ listenHost: undefined, connections: 0, nameServers: [], exposure: undefined });
   haInfo: () => HARuntimeInfo | undefined = () => undefined;
+  /** Set by a member of a DLedger group. */
+  ledgerInfo: (() => Pick<ReplicationState, 'replicas' | 'needed'>) | undefined;
   readonly #clock: Clock;
   readonly #store: MessageStore;
   readonly #stats: BrokerStats;
