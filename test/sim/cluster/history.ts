@@ -171,11 +171,15 @@ class History {
   }
 
   #watchVisible(machine: Machine, { store, clock }: Running): void {
+    const visible = (): number => store.maxOffsetInQueue('T', 0) + store.maxOffsetInQueue('T', 1);
+    let seen = visible();
+    store.onProgress(() => {
+      seen = Math.max(seen, visible());
+    });
     store.watchLog({
       cut: (offset) => {
-        const { dispatched } = store.watermarks;
-        if (offset >= dispatched || !clock.isAlive) return;
-        this.#time.fail(new Error(`${machine.name} is cut at ${offset}, and consumers could read up to ${dispatched}`));
+        if (visible() >= seen || !clock.isAlive) return;
+        this.#time.fail(new Error(`${machine.name} is cut at ${offset}, and loses messages that consumers could read`));
       },
     });
   }
