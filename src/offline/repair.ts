@@ -86,7 +86,9 @@ function partsToBuild(store: StoreDirectory, report: StoreReport, hasLoss: boole
   const has = (part: Fault['of']): boolean => report.faults.some(({ of }) => of === part);
   const { messageIndexEnable = report.indexFiles > 0 || report.indexLag > 0 } = store.given;
   const parts: Part[] = [];
-  if (hasLoss || has('queue') || report.lag > 0) parts.push('queues');
+  // If a queue's whole first file is older than the log, a Java broker offers messages that are gone.
+  const hasExpiredFile = store.queues.some((queue) => queue.hasFileBelow(report.start));
+  if (hasLoss || hasExpiredFile || has('queue') || report.lag > 0) parts.push('queues');
   if (has('index') || (messageIndexEnable && (hasLoss || report.indexLag > 0))) parts.push('index');
   if (has('timer') || (hasLoss && report.timerUnits > 0)) parts.push('timer');
   return parts;

@@ -68,6 +68,12 @@ export class QueueFiles {
     return this.unit(this.firstFrom(logStart))?.queueOffset ?? this.maxOffset;
   }
 
+  /** Whether all records of a file other than the newest lie below a physical offset. */
+  hasFileBelow(offset: number): boolean {
+    const second = this.bytes.files[1];
+    return second !== undefined && this.firstFrom(offset) * this.#unitBytes >= second.base;
+  }
+
   unit(n: number): QueueUnit | undefined {
     const at = n < 0 ? -1 : this.bytes.at(n * this.#unitBytes, this.#unitBytes);
     const { view } = this.bytes;

@@ -67,7 +67,12 @@ async function drainWithJava(env: Env, stores: readonly StoreDirectory[]): Promi
       [row['physicalOffset'], row['topic'], row['queueOffset'], row['bodyCRC']].join(),
     );
     const wanted = expected.map((one) => [one.physicalOffset, one.topic, one.queueOffset, one.bodyCrc].join());
-    assert.deepEqual([...new Set(found)].sort(), wanted.sort(), root);
+    const lacking = (a: string[], b: string[]): string[] => a.filter((one) => !b.includes(one)).slice(0, 3);
+    assert.deepEqual(
+      { missing: lacking(wanted, found), extra: lacking(found, wanted) },
+      { missing: [], extra: [] },
+      root,
+    );
   }
   await session.kill();
   for (const { root } of stores) rmSync(root, { recursive: true });
