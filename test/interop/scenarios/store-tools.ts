@@ -18,6 +18,7 @@ import {
   repair,
   WAYS,
 } from '../../offline/stores.ts';
+import type { Child } from '../child.ts';
 import { drain } from '../drained.ts';
 import { received } from '../rows.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
@@ -46,36 +47,41 @@ const confOf = (store: StoreDirectory) => store.given as Record<string, number |
 /** Through its queues, Java's store must reach every record of the log, and nothing else. One JVM opens them all. */
 async function drainWithJava(env: Env, stores: readonly StoreDirectory[]): Promise<void> {
   const session = env.java.start('session', {});
-  for (const store of stores) {
-    const { root } = store;
-    await assertSound(store);
-    const expected = messagesOf(store).filter(({ topic }) => topic !== 'gantry-lost');
-    writeBrokerConf(`${root}.conf`, {
-      storeDir: root,
-      brokerName: 'offline',
-      port: 0,
-      namesrvAddr: '',
-      plain: true,
-      conf: { ...confOf(store), haListenPort: 0 },
-    });
-    const from = session.rows.length;
-    session.write(['store', '--conf', `${root}.conf`].join('\t'));
-    await session.until(`${root} is drained`, (rows) => rows.length > from && rows.at(-1)!['ended'] !== undefined);
-    const rows = session.rows.slice(from);
-    assert.equal(rows.at(-1)!['failed'], undefined, root);
-    const found = received(rows).map((row) =>
-      [row['physicalOffset'], row['topic'], row['queueOffset'], row['bodyCRC']].join(),
-    );
-    const wanted = expected.map((one) => [one.physicalOffset, one.topic, one.queueOffset, one.bodyCrc].join());
-    const lacking = (a: string[], b: string[]): string[] => a.filter((one) => !b.includes(one)).slice(0, 3);
-    assert.deepEqual(
-      { missing: lacking(wanted, found), extra: lacking(found, wanted) },
-      { missing: [], extra: [] },
-      root,
-    );
+  try {
+    for (const store of stores) await drainOne(session, store);
+  } finally {
+    await session.kill();
   }
-  await session.kill();
   for (const { root } of stores) rmSync(root, { recursive: true });
+}
+
+async function drainOne(session: Child, store: StoreDirectory): Promise<void> {
+  const { root } = store;
+  await assertSound(store);
+  const expected = messagesOf(store).filter(({ topic }) => topic !== 'gantry-lost');
+  writeBrokerConf(`${root}.conf`, {
+    storeDir: root,
+    brokerName: 'offline',
+    port: 0,
+    namesrvAddr: '',
+    plain: true,
+    conf: { ...confOf(store), haListenPort: 0 },
+  });
+  const from = session.rows.length;
+  session.write(['store', '--conf', `${root}.conf`].join('\t'));
+  await session.until(`${root} is drained`, (rows) => rows.length > from && rows.at(-1)!['ended'] !== undefined);
+  const rows = session.rows.slice(from);
+  assert.equal(rows.at(-1)!['failed'], undefined, root);
+  const found = received(rows).map((row) =>
+    [row['physicalOffset'], row['topic'], row['queueOffset'], row['bodyCRC']].join(),
+  );
+  const wanted = expected.map((one) => [one.physicalOffset, one.topic, one.queueOffset, one.bodyCrc].join());
+  const lacking = (a: string[], b: string[]): string[] => a.filter((one) => !b.includes(one)).slice(0, 3);
+  assert.deepEqual(
+    { missing: lacking(wanted, found), extra: lacking(found, wanted) },
+    { missing: [], extra: [] },
+    root,
+  );
 }
 
 function damagedInEachWay(name: string): Scenario {

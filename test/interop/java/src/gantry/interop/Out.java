@@ -50,7 +50,7 @@ final class Out {
 
     /** Everything of a message that a store keeps; what the client adds on receipt is left out of the properties. */
     static Map<String, Object> message(MessageExt m) {
-        Map<String, String> properties = new TreeMap<>(m.getProperties());
+        Map<String, String> properties = m.getProperties() == null ? new TreeMap<>() : new TreeMap<>(m.getProperties());
         properties.remove(MessageConst.PROPERTY_MIN_OFFSET);
         properties.remove(MessageConst.PROPERTY_MAX_OFFSET);
         properties.remove(MessageConst.PROPERTY_CONSUME_START_TIMESTAMP);
