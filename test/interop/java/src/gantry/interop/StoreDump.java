@@ -10,6 +10,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 import org.apache.rocketmq.common.BrokerConfig;
 import org.apache.rocketmq.common.MixAll;
+import org.apache.rocketmq.common.TopicConfig;
 import org.apache.rocketmq.common.message.MessageDecoder;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.store.DefaultMessageStore;
@@ -39,7 +40,7 @@ final class StoreDump {
         MixAll.properties2Object(properties, brokerConfig);
         MixAll.properties2Object(properties, storeConfig);
         DefaultMessageStore store = new DefaultMessageStore(storeConfig, new BrokerStatsManager(brokerConfig),
-            (topic, queueId, logicOffset, tagsCode, time, bitMap, props) -> { }, brokerConfig, new ConcurrentHashMap<>());
+            (topic, queueId, logicOffset, tagsCode, time, bitMap, props) -> { }, brokerConfig, batchTopics(storeConfig));
         boolean loaded = store.load();
         Out.line(Out.row("loaded", loaded, "min", store.getMinPhyOffset(), "max", store.getMaxPhyOffset()));
         if (!loaded) {
@@ -56,6 +57,16 @@ final class StoreDump {
             }
         }
         Out.line(Out.row("done", true));
+    }
+
+    /** The store loads batch queues only for topics that are set to have them. */
+    private static ConcurrentMap<String, TopicConfig> batchTopics(MessageStoreConfig config) {
+        ConcurrentMap<String, TopicConfig> topics = new ConcurrentHashMap<>();
+        String[] names = Paths.get(config.getStorePathRootDir(), "batchconsumequeue").toFile().list();
+        for (String name : names == null ? new String[0] : names) {
+            topics.computeIfAbsent(name, TopicConfig::new).getAttributes().put("queue.type", "BatchCQ");
+        }
+        return topics;
     }
 
     /** The record of a unit, its body decompressed as a client would, or null. */
@@ -95,7 +106,7 @@ final class StoreDump {
             row.put("received", true);
             row.put("unit", unit.getQueueOffset() + " " + unit.getPos() + " " + unit.getSize() + " " + unit.getTagsCode());
             Out.line(row);
-            expected = unit.getQueueOffset() + 1;
+            expected = unit.getQueueOffset() + unit.getBatchNum();
         }
         if (units != null) {
             units.release();
