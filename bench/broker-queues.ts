@@ -1,5 +1,5 @@
-// A broker with very many queues: its starts after a stop and after a kill, and what sends over all of them cost by what they cost
-// over eight. The store alone, without a broker in front, is measured by restart.ts.
+// Measures a broker with very many queues: startup after a stop and after a kill, and the cost of sending to all queues
+// relative to eight. restart.ts measures the store alone.
 
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

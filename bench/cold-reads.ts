@@ -1,5 +1,5 @@
-// Producers beside a consumer that drains old messages from the disk: p99 of 5,000 sends a second of 1 KiB, alone and beside it. Before each pass
-// the system's caches are dropped, which takes root; without it what is drained may be in memory, and the table says so.
+// Measures the p99 of 5,000 sends a second (1 KiB each), with and without a consumer that reads old messages from disk.
+// Caches are dropped before each pass, which needs root. Otherwise reads may come from memory, and the table says so.
 
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';

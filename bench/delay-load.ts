@@ -1,5 +1,5 @@
-// Messages that wait for a time: sent at an even rate, each with the same property that says how long, and read when all have been
-// delivered. How late one is, is told by its own record: stored in its topic, less born, less the delay. All three are this machine's time.
+// Sends messages with equal delays at a steady rate, and reads them once all are delivered. Lateness is store time
+// minus born time minus delay, all taken from the record and by this machine's clock.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { Histogram } from '../src/common/index.ts';

@@ -1,5 +1,5 @@
-// How many messages a second one core judges by an SQL92 expression: four terms, one of them a search in a text, one over a property that is not
-// there; ten properties a message, as they lie in the log. No broker is asked.
+// Measures SQL92 evaluations per second on one core, without a broker. The expression has four terms, including a text
+// search and a missing property. Each message has ten properties in the log's format.
 
 import { Sql92Filter } from '../src/filter/index.ts';
 

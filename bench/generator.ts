@@ -1,5 +1,5 @@
-// The load generator's own process: `generator.js send|pull|pop|transactions|delays {options as JSON}`. It prints the figures as JSON. A process of its
-// own, so that what it costs neither slows the broker nor is counted with it.
+// The load generator: `generator.js send|pull|pop|transactions|delays {options as JSON}`. It prints its figures as
+// JSON. It is a separate process, so its work neither slows the broker nor counts as the broker's.
 
 import { type DelayOptions, delayLoad } from './delay-load.ts';
 import { type PopOptions, popLoad } from './pop-load.ts';

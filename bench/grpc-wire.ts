@@ -1,4 +1,4 @@
-// A gRPC client that costs next to nothing: requests are written as bytes that were made once, answers are cut into messages and no more.
+// A minimal gRPC client: requests are encoded once, and responses are only split into messages.
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';

@@ -1,5 +1,5 @@
-// Look-ups by key through a broker (users' ask 29): many keyed messages, some of whose keys collide in the index, a kill in between; how
-// many are found, whether anybody else's message is, and how long a look-up takes.
+// Measures key look-ups through a broker, with many keyed messages, some hash collisions, and a kill in between.
+// Reports how many are found, whether a wrong message is returned, and the look-up time.
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';

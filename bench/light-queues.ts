@@ -1,5 +1,5 @@
-// What light queues cost: a send that goes to one of 100,000 by one that goes to one of 8, and what very many of them take of disk, memory and
-// descriptors.
+// Measures light queues: the cost of a send with 100,000 queues relative to 8, and their disk, memory and descriptor
+// use.
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';

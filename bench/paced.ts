@@ -1,5 +1,5 @@
-// Sends at a rate that is far below what a broker takes, and how long each waited since it was due: what a producer feels of whatever else the
-// broker does.
+// Sends far below the broker's capacity, and measures each send's latency from its due time. This shows how the
+// broker's other work affects a producer.
 
 import { Histogram } from '../src/common/index.ts';
 import { Connection } from './connection.ts';

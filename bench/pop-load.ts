@@ -1,6 +1,6 @@
-// The popping half of the generator: POP_MESSAGE on any queue, one in flight for each connection, and an ACK_MESSAGE for each message by
-// itself, as a Java consumer does. When a group has popped all that there is, the next group begins at the first message, so that a run may
-// last as long as it likes.
+// The generator's pop load. Each connection has one POP_MESSAGE for any queue in flight, and acknowledges each message
+// singly, like a Java consumer. When a group has popped everything, a new one starts over, so a run can have any
+// length.
 
 import { Connection } from './connection.ts';
 import { type LoadFigures, LoadRun } from './load-run.ts';
@@ -39,7 +39,7 @@ const REVIVE_QID = Buffer.from('"reviveQid":"');
 const REST_NUM = Buffer.from('"restNum":"');
 const START_OFFSETS = Buffer.from('"startOffsetInfo":"');
 const POP_CK = Buffer.from('POP_CK\u0001');
-/** How long a pop that finds nothing may be held: long enough for another one to give a queue back, too short to matter at the end of a group. */
+/** Poll time of an empty pop: long enough for another pop to unlock a queue, and negligible at the end of a group. */
 const POLL_MS = 50;
 const QUEUE_ID_AT = 12;
 const QUEUE_OFFSET_AT = 20;
@@ -236,7 +236,7 @@ function field(bytes: Buffer, start: number, name: Buffer): number {
   return numberAt(bytes, bytes.indexOf(name, start) + name.length);
 }
 
-/** Pops and acknowledges for `warmup` and then `seconds`; the figures of the second part. With `count`: until so many are popped. */
+/** Pops and acknowledges for `warmup`, then measures for `seconds`. With `count`, it stops after that many messages. */
 export async function popLoad(options: PopOptions): Promise<PopFigures> {
   const run = new Run();
   const poppers: Popper[] = [];

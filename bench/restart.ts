@@ -1,5 +1,5 @@
-// What a restart takes: of a broker whose store has grown to 1.7 GB and was killed, and of a store with very many queues. The stores are
-// made by the store library in a process of their own (store-process.ts), so that every round begins with the same bytes.
+// Measures restarts: of a killed broker with a 1.7 GB store, and of a store with very many queues. A separate process
+// builds the stores (store-process.ts), so every round starts from the same bytes.
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, rmSync } from 'node:fs';
@@ -61,7 +61,9 @@ async function firstSend(system: System, store: string, base: string, without: r
   return firstSendMs;
 }
 
-/** A store with 8 queues a topic and 10 messages each: its disk, its starts, and what a put costs by what it costs with 8 queues. */
+/**
+ * Measures a store with 8 queues a topic and 10 messages each: disk use, startup, and put cost relative to 8 queues.
+ */
 export function measureQueues(base: string, { rounds, topics }: RestartEffort, say: Say): WorkloadResult {
   const queues = topics * 8;
   const result: WorkloadResult = {

@@ -1,8 +1,8 @@
 // What an append costs with each kind of segments, and for how long it holds the loop up while the disk is being synced. The store runs in
 // this process, on a real disk, without a network: node dist/bench/segments.js [--dir /where] [--seconds 3] [--rounds 3]
 //
-// A turn of the loop puts what is due and commits it, as a broker does with what a socket's chunk brought; the time of that part of the
-// turn is what everybody else waits for. CPU is the whole process's, so that work handed to other threads counts.
+// Each loop turn puts and commits the messages that are due, as a broker does for a socket's chunk. Other clients would
+// wait for that time. CPU is measured for the whole process, so it includes other threads.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

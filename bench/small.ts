@@ -1,5 +1,5 @@
-// The command `npm run bench:small`: what a test broker and an idle server cost, beside what they may. Each figure is taken in a process of
-// its own, and is the median of several; the machine should do nothing else meanwhile.
+// `npm run bench:small` compares the cost of a test broker and an idle server with their budgets. Each figure is the
+// median of several runs in separate processes. The machine should otherwise be idle.
 
 import { fork, spawn } from 'node:child_process';
 import { once } from 'node:events';

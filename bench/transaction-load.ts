@@ -1,5 +1,5 @@
-// Transactions over some connections: a half message, and when it is answered its commit, as a request of its own, so that what is counted
-// is over. Some are left open; the connections are live producers of the group and commit those when they are asked.
+// Transaction load over several connections. Each half message is followed by its own commit request, so only finished
+// transactions count. Some stay open; the connections are producers of the group, and commit those when checked.
 
 import { Connection } from './connection.ts';
 import { type LoadFigures, LoadRun } from './load-run.ts';

@@ -258,8 +258,8 @@ export const workloads: readonly Workload[] = [
       await createTopic(target.addr, 'BenchOne', 1);
     },
     async run(target, effort) {
-      // The other generator cannot send to many topics, so this one always does. What the machine does meanwhile, such as memory that is
-      // touched for the first time, is the same for both in this order.
+      // Always use this generator, because the other can't send to many topics. In this order, background effects such
+      // as first-touch page faults affect both measurements equally.
       const send = async (changes: Partial<SendOptions>): Promise<Figures> =>
         sendFigures(await drive('send', sendOptions(target, effort, { queues: 1, ...changes }), undefined));
       const one = { topic: 'BenchOne' };

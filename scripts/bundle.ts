@@ -1,5 +1,6 @@
-// Puts the built modules into a few files, dist/lib: what the package holds and `gantry` runs. Hundreds of small files take half a second to
-// load, these a tenth of that. All files lie in one folder, so that a thread's program is found beside whoever starts it.
+// Bundles the built modules into a few files in dist/lib, which the package ships and `gantry` runs. They load in a
+// tenth of the half second that hundreds of files take. All are in one folder, so a thread's script lies beside its
+// caller.
 //
 // `common.cjs` has client and test broker once more as CommonJS, for Jest's usual set-up. Node's own `require` takes the modules.
 

@@ -1,4 +1,4 @@
-// Entries found by bytes inside a larger array: what stands for a topic's name on the hot path, where no string is made.
+// A hash table keyed by byte ranges. The hot path uses it to look up topic names without creating strings.
 //
 // With thousands of topics, look-ups miss the CPU cache. So a search touches only a few small arrays:
 //
@@ -11,7 +11,7 @@ import { javaHashUtf8 } from './java-hash.ts';
 
 const FIRST_SLOTS = 16;
 
-/** A table of entries by bytes. The entry that was found or added last is looked at first: traffic comes in runs. */
+/** A table keyed by bytes. The most recent entry is checked first, because traffic comes in runs. */
 export class ByteTable<T> {
   readonly #entries: T[] = [];
   #slots = new Int32Array(2 * FIRST_SLOTS);
@@ -26,7 +26,7 @@ export class ByteTable<T> {
   /** The entry whose bytes equal `bytes[start, end)`. */
   find(bytes: Uint8Array, start: number, end: number): T | undefined {
     const length = end - start;
-    // Names that differ mostly do so at their end.
+    // Names usually differ at their end.
     if (this.#last !== undefined && length > 0 && this.#lastLength === length) {
       const name = this.#lastBytes;
       const from = this.#lastStart;
@@ -60,7 +60,7 @@ export class ByteTable<T> {
     this.#look(entry, this.#names, from, bytes.length);
   }
 
-  /** Has the next `find` look at this entry first, without keeping it for longer; its bytes stay as they are until then. */
+  /** Makes the next `find` check this entry first, without adding it. Its bytes must not change until then. */
   lookFirstAt(entry: T, bytes: Uint8Array): void {
     this.#look(entry, bytes, 0, bytes.length);
   }

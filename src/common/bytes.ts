@@ -40,7 +40,7 @@ export function copyBytes(bytes: Uint8Array, start: number, end: number): Uint8A
   return Uint8Array.prototype.slice.call(bytes, start, end);
 }
 
-/** Writes a safe integer, not negative, as decimal digits; answers the position behind them. */
+/** Writes a non-negative safe integer as decimal digits. Returns the position after them. */
 export function writeDigits(value: number, target: Uint8Array, at: number): number {
   let count = 1;
   for (let limit = 10; value >= limit; limit *= 10) count++;
@@ -65,7 +65,7 @@ export function sameBytes(a: Uint8Array, aStart: number, b: Uint8Array, bStart: 
 /** Position of the first `byte` in [start, end), or `end`. Faster than the native call for short ranges. */
 export function indexOfByte(bytes: Uint8Array, byte: number, start: number, end: number): number {
   let i = start;
-  // Four bytes a round: what a round costs beside its bytes is as much as several of them.
+  // Unrolled to four bytes, because the loop overhead costs as much as several bytes.
   for (const last = end - 4; i <= last; i += 4) {
     if (bytes[i] === byte) return i;
     if (bytes[i + 1] === byte) return i + 1;

@@ -24,7 +24,7 @@ export function wallTimeOf(clock: Clock, monotonic: number): number {
   return Math.round(clock.now() - (clock.monotonic() - monotonic));
 }
 
-/** What Node is to run later than this it runs at once, and again and again. */
+/** Node's longest timer delay. With a longer one, a timer fires at once and an interval fires continuously. */
 const LONGEST_MS = 2 ** 31 - 1;
 
 /** A clock with the timers of `timers` and the wall time of `wall`. */
@@ -90,7 +90,7 @@ interface Pending {
  */
 export class FakeClock implements Clock {
   #now: number;
-  /** Ms that the wall clock is ahead of the time that passes. */
+  /** Ms by which the wall clock is ahead of elapsed time. */
   #ahead = 0;
   #order = 0;
   #pending: Pending[] = [];
@@ -106,7 +106,7 @@ export class FakeClock implements Clock {
     return this.#now + this.#ahead;
   }
 
-  /** Sets the wall clock ahead, or back: no time passes, and no timer knows. */
+  /** Sets the wall clock forward or back. No time passes, and timers are not affected. */
   jump(ms: number): void {
     this.#ahead += ms;
   }

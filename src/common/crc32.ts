@@ -60,10 +60,10 @@ export function crc32(bytes: Uint8Array, start = 0, end: number = bytes.length):
   return (crc ^ -1) & 0x7fffffff;
 }
 
-/** Longest range that `copyWithCrc32` is worth: beyond, the two native calls are quicker. */
+/** Longest range for `copyWithCrc32`. Above it, two native calls are faster. */
 export const COPY_WITH_CRC_LIMIT: number = NATIVE_FROM - 1;
 
-/** Copies `source[start, end)` to `target[at...]` and answers the `crc32` of it, in one pass. */
+/** Copies `source[start, end)` to `target[at...]` and returns its `crc32`, in one pass. */
 export function copyWithCrc32(source: DataView, start: number, end: number, target: DataView, at: number): number {
   const T = TABLES;
   let crc = -1;

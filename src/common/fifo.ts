@@ -1,6 +1,6 @@
-// A queue of objects: taking from the head of a long array moves all that is behind it, or leaves it to luck.
+// A FIFO queue. It avoids `shift`, which may move all remaining elements of a long array.
 
-/** Taken places at the head that are put up with. */
+/** Most consumed slots tolerated at the head of the array. */
 const MOST_TAKEN = 1024;
 
 export class Fifo<T> {

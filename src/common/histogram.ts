@@ -1,4 +1,4 @@
-// Times in logarithmic buckets, from 1 µs to over an hour, so that any number of them costs 256 bytes a step.
+// A histogram of durations from 1 µs to over an hour, in logarithmic buckets. Its size is fixed at 256 bytes a step.
 
 const SMALLEST_MS = 0.001;
 const DOUBLINGS = 32;
@@ -11,7 +11,7 @@ export class Histogram {
   sumMs = 0;
   maxMs = 0;
 
-  /** Each doubling has so many steps: with 8 a bucket is 9 % wide, with 64 1.1 %. */
+  /** `steps`: buckets for each doubling. With 8, a bucket is 9 % wide; with 64, 1.1 %. */
   constructor(steps = 8) {
     this.#steps = steps;
     this.#counts = new Float64Array(steps * DOUBLINGS);
@@ -25,7 +25,7 @@ export class Histogram {
     if (ms > this.maxMs) this.maxMs = ms;
   }
 
-  /** How many were shorter than so many ms, to within a bucket. */
+  /** Number of samples below `ms`, accurate to one bucket. */
   below(ms: number): number {
     let sum = 0;
     for (let i = 0; i < this.#counts.length && SMALLEST_MS * 2 ** ((i + 1) / this.#steps) <= ms; i++) {
@@ -34,7 +34,7 @@ export class Histogram {
     return sum;
   }
 
-  /** The time that `fraction` of all are not above, rounded up to its bucket's end, in ms; 0 if there are none. */
+  /** The `fraction` quantile in ms, rounded up to its bucket's end; 0 without samples. */
   quantile(fraction: number): number {
     let left = Math.ceil(this.count * fraction);
     for (let i = 0; i < this.#counts.length && this.count > 0; i++) {

@@ -10,7 +10,7 @@ export interface Logger {
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Keeps every line in memory, for tests that ask what was said. */
+/** Keeps every line in memory, for tests that check the log. */
 export class CollectingLogger implements Logger {
   readonly lines: Array<{ level: string; text: string; fields: object | undefined }> = [];
   debug(text: string, fields?: object): void {

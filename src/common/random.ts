@@ -1,4 +1,4 @@
-// Randomness is passed in, so that a seed replays a bad day.
+// Randomness is passed in, so that a seed can reproduce a failure.
 
 /** A source of random numbers. */
 export interface Random {

@@ -1,4 +1,4 @@
-// A condition that lasts is told once a minute, not each time that someone runs into it.
+// Logs a lasting condition once a minute instead of on every occurrence.
 
 import type { Clock } from './clock.ts';
 import type { Logger } from './logger.ts';
@@ -16,7 +16,7 @@ export class SeldomWarning {
     this.#logger = logger;
   }
 
-  /** `condition` names what lasts; the text may differ each time. */
+  /** `condition` is the key for the rate limit. The text may differ each time. */
   warn(condition: string, text: string): void {
     const now = this.#clock.monotonic();
     const last = this.#toldAt.get(condition);

@@ -1,11 +1,11 @@
-// How a text that people bring is encoded. Editors and shells on Windows write UTF-16, or UTF-8 with a byte order mark.
+// Detects the encoding of user-supplied text. Windows editors and shells write UTF-16, or UTF-8 with a byte order mark.
 
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /** Bytes that `textEncoding` looks at. */
 export const ENCODING_BYTES = 4;
 
-/** The encoding by the first bytes of a text. A `TextDecoder` for the answer leaves a byte order mark out. */
+/** Detects the encoding from the first bytes. A `TextDecoder` for the result strips a byte order mark. */
 export function textEncoding(start: Uint8Array): TextEncoding {
   const [first, second] = start;
   if (first === 0xff && second === 0xfe) return 'utf-16le';

@@ -45,7 +45,7 @@ export class BloomFilter {
     return { bitNum: this.bits, bitPos };
   }
 
-  /** Whether positions are of a filter like this one. */
+  /** Whether the bit positions fit this filter's parameters. */
   isValid(data: BloomFilterData): boolean {
     return data.bitNum === this.bits && data.bitPos.length === this.hashes;
   }
@@ -73,7 +73,7 @@ const MASK = (1n << 64n) - 1n;
 const C1 = 0x87c37b91114253d5n;
 const C2 = 0x4cf5ad432745937fn;
 
-/** The low 64 bits of MurmurHash3 x64 128 with seed 0. Once a subscription, so that bigint is quick enough. */
+/** The low 64 bits of MurmurHash3 x64 128 with seed 0. It runs once per subscription, so bigint is fast enough. */
 function murmur3Low(bytes: Buffer): bigint {
   let h1 = 0n;
   let h2 = 0n;

@@ -8,7 +8,7 @@ const LONG_MAX = 2n ** 63n - 1n;
 /** Digits that a number surely holds exactly. */
 const EXACT_DIGITS = 15;
 
-/** What the bytes of a whole number say if they are plain: a sign, 1 to 15 ASCII digits. NaN if they are not that plain. */
+/** Parses an optional sign and 1 to 15 ASCII digits. Returns NaN for anything else. */
 export function plainInteger(bytes: Uint8Array, start: number, end: number): number {
   const first = bytes[start]!;
   let at = first === 0x2d || first === 0x2b ? start + 1 : start;
@@ -55,7 +55,7 @@ function asciiDigits(text: string): string | undefined {
   return digits;
 }
 
-/** Digits of a script stand in rows of ten, beginning with its zero. */
+/** Each script's digits are ten consecutive code points, starting with zero. */
 function digitOf(code: number): number {
   if (code < 0x80) return code - 0x30;
   let before = 0;
@@ -63,13 +63,13 @@ function digitOf(code: number): number {
   return before % 10;
 }
 
-// Digits are matched by one part each: a second way to divide them makes a long text that is no number take quadratic time.
+// Each digit can match only one part. An ambiguous pattern would take quadratic time on long invalid input.
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?$/;
 const HEX = /^([+-]?)0[xX](?:([0-9a-fA-F]+)\.?|([0-9a-fA-F]*)\.([0-9a-fA-F]+))[pP]([+-]?\d+)[fFdD]?$/;
 
 /** Double.valueOf; undefined where it throws. */
 export function javaDouble(text: string): number | undefined {
-  // Java trims control characters and blanks, and nothing that is white space besides.
+  // Java trims control characters and spaces, but no other white space.
   let start = 0;
   let end = text.length;
   while (start < end && text.charCodeAt(start) <= 0x20) start++;
@@ -86,7 +86,7 @@ export function javaDouble(text: string): number | undefined {
   return hex[1] === '-' ? -value : value;
 }
 
-/** mantissa × 2^exponent, rounded once to the nearest double, to the even one of two. */
+/** mantissa × 2^exponent, rounded once to the nearest double, ties to even. */
 function scaled(mantissa: bigint, exponent: number): number {
   if (mantissa === 0n) return 0;
   const bits = mantissa.toString(2).length;

@@ -23,7 +23,7 @@ export class JavaNumber {
   }
 }
 
-/** A property is a string; null is what is not there. */
+/** A property is a string, or null if it is missing. */
 export type JavaValue = string | boolean | null | JavaNumber;
 
 /** An exception in Java: the evaluation ends, and the message does not match. */
@@ -46,7 +46,7 @@ export function valueText(value: string | boolean | JavaNumber): string {
   return value.type === 'double' ? javaDoubleText(value.value as number) : String(value.value);
 }
 
-/** A text as a number of a type; undefined where Java throws. */
+/** Parses text as a number of the given type; undefined where Java throws. */
 export function numberOf(text: string, type: JavaNumber['type']): JavaLong | undefined {
   if (type === 'int') return javaInt(text);
   return type === 'long' ? javaLong(text) : javaDouble(text);

@@ -33,7 +33,7 @@ export function syntaxComplaint(text: string): string {
     if (error instanceof Complaint) return error.message;
     throw error;
   }
-  // RocketMQ reads it: the two disagree, and this one refuses.
+  // RocketMQ's parser accepts this expression, but ours has refused it.
   return 'org.apache.rocketmq.filter.parser.ParseException: this is no SQL92 expression';
 }
 
@@ -197,7 +197,7 @@ class Walk {
   }
 }
 
-/** Something that begins no token, or a text or comment without an end. */
+/** The error text for an invalid character, or for an unterminated string or comment. */
 function lexicalComplaint(text: string, at: number): string {
   const open = text[at] === "'" || text.startsWith('/*', at);
   const last = open ? text.length - 1 : at;

@@ -19,7 +19,7 @@ type Operand = () => JavaValue | typeof FAILED;
 
 const NAME_END = 0x01;
 const PAIR_END = 0x02;
-/** Alternatives of an IN from which a set is quicker. */
+/** From this many alternatives on, a set is faster for IN. */
 const MANY_TEXTS = 12;
 const EMPTY = new Uint8Array(0);
 
@@ -29,7 +29,7 @@ class Properties {
   readonly names: Uint8Array[] = [];
   starts: Int32Array = new Int32Array(0);
   ends: Int32Array = new Int32Array(0);
-  /** By length of the name: its first slot, and behind each slot the next one of the same length; -1 ends. */
+  /** Linked lists of slots by name length: the first slot of each length, and each slot's successor. -1 ends a list. */
   #first: Int32Array = new Int32Array(0);
   #next: Int32Array = new Int32Array(0);
 
@@ -106,7 +106,7 @@ export class Sql92Filter {
     try {
       this.#test = test(parseSql92(expression), this.#properties);
     } catch (error) {
-      // RocketMQ: nesting that is too deep ends its stack, too, and is an error like any other.
+      // RocketMQ: too deep nesting overflows its stack too, and is reported like any other error.
       if (error instanceof RangeError) throw refusal('java.lang.StackOverflowError');
       throw error;
     }
@@ -118,7 +118,7 @@ export class Sql92Filter {
     return this.verdict(bytes, start, end) === YES;
   }
 
-  /** What the expression says of that message; only YES is a match. */
+  /** Evaluates the expression for that message. Only YES is a match. */
   verdict(bytes: Uint8Array, start: number, end: number): Verdict {
     this.#properties.scan(bytes, start, end);
     try {
@@ -196,7 +196,7 @@ function equal(left: Expression, right: Expression, properties: Properties): Tes
     if (a === FAILED) return FAIL;
     const b = second();
     if (b === FAILED) return FAIL;
-    // RocketMQ: two that are missing are equal.
+    // RocketMQ: two missing values are equal.
     if (a === null) return b === null ? YES : NULL;
     if (b === null) return NO;
     if (equalValues(a, b)) return YES;
@@ -238,7 +238,7 @@ function order(op: Order, left: Expression, right: Expression, properties: Prope
     if (b === FAILED) return FAIL;
     if (b === null) return NULL;
     if (typeof a === 'string' && typeof b === 'string') {
-      // RocketMQ: texts have no order but that of the numbers that they are.
+      // RocketMQ: strings are ordered only by their numeric values.
       a = asDouble(a);
       b = asDouble(b);
       if (a === FAILED || b === FAILED) return FAIL;
@@ -299,7 +299,7 @@ function part(what: Part, not: boolean, of: Expression, text: string, properties
   };
 }
 
-// UTF-8 keeps what holds of texts: one holds another where its bytes do.
+// In UTF-8, a substring search on bytes gives the same result as on text.
 
 function holdsBytes(bytes: Uint8Array, start: number, end: number, wanted: Uint8Array): boolean {
   const last = end - wanted.length;
@@ -339,7 +339,7 @@ function oneOf(not: boolean, slot: number, texts: readonly string[], properties:
 
 // --- Operands
 
-/** The value of an expression that no message changes; FAILED if there is none. */
+/** The value of a constant, possibly negated; FAILED for any other expression. */
 function folded(tree: Expression): JavaValue | typeof FAILED {
   if (tree.kind === 'constant') return tree.value;
   if (tree.kind !== 'negate') return FAILED;

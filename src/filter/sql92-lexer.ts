@@ -59,7 +59,7 @@ const SIGNS = new Map<string, number>([
 ]);
 const NUMBER = /(\d+\.\d*(?:[eE][+-]?\d+)?|\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+)|0|[1-9]\d*[lL]?/y;
 
-// What a character below 128 may begin; all others begin nothing.
+// Token classes by first ASCII character. No token starts with another character.
 const BLANK = 1;
 const LETTER = 2;
 const DIGIT = 3;
@@ -96,7 +96,7 @@ export function tokenAt(text: string, from: number): Token {
   return { kind: end === at ? Kind.NOTHING : kindOf(image), image, at };
 }
 
-/** All tokens as the parser wants them: a letter each, and their texts. Behind a place where none begins nothing is looked at. */
+/** Returns one letter and the text of each token, for the parser. Stops at the first invalid token. */
 export function tokensOf(text: string): { letters: string; images: string[] } {
   const images: string[] = [];
   let letters = '';
@@ -110,7 +110,7 @@ export function tokensOf(text: string): { letters: string; images: string[] } {
   }
 }
 
-/** Behind blanks, line comments (which need the end of their line) and block comments. */
+/** Returns the position after blanks and comments. A line comment must end with a line break. */
 function skip(text: string, from: number): number {
   for (let at = from; ; ) {
     const code = text.charCodeAt(at);
@@ -131,7 +131,7 @@ function lineEnd(text: string, from: number): number {
   return -1;
 }
 
-/** Where the token ends that begins at a place; the same place if none does. */
+/** Returns the end of the token at `at`, or `at` if no token starts there. */
 function endOf(text: string, at: number): number {
   const code = text.charCodeAt(at);
   switch (code < 128 ? CLASSES[code] : 0) {
@@ -157,7 +157,7 @@ function isWord(code: number): boolean {
   return of === LETTER || (of === DIGIT && code !== DOT);
 }
 
-/** Two quotes stand for one, but where no other quote ends the text: then the first of the last two does. */
+/** Two quotes are an escaped quote. If no closing quote follows, the first quote of the last pair ends the string. */
 function endOfString(text: string, at: number): number {
   let shortest = at;
   for (let from = at + 1; ; ) {

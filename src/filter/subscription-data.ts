@@ -1,5 +1,5 @@
-// What a consumer group wants of a topic: an expression over tags, as text and as the hashes that a ConsumeQueue unit can answer.
-// RocketMQ: SubscriptionData, FilterAPI, ExpressionType.
+// A group's subscription to a topic: a tag expression, and its tag hashes for matching ConsumeQueue units. RocketMQ:
+// SubscriptionData, FilterAPI, ExpressionType.
 
 import { GantryError, javaStringHash } from '../common/index.ts';
 
@@ -20,14 +20,14 @@ export interface SubscriptionData {
   readonly classFilterMode: boolean;
 }
 
-/** Whether an expression type means tags; no type does. */
+/** Whether an expression type means tags. A missing type does. */
 export function isTagType(expressionType: string | undefined): boolean {
   return expressionType === undefined || expressionType === '' || expressionType === 'TAG';
 }
 
 /**
  * Parses a tag expression: `*`, or tags with `||` between them. Any other type is kept as it is, unparsed.
- * @throws GantryError SUBSCRIPTION (responseCode 23) if no tag is left of it
+ * @throws GantryError SUBSCRIPTION (responseCode 23) if the expression contains no tag
  */
 export function buildSubscription(
   topic: string,

@@ -3,7 +3,7 @@
 
 import { SUB_ALL, type SubscriptionData } from './subscription-data.ts';
 
-/** What the store asks about a record itself, by its ext unit's filter bits and by its property text. */
+/** The filter that the store applies to a record: to its ext unit's filter bits, and to its property text. */
 export interface RecordFilter {
   mayMatch(storeTimestamp: number, bytes: Uint8Array, at: number, length: number): boolean;
   matches(bytes: Uint8Array, start: number, end: number): boolean;

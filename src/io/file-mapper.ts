@@ -7,7 +7,7 @@ import type { FileHandle } from './file-system.ts';
 /** A range of a file as memory. What is written to `bytes` is in the file at once, and durable after a sync of the file. */
 export interface Mapping {
   readonly bytes: Uint8Array;
-  /** Ends it; `bytes` then shows nothing of the file any more. Called once, when nothing uses the bytes. */
+  /** Unmaps the range, so `bytes` no longer shows the file. Call it once, when the bytes are no longer in use. */
   end(): void;
 }
 

@@ -42,11 +42,11 @@ export interface FileHandle {
   close(): void;
 }
 
-/** Syncs files one at a time, apart from all else that the disk has to do. */
+/** Syncs files one at a time, separately from all other disk work. */
 export interface SyncLane {
   /** As `FileHandle.sync`; the handle stays open until `done`. */
   sync(file: FileHandle, done: Done): void;
-  /** Ends the lane when the syncs that were asked for have ended. */
+  /** Closes the lane once the pending syncs have finished. */
   close(): Promise<void>;
 }
 
@@ -54,7 +54,7 @@ export interface FileStat {
   size: number;
   isDirectory: boolean;
   modifiedMs: number;
-  /** The same for a file as long as it exists; a copy has another. */
+  /** Identifies a file for as long as it exists. A copy has a different id. */
   id: number;
 }
 
@@ -77,20 +77,20 @@ export interface FileSystem {
   rename(from: string, to: string): void;
   /** Makes names in this folder durable. */
   syncDirectory(path: string): void;
-  /** As `syncDirectory`, off the loop. A folder that is not there any more is no error: its name is its parent's affair. */
+  /** As `syncDirectory`, off the loop. A removed folder is not an error: its parent's sync covers the removal. */
   syncDirectoryLater(path: string, done: Done): void;
   /** Creates a sparse file of `length` zero bytes off the loop, and makes its name durable. */
   createSized(path: string, length: number, done: Done): void;
-  /** What names the time since the machine came up; undefined if the system does not tell. */
+  /** An id of the machine's current boot; undefined if the system has none. */
   bootId(): string | undefined;
   /** How many files and sockets this process may have open; Infinity if the system does not tell. */
   openLimit(): number;
-  /** A lane for syncs that somebody waits for. `logger` gets one line if it has to do with less than a lane. */
+  /** Opens a lane for syncs that callers wait for. Logs one line if it has to use a fallback. */
   openSyncLane(logger: Logger): SyncLane;
   /** Fraction of the partition in use, 0 to 1; -1 if the system does not tell. */
   usedFraction(path: string): number;
   /** Bytes of the whole partition; -1 if the system does not tell. */
   partitionBytes(path: string): number;
-  /** Maps files into memory; absent where that cannot be done. A mapper of its own each time it is asked for. */
+  /** Maps files into memory; absent where that is unsupported. Each access returns a new mapper. */
   readonly mapper?: FileMapper | undefined;
 }

@@ -21,7 +21,7 @@ export type TakeJson = (json: JsonObject) => PrettyDocument | undefined;
 
 export interface Loaded {
   readonly source: 'file' | 'backup' | 'none';
-  /** What stands in the file beyond what was taken. */
+  /** The parts of the file that were not loaded, and must be preserved. */
   readonly kept?: Kept | undefined;
 }
 
@@ -29,7 +29,7 @@ export interface Loaded {
  * Reads a file. If it is missing, empty or invalid, warns and reads its `.bak`. The bad file is renamed to `.damaged`,
  * so that the next save doesn't make it the backup.
  * @throws GantryError CONFIG_FILE when files exist but none can be understood; it names them, and nothing has changed
- * @throws GantryError IO when the system refuses to read one: it may be as good as new
+ * @throws GantryError IO if the system refuses to read a file, which may still be intact
  */
 export function loadSaved(fs: FileSystem, logger: Logger, path: string, take: TakeJson): Loaded {
   const found = findSaved(fs, logger, path, take);
@@ -60,10 +60,10 @@ export function findSaved(fs: FileSystem, logger: Logger, path: string, take: Ta
 }
 
 const ABSENT = 'does not exist';
-/** Unknown fields that are named in one line. */
+/** Most unknown fields listed in one log line. */
 const NAMED = 3;
 
-/** What is kept of a file, or why it cannot be read. */
+/** Returns a file's preserved parts, or the reason why it is unreadable. */
 function read(fs: FileSystem, logger: Logger, path: string, take: TakeJson): Pick<Loaded, 'kept'> | string {
   const bytes = readWhole(fs, path);
   if (bytes === undefined) return ABSENT;
@@ -109,7 +109,7 @@ function decodeText(bytes: Uint8Array): string {
   if ((first === 0xfe && second === 0xff) || (first === 0 && second! > 0)) encoding = 'utf-16be';
   const text = new TextDecoder(encoding).decode(bytes);
   const bad = text.indexOf('\ufffd');
-  // A text may hold that letter: only a strict look tells.
+  // Valid text may contain the replacement character too, so check strictly.
   if (bad >= 0 && !isValid(bytes, encoding)) {
     throw new GantryError('CONFIG_FILE', `line ${lineAt(text, bad)}: it is no ${encoding.toUpperCase()} text`);
   }

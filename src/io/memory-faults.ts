@@ -1,6 +1,6 @@
-// Which operations of a disk in memory fail or wait: rules by operation and path, kept apart from what the disk does.
+// Fault injection for the in-memory disk: rules that make operations fail or wait, by operation and path.
 
-/** What a program asks of the disk. `open` of a file that is made on the way counts as `create` too. */
+/** A disk operation. An `open` that creates the file also counts as `create`. */
 export type Operation =
   | 'open'
   | 'create'
@@ -25,9 +25,9 @@ export interface FaultRule {
   times?: number;
   /** Default IO. */
   code?: 'IO' | 'DISK_FULL';
-  /** Of a failing write, so many bytes reach the file; default 0. */
+  /** Number of bytes that a failing write still writes; default 0. */
   keepBytes?: number;
-  /** The operation (write or sync) reports success all the same: a torn write or a lost sync that nobody hears of. */
+  /** The write or sync still reports success. This simulates an unnoticed torn write or lost sync. */
   silent?: boolean;
 }
 
@@ -121,7 +121,7 @@ export class Faults {
     return hold;
   }
 
-  /** The first rule that strikes this operation. */
+  /** The first rule that makes this operation fail. */
   strike(operation: Operation, path: string): FaultRule | undefined {
     for (const fault of this.#faults) if (fault.strike(operation, path)) return fault.rule;
     return undefined;

@@ -1,4 +1,4 @@
-// A handle of a disk in memory: what it may still do is judged here, all work is the disk's.
+// A file handle of the in-memory disk. It checks that an operation is allowed, and delegates it to the disk.
 
 import { GantryError } from '../common/index.ts';
 import type { Done, DoneBytes, FileHandle } from './file-system.ts';
@@ -10,7 +10,7 @@ export class MemoryFileHandle implements FileHandle {
   readonly path: string;
   readonly fd = -1;
   readonly node: FileNode;
-  /** What the system calls it; `fd` stays -1, so that nobody hands it to the real one. */
+  /** The simulated descriptor. `fd` stays -1, so that it is never passed to the real system. */
   readonly number: number;
   readonly #disk: MemoryFileSystem;
   readonly #epoch: number;
@@ -84,7 +84,7 @@ export class MemoryFileHandle implements FileHandle {
     if (this.#disk.isDown) throw powerError(action, this.path);
   }
 
-  /** Starts asynchronous work; what cannot start is reported to its callback, as a real disk does it. */
+  /** Starts asynchronous work. A failure to start goes to the callback, as with a real disk. */
   #later(action: string, write: boolean, start: () => void, fail: (error: GantryError) => void): void {
     try {
       this.#require(action, write);

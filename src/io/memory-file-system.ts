@@ -1,8 +1,6 @@
-// A disk in memory that can do everything a real disk does to a program: lose what was not synced, keep half of it, fail,
-// fill up and dawdle. What programs see and what is durable are kept apart (memory-tree.ts the names, memory-node.ts the
-// content); `powerCut` lets a seed decide
-// what of the difference survived. Every asynchronous completion passes through a scheduler that is handed in, so that a seed
-// orders those too.
+// An in-memory disk that can lose or tear unsynced data, fail, fill up and be slow. Visible and durable state are kept
+// apart (names in memory-tree.ts, content in memory-node.ts). In `powerCut`, a seed decides which unsynced changes
+// survive. Asynchronous completions go through an injected scheduler, so a seed can order them too.
 //
 // It is as strict as POSIX allows: a file's sync does not make its name durable, a folder's sync does not make the folder's
 // own name durable, an asynchronous write is seen when it completes and not before, and a failed sync loses what it covered.
@@ -28,13 +26,13 @@ export interface MemoryFileSystemOptions {
   directories?: readonly string[];
 }
 
-/** Work that was handed over and has not completed: does as much of it as a cut in its middle might leave. */
+/** Applies as much of an operation in flight as an interruption might leave. */
 type Leave = ((random: Random) => void) | undefined;
 
 export class MemoryFileSystem implements FileSystem {
   /** True: file syncs report success and do nothing, as a disk with a lying cache. Directory syncs still work. */
   syncLies = false;
-  /** True: the write at which the process or the power goes may have been done in part; else nothing of it is there. */
+  /** If true, a write interrupted by a kill or power cut may be partly applied. Otherwise it is lost completely. */
   tearsInterrupted = false;
   /** Called before each operation that is attempted, for tests that count. */
   onOperation: ((operation: Operation, path: string) => void) | undefined;
@@ -44,9 +42,9 @@ export class MemoryFileSystem implements FileSystem {
     onLockFailed: undefined,
     map: (handle, position, length, _options, done) => this.#map(handle, position, length, done),
   };
-  /** What `usedFraction` answers while no capacity is set. */
+  /** The result of `usedFraction` while no capacity is set. */
   reportedUsedFraction = 0;
-  /** What `partitionBytes` answers while no capacity is set. */
+  /** The result of `partitionBytes` while no capacity is set. */
   reportedBytes = -1;
 
   #tree: MemoryTree;
@@ -286,7 +284,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#capacityPages = undefined;
   }
 
-  /** After `operations` more that change something the power goes: everything fails with IO until `powerCut` or `kill`. */
+  /** Turns the power off after `operations` more changes. Everything then fails with IO until `powerCut` or `kill`. */
   powerOffAfter(operations: number): void {
     this.#operationsLeft = operations;
   }
@@ -308,9 +306,9 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /**
-   * The machine loses its power and comes back. Of every unsynced write, length and name the seed keeps all, some or nothing;
-   * what was in flight may have been done in part. Faults, holds and a power-off count end; all handles are dead.
-   * `unit`: bytes that are written back whole: a sector, which is the default, or a page.
+   * Simulates a power cut and reboot. The seed keeps all, part or none of each unsynced or in-flight write, length and
+   * name. Faults, holds and the power-off count are cleared, and all handles become invalid. `unit` is the size of an
+   * atomic write: a sector (default) or a page.
    */
   powerCut(random: Random, unit?: number): void {
     this.#boots++;
@@ -323,7 +321,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#endProcess(random);
   }
 
-  /** A disk of its own with the same content, all of it durable, and no faults. */
+  /** An independent copy of the disk, with all content durable and no faults. */
   clone(options: Omit<MemoryFileSystemOptions, 'directories'> = {}): MemoryFileSystem {
     this.#absorb();
     const copy = new MemoryFileSystem({ clock: this.#clock, ...options });
@@ -352,7 +350,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#descriptors[number] = undefined;
   }
 
-  /** Who has a descriptor's number now: the system knows the number only, and a closed one may be another file's by the time. */
+  /** Returns the file that has this descriptor now. The number of a closed one may have been reused. */
   #holder(number: number, action: string, path: string): FileNode {
     const holder = this.#descriptors[number];
     if (holder === undefined) throw ioError(action, path, 'EBADF');
@@ -440,7 +438,7 @@ export class MemoryFileSystem implements FileSystem {
     handle.node.modifiedMs = this.#clock.now();
   }
 
-  /** Reports an error to a callback, later as everything. */
+  /** Reports an error to a callback asynchronously, like every other result. */
   failLater(done: (error: GantryError) => void, error: GantryError): void {
     this.#schedule(() => done(error));
   }
@@ -519,7 +517,7 @@ export class MemoryFileSystem implements FileSystem {
       try {
         entry.leave?.(random);
       } catch {
-        // The folder is gone meanwhile: nothing is left of it.
+        // The folder was removed meanwhile, so nothing remains.
       }
     }
     this.#epoch++;
@@ -527,7 +525,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#descriptors = [];
   }
 
-  /** Counts an operation, applies power-off, and answers the fault that strikes it. */
+  /** Counts an operation, applies power-off, and returns its injected fault, if any. */
   #attempt(operation: Operation, path: string): Struck | undefined {
     this.#requirePower(operation, path);
     this.onOperation?.(operation, path);
@@ -545,7 +543,7 @@ export class MemoryFileSystem implements FileSystem {
     return { error: new GantryError(code, text), keepBytes: rule.keepBytes ?? 0, silent: rule.silent ?? false };
   }
 
-  /** Looks what programs have changed in mapped pages. */
+  /** Picks up changes that programs made in mapped pages. */
   #absorb(): void {
     if (!this.#down) for (const mapping of this.#mappings) mapping.absorb();
   }

@@ -1,5 +1,5 @@
-// What a disk in memory is made of: sparse byte arrays, files that know which of their writes are not yet durable, and
-// directories that know which of their names are not. The disk itself, with its faults, is memory-file-system.ts.
+// The parts of the in-memory disk (memory-file-system.ts): sparse byte arrays, and files and directories that track
+// their unsynced changes.
 //
 // A file is held twice: `seen` is what programs read, `durable` is what a power cut leaves for certain. Between the two
 // lies `unsynced`, the list of writes and length changes since the last sync, in order.
@@ -19,7 +19,7 @@ export class SparseBytes {
     return this.#pages.size;
   }
 
-  /** Copies what there is of [position, position + length) and answers how much that was. */
+  /** Copies the existing bytes of [position, position + length), and returns their number. */
   read(target: Uint8Array, targetStart: number, length: number, position: number): number {
     const wanted = Math.max(0, Math.min(length, this.length - position));
     let done = 0;
@@ -63,7 +63,7 @@ export class SparseBytes {
     this.length = length;
   }
 
-  /** Gives every page of a range its memory, as far as `freePages` go; false if they do not suffice. */
+  /** Allocates the pages of a range, up to `freePages`. Returns false if that is not enough. */
   reserve(position: number, length: number, freePages: number): boolean {
     let free = freePages;
     for (let number = Math.floor(position / PAGE); number * PAGE < position + length; number++) {
@@ -74,7 +74,7 @@ export class SparseBytes {
     return true;
   }
 
-  /** Whether the page that holds a position has its memory. */
+  /** Whether the page at a position is allocated. */
   hasPage(position: number): boolean {
     return this.#pages.has(Math.floor(position / PAGE));
   }
@@ -109,7 +109,7 @@ interface Change {
 export class FileNode {
   seen: SparseBytes = new SparseBytes();
   modifiedMs: number;
-  /** Where programs have it in their memory. */
+  /** The file's memory mappings. */
   readonly mappings: Set<MemoryMapping> = new Set();
   #durable = new SparseBytes();
   #unsynced: Change[] = [];
@@ -135,7 +135,7 @@ export class FileNode {
     for (const mapping of this.mappings) mapping.refresh(bytes, position);
   }
 
-  /** Bytes that a program has changed in its memory: the whole page is what reaches the disk, or not. */
+  /** Records a write through a mapping. The page reaches the disk whole or not at all. */
   writeInPage(bytes: Uint8Array, position: number): void {
     this.seen.write(bytes, position);
     for (const mapping of this.mappings) mapping.refresh(bytes, position);
@@ -158,8 +158,8 @@ export class FileNode {
   }
 
   /**
-   * A sync that failed: the kernel has marked the pages clean, so that no later sync covers them. What reached the disk is
-   * anyone's guess; without a `random`, nothing did. Programs go on to see the bytes.
+   * Simulates a failed sync: the pages are marked clean, so no later sync covers them, but reads still see them.
+   * `random` decides what reached the disk; without it, nothing did.
    */
   lose(order: number, random: Random | undefined): void {
     const covered = this.#take(order);
@@ -226,7 +226,7 @@ export class MemoryMapping {
     }
   }
 
-  /** The file has other bytes at a place now. */
+  /** Updates the mapping after a write to the file. */
   refresh(bytes: Uint8Array, position: number): void {
     const from = Math.max(position, this.position);
     const to = Math.min(position + bytes.length, this.position + this.bytes.length);
@@ -247,9 +247,9 @@ function apply(target: SparseBytes, change: Change): void {
 }
 
 /**
- * Applies to `target` what a real disk could have kept of `changes`: nothing, all, a beginning, any of the writes, or any of
- * the sectors of any of the writes. Where two writes overlap the later one lies on top, as in a page cache. Lengths go through
- * a journal, in order: once a change of the length is lost, so are the later ones, and bytes beyond the length with them.
+ * Applies a random part of `changes` to `target`, as a real disk might: none, all, a prefix, some writes, or some
+ * sectors. Where writes overlap, the later one wins. Length changes are journaled in order: losing one also loses the
+ * later ones, and the bytes beyond the length.
  */
 function keepSome(target: SparseBytes, changes: readonly Change[], random: Random, unit?: number): void {
   if (changes.length === 0) return;
@@ -346,7 +346,7 @@ export function settleNames(change: NameChange): void {
   }
 }
 
-/** Of the unsynced steps, keeps what a real file system could have kept: none, all, a beginning, or any of them. */
+/** Keeps a random part of the unsynced steps, as a real file system might: none, all, a prefix, or any subset. */
 export function keepSomeNames(changes: readonly NameChange[], random: Random): void {
   const style = random.int(4);
   if (style === 0) return;

@@ -1,4 +1,4 @@
-// The names of a disk in memory: the tree that programs see, and the changes of names that no sync of a folder has made durable.
+// The in-memory disk's directory tree: the visible names, and the name changes that are not synced yet.
 
 import { type Clock, GantryError, type Random } from '../common/index.ts';
 import {
@@ -103,7 +103,7 @@ export class MemoryTree {
     eachFile(this.#root, (file) => file.settle(file.order));
   }
 
-  /** Lets the seed decide what of that which is not durable is there. */
+  /** Lets the seed decide which unsynced changes survive. */
   powerCut(random: Random, unit?: number): void {
     keepSomeNames(this.#changes, random);
     this.#changes = [];
@@ -117,7 +117,7 @@ export class MemoryTree {
     walk(this.#root);
   }
 
-  /** A tree of its own with the same content, all of it durable. */
+  /** An independent copy of the tree, with all content durable. */
   clone(clock: Clock): MemoryTree {
     return new MemoryTree(clock, this.#root.clone());
   }

@@ -41,7 +41,7 @@ interface System {
   fallocate: Native<[number, number, number], number>;
 }
 
-/** A range of addresses that is ours as long as the process lives. */
+/** An address range that stays reserved for the life of the process. */
 interface Slot {
   address: Address;
   buffer: ArrayBuffer;
@@ -115,7 +115,7 @@ class MmapMapper implements FileMapper {
       end: () => {
         const { address, buffer } = slot;
         this.#system.mmap.async(address, buffer.byteLength, READ_WRITE, ANONYMOUS_FIXED, -1, 0, (error, result) => {
-          // Where that failed the file's pages are still there: then the range is not used again.
+          // After a failure the file's pages are still mapped, so the range is not reused.
           if (error == null && result !== FAILED) this.#free.push(slot);
         });
       },

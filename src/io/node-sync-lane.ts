@@ -85,7 +85,7 @@ export class NodeSyncLane implements SyncLane {
     worker.ref();
     await new Promise<void>((resolve) => {
       this.#whenEnded.push(resolve);
-      // A thread that is starting has not looked yet, and finds it.
+      // A thread that is still starting sees this request on its first check.
       if (this.#current === undefined) this.#tell(-1);
     });
   }
@@ -125,7 +125,7 @@ export class NodeSyncLane implements SyncLane {
     for (const { file, done } of this.#waiting.splice(0)) file.sync(done);
   }
 
-  /** A sync that the system may have failed must not be asked for again: the second one would say yes. */
+  /** Never retry a sync that may have failed: the retry would falsely report success. */
   #settle({ file, done }: Waiting, cause: string): void {
     const state = Atomics.load(this.#words, LaneWord.STATE);
     if (state === LaneState.WAITING) file.sync(done);

@@ -1,5 +1,5 @@
-// Small files, read and written whole. `saveDurably` is how everything primary is saved (topics, groups, consumer offsets):
-// the new content is never at risk of being half there, and the last good one stays beside it.
+// Reads and writes small files whole. Primary data (topics, groups, consumer offsets) uses `saveDurably`, which
+// replaces a file atomically and keeps the last good version as a backup.
 
 import { GantryError } from '../common/index.ts';
 import type { FileSystem } from './file-system.ts';
@@ -44,7 +44,7 @@ export function makeDirectoryDurably(fs: FileSystem, path: string): void {
   try {
     for (const folder of fresh) fs.syncDirectory(parentOf(folder));
   } catch (error) {
-    // Who tries again must not find them and take their names for durable.
+    // Otherwise a retry would find the folders and assume that their names are durable.
     fs.removeTree(fresh[0]!);
     throw error;
   }

@@ -18,7 +18,7 @@ export class BatchMember {
   end = 0;
 }
 
-/** Reads the member at `start`. Answers a reason in words if the bytes are not one; undefined if all is well. */
+/** Reads the member at `start`. Returns an error text if it is invalid, otherwise undefined. */
 export function readBatchMember(view: DataView, start: number, end: number, out: BatchMember): string | undefined {
   if (end - start < BATCH_MEMBER_BYTES)
     return `${end - start} bytes are left, a batch member has at least ${BATCH_MEMBER_BYTES}`;

@@ -1,4 +1,4 @@
-// Whether a message asks to be delivered later, read from its property text without making any. Asked of each member of a batch.
+// Checks whether a message's properties ask for a delay, without creating strings. Runs for each batch member.
 
 import type { BatchMember } from './batch.ts';
 import { PropertyName } from './property-names.ts';
@@ -22,7 +22,7 @@ const LETTER_T = 0x54;
 /** The name of the property in [start, end) that asks for a delay. Undefined if there is none, or its value is 0. */
 export function delayWish(text: Uint8Array, start: number, end: number): string | undefined {
   for (let at = start; at < end; at++) {
-    // Their first two letters tell nearly all names apart from those.
+    // The first two letters rule out nearly all other names.
     const first = text[at];
     const second = text[at + 1];
     if ((first === LETTER_D && second === LETTER_E) || (first === LETTER_T && second === LETTER_I)) {
@@ -33,7 +33,7 @@ export function delayWish(text: Uint8Array, start: number, end: number): string 
   return undefined;
 }
 
-/** Why a member of a batch cannot be stored with the others, if it is to be delivered later than they are. */
+/** Returns an error text if a batch member asks for a delay, and so can't be stored with the others. */
 export function delayFault(body: Uint8Array, member: BatchMember): string | undefined {
   const name = delayWish(body, member.propertiesStart, member.propertiesEnd);
   return name === undefined
@@ -41,7 +41,7 @@ export function delayFault(body: Uint8Array, member: BatchMember): string | unde
     : `it asks for a later delivery (${name}), which a message of a batch cannot have`;
 }
 
-/** `name` ends with the byte behind a name. */
+/** `name` includes the separator byte that follows a name. */
 function isWish(text: Uint8Array, start: number, end: number, name: Uint8Array): boolean {
   const valueStart = start + name.length;
   if (valueStart >= end || text[valueStart - 1] !== NAME_END || text[valueStart] === MINUS) return false;

@@ -7,7 +7,7 @@ const COMMA = 0x2c;
 
 /** RocketMQ: MessageDecoder#createMessageId. Upper-case hex of the store host (address, port i32) and the physical offset. */
 export function createOffsetMessageId(storeHost: Uint8Array, offset: number): string {
-  // Without a view, which costs more than all the rest.
+  // No DataView here: creating one costs more than all the rest.
   const bytes = new Uint8Array(storeHost.length + 8);
   bytes.set(storeHost);
   const high = Math.floor(offset / 0x1_0000_0000);
@@ -127,7 +127,7 @@ export interface UniqueIdSeed {
 export class UniqueIds {
   /** Bytes of an id, which is ASCII. */
   readonly length: number;
-  /** The id made last: what never changes, then 12 digits. */
+  /** The last id generated: a fixed prefix, then 12 digits. */
   readonly #text: Uint8Array;
   #counter: number;
   #monthStart = 0;

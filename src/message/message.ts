@@ -62,7 +62,7 @@ export function toMessage(bytes: Uint8Array, view: RecordView): StoredMessage {
   };
 }
 
-/** Decodes whole records one behind the other (the body of a pull answer); stops at the first thing that is none. */
+/** Decodes consecutive records, such as a pull response's body. Stops at the first invalid or incomplete one. */
 export function decodeMessages(bytes: Uint8Array): StoredMessage[] {
   const messages: StoredMessage[] = [];
   const dataView = viewOf(bytes);

@@ -15,7 +15,7 @@ const NAME_END = 0x01;
 const PAIR_END = 0x02;
 /** RocketMQ: the capacity of a HashMap made by string2messageProperties. */
 const BROKER_CAPACITY = 128;
-/** From so many properties on, looking one up or ordering them by walking over all would cost more than it may. */
+/** From this many properties on, linear scans are too slow for lookups and ordering. */
 const MANY = 48;
 const INDEX_SLOTS = 256;
 
@@ -24,7 +24,7 @@ function spread(hash: number): number {
   return hash ^ (hash >>> 16);
 }
 
-/** FNV-1a: names with one Java hash, which anybody can make thousands of, have different ones of these. */
+/** FNV-1a. Anyone can generate thousands of names with the same Java hash; this hash tells them apart. */
 function indexHash(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5 | 0;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
@@ -59,7 +59,7 @@ export class PropertyTable {
   /** The hashes that `#order` was made for. */
   #sortedHash = new Int32Array(32);
   #sortedCount = -1;
-  /** One bit for each entry's hash: most names that are looked for are not there, and found out by it. */
+  /** One bit for each entry's hash. It quickly rules out absent names, which most lookups ask for. */
   #bits = 0;
   /** With MANY entries and more: entry number + 1 by `indexHash`, 0 where free; open addressing, at most half full. */
   #index = new Int32Array(0);
@@ -221,7 +221,10 @@ export class PropertyTable {
     return total;
   }
 
-  /** Writes the stored text at `target[at...]` in Java's order; answers the position behind it. The target must have room for `bytes()`. */
+  /**
+   * Writes the stored text at `target[at...]` in Java's order, and returns its end. The target needs room for
+   * `bytes()`.
+   */
   write(target: Uint8Array, at: number): number {
     const count = this.count;
     this.#sort();
@@ -247,7 +250,10 @@ export class PropertyTable {
     return at + range[4 * index + 2]! - range[4 * index]!;
   }
 
-  /** Sets `#order`. A producer's messages have the same names in the same order, and then it is there already. */
+  /**
+   * Sets `#order`. The previous order is reused if the names and their order are the same, as with one producer's
+   * messages.
+   */
   #sort(): void {
     const count = this.count;
     const hash = this.#hash;

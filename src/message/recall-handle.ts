@@ -1,5 +1,5 @@
-// What the sender of a timer message is given to cancel it with: base64url of `v1 TOPIC BROKER TIME UNIQ_KEY`, where TIME lies 1 ms behind
-// the start of the slot. RocketMQ: RecallMessageHandle.
+// The handle with which a sender cancels a timer message: base64url of `v1 TOPIC BROKER TIME UNIQ_KEY`. TIME is 1 ms
+// after the slot's start. RocketMQ: RecallMessageHandle.
 
 import { PropertyName } from './property-names.ts';
 

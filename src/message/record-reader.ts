@@ -28,7 +28,10 @@ export const RecordOutcome = {
   BLANK: 1,
   /** Not a record; `view.reason` says why. */
   BAD: 2,
-  /** Fewer bytes are at hand than the record (or its head) has. Only a caller that knows where data ends can call that bad. */
+  /**
+   * The buffer ends inside the record or its head. Only a caller that knows where the data ends can treat this as
+   * damage.
+   */
   SHORT: 3,
 } as const;
 export type RecordOutcome = (typeof RecordOutcome)[keyof typeof RecordOutcome];
@@ -39,7 +42,7 @@ export const Verify = {
   STRUCTURE: 0,
   /** Also the CRC of the body. */
   BODY_CRC: 1,
-  /** Also the property CRC at the record's end, which must be there (and then the body's is not looked at). */
+  /** Also requires and checks the property CRC at the record's end. The body CRC is then skipped. */
   PROPERTY_CRC: 2,
 } as const;
 export type Verify = (typeof Verify)[keyof typeof Verify];

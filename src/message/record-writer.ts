@@ -53,18 +53,18 @@ export class RecordSource {
     this.#body = bytes;
   }
 
-  /** Over exactly `body`. Many bodies in a row lie in one array (a socket's chunk, a batch), and share it. */
+  /** A view of exactly `body`. Consecutive bodies in one array (a socket's chunk, a batch) share it. */
   get bodyView(): DataView {
     this.#bodyView ??= viewOf(this.#body);
     return this.#bodyView;
   }
 }
 
-/** Property text that is written where it belongs (PropertyTable). */
+/** Property text that is written directly into the record (PropertyTable). */
 export interface PropertyText {
   /** Bytes that `write` takes. */
   bytes(): number;
-  /** Writes the text at `target[at...]`; answers the position behind it. */
+  /** Writes the text at `target[at...]`, and returns its end. */
   write(target: Uint8Array, at: number): number;
 }
 
@@ -82,8 +82,8 @@ export function recordVersion(topic: string, allowV2: boolean): 1 | 2 {
 }
 
 /**
- * Bytes of the property block: the given text, and with the property CRC its 20 bytes and, where `separator` asks for it, one
- * 0x02 behind a text that does not end in one (single messages only; RocketMQ never adds it to batch members).
+ * Size of the property block. A property CRC adds 20 bytes, and with `separator` a 0x02 if the text doesn't end in one.
+ * RocketMQ adds that separator only to single messages, never to batch members.
  */
 export function propertiesBytes(source: RecordSource, propertyCrc: boolean, separator: boolean): number {
   const table = source.propertyTable;
@@ -147,7 +147,7 @@ export function writeRecord(
   p += 16;
   let bodyCrc = 0;
   if (bodyLength > COPY_WITH_CRC_LIMIT) {
-    // Both the sum and the copy are native calls, which want the bytes as an array of their own.
+    // CRC and copy are native calls, which need the range as a separate array.
     const part = new Uint8Array(body.buffer, body.byteOffset + bodyStart, bodyLength);
     bodyCrc = crc32(part);
     target.set(part, p);
@@ -191,18 +191,20 @@ export function placeRecord(
   writeCrcProperty(target, block, crc32(target, at, block));
 }
 
-/** Up to these a loop beats a native call; for a part of an array that call needs a `subarray`, which is an object. */
+/**
+ * Up to these lengths, a loop beats a native copy. For part of an array, the native copy must allocate a `subarray`.
+ */
 const LOOP_COPY_WHOLE = 32;
 const LOOP_COPY_PART = 80;
 
-/** Copies `source[start, end)` to `target[at...]`; answers the position behind the copy. */
+/** Copies `source[start, end)` to `target[at...]`, and returns the end of the copy. */
 export function copy(source: Uint8Array, start: number, end: number, target: Uint8Array, at: number): number {
   const length = end - start;
   const whole = length === source.length;
   if (length <= (whole ? LOOP_COPY_WHOLE : LOOP_COPY_PART)) {
     let from = start;
     let to = at;
-    // Eight bytes a round: what a round costs beside its bytes is as much as several of them.
+    // Unrolled to eight bytes, because the loop overhead costs as much as several bytes.
     for (const last = end - 8; from <= last; from += 8, to += 8) {
       target[to] = source[from]!;
       target[to + 1] = source[from + 1]!;

@@ -65,7 +65,7 @@ export class MessagingService {
     this.#handlers.set(pathOf('Telemetry'), (call) => this.#telemetry(call));
   }
 
-  /** Who handles the calls of a path; undefined: nobody. */
+  /** Returns the handler for a path, or undefined. */
   handlerOf(path: string): CallHandler | undefined {
     return this.#handlers.get(path);
   }

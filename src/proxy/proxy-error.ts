@@ -1,4 +1,4 @@
-// What goes wrong in a call, and how its client is told: a code and a text in the answer. RocketMQ: ResponseBuilder.
+// Errors in a call. The client gets them as a code and a text in the response. RocketMQ: ResponseBuilder.
 
 import { errorText, GantryError } from '../common/index.ts';
 import { type RemotingResponse, ResponseCode } from '../remoting/index.ts';
@@ -45,7 +45,7 @@ export function expectSuccess(response: RemotingResponse): RemotingResponse {
   return response;
 }
 
-/** Whether the proxy itself is at fault, so that the log should tell. */
+/** Whether the error is the proxy's own fault, and should be logged. */
 export function isUnexpected(error: unknown): boolean {
   return !(error instanceof ProxyError) && !(error instanceof GantryError);
 }

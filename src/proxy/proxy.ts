@@ -60,7 +60,7 @@ export class GrpcProxy {
     return new GrpcProxy(options, config, tls, server, port);
   }
 
-  /** Opens `remotingListenPort`; answers the port. @throws GantryError PORT_TAKEN or ADDRESS */
+  /** Opens `remotingListenPort`, and returns the port. @throws GantryError PORT_TAKEN or ADDRESS */
   async openRemotingPort(): Promise<number> {
     const server = newServer();
     const port = await listen(server, this.#options.host, this.#config.remotingListenPort);
@@ -76,18 +76,18 @@ export class GrpcProxy {
     this.disconnect();
   }
 
-  /** Ends all connections without a word, as a process that was killed would. */
+  /** Drops all connections abruptly, as a killed process would. */
   disconnect(): void {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** While this is on, no connection lives. For tests. */
+  /** While this is on, all connections are dropped. For tests. */
   set refuses(on: boolean) {
     this.#refuses = on;
     if (on) this.disconnect();
   }
 
-  /** The first byte tells the protocols apart. A load balancer may say before it who the client is. */
+  /** The first byte identifies the protocol. A load balancer's PROXY header may precede it. */
   #accept(socket: Socket, takesGrpc: boolean): void {
     if (this.#refuses) {
       socket.destroy();
@@ -127,7 +127,7 @@ export class GrpcProxy {
     socket.on('data', look);
   }
 
-  /** Gives `ready` the paused stream of plain bytes, and its first ones. */
+  /** Calls `ready` with the paused plaintext stream and its first bytes. */
   #decrypt(socket: Socket, bytes: Buffer, ready: (stream: Socket, first: Buffer) => void): void {
     const refusal = this.#tls.refusal(bytes[0]);
     if (refusal !== undefined) this.#tls.refuse(socket, refusal);

@@ -1,4 +1,4 @@
-// All that stands behind the port, put together when the first client connects.
+// The services behind the proxy's port. They are created when the first client connects.
 
 import type { Socket } from 'node:net';
 import { type Clock, errorText, type Logger, type Random } from '../common/index.ts';
@@ -17,7 +17,7 @@ export interface ServiceOptions {
   readonly brokers: Brokers;
 }
 
-/** What is there from the first connection on. */
+/** The parts that exist from the first connection on. */
 export interface Service {
   readonly server: GrpcServer;
   /** Whether a PROXY header from this address is believed. */

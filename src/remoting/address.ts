@@ -21,7 +21,7 @@ export function splitAddress(address: string): { host: string; port: number } {
   return { host: address.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), port };
 }
 
-/** Takes the IPv6 dress off an IPv4 address: a dual-stack socket reports `::ffff:1.2.3.4`. */
+/** Strips the IPv6 prefix from an IPv4 address: a dual-stack socket reports `::ffff:1.2.3.4`. */
 export function plainIp(ip: string): string {
   return ip.startsWith('::ffff:') && isIPv4(ip.slice(7)) ? ip.slice(7) : ip.replace(/%.*$/, '');
 }

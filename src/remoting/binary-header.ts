@@ -76,7 +76,9 @@ function decodeFields(buffer: Buffer, start: number, end: number, view: HeaderVi
   if (absent) parseFields(buffer, start, end, view);
 }
 
-/** Fields as an object: where there are many, or where an absent value may hide an earlier one of the same key. */
+/**
+ * Parses the fields into an object. Used if there are many, or if an absent value may override an earlier duplicate.
+ */
 function parseFields(buffer: Buffer, start: number, end: number, view: HeaderView): void {
   const fields: Record<string, string> = {};
   let at = start;

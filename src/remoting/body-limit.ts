@@ -3,7 +3,7 @@
 import { ResponseCode } from './codes.ts';
 import type { Request, RequestHandler } from './types.ts';
 
-/** Answers a request whose body is longer than `limit` bytes, with SYSTEM_ERROR; false if it is not. */
+/** Responds with SYSTEM_ERROR and returns true if the body is longer than `limit` bytes. */
 export function refuseBody(request: Request, limit: number): boolean {
   const bytes = request.bodyEnd - request.bodyStart;
   if (bytes <= limit) return false;

@@ -8,9 +8,9 @@ import type { ChannelMeter } from './types.ts';
 
 /** Longer bodies and frames are handed to the socket as they are instead of being copied into the turn's buffer. */
 export const COPY_LIMIT: number = 32 * 1024;
-/** The first output of a turn is taken as it is from here on, if its buffer comes along: mostly nothing comes behind it. */
+/** From this size on, a turn's first output is not copied if it comes with its buffer. Usually nothing follows it. */
 const OWN_PIECE_BYTES = 4 * 1024;
-/** Output beyond this is set aside as it is: growing a buffer further would copy it again. */
+/** Above this size the output buffer is queued as it is, because growing it would copy it again. */
 const SEAL_BYTES = 256 * 1024;
 
 export class ChannelOutput {
@@ -21,13 +21,13 @@ export class ChannelOutput {
   readonly #socket: Socket;
   readonly #onTaken: () => void;
   readonly #writer: FrameWriter;
-  /** Output of this turn that does not lie in the writer's buffer, in order, before what does. */
+  /** This turn's output outside the writer's buffer, in order. It is sent before that buffer. */
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #slabs: Buffer[] = [];
-  /** What lay in the socket and the kernel at the last look. */
+  /** Bytes queued in socket and kernel at the last check. */
   #queueSize = 0;
-  /** When it took something last, or had nothing to take. */
+  /** When the peer last read something, or had nothing to read. */
   #progressAt = 0;
 
   /** Calls `onTaken` whenever the peer's side has taken bytes. */
@@ -75,7 +75,9 @@ export class ChannelOutput {
     if (slab !== undefined) this.#hub.slabs.give(slab);
   }
 
-  /** Writes the turn's output in one piece, or forgets it if nobody can get it any more; whether something was written. */
+  /**
+   * Writes the turn's output in one piece, or drops it if it can't be delivered. Returns whether anything was written.
+   */
   flush(isWanted: boolean): boolean {
     assert(!this.#writer.isOpen, 'a frame is left unfinished at the end of a turn');
     this.#seal();
@@ -91,12 +93,12 @@ export class ChannelOutput {
     return isWanted;
   }
 
-  /** Takes back a frame that was begun and not ended. */
+  /** Discards an unfinished frame. */
   abandon(): void {
     this.#writer.abandon();
   }
 
-  /** Whether the peer has taken nothing for `stallMs` of what waits for it. */
+  /** Whether the peer has read none of the pending output for `stallMs`. */
   isStalled(now: number): boolean {
     const size = this.#socket.writableLength + queuedInKernel(this.#socket);
     if (size !== this.#queueSize) this.#progressAt = now;
@@ -104,7 +106,7 @@ export class ChannelOutput {
     return now - this.#progressAt >= this.#hub.limits.stallMs;
   }
 
-  /** Appends long bytes behind what has been written. */
+  /** Appends a large buffer after the output written so far. */
   #piece(bytes: Uint8Array): void {
     this.#seal();
     this.#pieces.push(bytes);
@@ -131,7 +133,7 @@ export class ChannelOutput {
     if (last > 0) socket.uncork();
   }
 
-  /** The peer's side has taken the bytes, or never will. */
+  /** Called when a write has completed or failed. */
   #onWritten(slabs: Buffer[], bytes: number): void {
     this.#recycle(slabs);
     this.unsent -= bytes;

@@ -73,13 +73,13 @@ export class SocketChannel implements ServedChannel {
   /** The pool's buffer that the backlog lies in, if it is one. */
   #backlogSlab: Buffer | undefined;
   #inputQueued = false;
-  /** Ms that what the socket holds has waited for an owner who is pressed still; 0 once its next bytes are read. */
+  /** Ms that the socket's input was held by back-pressure that still lasts. Reset to 0 by the next read. */
   #waitedMs = 0;
-  /** A handler wants what comes behind its request to wait. */
+  /** True while a handler has paused the input after its request. */
   #held = false;
-  /** Requests that wait to be handled anew: a peer that has sent its last byte hears of them still. */
+  /** Number of held requests. They are answered even if the peer has ended its side. */
   #waiting = 0;
-  /** Frames that may still be handled in the hub's turn of this number. */
+  /** Frames that may still be handled in a hub turn, and that turn's number. */
   #framesLeft = 0;
   #turn = -1;
 
@@ -165,7 +165,7 @@ export class SocketChannel implements ServedChannel {
     return this.#reading;
   }
 
-  /** As `#consume`, for the first bytes after a hold that ended in vain. */
+  /** As `#consume`, for the first bytes after a hold that timed out. */
   #consumeLate(buffer: Buffer, length: number): void {
     this.#hub.heldMs = this.#waitedMs;
     this.#waitedMs = 0;
@@ -176,7 +176,7 @@ export class SocketChannel implements ServedChannel {
     }
   }
 
-  /** The share of a new turn: first what was left of the last chunk, then the socket again. */
+  /** Handles a new turn's share of input: first the rest of the last chunk, then the socket. */
   continueInput(): void {
     this.#inputQueued = false;
     if (!this.#open || this.#deaf || this.#stopped) return;
@@ -184,7 +184,7 @@ export class SocketChannel implements ServedChannel {
     this.#waitedMs = this.#hub.heldMs;
     this.#beginTurn();
     if (this.#backlog !== undefined) {
-      // What is handled here wants the end of a turn, too.
+      // The requests handled here need the turn-end callbacks too.
       this.#hub.wake();
       const backlog = this.#backlog;
       const at = this.#backlogAt;
@@ -197,7 +197,7 @@ export class SocketChannel implements ServedChannel {
     else if (this.#waiting === 0) this.#endInput();
   }
 
-  /** Nothing is read for now: the peer does not take its answers, or a handler is not done with its request. */
+  /** Whether reading is paused: the peer doesn't read its responses, or a handler holds the input. */
   get #stopped(): boolean {
     return this.#throttled || this.#held;
   }
@@ -207,7 +207,7 @@ export class SocketChannel implements ServedChannel {
     this.#waiting++;
   }
 
-  /** It waits no longer. If it is handled now, this turn gets its end, although nothing has come by the socket. */
+  /** Releases a held request. If it is handled now, the turn-end callbacks run even without socket input. */
   releaseRequest(): void {
     this.#waiting--;
     this.#hub.wallClock = this.#hub.clock.now();
@@ -230,7 +230,7 @@ export class SocketChannel implements ServedChannel {
     if (this.#endWhenQuiet) this.#queueOutput();
   }
 
-  /** The body of the frame that is being handled, which lies in `buffer[start, end)`, to be kept. */
+  /** Keeps the current frame's body, `buffer[start, end)`, beyond the handler's call. */
   keepBody(buffer: Buffer, start: number, end: number): KeptBody {
     const bytes = buffer.subarray(start, end);
     const isShared = buffer.buffer === this.#hub.chunk.buffer || buffer.buffer === this.#backlogSlab?.buffer;
@@ -362,7 +362,7 @@ export class SocketChannel implements ServedChannel {
     if (this.#backlog === undefined && !this.#stopped && this.#waiting === 0) this.#endInput();
   }
 
-  /** All that the peer sent has been handled: what this turn answers still goes out. */
+  /** Called when all of the peer's input is handled. This turn's responses are still sent. */
   #endInput(): void {
     const carried = this.#preamble?.carried ?? this.#reader.carried;
     if (carried > 0) {
@@ -435,7 +435,7 @@ export class SocketChannel implements ServedChannel {
     if (this.#open && (this.#endAfterFlush || (this.#endWhenQuiet && isQuiet))) this.#endSocket();
   }
 
-  /** Nothing more is sent; what comes in until the peer ends its side, too, is thrown away. */
+  /** Ends our side. Further input is discarded until the peer ends its side too. */
   #endSocket(): void {
     this.#deaf = true;
     this.#backlog = undefined;
@@ -445,7 +445,7 @@ export class SocketChannel implements ServedChannel {
     this.#hub.watcher?.();
   }
 
-  /** The peer's side has taken bytes, or never will. */
+  /** Called when a write has completed or failed. */
   #onTaken(): void {
     this.#hub.watcher?.();
     if (this.#throttled && this.#open && this.#output.unsent <= this.#hub.limits.unsentLimit / 2) {

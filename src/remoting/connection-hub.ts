@@ -14,11 +14,11 @@ export interface ConnectionLimits {
   frameLimit: number;
   /** Frames of one connection that are handled in one turn. Default 256. */
   turnMessages: number;
-  /** The same while others send, too: what they wait for is mostly the rest of that turn. Default 64. */
+  /** The same limit while other connections send too, since they mostly wait for that turn to end. Default 64. */
   sharedTurnMessages: number;
   /** Bytes that a peer may leave unread before we stop reading from it. Default 8 MiB. */
   unsentLimit: number;
-  /** A peer that takes nothing for so long, although bytes wait for it, is closed. Default 60,000 ms. */
+  /** A connection is closed if its peer reads none of the pending output for this long. Default 60,000 ms. */
   stallMs: number;
   /** A connection without a byte in either direction for so long is closed. Default 120,000 ms. */
   idleMs: number;
@@ -35,7 +35,7 @@ export const DEFAULT_LIMITS: ConnectionLimits = {
 
 /** What the hub asks of a connection. */
 export interface HubMember {
-  /** Goes on with input that waits, or with reading. */
+  /** Resumes with the buffered input, or with reading the socket. */
   continueInput(): void;
   /** Writes out the turn's output. */
   flush(): void;
@@ -46,16 +46,16 @@ export interface HubMember {
 /** Bytes that one read of a socket takes at most, and the share of a connection in a turn. */
 export const CHUNK_BYTES = 65_536;
 
-/** So long after the last change of who sends, turns count as shared. */
+/** Turns count as shared for this long after the sending connection last changed. */
 const SHARED_MS = 100;
 const SWEEP_MS = 5_000;
-/** Longest that the input of a connection is held while the owner is pressed. */
+/** Longest time that back-pressure holds a connection's input. */
 const HOLD_MS = 1_000;
 const SLAB_BYTES_KEPT = 16 * 1024 * 1024;
-/** Buffers of frames are kept up to this size, and so many bytes of them. */
+/** Largest pooled frame buffer, and the pool's total size. */
 const LARGEST_FRAME_SLAB = 8 * 1024 * 1024;
 const FRAME_SLAB_BYTES_KEPT = 16 * 1024 * 1024;
-/** Complaints about peers between two sweeps; further ones are counted. */
+/** Most complaints about peers that are logged between two sweeps. The rest are only counted. */
 const COMPLAINTS = 20;
 
 export class ConnectionHub {
@@ -77,16 +77,18 @@ export class ConnectionHub {
   wallClock = 0;
   /** Number of the current turn. */
   turn = 0;
-  /** Called when a connection has sent all it had, has less in flight, or has gone: for an owner that is waiting to stop. */
+  /** Called when a connection drains its output, has fewer requests in flight, or closes. Used during shutdown. */
   watcher: (() => void) | undefined;
 
-  /** Says that the owner cannot keep up: then those who had their share of a turn wait for `ease` instead of the next one. */
+  /**
+   * Returns true if the owner can't keep up. Connections that used their share then wait for `ease`, not the next turn.
+   */
   pressed: () => boolean = () => false;
-  /** Ms after which they go on all the same, once; at most a second. */
+  /** Ms after which held connections get one turn anyway; at most a second. */
   holdLimitMs: () => number = () => HOLD_MS;
-  /** While input is handled that waited for an owner who is still pressed: for how many ms it did; 0 for all other input. */
+  /** Ms that the current input was held, if the back-pressure still lasts; otherwise 0. */
   heldMs = 0;
-  /** Connections whose input waited with it. */
+  /** Number of connections that were held with it. */
   heldConnections = 0;
 
   readonly #turnEnds: Array<() => void> = [];
@@ -135,7 +137,7 @@ export class ConnectionHub {
     if (this.members.size === 0 && this.#complaints === 0) this.#stopSweeping();
   }
 
-  /** Makes sure that this turn gets its end. */
+  /** Schedules the end of this turn, unless it is already scheduled. */
   wake(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
@@ -149,7 +151,7 @@ export class ConnectionHub {
     return this.clock.monotonic() < this.#sharedUntil;
   }
 
-  /** The member has input in this turn. Answers how many frames of it may be handled. */
+  /** Notes that a member has input in this turn. Returns how many of its frames may be handled. */
   beginTurn(member: HubMember): number {
     if (member !== this.#lastSender) {
       if (this.#lastSender !== undefined) this.#sharedUntil = this.now + SHARED_MS;
@@ -165,7 +167,7 @@ export class ConnectionHub {
     if (!this.#ending) this.wake();
   }
 
-  /** The member has had its share of this turn; it goes on in the next one, after those that came before it. */
+  /** Queues a member that has used its share. It continues in the next turn, in queue order. */
   queueInput(member: HubMember): void {
     this.#input.push(member);
     this.wake();
@@ -176,7 +178,10 @@ export class ConnectionHub {
     if (this.#input.length > 0) this.wake();
   }
 
-  /** Whether those who had their share wait on. A hold ends after a while: an owner that stalls says so itself. */
+  /**
+   * Whether connections that used their share must keep waiting. Holds time out, so a stalled owner can report that
+   * itself.
+   */
   #holds(): boolean {
     const pressed = this.pressed();
     if (!pressed || this.#holdOver) {
@@ -196,13 +201,13 @@ export class ConnectionHub {
     return true;
   }
 
-  /** For who looks at the input of this turn: it has waited, and what it waited for is still so. */
+  /** Records for this turn's handlers that their input was held, and that the back-pressure still lasts. */
   #noteHold(): void {
     this.heldMs = Math.max(1, Math.round(this.clock.monotonic() - this.#holdSince));
     this.heldConnections = this.#input.length;
   }
 
-  /** One line about a peer that sent what it should not; many in a row are counted instead. */
+  /** Logs invalid input from a peer. If there is much of it, it is only counted. */
   complain(peer: string, reason: string): void {
     if (++this.#complaints <= COMPLAINTS) this.logger.warn(`closed the connection of ${peer}: ${reason}`, { peer });
   }
@@ -231,7 +236,7 @@ export class ConnectionHub {
     }
   }
 
-  /** Says what was counted and not said yet, and starts nothing more. */
+  /** Logs the complaints that were only counted so far, and schedules nothing more. */
   stop(): void {
     this.#tellUncounted();
     this.#stopSweeping();

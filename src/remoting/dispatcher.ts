@@ -1,5 +1,5 @@
-// From a frame to the handler of its code and back to an answer. One request object serves all frames: a handler runs to its end
-// before the next frame is looked at.
+// Routes each frame to the handler for its code. One request object serves all frames, because a handler returns before
+// the next frame is read.
 
 import { errorText, GantryError, InvariantError, type Logger } from '../common/index.ts';
 import { FLAG_ONEWAY, ResponseCode } from './codes.ts';
@@ -21,13 +21,13 @@ import type {
 } from './types.ts';
 
 const EMPTY = Buffer.alloc(0);
-/** Codes below have their place in an array. */
+/** Handlers for codes below this are kept in an array. */
 const DENSE_CODES = 1024;
 
-/** What requests are answered through: a socket's connection, or one inside this process. */
+/** The connection that carries responses: a socket, or an in-process channel. */
 export interface ServedChannel extends Channel, HubMember {
   inFlight: number;
-  /** The wall clock when the input at hand was begun. */
+  /** Wall time at which handling of the current input began. */
   readonly now: number;
   /** Output of this turn, for whole frames. */
   readonly output: FrameWriter;
@@ -38,9 +38,9 @@ export interface ServedChannel extends Channel, HubMember {
     ext: ExtFields | null | undefined,
     body: Uint8Array | null | undefined,
   ): void;
-  /** The body of the request that is being handled, which lies in `buffer[start, end)`, to be kept. */
+  /** Keeps the current request's body, `buffer[start, end)`, beyond the handler's call. */
   keepBody(buffer: Buffer, start: number, end: number): KeptBody;
-  /** A request waits to be handled anew, or waits no longer. */
+  /** Called when a request is held for later, and when it is released. */
   holdRequest(): void;
   releaseRequest(): void;
 }
@@ -71,7 +71,7 @@ class FrameRequest implements Request {
   now = 0;
   state = OPEN;
   readonly #dispatcher: FrameDispatcher;
-  /** Takes what is written in answer to a one-way request. */
+  /** A sink for responses to one-way requests. */
   readonly #nowhere: FrameWriter = new FrameWriter();
 
   constructor(dispatcher: FrameDispatcher) {
@@ -204,7 +204,7 @@ export class FrameDispatcher {
     else this.#others.set(code, handler);
   }
 
-  /** What answers codes without a handler; at first it says that the code is not supported. */
+  /** Sets the handler for unregistered codes. The default responds that the code is not supported. */
   setDefault(handler: RequestHandler): void {
     this.#fallback = handler;
   }

@@ -22,7 +22,10 @@ export class FrameReader {
   /** Full size of the unfinished frame; 0 while its length is not complete. */
   #total = 0;
 
-  /** While the sink has a frame in a buffer of the pool: that buffer. It may be given back to the pool once nobody reads it. */
+  /**
+   * The pooled buffer of the frame that the sink is handling, if any. It may return to the pool once it is no longer
+   * read.
+   */
   lent: Buffer | undefined;
 
   /** `limit` is the largest frame in bytes, with its length field; `slabs` the pool for long frames. */
@@ -43,7 +46,7 @@ export class FrameReader {
 
   /**
    * Hands each frame that is now whole to `sink`, and returns where it stopped: `end`, or earlier if the sink said so.
-   * @throws GantryError FRAME if a length cannot be; the connection is of no use any more.
+   * @throws GantryError FRAME for an invalid length; the connection is then unusable.
    */
   read(buffer: Buffer, start: number, end: number, sink: FrameSink): number {
     let at = start;
@@ -83,7 +86,7 @@ export class FrameReader {
     return Buffer.allocUnsafe(Math.max(this.#total, LENGTH_BYTES));
   }
 
-  /** Takes what the unfinished frame lacks; returns where the rest begins. */
+  /** Appends the unfinished frame's missing bytes. Returns where the remaining input starts. */
   #complete(buffer: Buffer, start: number, end: number): number {
     let at = start;
     if (this.#total === 0) {

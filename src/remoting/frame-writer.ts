@@ -1,6 +1,5 @@
-// Frames that we send, written one behind the other into one growing buffer, so that all answers of a loop turn leave in one
-// write. Headers are JSON, whatever the peer's own type is, as Java's server answers too; every field's value is a string, which
-// is all that the C++ client takes. docs/formats/remoting.md shows a frame byte by byte.
+// Writes outgoing frames into one growing buffer, so a loop turn's responses need one write (docs/formats/remoting.md).
+// Headers are always JSON, as from Java's server. Field values are strings, which the C++ client requires.
 
 import { assert, writeDigits } from '../common/index.ts';
 import { FLAG_RESPONSE, MQ_VERSION } from './codes.ts';
@@ -25,9 +24,9 @@ const TAIL = Buffer.from(`,"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSI
 const FIXED_ROOM =
   8 + HEAD.length + EXT.length + FLAG.length + LANGUAGE_OPAQUE.length + REMARK.length + TAIL.length + 64;
 const DIGITS_ROOM = 20;
-/** UTF-16 units of a remark; longer than all that RocketMQ says. */
+/** Longest remark in UTF-16 units. All of RocketMQ's remarks are shorter. */
 const MAX_REMARK = 16 * 1024;
-/** Longer pieces are copied by `set`, which costs more to begin with. */
+/** Longer pieces are copied with `set`, which has a higher fixed cost. */
 const SHORT = 64;
 /** The same for a whole array, which `set` takes without a subarray. */
 const SHORT_PIECE = 10;
@@ -48,7 +47,7 @@ export class FrameWriter {
   length = 0;
   /** Where its buffers come from. */
   slabs: SlabPool;
-  /** Size of the buffer that the next first byte is given. */
+  /** Initial size of the next buffer. */
   #hint = 0;
   /** -1 between frames. */
   #frameStart = -1;
@@ -102,7 +101,7 @@ export class FrameWriter {
     this.bytes[this.length++] = QUOTE;
   }
 
-  /** A field whose value is ASCII that can stand in a JSON string as it is. */
+  /** Writes a field whose value is ASCII and needs no JSON escaping. */
   plainField(name: string, value: Uint8Array): void {
     this.#fieldName(name, value.length);
     this.bytes[this.length++] = QUOTE;
@@ -131,7 +130,7 @@ export class FrameWriter {
     }
   }
 
-  /** Ends the header; a remark that goes on and on (it may quote what the peer sent) is cut. */
+  /** Ends the header. A very long remark, which may quote the peer's input, is truncated. */
   endHeader(text?: string | null): void {
     const remark = text && text.length > MAX_REMARK ? `${text.slice(0, MAX_REMARK)}...` : text;
     this.ensure(FIXED_ROOM + (remark ? 6 * remark.length : 0));
@@ -176,7 +175,7 @@ export class FrameWriter {
     this.#frameStart = -1;
   }
 
-  /** Takes back a frame that was begun and not ended. */
+  /** Discards an unfinished frame. */
   abandon(): void {
     if (this.#frameStart >= 0) this.length = this.#frameStart;
     this.#frameStart = -1;
@@ -197,7 +196,7 @@ export class FrameWriter {
     this.endFrame();
   }
 
-  /** The written bytes, handed over; a pool's buffer goes back to it as `slab` when they have been sent. */
+  /** Hands over the written bytes. After they are sent, `slab` goes back to its pool. */
   take(): { bytes: Buffer; slab: Buffer } {
     const slab = this.bytes;
     const bytes = slab.subarray(0, this.length);
@@ -229,7 +228,7 @@ export class FrameWriter {
   #fieldName(name: string, valueRoom: number): void {
     this.ensure(FIXED_ROOM + name.length + valueRoom);
     this.#separate();
-    // Escaped like a value where it must be: what is passed on for a peer has names of that peer's making.
+    // Names are escaped too, because forwarded fields have names chosen by a peer.
     this.#string(name);
     this.ensure(FIXED_ROOM + valueRoom);
     this.bytes[this.length++] = COLON;

@@ -9,10 +9,10 @@
 
 import type { HeaderView } from './header-view.ts';
 
-/** One for each length of a header, as long as there are no more lengths than this. */
+/** One slot for each header length, up to this many lengths. */
 const SLOTS = 128;
 const LONGEST = 2048;
-/** A length whose headers differ in more than values costs no more than one note for so many headers. */
+/** If headers of one length differ in more than values, at most one in this many is cached. */
 const NOTES = 64;
 
 const BACKSLASH = 0x5c;
@@ -28,7 +28,7 @@ const HIGH_BITS = 0x80808080 | 0;
 
 /** The text of one header, and which of its bytes may differ. */
 export class HeaderLayout {
-  /** What the handler of these requests found out about them; forgotten when one more byte may differ. */
+  /** Data that the request handler caches for this layout. Cleared when another byte becomes free. */
   notes: object | undefined = undefined;
   /** Decoded values by field, filled on demand. null: the value varies. */
   texts: Array<string | null | undefined> = [];
@@ -51,7 +51,7 @@ export class HeaderLayout {
   readonly #text: Int32Array;
   readonly #free: Int32Array;
 
-  /** Of the header `buffer[start, end)`, which the scanner has just read into `view`. */
+  /** Builds the layout of the header `buffer[start, end)`, which was just scanned into `view`. */
   constructor(buffer: Uint8Array, start: number, end: number, view: HeaderView) {
     const length = end - start;
     this.length = length;
@@ -160,7 +160,7 @@ export class HeaderLayouts {
     return layout.read(buffer, view.wordsOf(buffer), start, view);
   }
 
-  /** Takes note of a header that was not known, and that the scanner has read into `view`. */
+  /** Caches an unknown header that was just scanned into `view`. */
   note(buffer: Buffer, start: number, end: number, view: HeaderView): void {
     const slot = (end - start) & (SLOTS - 1);
     const unknown = this.#unknown[slot]!++;
@@ -198,7 +198,7 @@ function isSame(words: DataView, start: number, last: number, text: Int32Array, 
   return a === 0 || isFree(a, text[end]!, free[end]!);
 }
 
-/** Whether a word that differs from `text` in these bits does so in free bytes, none of which is special now. */
+/** Whether a word's `difference` from `text` lies only in free bytes, and those are still plain. */
 function isFree(difference: number, text: number, free: number): boolean {
   if ((difference & ~free) !== 0) return false;
   const four = difference ^ text;

@@ -23,7 +23,7 @@ const LETTER_N = 0x6e;
 const LETTER_T = 0x74;
 const LETTER_U = 0x75;
 
-/** Longer headers must be of the kind that the scanner knows: the parser would hold up everybody else. */
+/** Longer headers are accepted only if the scanner can read them. The general parser would block the event loop. */
 const MAX_PARSED_BYTES = 128 * 1024;
 /** Longer runs of digits are left to the parser. */
 const MAX_DIGITS = 19;
@@ -72,7 +72,7 @@ export function decodeJsonHeader(
   parseJsonHeader(buffer, start, end, view);
 }
 
-/** Fills `view` and returns true, or returns false where the header is not of the kind that it knows. */
+/** Fills `view` and returns true. Returns false if the header needs the general parser. */
 export function scanJsonHeader(buffer: Buffer, start: number, end: number, view: HeaderView): boolean {
   const words = view.wordsOf(buffer);
   let i = skipSpace(buffer, start, end);
@@ -99,7 +99,7 @@ export function scanJsonHeader(buffer: Buffer, start: number, end: number, view:
   }
 }
 
-/** Reads the value at `i` of one top-level key; where it ended, or -1. */
+/** Reads the value of a top-level key at `i`. Returns its end, or -1. */
 function scanMember(
   buffer: Buffer,
   words: DataView,
@@ -111,7 +111,7 @@ function scanMember(
 ): number {
   const length = keyEnd - keyStart;
   if (length < 4) return skipScalar(buffer, words, i, end);
-  // A name of 4 to 8 bytes is told by its first and its last four.
+  // A name of 4 to 8 bytes is identified by its first four and last four bytes.
   const first = words.getInt32(keyStart, true);
   const last = words.getInt32(keyEnd - 4, true);
   switch (length) {
@@ -169,7 +169,7 @@ function scanMember(
   return skipScalar(buffer, words, i, end);
 }
 
-/** Reads extFields from behind their brace; where they ended, or -1. */
+/** Reads extFields, starting after the opening brace. Returns their end, or -1. */
 function scanFields(buffer: Buffer, words: DataView, start: number, end: number, view: HeaderView): number {
   const { ranges, escaped } = view;
   let count = 0;
@@ -255,8 +255,8 @@ function skipSpace(buffer: Buffer, start: number, end: number): number {
 }
 
 /**
- * Finds the end of a string from behind its opening quote: twice the closing quote's position, plus 1 if there were escapes;
- * -1 if it does not end or has an escape that means nothing. Control characters are taken as they are, as fastjson does.
+ * Scans a string from after its opening quote. Returns twice the closing quote's position, plus 1 if it has escapes; -1
+ * if it is unterminated or an escape is invalid. Control characters are accepted, as in fastjson.
  */
 function scanString(buffer: Buffer, words: DataView, start: number, end: number): number {
   let escapes = 0;
@@ -271,7 +271,7 @@ function scanString(buffer: Buffer, words: DataView, start: number, end: number)
   }
 }
 
-/** Where the escape that begins at `i` ends; -1 if it means nothing. */
+/** Returns the end of the escape at `i`; -1 if it is invalid. */
 function skipEscape(buffer: Buffer, i: number, end: number): number {
   if (i + 6 <= end && buffer[i + 1] === LETTER_U) {
     const digits =
@@ -293,7 +293,7 @@ function findSpecial(buffer: Buffer, words: DataView, start: number, end: number
     const four = words.getInt32(i, true);
     const q = four ^ QUOTES;
     const b = four ^ BACKSLASHES;
-    // The high bit of each byte that is zero in q or b; of bytes above the first such one nothing is known.
+    // Sets the high bit of each byte that is zero in q or b. Only the lowest hit is reliable.
     const hits = (((q - LOW_BITS) & ~q) | ((b - LOW_BITS) & ~b)) & HIGH_BITS;
     if (hits !== 0) return i + ((31 - Math.clz32(hits & (0 - hits))) >> 3);
   }
@@ -301,7 +301,7 @@ function findSpecial(buffer: Buffer, words: DataView, start: number, end: number
   return i;
 }
 
-/** Where an integer without needless zeros ends; -1 if there is none, or more follows than a delimiter. */
+/** Returns the end of an integer without leading zeros; -1 if there is none, or no delimiter follows. */
 function skipInteger(buffer: Buffer, start: number, end: number): number {
   let i = start;
   if (i < end && buffer[i] === MINUS) i++;
@@ -371,7 +371,7 @@ function languageAt(buffer: Buffer, start: number, end: number): number {
   return -1;
 }
 
-/** The long way: any JSON object that Java would take for a header. */
+/** The slow path: parses any JSON object that Java accepts as a header. */
 export function parseJsonHeader(buffer: Buffer, start: number, end: number, view: HeaderView): void {
   if (end - start > MAX_PARSED_BYTES) {
     throw new GantryError('FRAME', `a header of ${end - start} bytes that is not written as clients write it`);
@@ -410,7 +410,7 @@ function languageOf(value: JsonValue | undefined): number {
   return typeof value === 'string' ? LANGUAGE_NAMES.indexOf(value) : -1;
 }
 
-/** Text of a scalar; of anything else its JSON. */
+/** Returns a scalar as text, and anything else as JSON. */
 function textOf(value: JsonValue | undefined): string | undefined {
   if (value === undefined || value === null) return undefined;
   return typeof value === 'object' ? toJson(value) : String(value);

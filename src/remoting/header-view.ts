@@ -1,5 +1,5 @@
-// A frame's header as ranges over the bytes that it came in: no object and no string for a field that nobody asks for.
-// The JSON scanner (header-scanner.ts) and the binary decoder (binary-header.ts) fill the same object, again and again.
+// A frame's header as ranges over the received bytes. Fields are decoded only on demand. header-scanner.ts and
+// binary-header.ts reuse one object for all frames.
 
 import { GantryError, setOwn, viewOf } from '../common/index.ts';
 import { LANGUAGE_NAMES, LanguageCode } from './codes.ts';
@@ -12,7 +12,7 @@ export const MAX_RANGES = 64;
 const EMPTY = Buffer.alloc(0);
 /** A longer buffer is not kept beyond its frame. */
 const KEPT_BYTES = 65_536;
-/** Digits that a number can collect without losing any. */
+/** Most digits that a number holds without losing precision. */
 const SAFE_DIGITS = 15;
 const I64_MAX = 0x7fff_ffff_ffff_ffffn;
 
@@ -36,7 +36,7 @@ export class HeaderView {
   /** 1 where the value needs unescaping. */
   escaped: Uint8Array = new Uint8Array(MAX_RANGES);
   base = 0;
-  /** The earlier header that this one is like, if one was found. */
+  /** The cached layout that this header matches, if any. */
   layout: HeaderLayout | undefined = undefined;
   /** The digits of `opaque`, where the scanner found them. */
   opaqueStart = 0;
@@ -51,7 +51,7 @@ export class HeaderView {
   start = 0;
   readonly #ownRanges: Int32Array = this.ranges;
   readonly #ownEscaped: Uint8Array = this.escaped;
-  /** What `#words` is over: frames mostly come in one and the same buffer. */
+  /** The buffer behind `#words`. Most frames arrive in the same buffer. */
   #viewed: Buffer = EMPTY;
   #words: DataView = viewOf(EMPTY);
 
@@ -231,7 +231,7 @@ export function missingText(name: string): string {
   return `the custom field <${name}> is null`;
 }
 
-/** The words of Java's NumberFormatException, and the field, which it does not name. */
+/** The text of Java's NumberFormatException, plus the field's name, which Java omits. */
 export function notANumberText(name: string, text: string): string {
   return `the custom field <${name}> is not a number of its size: For input string: "${text.slice(0, 64)}"`;
 }

@@ -1,5 +1,4 @@
-// Strings as they lie in a JSON text, turned into what they mean without a JSON parser: a message's properties go from the
-// header's bytes straight into its record.
+// Unescapes JSON strings without a parser, so a message's properties go straight from the header into its record.
 
 /**
  * Value of a hexadecimal digit by its byte; -1 for all other bytes. Also tells the scanner what is a digit.
@@ -47,7 +46,7 @@ export function unescapeInto(buffer: Uint8Array, start: number, end: number, tar
   let i = start;
   let out = at;
   for (;;) {
-    // What is plain, four bytes a round, and the rest of it up to the next escape.
+    // Copy plain bytes four at a time, then the rest up to the next escape.
     for (const last = end - 4; i <= last; i += 4, out += 4) {
       const a = buffer[i]!;
       const b = buffer[i + 1]!;

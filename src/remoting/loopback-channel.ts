@@ -22,9 +22,9 @@ export interface LoopbackPeer {
   readonly localAddress: string;
   readonly languageCode: number;
   readonly version: number;
-  /** Gets what the server asks of it; undefined: it gives no answer. It must not ask the server anything before it returns. */
+  /** Handles a request from the server; undefined means no response. It must not call the server before it returns. */
   asked(code: number, ext: Record<string, string>, body: Uint8Array): Promise<RemotingResponse> | undefined;
-  /** The server ended the connection while the peer had asked something, as it ends a socket. */
+  /** Called when the server drops the connection during a request, as it would drop a socket. */
   dropped?(): void;
 }
 
@@ -53,7 +53,7 @@ export class LoopbackChannel implements ServedChannel {
   #hasOutput = false;
   #open = true;
   #opaque = 0;
-  /** Turn of the last answer: its peer has not seen it before the turn is over. */
+  /** The turn of the last response. The peer sees it only after that turn. */
   #answeredIn = -1;
 
   constructor(hub: ConnectionHub, handler: FrameHandler, peer: LoopbackPeer) {
@@ -164,7 +164,7 @@ export class LoopbackChannel implements ServedChannel {
 
   send(bytes: Uint8Array, answered = 0, slab?: Buffer): void {
     this.inFlight -= answered;
-    // A slab is ours now; short frames without one lie in memory that is used again.
+    // We own the slab now. Short frames without a slab lie in memory that will be reused.
     this.#read(
       Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
       slab === undefined && bytes.length <= COPY_LIMIT,
@@ -200,7 +200,7 @@ export class LoopbackChannel implements ServedChannel {
     this.inFlight -= count;
   }
 
-  // What handlers want of a connection whose input comes request by request
+  // Methods that handlers need, for a connection that receives one request at a time.
 
   keepBody(buffer: Buffer, start: number, end: number): KeptBody {
     return new KeptBody(buffer.subarray(start, end));
@@ -269,7 +269,7 @@ export class LoopbackChannel implements ServedChannel {
   }
 }
 
-/** The fields as a header that came by the wire has them. */
+/** Converts the fields to strings, as in a header from the network. */
 function textsOf(ext: ExtFields): Record<string, string> {
   const texts: Record<string, string> = {};
   for (const name of Object.keys(ext)) {
@@ -279,7 +279,7 @@ function textsOf(ext: ExtFields): Record<string, string> {
   return texts;
 }
 
-/** A request as the frame that it would have been, from its header word on: what a handler sets aside is kept as one. */
+/** Encodes a request as a frame, starting at the header word. Held requests are stored in this form. */
 export function frameOf(header: HeaderView, body: Uint8Array): Buffer {
   const writer = new FrameWriter();
   writer.begin(header.code, header.opaque, header.flag);

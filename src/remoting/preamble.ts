@@ -22,7 +22,7 @@ export interface ProxiedPeer {
 }
 
 /**
- * Looks at the first bytes until they are known to be the first bytes of a frame.
+ * Inspects a connection's first bytes until it finds where the frames start.
  */
 export class Preamble {
   #bytes: Buffer = Buffer.alloc(0);
@@ -30,7 +30,7 @@ export class Preamble {
   peer: ProxiedPeer | undefined;
   readonly #isTrusted: boolean;
 
-  /** The header of a peer that is not trusted is skipped without being believed. */
+  /** The header of an untrusted peer is skipped and ignored. */
   constructor(isTrusted = true) {
     this.#isTrusted = isTrusted;
   }

@@ -29,7 +29,7 @@ export interface RemotingServerOptions {
 
 /** Input that waited for the owner. */
 export interface HeldInput {
-  /** Ms that the request in hand waited; 0 if it did not, or the owner is pressed no longer. */
+  /** Ms that the current request was held; 0 if it was not, or the back-pressure has ended. */
   readonly heldMs: number;
   /** Connections that waited with it. */
   readonly heldConnections: number;
@@ -38,7 +38,7 @@ export interface HeldInput {
 /** How long `close` waits for peers to end their side. */
 const LINGER_MS = 1_000;
 
-/** A socket that was accepted, and what of it Node does not document. */
+/** An accepted socket, with the members that Node doesn't document. */
 interface AcceptedSocket {
   _handle: unknown;
   _server: unknown;
@@ -120,7 +120,7 @@ export class RemotingServer {
     if (limitMs !== undefined) this.#hub.holdLimitMs = limitMs;
   }
 
-  /** For how long the request in hand waited so in vain, and with how many connections. */
+  /** How long the current request was held by back-pressure that still lasts, and with how many connections. */
   get heldInput(): HeldInput {
     return this.#hub;
   }
@@ -194,7 +194,10 @@ export class RemotingServer {
     this.#hub.stop();
   }
 
-  /** Resolves when `done` says so, which is asked whenever a connection comes nearer to its end, or after `limitMs`. */
+  /**
+   * Resolves when `done` returns true, or after `limitMs`. `done` is checked whenever a connection gets closer to
+   * closing.
+   */
   #until(limitMs: number, done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
     return new Promise((resolve) => {

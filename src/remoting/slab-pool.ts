@@ -17,7 +17,7 @@ export class SlabPool {
     this.#free = Array.from({ length: classOf(largest) + 1 }, () => []);
   }
 
-  /** A buffer of at least `size` bytes, with old bytes in it. */
+  /** Returns an uncleared buffer of at least `size` bytes. */
   take(size: number): Buffer {
     if (size > this.#largest) return Buffer.allocUnsafeSlow(size);
     const index = classOf(size);

@@ -1,4 +1,5 @@
-// The contracts between the wire and what answers it. A processor never sees a socket: it gets a request with a responder.
+// The interfaces between the network layer and request handlers. A handler gets a request with a responder, never a
+// socket.
 
 import type { GantryError } from '../common/index.ts';
 import type { FrameWriter } from './frame-writer.ts';
@@ -18,13 +19,13 @@ export interface Responder {
 }
 
 /**
- * A request, valid until the handler returns: one object per server, filled anew for each frame, over the bytes of the
- * socket's chunk. What must outlive the call is copied (`bodyCopy`, `header.get`), and `defer` gives a responder that lives on.
+ * A request, valid until the handler returns: the server reuses the object and its bytes. Copy what must outlive the
+ * call (`bodyCopy`, `header.get`), and use `defer` to respond later.
  */
 export interface Request extends Responder {
   readonly code: number;
   readonly oneway: boolean;
-  /** The wall clock a moment ago: one look at it serves all requests that came in one piece. */
+  /** Recent wall time. It is read once for all requests that arrived in one chunk. */
   readonly now: number;
   readonly header: HeaderView;
   /** The body is `buffer[bodyStart, bodyEnd)`. */
@@ -36,13 +37,13 @@ export interface Request extends Responder {
    * Keeps the body beyond the handler's call; at most once a request. Usually goes with `channel.holdInput()`.
    */
   keepBody(): KeptBody;
-  /** A responder that outlives the call. Then the handler's return answers nothing. */
+  /** Returns a responder that outlives the call. The handler may then return without responding. */
   defer(): Responder;
-  /** As `defer`, with a copy of the whole request, for what cannot be done yet. */
+  /** As `defer`, but copies the whole request so that it can be handled later. */
   hold(): HeldRequest;
   /**
-   * Starts the answer in the connection's own output, for handlers that carry the load: fields, `endHeader`, body and
-   * `endFrame` are written to the returned writer before the handler returns. For a one-way request they go nowhere.
+   * Starts the response directly in the connection's output, for hot handlers. Write fields, `endHeader`, body and
+   * `endFrame` before the handler returns. For a one-way request they are discarded.
    */
   begin(code: number): FrameWriter;
   /**
@@ -52,11 +53,11 @@ export interface Request extends Responder {
   takeOver(): void;
 }
 
-/** A request that waits; it is either handled anew or answered. */
+/** A held request. It must be either handled again or answered. */
 export interface HeldRequest extends Responder {
   /** What it keeps of memory. */
   readonly bytes: number;
-  /** Hands it to the handler of its code as if it had just come, also where its peer has gone. Not to be called by a handler. */
+  /** Dispatches the request again, even if its peer has disconnected. Handlers must not call this. */
   again(): void;
 }
 
@@ -66,7 +67,7 @@ export interface HeldRequest extends Responder {
  */
 export type RequestHandler = (request: Request) => void;
 
-/** Stands between a server's requests and their handlers: it hands a request on, answers it itself, or does neither. */
+/** Intercepts requests before their handlers. It may pass a request on, answer it, or drop it. */
 export type RequestGate = (request: Request, handle: RequestHandler) => void;
 
 /** Access control. It sees every request from the network; clients in this process are checked where they come in. */
@@ -131,18 +132,17 @@ export interface Channel {
   /** Called once, after the connection has gone; at once if it already has. */
   onClose(fn: () => void): void;
   /**
-   * Sends bytes of whole frames with all else of this loop turn. Takes the bytes over: short ones are copied, long ones must
-   * not change any more. `answered` says how many requests that were taken over these bytes answer. A `slab` of `slabs` that the
-   * bytes lie in is given back there once the socket has taken them.
+   * Sends whole frames with this turn's output. Short ones are copied; long ones must not change afterwards. `answered`
+   * is the number of taken-over requests that they answer. Their `slab` returns to `slabs` after the write.
    */
   send(bytes: Uint8Array, answered?: number, slab?: Buffer): void;
   /** Output sent at the end of this loop turn. A frame that is begun must be ended before other code runs. */
   readonly output: FrameWriter;
   /** Buffers for long answers. */
   readonly slabs: SlabPool;
-  /** What the peer sent behind the request that is being handled waits until `resumeInput`. */
+  /** Pauses the input after the current request, until `resumeInput`. */
   holdInput(): void;
-  /** Goes on with it; `restMs` later if others send, too. */
+  /** Resumes the input. If other connections are sending too, it waits `restMs` first. */
   resumeInput(restMs?: number): void;
   /** Says that `count` requests that were taken over will not be answered. */
   drop(count: number): void;

@@ -5,17 +5,19 @@ import { systemClock } from '../common/index.ts';
 import type { GrpcProxy } from '../proxy/index.ts';
 import { type Request, RequestCode, type RequestHandler, ResponseCode } from '../remoting/index.ts';
 
-/** What a broker does wrong. A message request is a send, a pull or a pop; heartbeats and the like go on. */
+/** Faults to inject. A message request is a send, pull or pop; other requests, such as heartbeats, still work. */
 export interface Faults {
   /** Every request, of any kind, waits so many ms before it is handled. Default 0. */
   slow: number;
   /** Message requests are answered SYSTEM_BUSY, as under too much load. */
   busy: boolean;
-  /** No connection lives: those that there are end, and new ones end at once. */
+  /** Closes existing connections, and new ones at once. */
   refuse: boolean;
-  /** A message request ends its connection, and nothing is done for it. */
+  /** A message request closes its connection, and is not processed. */
   drop: boolean;
-  /** A message request is done, and then its connection ends without an answer: a producer that tries again sends twice. */
+  /**
+   * A message request is processed, then its connection closes without a response. A retry then creates a duplicate.
+   */
   dropAnswers: boolean;
 }
 
@@ -40,7 +42,7 @@ export class FaultSwitches implements Faults {
   #proxy: GrpcProxy | undefined;
   /** Called for each request, whatever becomes of it. */
   readonly #onRequest: () => void;
-  /** A request that has waited is being handed on. */
+  /** True while a delayed request is being dispatched. */
   #waited = false;
 
   constructor(faults: Partial<Faults>, onRequest: () => void) {
@@ -63,7 +65,7 @@ export class FaultSwitches implements Faults {
     Object.assign(this, { slow: 0, busy: false, refuse: false, drop: false, dropAnswers: false } satisfies Faults);
   }
 
-  /** @internal Takes care of a broker that was just started, and of the door for its gRPC clients. */
+  /** @internal Attaches the switches to a newly started broker and its gRPC proxy. */
   attach(broker: Broker, proxy: GrpcProxy): void {
     this.#broker = broker;
     this.#proxy = proxy;

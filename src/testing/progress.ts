@@ -1,4 +1,4 @@
-// How far a consumer group is, as a test asks: by the broker's own tables, with what waits for another try.
+// A consumer group's progress, for tests. It comes from the broker's tables, and includes pending retries.
 
 import { type Broker, messagesOf, selectLater } from '../broker/index.ts';
 import { ReceivedMessage } from '../client/index.ts';
@@ -6,12 +6,12 @@ import { systemClock } from '../common/index.ts';
 import { PropertyName, popRetryTopicV1, popRetryTopicV2 } from '../message/index.ts';
 
 const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX';
-/** Turns that a store may take to bring what it has to the queues: one that cannot does not hold up a test. */
+/** Most loop turns to wait for dispatch, so a stuck store doesn't hang the test. */
 const MOST_TURNS = 10_000;
 const MESSAGES = 256;
 const BYTES = 64 * 1024 * 1024;
 
-/** What a group has still to do in one topic. */
+/** A group's remaining work in one topic. */
 export interface Rest {
   readonly topic: string;
   readonly queues: ReadonlyArray<{ readonly queueId: number; readonly consumed: number; readonly end: number }>;
@@ -20,7 +20,7 @@ export interface Rest {
   readonly lag: number;
 }
 
-/** Resolves when all that is stored by now stands in its queue. */
+/** Resolves when all messages stored so far are dispatched to their queues. */
 export async function dispatched({ context }: Broker): Promise<void> {
   const { store } = context;
   const { wrote } = store.watermarks;
@@ -60,7 +60,7 @@ function queuesOf(broker: Broker, topic: string): number[] {
   return ids.sort((a, b) => a - b);
 }
 
-/** What a group has still to do in a topic. A group that never read a queue has all of it before it. */
+/** A group's remaining work in a topic. A queue that it has never read counts in full. */
 export function restOf(broker: Broker, group: string, topic: string): Rest {
   const { offsets, pop, store } = broker.context;
   let inFlight = 0;
@@ -75,7 +75,7 @@ export function restOf(broker: Broker, group: string, topic: string): Rest {
   return { topic, queues, inFlight, lag: lag + inFlight };
 }
 
-/** The topics that a group has to do with, or the one that is named, with their retries; none if it is not known. */
+/** The given topic, or else the group's topics, plus their retry topics. Empty if none is given or known. */
 export function topicsOf(broker: Broker, group: string, topic?: string): string[] {
   const { consumers, offsets, topics } = broker.context;
   const isRetry = (name: string): boolean => name.startsWith('%RETRY%');

@@ -6,7 +6,7 @@ import type { NameServer } from '../namesrv/index.ts';
 import { RequestCode } from '../remoting/index.ts';
 
 const READ_AND_WRITE = 6;
-/** As many as a producer's first send gives a topic. */
+/** The number of queues that a topic gets when a producer's first send creates it. */
 const QUEUES = 4;
 const EXAMPLE = 'TBW102';
 

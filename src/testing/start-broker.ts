@@ -14,7 +14,7 @@ import type { Faults } from './faults.ts';
 import { TestBroker } from './test-broker.ts';
 import { TestClock } from './test-clock.ts';
 
-/** How a topic is to be; what is left out is as `AdminClient.createTopic` has it. */
+/** A topic's settings. The defaults are those of `AdminClient.createTopic`. */
 export type TestTopic = Omit<TopicSettings, 'cluster' | 'brokerAddr'>;
 
 export interface StartBrokerOptions {
@@ -24,7 +24,7 @@ export interface StartBrokerOptions {
   namesrvPort?: number;
   /** Name server to join, `host:port`; then none is started here. For tests with several brokers. */
   namesrvAddress?: string;
-  /** Topics that are there from the start: names, or settings by name. Others come with the first send to them. */
+  /** Topics to create at startup: names, or settings by name. Others are created by their first send. */
   topics?: readonly string[] | Readonly<Record<string, TestTopic>>;
   /** Folder for all files; made if it is not there and left as it is at the end. Default: a disk in memory. */
   dir?: string;
@@ -34,11 +34,11 @@ export interface StartBrokerOptions {
   disk?: MemoryFileSystem;
   /** Default: real time, which `TestBroker.advance` moves ahead. A FakeClock stands still until the test moves it. */
   clock?: Clock;
-  /** What chance decides, such as what a power cut leaves. Default 1, so that two runs do the same. */
+  /** Seed for random choices, such as what survives a power cut. Default 1, so runs are repeatable. */
   seed?: number;
-  /** In place of `seed`: another source of chance. */
+  /** A random source to use instead of `seed`. */
   random?: Random;
-  /** What the broker does wrong from the start; `TestBroker.faults` changes it. */
+  /** Faults to inject from the start. Change them later through `TestBroker.faults`. */
   faults?: Partial<Faults>;
   /** Default: silent. */
   logger?: Logger;
@@ -69,7 +69,7 @@ const SMALL_FILES = {
  * // ... a producer or consumer with namesrvAddr = broker.namesrvAddress
  * await broker.stop();
  * ```
- * @throws GantryError whatever kept them from starting; nothing keeps running then.
+ * @throws GantryError if the start fails; nothing is left running.
  */
 export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
   if (options.dir !== undefined && options.disk !== undefined) throw new TypeError('give dir or disk, not both');
@@ -107,13 +107,13 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
     broker = await start(options.port ?? 0, disk);
     await createTopics(broker, namesrvAddress, options.topics ?? []);
     const { faults = {} } = options;
-    // The proxy answers for whatever broker there is: after a restart it is another one.
+    // The proxy serves the current broker, which changes with each restart.
     const serve = (current: Broker, port: number): Promise<GrpcProxy> =>
       GrpcProxy.start({
         host: HOST,
         port,
         brokers: () => localBrokers(current, true),
-        // Whoever stops a broker in a test does not wait for its clients.
+        // A test that stops its broker doesn't wait for clients.
         stopGraceMs: 0,
         clock: peerClock,
         random,

@@ -13,7 +13,10 @@ import { makeTopicsReady } from './ready-topics.ts';
 import type { MovableClock } from './test-clock.ts';
 import { travel } from './time-travel.ts';
 
-/** `kill`: the process ends at once, the disk keeps what was written. `power cut`: of what was not synced the seed decides. */
+/**
+ * After a `kill`, the disk keeps everything written. After a `power cut`, the seed decides which unsynced data
+ * survives.
+ */
 export type CrashKind = 'kill' | 'power cut';
 
 /** What `publish` takes: a body, or a message without its topic. */
@@ -22,7 +25,7 @@ export type MessageToPublish = Message['body'] | Omit<Message, 'topic'>;
 export interface WaitOptions {
   /** Only this topic. Default: all that the group subscribes to or has read. */
   topic?: string;
-  /** Real ms after which it fails. Default 4000: sooner than most test runners give up, and with a reason. */
+  /** Timeout in real ms. Default 4000, so the wait fails with a reason before most test runners time out. */
   timeoutMs?: number;
 }
 
@@ -43,10 +46,10 @@ export interface TestBrokerParts {
 }
 
 const WAIT_MS = 4000;
-/** Ms between two questions to consumers how far they are. */
+/** Ms between two polls of the consumers' progress. */
 const ASK_MS = 20;
 
-/** A broker at work, and the name server that it has brought along. */
+/** A running broker, and the name server that was started with it. */
 export class TestBroker {
   /** `host:port` of the name server: what a client is given. */
   readonly namesrvAddress: string;
@@ -54,9 +57,9 @@ export class TestBroker {
   readonly address: string;
   /** `host:port` for clients that speak gRPC (RocketMQ 5): their endpoints. */
   readonly grpcAddress: string;
-  /** undefined if the broker joined another one. */
+  /** Undefined if the broker joined an existing name server. */
   readonly nameServer: NameServer | undefined;
-  /** What the broker does wrong; to be changed at any time. */
+  /** The injected faults. They can be changed at any time. */
   readonly faults: FaultSwitches;
   readonly #parts: TestBrokerParts;
   #broker: Broker;
@@ -84,12 +87,12 @@ export class TestBroker {
     if (parts.nameServer !== undefined) makeTopicsReady(parts.nameServer, () => this.#broker);
   }
 
-  /** The broker itself; another one after `restart`. */
+  /** The current broker. `restart` replaces it. */
   get broker(): Broker {
     return this.#broker;
   }
 
-  /** undefined if there is a folder instead; another one after `restart`. */
+  /** The in-memory disk; undefined if a folder is used. `restart` replaces it. */
   get disk(): MemoryFileSystem | undefined {
     return this.#disk;
   }
@@ -120,7 +123,7 @@ export class TestBroker {
     return producer;
   }
 
-  /** All messages that this broker has of a topic, in the order in which they were stored; whoever has consumed them. */
+  /** All of a topic's messages on this broker, consumed or not, in the order in which they were stored. */
   async messages(topic: string): Promise<ReceivedMessage[]> {
     await dispatched(this.#broker);
     return messagesOfTopic(this.#broker, topic);
@@ -139,7 +142,7 @@ export class TestBroker {
   }
 
   /**
-   * Resolves when a group has consumed everything, also what it wanted to try again.
+   * Resolves when a group has consumed everything, including retries.
    * @throws Error after `timeoutMs`; it says what is missing.
    */
   async waitUntilConsumed(group: string, options: WaitOptions = {}): Promise<void> {
@@ -152,7 +155,7 @@ export class TestBroker {
       if (rests.length > 0 && open.length === 0 && retries === 0) return;
       const left = end - systemClock.monotonic();
       if (left <= 0) throw new Error(this.#missing(group, options, open, retries));
-      // A consumer tells how far it is when it pulls, and otherwise every few seconds.
+      // A consumer reports its offset when it pulls, and otherwise every few seconds.
       for (const { topic } of open) this.#broker.answerPulls(topic);
       await this.#request(Math.min(left, ASK_MS));
     }
@@ -197,7 +200,7 @@ export class TestBroker {
    * Moves the broker's clock ahead, by ms or by a text such as '2h' or '1m30s'. Delays, retries, invisible times and
    * transaction checks fall due in order. When it resolves, consumers can read the results. Clients stay connected, and
    * their clocks don't change.
-   * @throws TypeError for what is no time, or when the clock that was handed in cannot be moved.
+   * @throws TypeError for an invalid duration, or if the injected clock can't be advanced.
    */
   async advance(duration: number | string): Promise<void> {
     const { clock } = this.#parts;
@@ -222,8 +225,8 @@ export class TestBroker {
   }
 
   /**
-   * Ends both as a kill or a power cut would; only for a disk in memory. The disk that is given back holds what survived:
-   * `startBroker({ disk })` goes on from there.
+   * Simulates a kill or power cut of broker and name server; needs an in-memory disk. Returns a disk with the surviving
+   * data, for `startBroker({ disk })`.
    */
   async crash(kind: CrashKind, seed?: number): Promise<MemoryFileSystem> {
     const survivor = await this.#end(kind, seed === undefined ? this.#parts.random : new SeededRandom(seed));
@@ -236,7 +239,7 @@ export class TestBroker {
     if (disk === undefined) throw new TypeError('a crash needs a disk in memory: start without dir');
     if (kind === 'kill') disk.kill(random);
     else disk.powerCut(random);
-    // From here on every handle is dead: what is left of the process can do nothing to the disk.
+    // All handles are invalid from here on, so the old broker can't change the disk.
     const survivor = disk.clone();
     for (const channel of this.#broker.server.channels) channel.close(kind);
     this.#proxy.refuses = true;

@@ -2,7 +2,7 @@
 
 import { type Clock, systemClock, type Timer } from '../common/index.ts';
 
-/** A clock that can be put ahead. FakeClock is one, too: it stands still meanwhile. */
+/** A clock that can be advanced. FakeClock is one too, and stands still otherwise. */
 export interface MovableClock extends Clock {
   /**
    * Ms until the next one-shot timer with a delay of at least `leastDelay` (default 0); Infinity if there is none.
@@ -25,7 +25,7 @@ export class TestClock implements MovableClock {
   /** Ms that it is ahead of the real time. */
   #ahead = 0;
   readonly #pending = new Set<Pending>();
-  /** Real timer for whatever is next, and when that is. */
+  /** The real timer for the next due event, and its time. */
   #alarm: Timer | undefined;
   #alarmAt = Number.POSITIVE_INFINITY;
 
@@ -57,7 +57,7 @@ export class TestClock implements MovableClock {
     return Math.max(0, next - this.monotonic());
   }
 
-  /** What repeats itself happens once, however often it was due. */
+  /** A repeating timer fires once, however often it was due. */
   advance(ms: number): void {
     this.#ahead += ms;
     this.#runDue();

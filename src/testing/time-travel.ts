@@ -4,15 +4,15 @@ import type { Broker } from '../broker/index.ts';
 import { systemClock } from '../common/index.ts';
 import type { MovableClock } from './test-clock.ts';
 
-/** A longer time is not gone through in more steps. */
+/** Most steps for one advance, however long it is. */
 const MOST_STEPS = 10_000;
-/** Turns of the loop without any news after which a broker is taken to be done. */
+/** The broker counts as idle after this many loop turns without a change. */
 const QUIET_TURNS = 6;
 /** After this many steps without a change the broker is only polling, so short timers are no longer waited for. */
 const QUIET_STEPS = 10;
 const LOOK_MS = 5000;
 const LONGEST_STEP_MS = 60_000;
-/** What is due comes a little later: at the end of a tick of the timer, at the next look. So much further time goes at most. */
+/** Most extra time to advance. Due messages arrive slightly late: at the end of a timer tick, or at the next poll. */
 const MOST_MORE_MS = 5000;
 const MORE_MS = 100;
 
@@ -45,7 +45,7 @@ async function quiet(broker: Broker): Promise<void> {
   }
 }
 
-/** Another text whenever the broker has stored or delivered something. */
+/** A string that changes whenever the broker stores or delivers something. */
 function position({ context }: Broker): string {
   const { wrote, dispatched } = context.store.watermarks;
   const { queueOffset, slotMs } = context.timer.position ?? { queueOffset: 0, slotMs: 0 };
@@ -57,6 +57,6 @@ function isDone({ context }: Broker): boolean {
   const { clock, revive, schedule, timer } = context;
   const { position } = timer;
   if (position !== undefined && timer.pendingAt(position.readMs) > 0 && position.readMs <= clock.now()) return false;
-  // A pop whose time is over lies in a queue that is read every few seconds.
+  // An expired pop waits in a queue that is read every few seconds.
   return schedule.isDone && revive.progress().next().done === true;
 }

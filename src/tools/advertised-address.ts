@@ -25,7 +25,7 @@ export interface LocalAddress {
 export interface AddressQuestion {
   /** What the port listens on: an address or a host name. */
   readonly listen: string;
-  /** What brokerIP1 says, and where it says so. */
+  /** The value of brokerIP1, and where it was set. */
   readonly configured: { readonly host: string; readonly from: string } | undefined;
   readonly local: readonly LocalAddress[];
   /** The address of a host name. Rejects if there is none. */
@@ -33,7 +33,7 @@ export interface AddressQuestion {
 }
 
 export interface AdvertisedAddress {
-  /** As clients are told: an IP address or a host name. */
+  /** The advertised IP address or host name. */
   readonly host: string;
   /** The IP address behind it, which goes into records. */
   readonly ip: string;

@@ -40,7 +40,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };
 
-/** Runs the command line and answers the exit code. `args` are those behind the program's name. */
+/** Runs the command line, and returns the exit code. `args` excludes the program's name. */
 export async function main(args: readonly string[]): Promise<number> {
   // A reader that has gone, such as `head`, is no reason to stop a server or to leave messages unsent.
   process.stdout.on('error', endUnlessPipe);

@@ -16,7 +16,7 @@ export const quietLogger: Logger = {
   error: (text) => void process.stderr.write(`gantry: ${text}\n`),
 };
 
-/** Runs a command that talks to servers; one that is not there gets a hint. */
+/** Runs a command that talks to servers. Adds a hint to the error if a server is unreachable. */
 export async function withHints<T>(namesrvAddr: string, act: () => Promise<T>): Promise<T> {
   try {
     return await act();

@@ -197,7 +197,7 @@ export class Cluster {
     return 'table' in answer ? { address, table: answer.table } : { address, report: answer };
   }
 
-  /** Of masters and slaves. One that does not answer does not hide the others. */
+  /** Reports from masters and slaves. A broker that doesn't answer doesn't prevent the other reports. */
   async reports(): Promise<Reported[]> {
     const addresses = await this.addresses('broker');
     return Promise.all(

@@ -24,12 +24,12 @@ const RETRY_MS = 1000;
 
 /** Runs until `--count` messages were printed, or a signal comes. */
 export async function consume(topic: string, options: ConsumeOptions): Promise<number> {
-  // From the first moment on: messages may be printed before the consumer has started altogether.
+  // Listen from the start: messages may be printed before the consumer has fully started.
   const interrupted = Promise.race([untilSignal(), stdoutClosed()]);
   if (options.pop === true) return consumeByPops(topic, options, interrupted);
   const printed = countdown(options.count ?? Number.POSITIVE_INFINITY);
   let ending = false;
-  // What is in hand at the end comes again, which is as it should be and nothing to warn about.
+  // Messages in progress at exit are redelivered. That is expected, so don't warn about it.
   const warn = (text: string): void => {
     if (!ending) quietLogger.warn(text);
   };
@@ -61,7 +61,7 @@ export async function consume(topic: string, options: ConsumeOptions): Promise<n
   return ExitCode.OK;
 }
 
-/** The same by pops: whatever queue has something, and an acknowledgement for each line. */
+/** Consumes by pops from any queue, and acknowledges each printed line. */
 async function consumeByPops(topic: string, options: ConsumeOptions, interrupted: Promise<unknown>): Promise<number> {
   let ending = false;
   const consumer = new SimpleConsumer({
@@ -115,7 +115,7 @@ function countdown(from: number): Countdown {
     done,
     step() {
       left--;
-      // After the listener has answered, so that the last message counts as consumed.
+      // Finish after the listener has returned, so that the last message counts as consumed.
       if (left <= 0) setImmediate(finish);
     },
   };

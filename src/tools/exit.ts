@@ -23,7 +23,7 @@ export class CommandFailure extends Error {
   }
 }
 
-/** The one line for an error of any kind. Faults of the program itself keep their stack, since that is what a report needs. */
+/** Formats any error as one line. Bugs keep their stack trace, which a bug report needs. */
 export function failureLine(error: unknown): string {
   if (error instanceof CommandFailure || error instanceof GantryError) return oneLine(error.message);
   if (error instanceof Error && (error as NodeJS.ErrnoException).code !== undefined) return oneLine(errorText(error));

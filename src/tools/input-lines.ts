@@ -20,7 +20,7 @@ export async function* inputLines(stream: AsyncIterable<Uint8Array>): AsyncGener
         continue;
       }
       if (byte === LF && afterCr) {
-        // The second half of a CRLF ends nothing.
+        // The LF of a CRLF doesn't end another line.
         afterCr = false;
         start = at + 1;
         continue;
@@ -42,7 +42,7 @@ async function* asUtf8(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer
     let chunk = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     if (head !== undefined) {
       chunk = Buffer.concat([head, chunk]);
-      // Whoever types a short line has ended it.
+      // Don't wait for more bytes after a short but complete line: a person may be typing.
       if (chunk.length < ENCODING_BYTES && chunk.at(-1) !== LF) {
         head = chunk;
         continue;

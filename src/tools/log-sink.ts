@@ -42,7 +42,7 @@ export class LogSink {
     if (!this.#busy) this.#writeNext();
   }
 
-  /** Writes what waits before the process ends. */
+  /** Writes the buffered lines before the process exits. */
   flush(): void {
     let { bytes } = this.#take();
     for (let tries = 0; bytes.length > 0 && tries < LAST_TRIES; ) {

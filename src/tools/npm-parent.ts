@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import type { Environment } from './server-settings.ts';
 
 const LOOK_MS = 250;
-/** What a script says that is to live on without npm. */
+/** Matches scripts that are meant to outlive npm. */
 const LIVES_ON = /&\s*$|\b(nohup|setsid)\b/;
 
 /** Resolves when the npm that started this process has ended. Never, if there is none or we should outlive it. */

@@ -12,9 +12,9 @@ export interface LogOptions {
   readonly level: LogLevel;
 }
 
-/** The logger of a server process. It begins by holding its lines back. */
+/** The logger of a server process. At first it buffers its lines. */
 export interface ProcessLogger extends Logger {
-  /** Lets lines through from now on, those held back first. */
+  /** Writes the buffered lines, and stops buffering. */
   release(): void;
   /** Forgets what was held back. */
   drop(): void;
@@ -23,14 +23,14 @@ export interface ProcessLogger extends Logger {
 }
 
 /**
- * A start that fails at once says so in one line, and nothing before it; one that takes longer than this shows what it does.
+ * Lines are buffered this long, so a start that fails at once prints only its error. A slower start shows its progress.
  */
 const HOLD_MS = 1000;
 
-/** Characters of a line's text; what a peer called itself may be megabytes long. */
+/** Longest text of a log line. A name chosen by a peer may be megabytes long. */
 const MAX_TEXT = 2_000;
 
-/** A text as one line that ends: names and texts of peers are quoted in many, and must not look like lines of our own. */
+/** Turns text into one line of limited length, so quoted input from peers can't forge log lines. */
 export function oneLine(text: string): string {
   const cut = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}... (${text.length} characters)` : text;
   return cut.replace(/\p{Cc}|[\u2028\u2029]/gu, (char) =>
@@ -53,7 +53,7 @@ export async function openLogger(options: LogOptions): Promise<ProcessLogger> {
     const { prettyFactory } = await import('pino-pretty');
     const pretty = prettyFactory({
       colorize: process.stderr.isTTY === true && process.env['NO_COLOR'] === undefined,
-      // A log that is kept is read on another day.
+      // Include the date unless this is a terminal: a saved log may be read days later.
       translateTime: process.stderr.isTTY === true ? 'SYS:HH:MM:ss.l' : 'SYS:yyyy-mm-dd HH:MM:ss.l',
       ignore: 'pid,hostname',
       singleLine: true,

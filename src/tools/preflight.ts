@@ -1,5 +1,5 @@
-// What is looked at before anything is opened or changed: directory rights and ports. Each failure is one line that names the
-// setting, the thing, and the way out.
+// Checks directory permissions and ports before anything is opened or changed. Each failure is one line with the
+// setting, the directory or port, and the fix.
 
 import * as fs from 'node:fs';
 import { createServer } from 'node:net';
@@ -68,7 +68,7 @@ export interface PortQuestion {
   readonly option: string;
 }
 
-/** Listens for a moment. @throws GantryError PORT_TAKEN or ADDRESS */
+/** Tests a port by listening on it briefly. @throws GantryError PORT_TAKEN or ADDRESS */
 export async function checkPort(question: PortQuestion): Promise<void> {
   const { host, port } = question;
   if (port === 0) return;
@@ -79,7 +79,7 @@ export async function checkPort(question: PortQuestion): Promise<void> {
   });
 }
 
-/** An error of listening as a line for the operator. */
+/** Turns a listen error into one line for the operator. */
 export function portError(error: NodeJS.ErrnoException, question: PortQuestion): GantryError {
   const { host, port, from, option } = question;
   if (error.code === 'EADDRINUSE') {

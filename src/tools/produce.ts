@@ -1,4 +1,4 @@
-// gantry produce TOPIC [BODY|-]: lines in, results out. Sends run ahead of their answers, and results come in the order of the lines.
+// gantry produce TOPIC [BODY|-] sends each line as a message. Sends are pipelined; results are printed in input order.
 
 import { isUtf8 } from 'node:buffer';
 import { type Message, Producer, type SendResult } from '../client/index.ts';
@@ -55,7 +55,7 @@ async function sendLines(producer: Producer, topic: string, options: ProduceOpti
       process.stderr.write(`gantry: line ${number} is not UTF-8: such lines are sent byte for byte\n`);
     }
     const result = producer.send(message(topic, line, options));
-    // A failure is taken up in its turn, which may be after the next loop turn.
+    // Avoid an unhandled rejection: failures are handled in order, possibly in a later loop turn.
     result.catch(() => {});
     pending.push(result);
     if (pending.length >= WINDOW || process.stdin.isTTY === true) await settle();

@@ -1,8 +1,8 @@
 // Java's FileChannel.lock is an fcntl record lock, which Node does not offer. Through FFI (koffi, optional) we take the same one;
 // without it we can only see on Linux who holds one.
 //
-// A record lock belongs to the process and the file: it falls as soon as the process closes any descriptor of that file, and a
-// second lock of the same process succeeds. So nothing else in this process may open the file while the lock is held.
+// A record lock belongs to process and file. Closing any descriptor of the file releases it, and a second lock by the
+// same process succeeds. So nothing else in this process may open the file while it is locked.
 //
 //   struct flock, Linux 64 bit         struct flock, macOS
 //   0  l_type    i16                   0  l_start   i64

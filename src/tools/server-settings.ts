@@ -24,7 +24,7 @@ export interface ServerOptions {
   strict?: boolean;
   printConfigItem?: boolean;
   printImportantConfig?: boolean;
-  /** Whether stdout says where everything is in JSON. */
+  /** Whether to print the startup information on stdout as JSON. */
   json?: boolean;
   logJson?: boolean;
   logLevel: LogLevel;
@@ -132,7 +132,7 @@ function splitAdvertised(text: string, from: string): Override[] {
   return overrides;
 }
 
-/** Directory of the store, absolute. RocketMQ's default counts once there is a file. */
+/** The store's absolute directory. With a configuration file, RocketMQ's default applies. */
 export function storeDirectory(settings: Settings): string {
   const named = settings.text('storePathRootDir');
   return resolve(named ?? (settings.file === undefined ? './gantry-data' : `${homedir()}/store`));

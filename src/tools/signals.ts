@@ -3,7 +3,7 @@
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const NUMBERS: Readonly<Record<(typeof SIGNALS)[number], number>> = { SIGINT: 2, SIGTERM: 15, SIGHUP: 1 };
 
-/** Ctrl-C under npm comes twice: from the terminal, and from npm, which hands on what it got. */
+/** Under npm, Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
 const SAME_MS = 1000;
 
 /** Resolves with the first signal. A later one ends the process at once, with 128 + its number as any shell would say. */

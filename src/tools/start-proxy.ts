@@ -39,7 +39,7 @@ export async function openLocalProxy(
       ...parts,
     });
     running.push(() => proxy.close());
-    // Without a file of the proxy, port 8080 is left to whatever else runs on a developer's machine.
+    // Without a proxy configuration file, leave port 8080 free for other programs on a developer's machine.
     if (settings.file !== undefined || settings.isGiven('remotingListenPort'))
       await openSecondPort(proxy, settings, logger);
     return formatAddress(host, proxy.port);
@@ -51,7 +51,7 @@ export async function openLocalProxy(
   }
 }
 
-/** A proxy beside a broker checks what the broker checks. Its own file must not promise more. */
+/** A local proxy uses its broker's checks. Its own configuration must not ask for more. */
 function expectBrokerChecks(settings: Settings, broker: Broker): void {
   const wanted = authConfigOf(settings);
   for (const stage of ['authentication', 'authorization'] as const) {

@@ -165,7 +165,7 @@ export async function startProxy(
 ): Promise<number> {
   const settings = proxySettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
-  // Without a file it is for this machine alone, like gantry start: there is no access control.
+  // Without a file, listen only locally, like gantry start: there is no access control.
   const host = options.host ?? (settings.file === undefined ? LOOPBACK : '0.0.0.0');
   return run(options, [settings], async (running, logger) => {
     const grpc = await openClusterProxy(settings, host, running, logger);
@@ -184,7 +184,7 @@ function listenHost(settings: Settings): string {
   return settings.text('bindAddress') ?? '0.0.0.0';
 }
 
-/** A first start, that names neither a file nor an address, is for this machine alone: there is no access control. */
+/** Without a file or an address, the server listens only locally: there is no access control. */
 function isLocalOnly(settings: Settings, options: StartOptions): boolean {
   return settings.file === undefined && options.host === undefined && !settings.isGiven('brokerIP1');
 }
@@ -252,7 +252,7 @@ class Running {
   }
 }
 
-/** Makes the directory and takes the lock. Until `keep`, giving up removes what was made. */
+/** Creates the directory and takes the lock. Until `keep` is called, a failed start removes what was created. */
 function takeStore(store: string, running: Running): { keep(): void } {
   const isNew = statSync(store, { throwIfNoEntry: false }) === undefined;
   mkdirSync(store, { recursive: true });
@@ -347,7 +347,7 @@ async function openNameServer(options: {
   });
 }
 
-/** A disk that is full below stdout is no reason to stop. */
+/** Failing to write stdout, as on a full disk, must not stop the server. */
 function printBanner(text: string): void {
   try {
     writeSync(1, text);

@@ -4,13 +4,13 @@ import type { Logger } from '../common/index.ts';
 
 /** How far a stop is. */
 export interface StopState {
-  /** Another number each time something has got on. */
+  /** Changes whenever the shutdown makes progress. */
   readonly moved: number;
   /** Files that are still to be made durable. */
   readonly filesLeft: number;
 }
 
-/** How often to look, and for how long nothing may move. */
+/** Interval of the progress check, and the longest allowed stall. */
 export const STOP_TICK_MS = 250;
 const STILL_TICKS = 40;
 const TICKS_SHOWN = 8;

@@ -28,7 +28,7 @@ export interface StoreLockOptions {
 export function lockStore(root: string, options: StoreLockOptions = {}): StoreLock {
   const lockPath = `${root}/lock`;
   const pidPath = `${root}/gantry/pid`;
-  // First of all, since closing a second descriptor of `lock` would drop the lock that this process holds.
+  // Check this first: closing a second descriptor of `lock` would release this process's lock.
   refuseIfHeld(root, pidPath);
   const recordLocks = options.recordLocks === undefined ? loadRecordLocks() : (options.recordLocks ?? undefined);
   const before = { folder: fs.existsSync(`${root}/gantry`), lock: fs.existsSync(lockPath) };
@@ -134,8 +134,8 @@ function isRunning(owner: Owner): boolean {
 }
 
 /**
- * What tells a process from a later one with the same id: on Linux its start in ticks since boot. Elsewhere only that of this
- * process is known, to ten seconds.
+ * Distinguishes a process from a later one with the same id. On Linux it is the start time in ticks since boot.
+ * Elsewhere only this process's start is known, to ten seconds.
  */
 function startMark(pid: number): string | undefined {
   try {
@@ -149,7 +149,7 @@ function startMark(pid: number): string | undefined {
 
 function writePidFile(root: string, path: string): void {
   fs.mkdirSync(`${root}/gantry`, { recursive: true });
-  // Once more, since two may have found the same stale file; then one of the two creates it.
+  // Check again: two processes may have found the same stale file, and only one of them creates the new one.
   refuseIfHeld(root, path);
   fs.rmSync(path, { force: true });
   try {

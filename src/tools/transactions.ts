@@ -1,6 +1,6 @@
-// gantry transactions list|commit|rollback|recheck: what is open on the brokers of a cluster, and an operator's word on it. It asks what any
-// client may ask, so it serves RocketMQ's brokers too: the half messages from the saved position on, less those that the records of ended ones
-// name. Ends of the last seconds stand in no record yet.
+// gantry transactions list|commit|rollback|recheck shows and resolves a cluster's open transactions. It uses ordinary
+// client requests, so it works with RocketMQ too. It lists the half messages from the saved position on that have no
+// end record. Transactions that ended in the last seconds have no such record yet.
 
 import { AdminClient, clientSecurity } from '../client/index.ts';
 import { systemClock } from '../common/index.ts';
@@ -79,7 +79,7 @@ async function act(
   found: readonly Found[],
   json: boolean,
 ): Promise<void> {
-  // The newest copy of a message that was asked about is the last one.
+  // A checked message may have several copies. The last one is the newest.
   const one = found.findLast(({ message }) => message.messageId === id || message.offsetMessageId === id);
   if (one === undefined) throw new CommandFailure(`no open transaction ${id}; "gantry transactions list" shows them`);
   const { broker, message } = one;
@@ -133,7 +133,7 @@ class Asker {
     this.#broker = broker;
   }
 
-  /** Half messages that no record of ended ones names, the elders of renewed ones left out. */
+  /** Half messages without an end record. Older copies of renewed ones are left out. */
   async open(): Promise<Found[]> {
     const ended = new Set<number>();
     for (const record of await this.#all(OP_TOPIC, await this.#position(OP_TOPIC))) {

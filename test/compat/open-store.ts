@@ -163,8 +163,8 @@ function space(fs: MemoryFileSystem, folder: string): Buffer {
 }
 
 /**
- * The units of a queue out of its files, as a manifest has them: [queueOffset, physicalOffset, size, tagsCode], tagsCode as text beyond 2^53.
- * One with an ext unit has the ext unit's tagsCode, and the ext unit as Java's text behind it.
+ * Reads a queue's units in manifest form: [queueOffset, physicalOffset, size, tagsCode]. A tagsCode beyond 2^53 is
+ * text. A unit with an ext unit has that unit's tagsCode, followed by the ext unit as Java prints it.
  */
 export function unitsInFiles(
   fs: MemoryFileSystem,

@@ -1,5 +1,5 @@
-// One run: lives of a real broker on one directory, each under load and ended by SIGKILL, some killed again while they recover; after
-// each, the broker is started once more and everything is verified. After kill -9 the page cache survives, so nothing acknowledged may
+// One run repeatedly starts a real broker on one directory and kills it under load, sometimes again during recovery.
+// After each kill it restarts and verifies everything. The page cache survives SIGKILL, so no acknowledged message may
 // be missing in either flush mode.
 //
 // Sizes, load and moments come from the seed. The machine's own timing does not, so a replayed seed repeats the circumstances, not the

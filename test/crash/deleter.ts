@@ -1,5 +1,5 @@
-// One topic of its own under the load: it is deleted, filled, deleted, … one request after the other, so that its state is known at
-// every moment. After the kill its queue holds what was acknowledged since the last deletion, and nothing from before it.
+// Repeatedly deletes and fills a separate topic during the load. Requests are sequential, so its state is always known.
+// After the kill, its queue must hold what was acknowledged since the last deletion, and nothing older.
 
 import type { Channel } from '../../src/remoting/index.ts';
 import { RequestCode, type ResponseCallback, ResponseCode } from '../../src/remoting/index.ts';

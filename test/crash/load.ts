@@ -1,6 +1,5 @@
-// The sender, a process of its own: `load.js JSON` sends over several connections with a window of requests in flight on each, kills
-// the broker at its moment, and then, when the last connection is gone, writes down what was acknowledged. It kills the broker itself,
-// so that a moment can be "right after the hundredth acknowledgement".
+// The sender process: `load.js JSON` pipelines sends over several connections, and kills the broker itself, for example
+// right after the hundredth acknowledgement. When the last connection has closed, it records what was acknowledged.
 
 import { CollectingLogger, systemClock } from '../../src/common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode, SerializeType } from '../../src/remoting/index.ts';

@@ -1,5 +1,5 @@
-// A child process of the crash suite: the broker, the sender, a load generator. Standard output is kept as text, so that a line in it
-// is a condition to wait for; standard error goes to a file. No child outlives the suite, however it ends.
+// A child process of the crash suite: broker, sender or load generator. Stdout is captured, so callers can wait for a
+// line; stderr goes to a file. No child outlives the suite.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';

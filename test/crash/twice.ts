@@ -1,5 +1,5 @@
-// A producer that sends everything again after a kill -9, against a real broker process with send de-duplication: afterwards each message
-// is there once, and those that had been acknowledged are answered with their first place.
+// Resends everything after a kill -9 of a real broker with send de-duplication. Each message must then exist once, and
+// those already acknowledged must be answered with their original position.
 //
 //   node dist/test/crash/twice.js [--messages 20000] [--rounds 3] [--port 25140] [--flush SYNC_FLUSH] [--kill no]
 

@@ -1,6 +1,6 @@
-// Every request that a broker or a name server serves, as it should be, and what can be wrong with it: each field missing, empty, no
-// number, or beyond its bits, and each body none, torn, or of another kind. What Java 5.5.0 answers to each lies in
-// test/fixtures/bad-fields.json (test/interop/record-bad-fields.ts writes it); bad-fields.test.ts holds ours against it.
+// A valid form of every broker and name server request, and invalid variants. Fields are missing, empty, non-numeric or
+// out of range; bodies are missing, truncated or of the wrong kind. bad-fields.test.ts compares our responses with Java
+// 5.5.0's in test/fixtures/bad-fields.json (written by test/interop/record-bad-fields.ts).
 
 import { encodeBatch } from '../../src/message/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';

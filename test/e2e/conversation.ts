@@ -1,6 +1,6 @@
-// Requests of every kind that carries messages, as clients send them: sound ones, and those that a broker refuses for a reason of its own (no
-// such topic, group, queue, permission, ...). What Java 5.5.0 answers lies in test/fixtures/conversation.json (test/interop/record-conversation.ts
-// writes it); conversation.test.ts holds ours against it.
+// Every kind of client request that carries messages: valid ones, and ones that a broker refuses (no such topic, group,
+// queue, permission, ...). conversation.test.ts compares our responses with Java 5.5.0's in
+// test/fixtures/conversation.json (written by test/interop/record-conversation.ts).
 
 import { decodeMessages, encodeBatch } from '../../src/message/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';

@@ -1,12 +1,12 @@
-// What one flooding peer does to eight others: their sends one at a time, alone, then beside a peer that sends one-way messages as fast
-// as the socket takes them, then beside batches of 1 MiB. Some of each in turn, so that a noisy machine shows. The flooding peer is a
-// process of its own (`--flood`), and nobody who is measured polls: what is measured is the broker.
+// Measures how a flooding peer affects the sequential sends of eight others. They run alone, beside a flood of one-way
+// messages, and beside 1 MiB batches. The phases alternate, to expose a noisy machine. The flooder is a separate
+// process (`--flood`) and no measured client polls, so only the broker is measured.
 //
 //   node dist/test/e2e/flood-run.js [--port 25120] [--seconds 5] [--rounds 2] [--members 1024] [--store DIRECTORY]
 //
-// `--members` is how many messages make up the 1 MiB: 1,024 of 1 KiB by default; 47,662 is the most (all empty). `--store` is where the
-// store's folder is made, the system's folder for such things by default. `node --cpu-prof` profiles the broker, too. It ends with 1 if its
-// broker does not start, or ends.
+// `--members` is the number of messages in the 1 MiB: by default 1,024 of 1 KiB, at most 47,662 (all empty). `--store`
+// is the store's parent folder, by default the temporary folder. `node --cpu-prof` profiles the broker too. The exit
+// code is 1 if the broker fails to start or exits.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,5 +1,5 @@
-// Frames that no client would send: what Java clients sent once, with fields and bytes changed, and what was never anybody's. A seed
-// gives the same frames again. Names that are legal come from short lists, so that what a broker keeps of them stays small.
+// Malformed frames: recorded Java client frames with changed fields and bytes, and invented ones. A seed reproduces
+// them. Valid names come from short lists, so the broker's state stays small.
 
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Random } from '../../src/common/index.ts';

@@ -2,8 +2,8 @@
 //
 //   npm run fuzz -- --frames 1000000 [--seed 1] [--port 25100] [--namesrv 1]
 //
-// It ends with 0 if the broker lives, every well-behaved answer was right, and the memory of the second half of the run is at most 20
-// MiB above that of the first (of which the first tenth does not count), by the middle one of the samples of each.
+// Exits with 0 if the broker survives, all well-behaved clients got correct responses, and memory is stable. The second
+// half's median may be at most 20 MiB above the first half's, ignoring the first tenth.
 //
 // `--namesrv` is how many of five attackers attack the name server.
 

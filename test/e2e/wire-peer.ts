@@ -1,5 +1,5 @@
-// A peer that writes what bytes it likes and reads frames with a reader of its own, so that what the server's codecs have in common
-// with ours cannot hide a fault: headers are encoded and parsed here by JSON.stringify, JSON.parse and DataView, and nothing else.
+// A peer that writes arbitrary bytes and has its own frame reader, so a bug in shared codecs can't hide. It encodes and
+// parses headers only with JSON.stringify, JSON.parse and DataView.
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';

@@ -1,4 +1,4 @@
-// The programs that talk to a broker and that we did not write: RocketMQ's clients and mqadmin, each run as a process of its own. Rows are their JSON lines.
+// Runs RocketMQ's own clients and mqadmin, each in a separate process. Rows are their JSON output lines.
 
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';

@@ -100,9 +100,9 @@ async function main(source: string, folder: string): Promise<number> {
 }
 
 /**
- * A copy to build in. Lombok and the JVM's options are such that today's JDKs take them, and what should not be a server of RocketMQ is a
- * closed port of this machine, not a foreign host. gRPC clients wait longer for answers: dozens start at once, on a machine that may be busy.
- * Nothing else is changed.
+ * Copies the tests for building, with only these changes. Lombok and JVM options suit current JDKs. Deliberately
+ * invalid server addresses point to a closed local port, not a foreign host. gRPC timeouts are longer, since dozens of
+ * clients start at once on a possibly busy machine.
  */
 function copyTests(source: string, folder: string, target: string): string {
   const java = join(source, 'java');

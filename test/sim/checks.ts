@@ -10,7 +10,10 @@ import type { World } from './world.ts';
 
 const LOG = `${ROOT}/commitlog`;
 
-/** Right after a start (`withRecords` false: no message is read, so that all caches stay empty): what the disk holds is what the model allows, and what the door says is what the disk holds. */
+/**
+ * Checks after a start that the disk matches the model, and the store's API matches the disk. Without `withRecords` no
+ * message is read, so all caches stay empty.
+ */
 export async function checkStarted(
   world: World,
   store: MessageStore,

@@ -1,6 +1,6 @@
-// Seeded histories of a compaction topic: sends, compactions, retention, deletion, and lives that end by a stop, a kill or a power cut, also in the
-// middle of a start or of a replacement of files. After each start pulls bring the newest message of each key, nothing that was never sent, and
-// nothing twice below where the queue is compacted to.
+// Seeded histories of a compacted topic: sends, compactions, retention and deletion. Stops, kills and power cuts can
+// interrupt even a start or a file replacement. After each start, pulls must return each key's newest message, nothing
+// that was never sent, and no duplicates in the compacted part.
 
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';

@@ -1,5 +1,5 @@
-// Damage to what is derived from the log, done between two lives: files deleted, cut or with a bit flipped. It costs the next start time and
-// nothing else.
+// Damages derived files between two runs: deletes them, truncates them or flips a bit. That may only slow the next
+// start.
 
 import { type Random, silentLogger } from '../../src/common/index.ts';
 import { type MemoryFileSystem, readWhole } from '../../src/io/index.ts';
@@ -43,8 +43,8 @@ const DAMAGES: readonly Doing[] = [
 ];
 
 /**
- * Does one damage, durably; answers what it was, undefined if there was nothing to damage. `blindsIndex`: a key look-up may then miss messages
- * until the index folder is removed, since nothing in an index file says what should be in it.
+ * Durably applies one damage and describes it; undefined if there is nothing to damage. With `blindsIndex`, key
+ * look-ups may miss messages until the index folder is removed, since an index file can't show what it lacks.
  */
 export function damageDerived(
   fs: MemoryFileSystem,
@@ -62,7 +62,7 @@ export function removeTree(fs: MemoryFileSystem, path: string | undefined): stri
   return `${path} removed`;
 }
 
-/** Where a queue ended whose messages are all gone as old, its files and the bounds say, and nothing else: they are not lost together. */
+/** Only its files and the saved bounds record where a fully expired queue ended. So they are never removed together. */
 function removeQueues(fs: MemoryFileSystem, path: string | undefined): string | undefined {
   const isWhole = Number(segmentNames(fs, `${ROOT}/commitlog`)[0] ?? 0) === 0;
   const { known } = bounds(fs);
@@ -70,8 +70,8 @@ function removeQueues(fs: MemoryFileSystem, path: string | undefined): string | 
 }
 
 /**
- * Removes one file of a queue. Where old files of the log have gone since the bounds were saved, a queue without its first file looks like one that
- * retention has come to: then all of its files go.
+ * Removes one file of a queue. If log files have expired since the bounds were saved, a missing first file would look
+ * like retention. All the queue's files are removed then.
  */
 function removeQueueFile(fs: MemoryFileSystem, path: string | undefined): string | undefined {
   if (path === undefined) return undefined;

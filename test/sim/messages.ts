@@ -43,8 +43,8 @@ export function longDraft(random: Random, id: number, topic: string, queueId: nu
 }
 
 /**
- * A message of the same size as all others made here: what lies behind a record that was cut then begins exactly where the record that takes
- * its place ends, which is how bytes that were not made dead come back.
+ * Creates messages of one fixed size. A record that replaces a cut one then ends exactly where the next old record
+ * starts. So old bytes come back unless they were erased.
  */
 export function uniformDraft(random: Random, id: number, queueId: number, now: number): Draft {
   const body = Buffer.alloc(100);

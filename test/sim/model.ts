@@ -49,8 +49,8 @@ export function indexHashes(entry: Entry): number[] {
 }
 
 /**
- * A message that no one was promised came back with a torn topic, sound records behind it. It is set aside (a test of its own shows that),
- * and its queue has a gap: what else must hold of this history is not told.
+ * An unacknowledged message was recovered with a torn topic, followed by valid records. It is set aside (tested
+ * separately) and leaves a gap in its queue, so the model can't check this history further.
  */
 export class TornTopic extends Error {}
 
@@ -184,7 +184,10 @@ export class Model {
     this.#keep(this.log.length);
   }
 
-  /** A start has decided on a deletion that nobody was told the end of: all of its topics lose all of their queues, or none any. */
+  /**
+   * Checks how a start has resolved an unacknowledged deletion: either all its topics lose all their queues, or none
+   * does.
+   */
   settleDeletion(maxOffset: (topic: string, queueId: number) => number): void {
     const { topics = [], end = 0 } = this.deleting ?? {};
     const doomed = [...this.#queues.values()].filter(
@@ -211,8 +214,8 @@ export class Model {
   }
 
   /**
-   * A start has skipped the messages whose records began at `starts`: in their place stand records that are marked, and have their places in
-   * the queues. Those that lay side by side may have been put in another order.
+   * Records that a start has skipped the records at `starts`. Marked records replace them, also in their queues.
+   * Adjacent ones may have been reordered.
    */
   skipped(found: LogContent, starts: readonly number[]): void {
     const lost = new Set(starts);
@@ -253,7 +256,10 @@ export class Model {
     }
   }
 
-  /** The log as a start has left it: a beginning of what was appended, at least as long as promised. `end` is what the store says. */
+  /**
+   * Checks the recovered log: it must be a prefix of what was appended, at least as long as promised. `end` is the
+   * store's own value.
+   */
   recovered(found: LogContent, promisedTo: number, end: number): void {
     assert.ok(found.start <= this.start, `the log begins at ${found.start}, it was to keep all from ${this.start} on`);
     this.start = found.start;
@@ -308,8 +314,8 @@ export class Model {
 }
 
 /**
- * A message that no one was promised, torn in its properties and with another record behind it when the power went: no CRC of the format covers those bytes
- * (unless `enabledAppendPropCRC` is on), so it stays with what is left of them, as on Java.
+ * Accepts an unacknowledged message whose properties a power cut has torn, with another record after it. No CRC covers
+ * them unless `enabledAppendPropCRC` is on, so the message stays, as in Java.
  */
 function acceptTear(entry: Entry, properties: string): void {
   const left = parseProperties(properties);

@@ -1,6 +1,5 @@
-// Faults that are put into the engine on purpose, to see that the simulation notices each of them. A mutation replaces texts in the compiled
-// code, each of which must be there exactly once: production code carries no switch for it, and a mutation whose place has changed is
-// found out at once.
+// Deliberate engine bugs that the simulation must detect. Each replaces texts in the compiled code, so production code
+// needs no switch. Each text must occur exactly once, so an outdated mutation is noticed at once.
 
 import { CLUSTER_MUTATIONS } from './cluster/mutation-list.ts';
 import { DLEDGER_MUTATIONS } from './dledger/mutation-list.ts';

@@ -1,5 +1,5 @@
-// A broker that is popped from and brings back what is not acknowledged, on a disk whose power may go at any write. It saves its tables as often
-// as a real one does; requests that get no answer are given up.
+// A broker that serves pops and redelivers unacknowledged messages, on a disk that may lose power at any write. It
+// saves its tables as often as a real one. Unanswered requests are abandoned.
 
 import { setImmediate } from 'node:timers/promises';
 import type { BrokerConfig } from '../../src/broker/broker-config.ts';

@@ -1,9 +1,9 @@
 // One simulated history of a store: lives of the process one after the other, each with a random load, each ended by a cut, a
 // kill or a clean stop at a random moment, also in the middle of a start. A model beside it knows what must be there.
 //
-// A history is a function of its seed and of nothing else; `node dist/test/sim/nightly.js --seed N` replays one. What came to the
-// simulation later (deletions, settings that change, damage, cuts of the log, readers, faults of derived files) is drawn from a random
-// source of its own, so that `plain` histories stay what they were when their seeds were named.
+// A history depends only on its seed; `node dist/test/sim/nightly.js --seed N` replays one. Later additions (deletions,
+// changing settings, damage, log cuts, readers, faults of derived files) use a separate random source, so known seeds
+// keep their `plain` histories.
 
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';

@@ -1,5 +1,5 @@
-// I5 on the disk itself, between two lives: what is saved as progress is never ahead of what is durable. After a power cut the claims that
-// the disk's checkpoint makes are held against the log and the queues that it holds, by the format pages alone.
+// Checks I5 on the disk between two runs: saved progress is never ahead of what is durable. After a power cut, the
+// checkpoint is compared with log and queues, using only the documented formats.
 
 import assert from 'node:assert/strict';
 import { type FileSystem, readWhole } from '../../src/io/index.ts';

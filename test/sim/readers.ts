@@ -1,4 +1,4 @@
-// Consumers of the simulated store that do not hold the world up: a pull begins, and its bytes come while puts, deletions and flushes go on.
+// Asynchronous consumers of the simulated store. Puts, deletions and flushes continue while a pull waits for its bytes.
 
 import assert from 'node:assert/strict';
 import { GantryError } from '../../src/common/index.ts';

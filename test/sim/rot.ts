@@ -1,5 +1,5 @@
-// Bits that flip on the medium while no process runs, below what was durable: which records, which bits, and what a start must make of
-// them under each policy. Only bits that the format can tell: sizes, magics, CRCs, places, lengths and bodies.
+// Bit rot in durable records while no process runs, and the expected result of a start under each policy. Only
+// detectable bits flip: in sizes, magics, CRCs, offsets, lengths and bodies.
 
 import assert from 'node:assert/strict';
 import type { Random } from '../../src/common/index.ts';
@@ -25,7 +25,7 @@ export interface Rot {
   readonly flips: readonly Flip[];
 }
 
-/** Below this the store has said itself, on the disk, that all is durable: its own mark, if it belongs to the checkpoint. 0 without. */
+/** The store's saved mark below which everything is durable; 0 if no mark belongs to the checkpoint. */
 export function durableMark(fs: MemoryFileSystem): number {
   const bytes = readWhole(fs, `${ROOT}/gantry/durable`);
   const page = readWhole(fs, `${ROOT}/checkpoint`);
@@ -46,8 +46,8 @@ export function durableMark(fs: MemoryFileSystem): number {
 }
 
 /**
- * Flips bits of one to three records below the mark, durably; undefined if there are none. A start looks for sure only at the last file, or,
- * with the derived files deleted (which this does now and then), at all.
+ * Durably flips bits in one to three records below the mark; undefined if there are none. A start is sure to check only
+ * the last file, or all files if the derived files are deleted, which this sometimes does.
  */
 export function rot(
   random: Random,

@@ -1,5 +1,5 @@
-// The settings that a simulated store lives with. Most may change from one life to the next, as an operator changes them; a few are
-// drawn once for the whole history, since changing them is an operator's decision to lose something.
+// Settings of a simulated store. Most may change between runs, as an operator might change them. A few are fixed for
+// the whole history, because changing them means accepting a loss.
 
 import type { Random } from '../../src/common/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';

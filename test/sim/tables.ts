@@ -1,8 +1,8 @@
 // The broker's tables on the simulated disk (config/*.json): saved now and then, whole or in slices, and read back at each start. A table
 // of state n holds n in every entry, so that a mixture of two states shows.
 //
-// What must hold, whatever happens to process and machine: a start reads the state that was saved last, or the one that was being saved;
-// after saves that failed, any of those.
+// After any crash, a start must read the last saved state or the one being saved. After failed saves, it may read any
+// of those.
 
 import assert from 'node:assert/strict';
 import { type ConfigManager, defaultBrokerConfig } from '../../src/broker/index.ts';
@@ -59,7 +59,9 @@ export class Tables {
     this.#random = random;
   }
 
-  /** Reads the tables as a broker does at its start, after the last life ended in that way. @throws AssertionError, GantryError */
+  /**
+   * Reads the tables as a starting broker does. `ending` is how the last run ended. @throws AssertionError, GantryError
+   */
   load(logger: Logger, ending: Ending): void {
     const world = this.#world;
     const life = ++this.#life;
@@ -106,13 +108,16 @@ export class Tables {
         `${what}: state ${state}, but ${saved} was saved last, and being saved: ${begun.join() || 'none'}`,
       );
       assert.equal(values.length, state === 0 ? 0 : table.entriesIn(state), `${what}: entries of state ${state}`);
-      // After a power cut what is found is on the disk; what is found after a kill may be in the cache alone, and another on the disk.
+      // After a power cut, the state found is durable. After a kill it may be only cached, with another state on disk.
       const others = ending === 'power' ? [] : [saved, ...begun].filter((other) => other !== state);
       return { ...table, saved: state, begun: others, slicing: false };
     });
   }
 
-  /** Between two lives: one table's file is deleted, cut or full of zeros. Its `.bak` must then be read; without one, nothing is done. */
+  /**
+   * Deletes, truncates or zeroes one table's file between two runs, so its `.bak` must be read. Does nothing without a
+   * `.bak`.
+   */
   damage(): string | undefined {
     const { fs } = this.#world;
     const random = this.#random;

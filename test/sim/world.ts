@@ -132,7 +132,7 @@ export class World {
     if (this.fs.isDown) throw new PowerLost('the power is off');
   }
 
-  /** Moves the world on until `condition`; time passes when nothing else is left to do, or when what is done is only turning round. */
+  /** Runs the simulation until `condition` holds. Time advances when there is no work left, or the work only spins. */
   async until(condition: () => boolean, what: string): Promise<void> {
     let turns = 0;
     await turn();

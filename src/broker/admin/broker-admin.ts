@@ -40,7 +40,7 @@ type Context = Pick<
   | 'watch'
 >;
 
-/** Units of a queue that one answer shows at most; RocketMQ has no bound. */
+/** Most queue units in one response. RocketMQ has no limit. */
 const MOST_UNITS = 1024;
 
 export function registerBrokerAdmin(registry: HandlerRegistry, context: Context): void {
@@ -73,7 +73,7 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
       await forEachInTurns(clock, store.queues(), ({ topic }) => {
         if (!topics.has(topic) && !topics.systemTopics.isSystem(topic)) unused.add(topic);
       });
-      // Those that have come meanwhile are used.
+      // Topics that were created meanwhile count as used.
       for (const topic of unused) if (topics.has(topic)) unused.delete(topic);
       for (const topic of unused) {
         context.logger.warn(`topic ${topic} is not known any more: its queues are removed`);
@@ -84,7 +84,7 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
   });
 }
 
-/** Whether a queue is of no topic that is known, or beyond the queues that its topic has now. */
+/** Whether a queue's topic is unknown, or its id is beyond the topic's current queues. */
 function nobodySendsTo({ topics }: Context, topic: string, queueId: number): boolean {
   if (topics.systemTopics.isSystem(topic)) return false;
   const config = topics.select(topic);

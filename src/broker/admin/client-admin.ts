@@ -1,4 +1,4 @@
-// Who is connected, and questions that the broker passes on to a client. RocketMQ: AdminBrokerProcessor.
+// Admin requests that list connected clients, or are forwarded to a client. RocketMQ: AdminBrokerProcessor.
 
 import { errorText, GantryError, wallTimeOf } from '../../common/index.ts';
 import { decodeOffsetMessageId } from '../../message/index.ts';
@@ -17,7 +17,7 @@ import { answerLater, type HandlerRegistry } from '../requests/handler-registry.
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'peerClock' | 'producers' | 'store' | 'topics'>;
 
-/** Ms that a client has to answer what is passed on to it. */
+/** Timeout for a request that is forwarded to a client. */
 const CLIENT_ANSWER_MS = 10_000;
 
 export function registerClientAdmin(registry: HandlerRegistry, context: Context): void {
@@ -97,7 +97,7 @@ interface Question {
   readonly group: string;
 }
 
-/** The client that a request names; undefined after an answer that says why it cannot be asked. */
+/** Returns the client that a request names. If it can't be asked, responds with the reason and returns undefined. */
 function clientOf(context: Context, request: Request, group: string): ClientChannelInfo | undefined {
   const clientId = request.header.get('clientId') ?? 'null';
   const client = context.consumers.find(group)?.findClient(clientId);
@@ -115,7 +115,7 @@ function clientOf(context: Context, request: Request, group: string): ClientChan
   return client;
 }
 
-/** Asks a client and hands its answer back, unread. */
+/** Forwards a request to a client, and relays its response without parsing it. */
 async function passOn(client: ClientChannelInfo, question: Question, responder: Responder): Promise<void> {
   const { code, ext, body, group } = question;
   try {
@@ -139,7 +139,7 @@ function getRunningInfo(context: Context, request: Request): void {
   answerLater(request, (responder) => passOn(client, question, responder));
 }
 
-/** A message by either kind of id. RocketMQ: takes a broker's offset id alone, and a producer's id for one. */
+/** Finds a message by offset id or by the producer's id. RocketMQ: treats every id as an offset id. */
 async function messageWithId(context: Context, topic: string, msgId: string): Promise<Uint8Array | undefined> {
   const { store } = context;
   const offset = offsetIn(msgId);
@@ -149,7 +149,7 @@ async function messageWithId(context: Context, topic: string, msgId: string): Pr
   return found.records[0];
 }
 
-/** The place that an offset id names; undefined if it is none. */
+/** The physical offset in an offset id; undefined if `msgId` is not an offset id. */
 function offsetIn(msgId: string): number | undefined {
   try {
     return decodeOffsetMessageId(msgId).offset;
@@ -159,7 +159,7 @@ function offsetIn(msgId: string): number | undefined {
   }
 }
 
-/** The client is to consume one message now; the message goes along as the body. */
+/** Asks a client to consume one message now. The message is sent as the body. */
 function consumeDirectly(context: Context, request: Request): void {
   const { header } = request;
   const group = header.required('consumerGroup');

@@ -24,7 +24,7 @@ export function registerColdDataAdmin(registry: HandlerRegistry, context: Contex
   registry.register(RequestCode.SET_COMMITLOG_READ_MODE, (request) => setReadMode(context, request));
 }
 
-/** Body: `group=bytes`, one a line. RocketMQ leaves out what is no number, and says so in its log only. */
+/** The body has one `group=bytes` a line. RocketMQ skips values that are not numbers, and only logs that. */
 function setThresholds(context: Context, request: Request): void {
   const from = request.channel.remoteAddress;
   for (const { key, value } of parseProperties(decodeProperties(request.bodyCopy()).text, 'the request')) {

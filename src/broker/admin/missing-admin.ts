@@ -1,4 +1,4 @@
-// Requests about what Gantry does not have. Each refusal names the thing, so that nobody looks for a fault elsewhere.
+// Refuses requests for features that Gantry lacks. Each refusal names the feature, so the cause is clear.
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';

@@ -39,7 +39,10 @@ function cloneGroupOffset(context: Context, request: Request): void {
 
 const LONG_MAX = 9_223_372_036_854_775_807n;
 
-/** The lowest offset of all groups on each queue; beyond every number where the compared group is behind even that. */
+/**
+ * Responds with each queue's lowest offset among all groups, or with the largest possible value if the compared group
+ * is further behind.
+ */
 function queryCorrectionOffset(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');

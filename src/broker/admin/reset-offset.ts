@@ -27,7 +27,7 @@ type Context = Pick<
   'config' | 'consumers' | 'groups' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics'
 >;
 
-/** Ms that a client has to say where it is. */
+/** Timeout for a client to report its offsets. */
 const STATUS_ANSWER_MS = 5_000;
 /** Queues that a remark names one by one. */
 const NAMED_QUEUES = 64;
@@ -61,7 +61,7 @@ interface ResetWish {
   readonly queues: number;
 }
 
-/** Where each queue is to go. A text says why it cannot be. */
+/** Returns each queue's target offset, or an error text. */
 async function resetTargets(context: Context, wish: ResetWish): Promise<Map<number, number> | string> {
   const { store } = context;
   const { topic, queueId, offset } = wish;
@@ -129,7 +129,7 @@ function resetHere(context: Context, request: Request): void {
     }
     if (!dryRun) {
       context.logger.info(`offsets of group ${group} on topic ${topic} are reset`, { queues: moves.join(', ') });
-      // RocketMQ: pops that wait hear of it when their time is up.
+      // RocketMQ: waiting pops see the reset only when they time out.
       for (const queueId of targets.keys()) context.pop.wakeIfAny(topic, group, queueId);
     }
     const remark = wantsRemark ? `${dryRun ? 'dry run, ' : ''}queues ${movesText(moves)}` : null;
@@ -142,7 +142,7 @@ function movesText(moves: readonly string[]): string {
   return moves.slice(0, NAMED_QUEUES).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
 
-/** Every client of the group is told where to go on. RocketMQ: Broker2Client#resetOffset. */
+/** Sends the new offsets to every client of the group. RocketMQ: Broker2Client#resetOffset. */
 function resetAtClients(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
@@ -176,7 +176,7 @@ function resetAtClients(context: Context, request: Request): void {
       responder.respond(ResponseCode.CONSUMER_NOT_ONLINE, remark);
       return;
     }
-    // RocketMQ: those before the first one that is too old are told all the same.
+    // RocketMQ: still notifies the clients that come before the first outdated one.
     const old = clients.find(isTooOld);
     if (old !== undefined) {
       responder.respond(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
@@ -205,7 +205,7 @@ function tooOldRemark(client: ClientChannelInfo): string {
   return `the client does not support this feature. version=${client.version} (${client.clientId})`;
 }
 
-/** Where the clients of a group say that they are. RocketMQ: Broker2Client#getConsumeStatus. */
+/** Asks a group's clients for their offsets. RocketMQ: Broker2Client#getConsumeStatus. */
 function consumerStatus(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');

@@ -1,5 +1,5 @@
-// What monitors read of a broker, in RocketMQ's names and forms, and what only Gantry has, whose names begin with gantry. Everything is there
-// from the start. RocketMQ: AdminBrokerProcessor#prepareRuntimeInfo, StoreStatsService, DefaultMessageStore.
+// Runtime information for monitors, in RocketMQ's names and formats. Gantry's own keys start with `gantry`. All keys
+// exist from startup. RocketMQ: AdminBrokerProcessor#prepareRuntimeInfo, StoreStatsService, DefaultMessageStore.
 
 import { bytesText } from '../../common/index.ts';
 import { MQ_VERSION, type Request, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
@@ -46,7 +46,7 @@ type Context = Pick<
 /** What a tool shows as the broker's version. */
 const VERSION_DESCRIPTION = 'V5_5_0';
 
-/** RocketMQ: the queues in front of its thread pools, of which there are none here, and the settings of their lengths. */
+/** RocketMQ's thread pool queues, and the settings for their capacities. Gantry has no such pools. */
 const POOLS = ['send', 'pull', 'litePull', 'query', 'ack'];
 
 type Lines = Record<string, string | undefined>;
@@ -122,7 +122,7 @@ function storeInfo({ store, schedule }: Context, { log, stages: { append } }: Br
   return lines;
 }
 
-/** How full the disk is, where the system tells. */
+/** Disk usage, if the system reports it. */
 function diskInfo({ disk, log }: BrokerSnapshot): Lines {
   if (disk === undefined) return {};
   const { used, totalBytes: bytes } = disk;
@@ -179,13 +179,13 @@ function gantryInfo(
   return lines;
 }
 
-/** How long one stage of a put takes, of batches. */
+/** Formats the durations of one put stage, measured per batch. */
 function timesText(times: Durations): string {
   const [median, high] = [times.medianMs, times.p99Ms].map((ms) => ms.toFixed(3));
   return `${times.count} times, median ${median} ms, 99 % ${high} ms, longest ${times.maxMs.toFixed(3)} ms`;
 }
 
-/** The runtime information's numbers of this broker's own counters, in RocketMQ's names and texts. */
+/** This broker's counters for the runtime information, in RocketMQ's names and formats. */
 function statsInfo({ stats, clock }: Context): Lines {
   const average = stats.putMessages === 0 ? 0 : stats.putBytes / stats.putMessages;
   return {

@@ -1,4 +1,4 @@
-// How full queues are and how far groups have come. RocketMQ: AdminBrokerProcessor.
+// Admin requests for queue sizes and the progress of groups. RocketMQ: AdminBrokerProcessor.
 
 import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -82,7 +82,8 @@ interface OffsetWrapper {
 
 async function standOf(context: Context, group: string, topic: string, queueId: number): Promise<OffsetWrapper> {
   const committed = context.offsets.query(group, topic, queueId);
-  // RocketMQ: of a static topic the group may be in another place of the logic queue, and 0 would be taken for its offset.
+  // RocketMQ: in a static topic, the group may be in another part of the logic queue, and 0 would be mistaken for its
+  // offset.
   const consumerOffset = context.mappings.find(topic) === undefined ? Math.max(0, committed) : committed;
   const time = consumerOffset > 0 ? await context.store.messageStoreTimestamp(topic, queueId, consumerOffset - 1) : 0;
   return {

@@ -37,7 +37,7 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
   });
   registry.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => getAllGroups(context, request));
   registry.register(RequestCode.DELETE_SUBSCRIPTIONGROUP, (request) => {
-    // RocketMQ: without cleanOffset a look-up behind the deletion creates the group again. Deleted stays deleted.
+    // RocketMQ: without cleanOffset, a look-up after the deletion recreates the group. Here it stays deleted.
     const group = request.header.required('groupName');
     const isLite = bindTopicOf(context.groups.find(group)) !== undefined;
     context.groups.delete(group);
@@ -68,7 +68,7 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
 
 function update(context: Context, request: Request, wishes: readonly SubscriptionGroupConfig[]): void {
   for (const wish of wishes) {
-    // Less than 0 is as good as 0: failed messages are dropped.
+    // A negative value acts like 0: failed messages are dropped.
     const fault = groupNameFault(wish.groupName) ?? queueNumsFault('retryQueueNums', Math.max(0, wish.retryQueueNums));
     if (fault !== undefined) {
       request.respond(ResponseCode.INVALID_PARAMETER, fault);

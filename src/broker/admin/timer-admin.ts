@@ -1,4 +1,4 @@
-// What slaves and tools ask of the timer. RocketMQ: AdminBrokerProcessor.
+// Timer requests from slaves and tools. RocketMQ: AdminBrokerProcessor.
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -6,7 +6,7 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'timer'>;
 
-/** RocketMQ: the field of SWITCH_TIMER_ENGINE, and the engine that is here: the wheel in files. */
+/** RocketMQ: the field of SWITCH_TIMER_ENGINE, and the value for Gantry's engine, the file-based wheel. */
 const ENGINE_FIELD = 'E_T';
 const FILE_ENGINE = 'F';
 const ROCKSDB_ENGINE = 'R';

@@ -32,7 +32,7 @@ export function registerTopicAdmin(registry: HandlerRegistry, context: Context):
   });
 }
 
-/** Why an administrator may not touch a topic of this name; undefined if he may. */
+/** Returns why an administrator may not change a topic of this name, or undefined. */
 export function topicFault(context: Context, topic: string): string | undefined {
   const fault = topicNameFault(topic);
   if (fault !== undefined) return fault;
@@ -82,7 +82,7 @@ function updateTopic(context: Context, request: Request): void {
     return;
   }
   const existing = context.topics.select(name);
-  // A topic that spreads from another broker never changes one that is here.
+  // A topic propagated from another broker never changes an existing one.
   const unwanted = existing !== undefined && header.bool('gantryOnlyIfAbsent', false);
   answerLater(request, async (responder) => {
     if (!unwanted && (existing === undefined || !existing.equals(topic))) {
@@ -101,12 +101,12 @@ function updateTopicList(context: Context, request: Request): void {
       request.respond(ResponseCode.INVALID_PARAMETER, fault);
       return;
     }
-    // RocketMQ: one topic that is the same already ends the whole request with success, the others unmade.
+    // RocketMQ: one unchanged topic ends the whole request with success, and the others are not created.
     if (context.topics.select(topic.topicName)?.equals(topic)) continue;
     wishes.push({ topic, attributes: topic.attributes });
   }
   answerLater(request, async (responder) => {
-    // Also those that are the same already, but may not be durable yet.
+    // Includes unchanged topics, which may not be durable yet.
     await context.topics.update(wishes);
     responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
   });
@@ -142,7 +142,7 @@ function deleteTopic(context: Context, request: Request): void {
       context.orders.removeTopic(name);
       if (context.offsets.removeTopic(name, context.consumers.groupsOfTopic(name))) offsetsChanged = true;
     }
-    // Those that sends have made until the topic was gone.
+    // Deletes the lite topics that sends created while the parent was being deleted.
     if (isParent) await context.lite.lifecycle.deleteAll(topic);
     // A group that comes back with its old progress would skip what is sent to the topic from now on.
     await context.topics.saved();
@@ -197,7 +197,7 @@ function* entriesOf(topics: readonly TopicConfig[]): Generator<readonly [string,
   for (const topic of topics) yield [topic.topicName, topicFields(topic)];
 }
 
-/** Where a page begins: at 0 again if the table has changed since the asker began. */
+/** Returns where a page starts. Paging restarts at 0 if the table has changed since the first page. */
 export function pageStart(current: DataVersion, wanted: number, seen: string | undefined): number {
   if (wanted <= 0) return 0;
   if (seen === undefined || seen.trim() === '') return 0;

@@ -85,7 +85,7 @@ function modeOf({ config, requestModes }: Context, { topic, group }: AssignmentR
   return { topic, consumerGroup: group, mode, popShareQueueNum };
 }
 
-/** Undefined: nothing can be said. RocketMQ: doLoadBalance. */
+/** Returns undefined if the assignment can't be determined. RocketMQ: doLoadBalance. */
 function assigned(
   context: Context,
   { group, clientId, strategyName, messageModel }: AssignmentRequest,

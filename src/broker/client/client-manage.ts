@@ -1,4 +1,5 @@
-// Heartbeats, farewells, and the check of a subscription before a consumer starts. RocketMQ: ClientManageProcessor.
+// Handles heartbeats, unregistration, and the subscription check before a consumer starts. RocketMQ:
+// ClientManageProcessor.
 
 import { errorText } from '../../common/index.ts';
 import { isTagType } from '../../filter/index.ts';
@@ -27,7 +28,7 @@ export function registerClientManage(registry: HandlerRegistry, context: Context
 
 class ClientManageProcessor {
   readonly #context: Context;
-  /** Group, fingerprint of the last heartbeat of the second version. */
+  /** Fingerprint of the last version 2 heartbeat, by group. */
   readonly #fingerprints = new Map<string, number>();
 
   constructor(context: Context) {
@@ -50,7 +51,7 @@ class ClientManageProcessor {
       this.#take(request, heartbeat, client);
       return;
     }
-    // What its client sends behind it goes by what it registers.
+    // Pause the input: the client's next requests depend on what this heartbeat registers.
     channel.holdInput();
     answerLater(request, async (responder) => {
       try {
@@ -74,7 +75,7 @@ class ClientManageProcessor {
       const isGroup = this.#registerConsumer(consumer, { ...client }, fingerprint !== 0 && heartbeat.withoutSub);
       // RocketMQ: after a restart of the broker such a client is never asked again for its subscriptions, and reads nothing.
       if (isGroup && !this.#context.consumers.find(consumer.groupName)!.hasNamedTopics(client.channel)) changed = true;
-      // Of names that are no group's nothing is kept.
+      // Store nothing for groups that don't exist.
       if (isGroup) this.#fingerprints.set(consumer.groupName, fingerprint);
     }
     this.#registerProducers(heartbeat.producerGroups, client);
@@ -88,7 +89,7 @@ class ClientManageProcessor {
     const { clock, config, producers, traffic } = this.#context;
     if (groups.length === 0) return;
     const began = clock.monotonic();
-    // Nobody will be asked about transactions then.
+    // Producers need not be registered if transactions are rejected, because no transaction is checked then.
     const isKept = config.enableRegisterProducer || !config.rejectTransactionMessage;
     for (const group of groups) {
       if (isKept || producers.has(group, client.channel)) producers.register(group, { ...client });

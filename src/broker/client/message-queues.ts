@@ -9,7 +9,7 @@ export function messageQueue(topic: string, brokerName: string, queueId: number)
   return { brokerName, queueId, topic };
 }
 
-/** The queues of a list field that holds a set, each once; those without a name or number are passed over. */
+/** Reads a list field as a set of queues. Skips duplicates, and entries without a name or id. */
 export function readMessageQueues(json: JsonObject, field: string): MessageQueue[] {
   const queues = new Map<string, MessageQueue>();
   for (const one of objects(json, field)) {

@@ -1,5 +1,5 @@
-// What consumers ask between pulls: who else is in the group, where they stand, where a queue begins and ends. RocketMQ:
-// ConsumerManageProcessor, and the offset look-ups of AdminBrokerProcessor.
+// Consumer requests for group members, consumer offsets and queue bounds. RocketMQ: ConsumerManageProcessor, and the
+// offset look-ups of AdminBrokerProcessor.
 
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -53,7 +53,7 @@ function getConsumerList(context: Context, request: Request): void {
 function updateConsumerOffset(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
-  // RocketMQ: a group that is not named is an unknown one.
+  // RocketMQ: a missing group name counts as an unknown group.
   const group = header.get('consumerGroup') ?? 'null';
   if (!context.groups.has(group)) {
     request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} not exist!`, {});
@@ -81,7 +81,7 @@ function updateConsumerOffset(context: Context, request: Request): void {
   request.respond(ResponseCode.SUCCESS, null, {});
 }
 
-/** RocketMQ: what is no number of its size counts as not there. */
+/** RocketMQ: an invalid or out-of-range number counts as missing. */
 function numberOrNone(read: () => number): number | undefined {
   try {
     return read();
@@ -116,7 +116,7 @@ function queryConsumerOffset(context: Context, emptyStarts: EmptyStarts, request
   answerYoungQueue(context, request, topic, queueId, notFound);
 }
 
-/** Offset 0 in a young queue, as RocketMQ has it; else "not found". */
+/** Responds with offset 0 if the queue's first message is recent, as RocketMQ does; otherwise "not found". */
 function answerYoungQueue(context: Context, request: Request, topic: string, queueId: number, notFound: string): void {
   answerLater(request, async (responder) => {
     if (await isYoungQueue(context.store, topic, queueId)) {

@@ -1,4 +1,4 @@
-// ACK_MESSAGE (200051) and BATCH_ACK_MESSAGE (200151): popped messages are done with. RocketMQ: AckMessageProcessor.
+// ACK_MESSAGE (200051) and BATCH_ACK_MESSAGE (200151) acknowledge popped messages. RocketMQ: AckMessageProcessor.
 //
 //   ACK        ─► checks ─► with the others of this turn and check point ─► at its end one record for all of them ─► answers parked
 //   BATCH_ACK  ─► a record for each check point ─► answer parked
@@ -25,9 +25,9 @@ import { illegalQueue } from './pop-checks.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'>;
 
-/** Far more than the acknowledgements of a client's pops take. */
+/** Far more than a client needs to acknowledge its pops. */
 const BATCH_BODY_BYTES = 1024 * 1024;
-/** Messages that one record names: those who read it back take no record beyond 64 KiB. */
+/** Most messages in one record. Readers reject records above 64 KiB. */
 const MOST_OFFSETS = 1024;
 
 export class AckMessageProcessor {
@@ -152,7 +152,7 @@ export class AckMessageProcessor {
       const stored = this.#store(ack, brokerName);
       if (stored === undefined) continue;
       if (!stored) {
-        // What was stored of the others counts.
+        // The acknowledgements that were already stored stay valid.
         request.respond(ackCode(revive.result.status), `an acknowledgement cannot be stored: ${revive.reason}`);
         return;
       }
@@ -167,12 +167,14 @@ export class AckMessageProcessor {
     writer.response(fault === undefined ? ResponseCode.SUCCESS : ResponseCode.MESSAGE_ILLEGAL, request.opaque, fault);
   }
 
-  /** The queue of the messages of one check point, and their offsets; undefined if there is no such queue, or none of them. */
+  /**
+   * Returns the topic and offsets of one check point's messages; undefined if the queue or all messages are missing.
+   */
   #offsetsOf(ack: BatchAck): { topic: string; offsets: number[] } | undefined {
     const { store, topics } = this.#context;
     const topic = realTopicOf(ack.topic, ack.group, ack.retryFlag)!;
     const config = topics.select(topic);
-    // RocketMQ: asks its queues, and makes one where there is none.
+    // RocketMQ: looks the queue up, and creates it if it is missing.
     if (config === undefined || ack.queueId < 0 || ack.queueId >= config.readQueueNums) return undefined;
     const min = store.minOffsetInQueue(topic, ack.queueId);
     const max = store.maxOffsetInQueue(topic, ack.queueId);

@@ -27,7 +27,7 @@ type Context = Pick<
 /** RocketMQ: the fields of ChangeInvisibleTimeResponseHeader are there even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0 };
 
-/** By so many ms at most changes that follow each other at once go ahead of the clock; beyond that it was set back. */
+/** Rapid changes may push the pop time this far ahead of the clock. A larger lead means the clock was set back. */
 const MOST_AHEAD_MS = 1000;
 
 /** Whose time is to change. */
@@ -151,7 +151,7 @@ export class ChangeInvisibleTimeProcessor {
     writer.endFrame();
   }
 
-  /** RocketMQ: ackOrigin; a failure is only told: the message comes back by both check points. */
+  /** RocketMQ: ackOrigin. A failure is only logged; both check points then redeliver the message. */
   #ackOrigin({ group, handle, offset, queueId, topic }: Change): void {
     const { logger, pop } = this.#context;
     const { brokerName, invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;

@@ -31,7 +31,7 @@ type Context = Pick<
   'clock' | 'config' | 'groups' | 'orders' | 'peerClock' | 'pop' | 'random' | 'store' | 'topics'
 >;
 
-/** RocketMQ: the fields that are no objects are there even in a refusal. */
+/** RocketMQ: primitive header fields are present even in a refusal. */
 const NOTHING: ExtFields = { hasMsg: false, pollingFull: false };
 
 export class NotificationProcessor {
@@ -118,7 +118,7 @@ export class NotificationProcessor {
     return undefined;
   }
 
-  /** Runs a notification that waited: what has been forbidden meanwhile is forbidden for it, too. */
+  /** Resumes a waiting notification. Permissions are checked again. */
   resume(notification: Notification): void {
     const { topic, group, queueId, channel } = notification;
     const refusal = this.#refusalOf(topic, group, queueId, channel);
@@ -150,7 +150,7 @@ export class NotificationProcessor {
       notification.answer(ResponseCode.SUCCESS, NO_REMARK_SET, { hasMsg: true, pollingFull: false });
       return;
     }
-    // While the disk was waited for, something may have come into a queue that had been looked at.
+    // During the disk read, a message may have arrived in a queue that was already checked.
     if (notification.hasWaited && places.some((place) => this.#endOf(place) > place.seenEnd)) {
       this.look(notification);
       return;
@@ -240,7 +240,7 @@ class Notification implements WaitingPop {
   readonly attemptId: string | undefined;
   readonly deadline: number;
   readonly pollTimeMs: number;
-  /** What is looked at, and how far that has come. */
+  /** The queues to check, and the progress through them. */
   places: readonly Place[] = [];
   at = 0;
   hasWaited = false;

@@ -11,12 +11,12 @@ import { illegalQueue, type PopRefusal } from './pop-checks.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'groups' | 'pop' | 'random' | 'store' | 'topics'>;
 
-/** Of all queues together, but for the message that goes beyond it. */
+/** Limit for all queues together. The last message may exceed it. */
 const MAX_BYTES = 4 * 1024 * 1024;
-/** RocketMQ: one of so many looks at the retries first. */
+/** RocketMQ: one in this many peeks reads the retry topic first. */
 const RETRY_FIRST = 5;
 const HUNDRED = 100;
-/** RocketMQ: the fields of PopMessageResponseHeader that are no objects. */
+/** RocketMQ: the primitive fields of PopMessageResponseHeader. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
 
 interface Peek {

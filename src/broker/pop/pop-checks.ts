@@ -8,7 +8,7 @@ import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'groups' | 'peerClock' | 'topics'>;
 
-/** RocketMQ: how much later than its end a pop may come. */
+/** RocketMQ: how long after its deadline a pop may still arrive. */
 const LATE_MS = 500;
 
 export interface PopRefusal {
@@ -27,7 +27,7 @@ export interface PopToCheck {
   readonly channel: { readonly remoteAddress: string };
 }
 
-/** One object for all pops: what `refusalOf` found is valid until it is called again. */
+/** Shared by all pops. The results of `refusalOf` are valid until its next call. */
 export class PopChecks {
   readonly #context: Context;
   topic!: TopicConfig;
@@ -37,7 +37,7 @@ export class PopChecks {
     this.#context = context;
   }
 
-  /** In RocketMQ's order; undefined if the pop may be. */
+  /** Checks in RocketMQ's order. Returns undefined if the pop is allowed. */
   refusalOf(pop: PopToCheck): PopRefusal | undefined {
     const { config, groups, peerClock, topics } = this.#context;
     const { INVALID_PARAMETER, NO_PERMISSION, POLLING_TIMEOUT, SUBSCRIPTION_GROUP_NOT_EXIST } = ResponseCode;

@@ -1,9 +1,10 @@
-// POP_MESSAGE (200050): a group takes what it has not taken yet, and must acknowledge it in time. RocketMQ: PopMessageProcessor.
+// POP_MESSAGE (200050) delivers a group's next messages, which must be acknowledged in time. RocketMQ:
+// PopMessageProcessor.
 //
 //   checks ─► stages: [retry topic] queues [retry topic] ─► a visit a queue (pop/queue-visit.ts) ─► answer, when its check points are safe
 //                                                              └ nothing anywhere, and the client may wait ─► held (pop/pop-parts.ts)
 //
-// One object a pop and a visit, none a message.
+// Allocates one object for each pop and each queue visit, and none for a message.
 
 import { POP_ORDER_REVIVE_QUEUE, popRetryTopic, popRetryTopicV1 } from '../../message/index.ts';
 import { type ExtFields, FrameWriter, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -37,18 +38,18 @@ type Context = Pick<
 >;
 
 const SPARE_RESULTS = 32;
-/** Buffers for found records that are kept for the next pops, and the longest of them. */
+/** Number and maximum size of the body buffers kept for reuse. */
 const SPARE_BODIES = 8;
 const LONGEST_SPARE = 1024 * 1024;
 const HUNDRED = 100;
-/** What becomes of a pop that found nothing, by Polling. */
+/** Describes the outcome of a pop that found nothing, indexed by Polling. */
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
-/** How often a pop that had to wait for the disk and found nothing looks again before it waits for a message. */
+/** A pop that waited for the disk and found nothing retries this often before it waits for a message. */
 const MOST_EMPTY_RUNS = 3;
-/** More than the header of an answer takes, but for its texts. */
+/** Enough for a response header, not counting its strings. */
 const HEADER_ROOM = 1024;
 
-/** RocketMQ: the fields of PopMessageResponseHeader that are no objects are there even in a refusal. */
+/** RocketMQ: the primitive fields of PopMessageResponseHeader are present even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
 
 export class PopMessageProcessor implements PopRunner, VisitParts {
@@ -105,7 +106,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     this.#begin(pop);
   }
 
-  /** Goes on with a pop that waited. What has been forbidden meanwhile is forbidden for it, too. */
+  /** Resumes a waiting pop. Permissions are checked again. */
   resume(pop: Pop): void {
     if (!pop.isWanted) {
       pop.forget();
@@ -134,7 +135,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     this.goOn(pop);
   }
 
-  /** RocketMQ: one kind of retry topic a pop. Here the other one is looked into, too, when nothing else is found. */
+  /** RocketMQ: a pop reads one kind of retry topic. Here it also reads the other kind if it finds nothing else. */
   #stages(pop: Pop, { topicName, readQueueNums }: TopicConfig, chance: number, retryFirst: boolean): PopStage[] {
     const { config, topics } = this.context;
     const { group, isOrder, queueId } = pop.wants;
@@ -161,7 +162,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     while (pop.stage < stages.length) {
       const stage = stages[pop.stage]!;
       const visits = stage.only >= 0 ? 1 : stage.queues;
-      // RocketMQ: retries that come last are not even looked at once there is enough.
+      // RocketMQ: retry topics that come last are skipped once the pop has enough messages.
       const isEnough = stage.isLast === true ? pop.count > 0 : pop.isFull;
       if (pop.visit >= visits || (stage.isRetry && pop.stage > 0 && pop.visit === 0 && isEnough)) {
         pop.stage++;
@@ -176,7 +177,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     this.#end(pop);
   }
 
-  /** RocketMQ: the highest queue first, from somewhere on. */
+  /** RocketMQ: visits the queues from the highest priority down, rotated by `pop.turn`. */
   #queueOf(pop: Pop, { only, queues }: PopStage): number {
     const visit = pop.visit++;
     if (only >= 0) return only;
@@ -189,7 +190,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     const queue = pops.queues.of(topic, pop.group, queueId);
     const at = Math.max(queue.latest, queue.committed);
     if (at >= 0 && !pop.wants.isOrder && !queue.hasReset) {
-      // Most queues that a pop comes to have nothing, or it has enough.
+      // The common case: the queue has no new messages, or the pop has enough.
       const left = store.maxOffsetInQueue(topic, queueId) - at;
       if (left === 0 || (left > 0 && pop.isFull)) {
         pop.rest += left;
@@ -216,7 +217,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     return new QueueVisit(this, pop, stage, queue).run();
   }
 
-  /** A queue is free that a pop found locked: it is looked into, by this pop or by another that waits as it does. */
+  /** Called when a queue that a pop found locked is free again. This pop or a similar waiting one then reads it. */
   #isFree(pop: Pop): void {
     pop.hasWaited = true;
     this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
@@ -248,14 +249,14 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     }
     stats.getMissed++;
     if (pop.refused !== undefined) {
-      // RocketMQ: hands the messages out without a check point, so that nothing brings them back.
+      // RocketMQ: delivers the messages without a check point, so they are never redelivered.
       this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${pop.refused}`);
       return;
     }
     if (!pop.isWanted) {
       this.#giveBody(pop);
       pop.forget();
-      // What was there for it is for the next.
+      // Wake the next pop for the remaining messages.
       if (pop.rest > 0) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
       return;
     }
@@ -269,7 +270,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     if (polling === Polling.HELD) {
       pop.channel.meter?.waits(pop.opaque);
       this.#giveBody(pop);
-      // RocketMQ: looks again for anything that is left, so without end while a queue is locked or has too much in flight.
+      // RocketMQ: retries whenever messages are left, so it spins while a queue is locked or has too many in flight.
       if (pop.hasMore) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
       return;
     }
@@ -331,7 +332,10 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
   }
 }
 
-/** Percent of pops of a topic with priorities that go by them. RocketMQ: SubscriptionGroupConfig#getPriorityFactor. */
+/**
+ * Percentage of a priority topic's pops that follow the priorities. RocketMQ:
+ * SubscriptionGroupConfig#getPriorityFactor.
+ */
 function priorityFactor({ attributes }: SubscriptionGroupConfig): number {
   return Number(attributes.get('priority.factor') ?? HUNDRED);
 }

@@ -19,7 +19,7 @@ export interface PullRefusal {
   readonly forbiddenType?: number;
 }
 
-/** One object for all pulls: what `refusalOf` found is valid until it is called again. */
+/** Shared by all pulls. The results of `refusalOf` are valid until its next call. */
 export class PullChecks {
   readonly #context: Context;
   group!: SubscriptionGroupConfig;

@@ -11,7 +11,7 @@ import { Forbidden, type PullRefusal } from './pull-checks.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups'>;
 
-/** One object for all pulls, as `PullChecks`: where there is no refusal, `filter` is that of the pull until the next call. */
+/** Shared by all pulls, like `PullChecks`. If a pull is allowed, `filter` holds its filter until the next call. */
 export class PullFilters {
   readonly #context: Context;
   readonly #kept = new KeptFilters();
@@ -21,12 +21,12 @@ export class PullFilters {
     this.#context = context;
   }
 
-  /** Characters of an expression that the last `refusalOfSent` had to make ready. */
+  /** Length of the expression that the last `refusalOfSent` had to compile. */
   get compiledChars(): number {
     return this.#kept.compiledChars;
   }
 
-  /** Of a pull that brings its expression. */
+  /** Checks a pull that carries its own expression. */
   refusalOfSent(
     topic: string,
     expression: string | undefined,
@@ -39,7 +39,7 @@ export class PullFilters {
     try {
       return this.#take(topic, this.#kept.of(topic, text, expressionType));
     } catch (error) {
-      // RocketMQ: hands out everything for an expression that cannot be read.
+      // RocketMQ: returns all messages if the expression is invalid.
       return {
         code: ResponseCode.SUBSCRIPTION_PARSE_FAILED,
         remark: `parse the consumer's subscription failed: ${(error as Error).message}`,
@@ -47,7 +47,7 @@ export class PullFilters {
     }
   }
 
-  /** Of a pull that goes by its group's subscription, whose version its client knows as `subVersion`. */
+  /** Checks a pull that uses its group's subscription. `subVersion` is the version that the client knows. */
   refusalOfGroup(group: string, topic: string, subVersion: number, broadcastEnabled: boolean): PullRefusal | undefined {
     const { consumers, groups } = this.#context;
     const info = consumers.find(group);

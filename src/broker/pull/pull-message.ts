@@ -66,7 +66,7 @@ const MASTER_ID = 0;
 /** RocketMQ: RequestSource. */
 const PROXY_FOR_BROADCAST = 1;
 
-/** More than the header of an answer takes, and the room that its writer looks for on the way. */
+/** Enough for a response header, plus the spare room that its writer reserves. */
 const HEADER_ROOM = 1024;
 /** Longer answers get a buffer of their own: making room in the connection's output would copy what it holds. */
 const OUTPUT_BYTES = 64 * 1024;
@@ -85,7 +85,7 @@ export class PullMessageProcessor {
   readonly #filters: PullFilters;
   readonly #hold: PullRequestHold;
   #result = new GetResult();
-  /** Results of pulls that had to wait for the disk, to be used again. */
+  /** Reusable result objects, left by pulls that had to wait for the disk. */
   readonly #spareResults: GetResult[] = [];
 
   constructor(context: Context, hold: PullRequestHold) {
@@ -107,7 +107,7 @@ export class PullMessageProcessor {
     else this.#pullStatic(request, detail);
   }
 
-  /** A pull from a logic queue: from the place of its that lies here, or from another broker. */
+  /** Pulls from a logic queue: from its part on this broker, or from another broker. */
   #pullStatic(request: Request, detail: TopicQueueMappingDetail): void {
     const { header } = request;
     const logic = logicQueueOf(detail, header.int('queueId'));
@@ -135,7 +135,7 @@ export class PullMessageProcessor {
     forwardPull(this.#context, request, mapped);
   }
 
-  /** RocketMQ: takes the logic offset for one of the queue. */
+  /** RocketMQ: mistakes the logic offset for an offset of the physical queue. */
   #commitLogic(request: Request, mapped: MappedPull, group: string, logicOffset: number): void {
     const { offsets } = this.#context;
     const place = mapped.committed(logicOffset);
@@ -144,7 +144,7 @@ export class PullMessageProcessor {
     offsets.commit(request.channel.remoteAddress, group, topic, place.queueId, place.offset);
   }
 
-  /** `mapped`: the place of a logic queue that is read. */
+  /** `mapped`: the part of a logic queue to read. */
   #pull(request: Request, mapped: MappedPull | undefined): void {
     const { header } = request;
     const { config } = this.#context;
@@ -208,7 +208,7 @@ export class PullMessageProcessor {
     pull.run(true);
   }
 
-  /** Who it is that pulls, if it is a client of a broadcasting group: itself, or behind a proxy. RocketMQ: isBroadcast. */
+  /** Identifies the client of a broadcasting group, whether direct or behind a proxy. RocketMQ: isBroadcast. */
   #noteBroadcaster(request: Request, wants: PullWants): void {
     wants.fromProxy = request.header.intOr('requestSource', -1) === PROXY_FOR_BROADCAST;
     if (wants.fromProxy) {
@@ -242,7 +242,7 @@ export class PullMessageProcessor {
     this.step(pull, false);
   }
 
-  /** Of a pull that `#checks` let through. */
+  /** Checks the subscription of a pull that has passed `#checks`. */
   #refusalOfGroup(group: string, topic: string, subVersion: number): PullRefusal | undefined {
     return this.#filters.refusalOfGroup(group, topic, subVersion, this.#checks.group.consumeBroadcastEnable);
   }
@@ -278,7 +278,7 @@ export class PullMessageProcessor {
     return undefined;
   }
 
-  /** One step of a pull: answers it, holds it, or waits for bytes and comes again. */
+  /** Runs one step of a pull: answers it, holds it, or retries after a disk read. */
   step(pull: Pull, mayHold: boolean): void {
     const { wants } = pull;
     const { config, store, offsets, stats } = this.#context;
@@ -291,7 +291,7 @@ export class PullMessageProcessor {
       pull.forget();
       return;
     }
-    // One that is left from before the setting was turned off is taken, too, and moves nobody, as in RocketMQ.
+    // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
     const taken = offsets.takeReset(wants.group, wants.askedTopic, wants.queueId);
     const reset = config.useServerSideResetOffset ? taken : -1;
     const moved = reset >= 0 || wants.broadcaster === undefined ? reset : this.#initialOffset(pull);
@@ -324,7 +324,7 @@ export class PullMessageProcessor {
     this.#answer(pull, code, result);
   }
 
-  /** RocketMQ: updateBroadcastPulledOffset. What was asked for is what the client has come to. */
+  /** Records the requested offset as the client's progress. RocketMQ: updateBroadcastPulledOffset. */
   #noteBroadcastOffset(wants: PullWants, result: GetResult): void {
     const isMoved = pullCode(result.status, wants.offset) === ResponseCode.PULL_OFFSET_MOVED;
     const offset = isMoved ? result.nextBeginOffset : wants.offset;
@@ -375,7 +375,7 @@ export class PullMessageProcessor {
       } else if (this.#context.store.copyRecords(result, writer.bytes, at, copy)) {
         this.#keepResult(result);
         if (result.count === 0) {
-          // Damaged, all of them: the client goes on behind.
+          // All records are damaged. The client continues after them.
           if (writer === output) output.abandon();
           this.#context.stats.getMissed++;
           this.#answer(pull, pullCode(result.status, 0), result);
@@ -398,35 +398,35 @@ export class PullMessageProcessor {
           writer.bytes.set(copied, at);
           output.abandon();
         }
-        // This pull goes on with the result; others get one of their own.
+        // This pull keeps the result object, so other pulls need another one.
         if (this.#result === result) this.#result = this.#spareResults.pop() ?? new GetResult();
       }
     };
     copy();
   }
 
-  /** Writes the header of an answer with messages; they belong where it says. */
+  /** Writes the header of a response with messages. Returns the position for the messages. */
   #begin(writer: FrameWriter, pull: Pull, result: GetResult): number {
     writer.ensure(HEADER_ROOM + result.totalBytes);
     this.#header(writer, ResponseCode.SUCCESS, pull, result);
     return writer.reserve(result.totalBytes);
   }
 
-  /** The store could not give all that was selected. */
+  /** Handles a pull whose selected records could not all be read. */
   #endEarly(pull: Pull, result: GetResult, error: GantryError): void {
     const { copied } = result;
     this.#keepResult(result);
     if (error.code === 'REMOVED') {
-      // Retention was quicker: the pull is told where the queue begins now.
+      // Retention removed the records meanwhile. The response gives the queue's new start.
       this.step(pull, false);
     } else if (copied > 0) {
-      // What lies before the fault is an answer; the next pull begins at it.
+      // Respond with the records before the error. The next pull starts at the failed one.
       pull.wants.maxMessages = copied;
       pull.run(false);
     } else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
   }
 
-  /** Counts what an answer hands out: a pull that is answered in part, or comes again, counts once. */
+  /** Counts the messages of a response. A partly answered or retried pull counts once. */
   #count(result: GetResult, entry: GroupOffsets): void {
     const { stats, traffic, coldData } = this.#context;
     const messages = result.count + result.batched;
@@ -458,7 +458,7 @@ export class PullMessageProcessor {
     pull.send(writer.take().bytes);
   }
 
-  /** The header of an answer that says where the queue stands. */
+  /** Writes a response header with the queue's offsets. */
   #header(writer: FrameWriter, code: number, { opaque, wants }: Pull, result: GetResult): void {
     const { mapped } = wants;
     const place = mapped === undefined ? result : mapped.placeOf(code, result);
@@ -477,13 +477,13 @@ export class PullMessageProcessor {
 /** What a pull asks for; `topic` is the queue's in the store, which may be a light one. */
 interface PullWants extends GetRequest {
   group: string;
-  /** The topic that the request names: permissions and offsets go by it. */
+  /** The topic in the request. Permissions and offsets use this name. */
   askedTopic: string;
-  /** It goes by the group's subscription rather than by one of its own. */
+  /** True if the pull uses the group's subscription instead of its own. */
   ofGroup: boolean;
   /** The subscription's version that its client knows. */
   subVersion: number;
-  /** With `slaveReadEnable`: whom the group is to ask next, and whom when what it reads is no longer in memory. */
+  /** With `slaveReadEnable`: the broker to pull from next, and the one for messages no longer in memory. */
   brokerId: number;
   slowBrokerId: number;
   /** Client of a broadcasting group whose offsets are kept; undefined for all others. */
@@ -495,13 +495,13 @@ interface PullWants extends GetRequest {
   deadline: number;
   topicSysFlag: number;
   groupSysFlag: number;
-  /** Of a static topic: the place that is read. */
+  /** For a static topic: the part of the logic queue to read. */
   mapped: MappedPull | undefined;
 }
 
 /** A pull under way. */
 class Pull implements HeldPull, ColdPull {
-  /** It has waited for its group to read less. */
+  /** True if the pull was already delayed because its group read too much old data. */
   hasBeenCold = false;
   /** Whether its queue's first message is recent, once that has been looked up. */
   youngQueue: boolean | undefined;
@@ -559,7 +559,7 @@ class Pull implements HeldPull, ColdPull {
     this.send(writer.take().bytes);
   }
 
-  /** Sends the answer; whoever asked one way gets none. */
+  /** Sends the response, unless the request was one-way. */
   send(frame: Uint8Array, slab?: Buffer): void {
     if (this.oneway) this.channel.drop(1);
     else this.channel.send(frame, 1, slab);

@@ -7,7 +7,7 @@ import { type AckTarget, isStored, PutMessageStatus } from '../../store/index.ts
 
 const KEPT_ACKS = 256;
 
-/** Writes the answer to a request whose put did not end well; `old` is what would have been answered. */
+/** Writes the response for a put that did not succeed. `old` is the success response that it replaces. */
 export type Rewrite = (writer: FrameWriter, old: HeaderView, status: PutMessageStatus, reason: string) => void;
 
 /** Makes ConnectionAnswers and takes them back when they have been sent. */
@@ -64,7 +64,7 @@ export class ConnectionAnswers implements AckTarget {
 }
 
 function rewriteSend(writer: FrameWriter, old: HeaderView, status: PutMessageStatus, reason: string): void {
-  // What is stored is answered with its place.
+  // If the message is stored, the response keeps its position.
   const { MSG_REGION, TRACE_ON, ...place } = old.toObject();
   const fields = isStored(status) ? { MSG_REGION, TRACE_ON, ...place } : { MSG_REGION, TRACE_ON };
   writer.response(ackCode(status), old.opaque, reason, fields);

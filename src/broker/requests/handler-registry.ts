@@ -1,4 +1,4 @@
-// How processors offer their handlers. The server is one registry; a test, or a proxy in the same process, can be another.
+// Processors register their handlers here. The server implements it; so can a test or an in-process proxy.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { type Request, type RequestHandler, type Responder, ResponseCode } from '../../remoting/index.ts';
@@ -8,7 +8,7 @@ export interface HandlerRegistry {
   register(code: number, handler: RequestHandler): void;
 }
 
-/** RocketMQ: what some answers say, most of them successful, because their handlers set a code and no remark. */
+/** RocketMQ: the default remark when a handler sets only a code. Most such responses are successes. */
 export const NO_REMARK_SET = 'not set any response code';
 
 /**

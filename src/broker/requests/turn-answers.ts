@@ -26,7 +26,7 @@ export class TurnAnswers {
     store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
   }
 
-  /** Takes one answer, for a message that ends at `logEnd`. */
+  /** Returns the writer for one response, for a message that ends at `logEnd`. */
   writerOf(channel: Channel, logEnd: number): FrameWriter {
     this.#end = logEnd;
     let acks = this.#last;
@@ -42,7 +42,7 @@ export class TurnAnswers {
     return acks.writer;
   }
 
-  /** Hands the turn's answers over, to wait for all that the turn appended. */
+  /** Queues the turn's responses. They wait for everything that the turn appended. */
   endTurn(): void {
     if (this.#acks.size === 0) return;
     for (const acks of this.#acks.values()) this.#log.park(this.#end, this.#flush, acks);

@@ -15,7 +15,7 @@ export class BatchAnswer {
     this.#ids = new OffsetMessageIds(storeHost);
   }
 
-  /** Writes the frame; `transactionId` is the batch's own UNIQ_KEY, if it has one; `queueOffset` stands for the result's. */
+  /** Writes the frame. `transactionId` is the batch's own UNIQ_KEY, if any. `queueOffset` overrides the result's. */
   write(
     writer: FrameWriter,
     opaque: number,

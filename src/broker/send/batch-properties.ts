@@ -11,11 +11,14 @@ import {
   readBatchMember,
 } from '../../message/index.ts';
 
-/** Reserved names that say something of a message, and not of how it is sent. */
+/** Reserved names that describe the message itself, not how it is sent. */
 const OF_MESSAGES = new Set<string>([PropertyName.KEYS, PropertyName.TAGS]);
 const PAIR_END = 0x02;
 
-/** The batch `body` with the properties of `own` in each of its messages; undefined if there are none, or if it is no batch. */
+/**
+ * Returns `body` with the properties of `own` added to each message. Undefined if there are none, or the batch is
+ * invalid.
+ */
 export function withBatchProperties(own: ReadonlyMap<string, string>, body: Uint8Array): Uint8Array | undefined {
   const shared = [...own].filter(([name]) => !RESERVED_PROPERTIES.has(name) || OF_MESSAGES.has(name));
   if (shared.length === 0) return undefined;

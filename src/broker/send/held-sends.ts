@@ -8,7 +8,7 @@ import { refuse } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'stats' | 'store' | 'topics'>;
 
-/** Bytes of requests that wait; who sends one beyond them sends no more until it is done. */
+/** Limit for held requests. A connection that exceeds it is paused until its request is done. */
 const MOST_BYTES = 16 * 1024 * 1024;
 
 export class HeldSends {
@@ -25,12 +25,12 @@ export class HeldSends {
     const held = request.hold();
     const { bytes, channel } = held;
     this.#bytes += bytes;
-    // A long batch joins the log turns after it is handled, and what is sent behind it waits for that.
+    // A long batch is appended several turns after it is handled. The connection's later requests must wait for it.
     const isAlone = this.#bytes > MOST_BYTES || bytes > LONG_BATCH_BYTES;
     if (isAlone) channel.holdInput();
     context.topics.afterSave(topic, (failure) => {
       this.#bytes -= bytes;
-      // Its input goes on behind this turn, unless the request holds it anew.
+      // The connection's input resumes after this turn, unless the request pauses it again.
       if (isAlone) channel.resumeInput();
       if (failure === undefined) {
         held.again();

@@ -7,7 +7,7 @@ import type { LongBatch } from '../../store/index.ts';
 /** Bytes of batch bodies that are encoded in one turn: some 100 microseconds. */
 const TURN_BYTES = 128 * 1024;
 
-/** Called once: the batch may be put now, or `fault` says what went wrong with it (a mistake of ours). */
+/** Called once, when the batch is ready to put. `fault` describes an internal error, if there was one. */
 export type BatchReady = (batch: LongBatch, fault: string | undefined) => void;
 
 export class LongBatches {

@@ -24,9 +24,9 @@ type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 
 
 const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
-/** Records of one key that are looked at: the message, its rounds, orders to delete it. */
+/** Most records to read for one key: the message, its rolled copies, and delete orders. */
 const MOST_RECORDS = 32;
-/** Ms between two looks at the index while it is behind, and how many. */
+/** Delay between retries while the index lags, and the number of tries. */
 const INDEX_WAIT_MS = 10;
 const INDEX_TRIES = 100;
 
@@ -73,7 +73,7 @@ function recall(context: Context, request: Request): void {
       if (status === PutMessageStatus.PUT_OK) return done(responder, handle, common);
       if (status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE)
         return done(responder, handle, common);
-      // RocketMQ: success. An order that is not known to be on disk does not last for certain, though it counts if it is there.
+      // RocketMQ: reports success. An unsynced delete order may be lost, but takes effect if it survives.
       if (status !== PutMessageStatus.FLUSH_DISK_TIMEOUT) context.timer.uncancel(slotMs, key);
       responder.respond(ResponseCode.SYSTEM_ERROR, `recall failed, execute error (${reason})`, common);
     });
@@ -114,7 +114,7 @@ function wrongHandle(
   return undefined;
 }
 
-/** What the index knows of the message. Without an index every handle is believed, as RocketMQ does. */
+/** Looks up the message's state in the index. Without an index every handle is trusted, as in RocketMQ. */
 async function fateOf(
   context: Context,
   handle: RecallHandle,

@@ -108,7 +108,7 @@ export class ReplyMessageProcessor {
     });
   }
 
-  /** Hands the reply to the client that waits for it; what kept it from that, null if nothing did. */
+  /** Pushes the reply to the waiting client. Returns the reason for a failure, or null. */
   async #push(message: InternalMessage, fields: ExtFields): Promise<string | null> {
     const { clock, logger, producers } = this.#context;
     const clientId = message.properties.get(PropertyName.REPLY_TO_CLIENT);
@@ -118,7 +118,7 @@ export class ReplyMessageProcessor {
     if (channel.unsentBytes > MOST_UNSENT_BYTES) {
       return `push reply message to ${clientId} fail. (it has left ${channel.unsentBytes} bytes unread)`;
     }
-    // The time is for the client alone; what is stored is what came.
+    // Only the client's copy gets the time. The message is stored as it arrived.
     const properties = new Map(message.properties).set(PropertyName.PUSH_REPLY_TIME, String(clock.now()));
     const ext = { ...fields, properties: propertiesTextInJavaOrder(properties) };
     try {
@@ -137,7 +137,7 @@ export class ReplyMessageProcessor {
     }
   }
 
-  /** Stores the reply; `done` gets its place, undefined if it is not stored. RocketMQ: that is no failure of the reply. */
+  /** Stores the reply. `done` gets its position, or undefined on failure. RocketMQ: the reply still succeeds. */
   #store(message: InternalMessage, done: (stored: PutResult | undefined) => void): void {
     const { logger, schedule, stats, store, storeHost, traffic } = this.#context;
     applyDelayLevel(message, schedule.maxDelayLevel);

@@ -23,7 +23,7 @@ const MINUS = 0x2d;
 const ZERO = 0x30;
 /** The two digits of each number below 100. */
 const DIGIT_PAIRS = Uint16Array.from({ length: 100 }, (_, n) => ((ZERO + Math.floor(n / 10)) << 8) | (ZERO + (n % 10)));
-/** 1 for the bytes that a JSON string cannot hold as they are. */
+/** 1 for each byte that a JSON string can't hold unescaped. */
 const NOT_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
   byte < 0x20 || byte > 0x7e || byte === QUOTE || byte === BACKSLASH ? 1 : 0,
 );
@@ -62,8 +62,8 @@ export class SendAnswer {
   }
 
   /**
-   * Writes the frame. `id[idStart, idEnd)` is the UNIQ_KEY as it came; false, with nothing written, if it cannot stand in a JSON
-   * string as it is.
+   * Writes the frame. `id[idStart, idEnd)` is the raw UNIQ_KEY. If it needs JSON escaping, writes nothing and returns
+   * false.
    */
   write(
     writer: FrameWriter,
@@ -92,7 +92,7 @@ export class SendAnswer {
     return true;
   }
 
-  /** Lays the frame out for values of these lengths, with all but id and physical offset in it. */
+  /** Builds the frame for values of these lengths. Fills in everything except id and physical offset. */
   #layOut(opaque: number, queueId: number, queueOffset: number, idBytes: number): void {
     const room = this.#fixedBytes + idBytes;
     if (this.#room.length < room) this.#room = new Uint8Array(2 * room);
@@ -140,7 +140,7 @@ function decimal(target: Uint8Array, at: number, value: number): number {
   return p + count;
 }
 
-/** Fills bytes [at, end) with the digits of `value`, two at a time; false if they are fewer or more, or a sign is needed. */
+/** Writes `value` to [at, end), two digits at a time. Returns false if it is negative or has another length. */
 function fillDecimal(target: DataView, at: number, end: number, value: number): boolean {
   if (value < 0 || value > 0x7fff_ffff) return false;
   let rest = value | 0;
@@ -163,7 +163,7 @@ function writeInt32(target: Uint8Array, at: number, value: number): void {
   target[at + 3] = value;
 }
 
-/** Copies bytes that can stand in a JSON string as they are; false if there are others among them. */
+/** Copies bytes into a JSON string. Returns false if any of them needs escaping. */
 function copyPlain(source: Uint8Array, start: number, end: number, target: Uint8Array, at: number): boolean {
   let strange = 0;
   for (let from = start, to = at; from < end; from++, to++) {

@@ -23,13 +23,13 @@ export function registerSendBack(registry: HandlerRegistry, context: Context): v
   registry.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => sendBack(context, request));
 }
 
-/** What a request wants, read before anything is waited for. */
+/** The request's fields, read before the first await. */
 interface Wish {
   readonly group: string;
   readonly offset: number;
   readonly delayLevel: number;
   readonly maxReconsumeTimes: number;
-  /** As the request has them, for the count of dead letters alone. */
+  /** Taken from the request, and used only to count dead letters. */
   readonly owner: string | null;
   readonly originTopic: string | null;
 }
@@ -68,7 +68,8 @@ function sendBack(context: Context, request: Request): void {
     owner: header.get('Owner') ?? null,
     originTopic: header.get('originTopic') ?? null,
   };
-  // RocketMQ: any of the group's number, also where the topic is older and has fewer, in which nobody reads them.
+  // RocketMQ: picks among the group's retry queues even if the topic is older and has fewer. Nobody reads the extra
+  // queues.
   const queueId = context.random.int(Math.max(1, Math.min(group.retryQueueNums, topic.readQueueNums)));
   answerLater(request, async (responder) => {
     const message = await messageAt(context.store, wish.offset);

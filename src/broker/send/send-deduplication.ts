@@ -86,7 +86,7 @@ export class SendDeduplication {
     if (!config.gantrySendDeduplicationEnable) return undefined;
     const own = new SendDeduplication(context);
     if (!role.isSlave) await own.#readLog();
-    // Producers repeat to a new master what its predecessor has not answered.
+    // Producers resend to a new master the messages that the old one did not answer.
     role.beforeLeading = () => own.#readLog();
     store.watchLog({
       cut: (offset) => own.#window.forgetFrom(offset),

@@ -26,7 +26,7 @@ const A = 0x61;
 const LETTER_F = 0x66;
 const SLOTS = LONG_NAMES.length;
 
-/** Digits that are read here; a number can collect so many without losing any. */
+/** Most digits parsed here. A number holds this many without losing precision. */
 const MAX_DIGITS = 15;
 const PART_DIGITS = 9;
 const PART = 10 ** PART_DIGITS;
@@ -45,12 +45,12 @@ const UNIT_MODE = 10;
 const MAX_RECONSUME_TIMES = 11;
 const BATCH = 12;
 
-/** What may differ from one send to the next in headers whose other numbers are not read again. */
+/** Fields that may change between sends while the header's other numbers stay cached. */
 const OFTEN_DIFFERENT = [PRODUCER_GROUP, TOPIC, DEFAULT_TOPIC, QUEUE_ID, BORN_TIMESTAMP, PROPERTIES];
 
-/** What a header had to say that is the same in all headers of its layout. */
+/** Cached values that all headers of one layout share. */
 export class SendNotes {
-  /** What the last such message got as its properties; null if the next one's cannot be told from them. */
+  /** The stored properties of the last such message; null if they can't be reused for the next one. */
   pattern: SendPattern | null | undefined = undefined;
   readonly slots: Int32Array;
   readonly sysFlag: number;
@@ -67,7 +67,7 @@ export class SendNotes {
   }
 }
 
-/** One send's header, filled anew for each request. Text is made only where it is asked for. */
+/** The header of a send, reused for each request. Strings are created only on demand. */
 export class SendHeader {
   queueId = 0;
   sysFlag = 0;
@@ -75,7 +75,7 @@ export class SendHeader {
   flag = 0;
   reconsumeTimes = 0;
   batch = false;
-  /** What all headers like this one have in common, once there was one. */
+  /** Cached values for this header's layout; undefined until one such header was read. */
   notes: SendNotes | undefined = undefined;
   /** After `readProperties`, [propertiesStart, propertiesEnd) holds the unescaped text. Valid until the next `read`. */
   properties: Uint8Array = new Uint8Array(0);
@@ -100,7 +100,7 @@ export class SendHeader {
     }
     this.#slots = this.#ownSlots;
     const slots = this.#slots;
-    // A loop: `fill` is a call out of the compiled code.
+    // A loop, because `fill` calls out of the compiled code.
     for (let slot = 0; slot < SLOTS; slot++) slots[slot] = -1;
     if (view.parsed === undefined) {
       const { base, buffer, count, ranges } = view;
@@ -136,13 +136,13 @@ export class SendHeader {
     this.batch = notes.batch;
   }
 
-  /** The value with the properties as it stands in the header: where it begins; -1 if there is none. */
+  /** Start of the raw properties value in the header; -1 if it is missing. */
   get rawProperties(): number {
     const index = this.#slots[PROPERTIES]!;
     return index < 0 ? -1 : this.#view.valueStart(index);
   }
 
-  /** Which bytes of that value may be others in the next header; undefined if the topic may be another one. */
+  /** Marks the bytes of that value that may change in the next header. Undefined if the topic may change. */
   get freeProperties(): Uint8Array | undefined {
     const { layout } = this.#view;
     const index = this.#slots[PROPERTIES]!;
@@ -154,7 +154,7 @@ export class SendHeader {
     return this.#slots.every((index, slot) => index < 0 || OFTEN_DIFFERENT.includes(slot) || !layout.varies(index));
   }
 
-  /** RocketMQ: of the short names all numbers are read at once, those that nobody asks for as well. */
+  /** RocketMQ: with short names, all numbers are parsed at once, even unused ones. */
   #checkUnused(): void {
     if (this.#has(DEFAULT_TOPIC_QUEUE_NUMS)) this.#int(DEFAULT_TOPIC_QUEUE_NUMS);
     if (this.#has(MAX_RECONSUME_TIMES)) this.#int(MAX_RECONSUME_TIMES);
@@ -207,7 +207,7 @@ export class SendHeader {
     return index >= 0 ? this.#view.valueAt(index) : (this.#view.get(this.#names[slot]!) ?? '');
   }
 
-  /** RocketMQ: Boolean.parseBoolean. The plain "false" that nearly every send carries makes no text. */
+  /** RocketMQ: Boolean.parseBoolean. No string is created for the usual plain "false". */
   #isTrue(slot: number): boolean {
     const index = this.#slots[slot]!;
     if (index >= 0 && this.#view.buffer[this.#view.valueStart(index)] === LETTER_F) return false;
@@ -240,7 +240,7 @@ export class SendHeader {
     const length = end - start;
     if (length === 0) throw this.#missing(slot);
     if (length > MAX_DIGITS) return this.#view.long(this.#names[slot]!);
-    // In two parts that are 32-bit numbers each.
+    // Parse in two parts, so that each fits in 32 bits.
     const middle = length > PART_DIGITS ? end - PART_DIGITS : start;
     const high = digitsIn(buffer, start, middle);
     const low = digitsIn(buffer, middle, end);

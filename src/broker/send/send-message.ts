@@ -6,7 +6,7 @@
 //        ─► a batch: stored as it came; above 256 KiB between other work                  (long-batch-sends.ts)
 //   ─► store.put ─► answer encoded, sent when the message is safe
 //
-// No object is made for a usual message: header, properties, request and result are this processor's own, filled anew.
+// A normal message allocates no objects: the processor reuses its header, properties, request and result.
 
 import { viewOf } from '../../common/index.ts';
 import {
@@ -79,7 +79,7 @@ const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const WAIT = nameBytes(PropertyName.WAIT);
 const DELAY = nameBytes(PropertyName.DELAY);
 
-/** The buffers of longer bodies are given back. */
+/** Buffers of bodies above this size are released. */
 const LONG_BODY_BYTES = 64 * 1024;
 
 export class SendMessageProcessor {
@@ -95,9 +95,9 @@ export class SendMessageProcessor {
   readonly #once: SendDeduplication | undefined;
   /** Where the last message or batch went, as its answer says. */
   #queueId = 0;
-  /** For metrics: whether the message at hand has a sharding key. */
+  /** For metrics: whether the current message has a sharding key. */
   #isFifo = false;
-  /** The logic queue that the send at hand goes to, if its topic is a static one. */
+  /** The logic queue of the current send, if its topic is static. */
   #logic: LogicQueue | undefined;
 
   readonly #answer: SendAnswer;
@@ -199,7 +199,7 @@ export class SendMessageProcessor {
     this.#putOne(request, topic, rules.queueId, id, table.valueStart(uniqKey), table.valueEnd(uniqKey), rules.more);
   }
 
-  /** A message whose properties are those of an earlier one but for some values. */
+  /** Sends a message whose properties differ from an earlier message's only in some values. */
   #sendAlike(request: Request, header: SendHeader, pattern: SendPattern, queueId: number): void {
     const put = this.#put;
     const { topic, text } = pattern;
@@ -250,7 +250,7 @@ export class SendMessageProcessor {
     this.#answerInFull(writer, opaque, topic, queueId, Buffer.from(id.subarray(idStart, idEnd)).toString('utf8'), more);
   }
 
-  /** Writes an answer that the short way cannot: with more fields, a static topic's queue, or an id that must be escaped. */
+  /** Writes a response that the fast path can't: with extra fields, a static topic's queue, or an escaped id. */
   #answerInFull(
     writer: FrameWriter,
     opaque: number,
@@ -273,7 +273,7 @@ export class SendMessageProcessor {
     });
   }
 
-  /** Counts a message that went to another topic than it was sent to, and wakes who takes it on from there. */
+  /** Counts a message that was redirected to another topic, and wakes the service that reads that topic. */
   #storedElsewhere(): void {
     const { stats, timer, traffic, transactions } = this.#context;
     const { queueId, topic } = this.#put;
@@ -286,14 +286,14 @@ export class SendMessageProcessor {
     else if (topic === TIMER_TOPIC) timer.noted();
   }
 
-  /** The topic of a send that is stored by somebody else, after the same checks; undefined if it was refused or held. */
+  /** Runs the same checks for a send that another handler stores. Returns its topic; undefined if refused or held. */
   topicOf(request: Request, header: SendHeader): SendTopic | undefined {
     if (this.#held.heldMs !== 0 && isTooLate(this.#context, request, this.#held)) return undefined;
     const topic = this.#topics.find(header);
     return this.#check(request, header, topic) ? topic : undefined;
   }
 
-  /** Turns the logic queue that a send to a static topic names into the one where it lies. False if the send was refused. */
+  /** Maps a static topic's logic queue to its physical queue. Returns false if the send was refused. */
   #toPhysicalQueue(request: Request, header: SendHeader, topic: SendTopic): boolean {
     this.#logic = undefined;
     if (!request.header.bool('lo', true)) return true;
@@ -307,7 +307,7 @@ export class SendMessageProcessor {
     return true;
   }
 
-  /** Whether the message at hand is of its topic's type; answers the refusal. */
+  /** Whether the current message has its topic's type. If not, refuses the send. */
   #isOfType(request: Request, expected: string): boolean {
     const actual = messageTypeIn(this.#table);
     if (actual === expected) return true;
@@ -320,7 +320,10 @@ export class SendMessageProcessor {
     return topic.mapping === undefined ? undefined : this.#logic;
   }
 
-  /** RocketMQ: msgCheck, in its order. Answers the refusal itself; false means refused, or held until its topic is saved. */
+  /**
+   * Checks in the order of RocketMQ's msgCheck. Returns false if it has refused the send, or holds it until its topic
+   * is saved.
+   */
   #check(request: Request, header: SendHeader, topic: SendTopic): boolean {
     const { config, topics, clock } = this.#context;
     if (config.startAcceptSendRequestTimeStamp > 0 && clock.now() < config.startAcceptSendRequestTimeStamp) {
@@ -443,7 +446,7 @@ export class SendMessageProcessor {
     }
   }
 
-  /** A batch to a topic of batch queues becomes one record. `body`: in the place of the request's. */
+  /** Stores a batch as one record, for a topic with batch queues. `body` replaces the request's body. */
   #sendInnerBatch(
     request: Request,
     header: SendHeader,
@@ -479,7 +482,10 @@ export class SendMessageProcessor {
     this.#putOne(request, topic, queueId, id, table.valueStart(uniqKey), table.valueEnd(uniqKey), this.#rules.more);
   }
 
-  /** The body of a batch whose own properties its messages are to have; undefined: they have them, as nearly always. */
+  /**
+   * Returns the body with the batch's properties added to each message. Undefined if they have them already, as is
+   * usual.
+   */
   #bodyWithProperties(request: Request, header: SendHeader): Uint8Array | undefined {
     const table = this.#table;
     const usual = (table.find(UNIQ_KEY) >= 0 ? 1 : 0) + (table.find(WAIT) >= 0 ? 1 : 0);
@@ -488,7 +494,7 @@ export class SendMessageProcessor {
     return withBatchProperties(own, request.buffer.subarray(request.bodyStart, request.bodyEnd));
   }
 
-  /** A batch that would hold up everybody else. `body`: in the place of the request's. */
+  /** Sends a batch so large that it would block other requests. `body` replaces the request's body. */
   #sendLongBatch(
     request: Request,
     header: SendHeader,
@@ -541,7 +547,7 @@ export class SendMessageProcessor {
     if (index < 0) return true;
     const source = this.#table.sourceOf(index);
     const start = this.#table.valueStart(index);
-    // "true" is what clients send; anything else is looked at as text.
+    // Clients send "true". Any other value is decoded as a string.
     if (source[start] === 0x74) return true;
     return this.#table.valueText(index).toLowerCase() === 'true';
   }

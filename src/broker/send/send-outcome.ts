@@ -1,4 +1,5 @@
-// How a send is answered off the fast way: with its place, or refused, in RocketMQ's words and behind them what was measured.
+// Responses to sends outside the fast path: the message's position, or a refusal. A refusal has RocketMQ's text,
+// followed by measured values.
 
 import { type ExtFields, type HeldInput, type Request, type Responder, ResponseCode } from '../../remoting/index.ts';
 import { isStored, PutMessageStatus } from '../../store/index.ts';
@@ -17,7 +18,7 @@ export interface Refusal {
   readonly remark: string;
 }
 
-/** Answers a send whose put has come to its end: with `place`, if it is stored. */
+/** Answers a send whose put has finished. Includes `place` if the message is stored. */
 export function answerPut(
   context: Context,
   responder: Responder,
@@ -56,7 +57,7 @@ export function isTooLate(context: Context, request: Request, held: HeldInput): 
   return true;
 }
 
-/** Refuses a send with what the store said of its put. */
+/** Refuses a send with the store's put status. */
 export function refuseStatus(context: Context, request: Request, status: PutMessageStatus, reason: string): void {
   context.stats.putFailed++;
   // RocketMQ: rejectRequest, asked before a send is decoded.
@@ -67,7 +68,7 @@ export function refuseStatus(context: Context, request: Request, status: PutMess
   refuse(context, request, ackCode(status), remarkOf(context, status, reason));
 }
 
-/** Java's remark, and behind it what was measured. */
+/** RocketMQ's remark, followed by the measured values. */
 function remarkOf(context: Context, status: PutMessageStatus, reason: string): string {
   switch (status) {
     case PutMessageStatus.MESSAGE_ILLEGAL:

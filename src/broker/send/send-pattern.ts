@@ -32,7 +32,9 @@ export class SendPattern {
   readonly idStart: number;
   readonly idEnd: number;
   readonly #ids: UniqueIds | undefined;
-  /** Three numbers a hole: from the start of the header's value, from the start of the text, bytes. */
+  /**
+   * Three numbers for each changing value: its offset in the header's value, its offset in the text, and its length.
+   */
   readonly #holes: readonly number[];
 
   private constructor(
@@ -84,7 +86,7 @@ export class SendPattern {
       const part = free.subarray(from, raw[start + length - 1]! + 1);
       const count = part.reduce((sum, byte) => sum + (byte & 1), 0);
       if (count === 0) continue;
-      // An escape among the value's bytes, or one that the answer depends on.
+      // The value contains an escape, or the response depends on it.
       if (part.length !== length || table.nameAt(i) === PropertyName.WAIT) return null;
       holes.push(from, table.placeOf(i), length);
       left -= count;
@@ -95,7 +97,7 @@ export class SendPattern {
     return new SendPattern(topic, waits, text, idStart, idEnd, ids, holes, table.find(SHARDING_KEY) >= 0);
   }
 
-  /** Makes `text` that of the message with this header. */
+  /** Updates `text` with the values from this header. */
   fill(header: SendHeader, now: number): void {
     const holes = this.#holes;
     const { buffer, rawProperties } = header;

@@ -59,7 +59,7 @@ const TRACE_ON = nameBytes(PropertyName.TRACE_ON);
 const CLUSTER = nameBytes(PropertyName.CLUSTER);
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 
-/** A message with one of these takes more than the steps for all, or is refused. */
+/** A message with one of these properties needs more than the common steps, or is refused. */
 const SPECIAL: readonly NameBytes[] = [
   DELAY,
   ...TIMER_WISHES,
@@ -74,17 +74,17 @@ const SPECIAL: readonly NameBytes[] = [
 ];
 
 export class SendRules {
-  /** Whether the last message took more than the steps for all. */
+  /** Whether the last message needed more than the common steps. */
   isSpecial = false;
   /** Index of UNIQ_KEY in its table. */
   uniqKey = 0;
-  /** Who made its UNIQ_KEY; undefined: its client. */
+  /** The generator of its UNIQ_KEY; undefined if the client sent one. */
   ids: UniqueIds | undefined = undefined;
-  /** The queue that its answer names. RocketMQ: for a message that went to the dead letters, the one that was asked for. */
+  /** The queue id for the response. RocketMQ: for a dead-lettered message, the requested queue. */
   queueId = 0;
   /** Where consumers will find it, whatever topic it waits in until then. */
   topic = '';
-  /** What its answer says beside its place. */
+  /** Response fields in addition to the message's position. */
   more: Record<string, string> | undefined = undefined;
   readonly #context: Context;
   readonly #uniqueIds: UniqueIds;
@@ -93,9 +93,9 @@ export class SendRules {
   readonly #regionPair: Uint8Array;
   readonly #tracePair: Uint8Array;
   readonly #clusterPair: Uint8Array;
-  /** UNIQ_KEY and an id of ours, filled anew for each message that comes without one. */
+  /** UNIQ_KEY and a generated id. The buffer is reused for each message that arrives without an id. */
   readonly #idPair: Uint8Array;
-  /** 1 where a hash's low byte belongs to a special name: one look per property rules out nearly all. */
+  /** 1 at the low hash byte of each special name. One lookup rules out nearly every other property. */
   readonly #specialBytes = new Uint8Array(256);
 
   constructor(context: Context, uniqueIds: UniqueIds, unsaved: HeldSends) {
@@ -176,7 +176,7 @@ export class SendRules {
     return false;
   }
 
-  /** Why a message is not stored; otherwise it would be stored as something else than its sender means. */
+  /** Returns a refusal if the message would be stored differently from what its sender intends. */
   #refusalOf(table: PropertyTable, topic: string, sysFlag: number, half: boolean): Refusal | undefined {
     const refusal = half ? this.#halves.refusalOf(table) : undefined;
     if (refusal !== undefined) return refusal;
@@ -241,7 +241,7 @@ export class SendRules {
     this.queueId = put.queueId;
   }
 
-  /** Sends a message for later to the topic where it waits. False if it was refused. */
+  /** Redirects a delayed message to the topic where it waits. Returns false if it was refused. */
   #delay(request: Request, put: PutRequest, table: PropertyTable): boolean {
     if (table.find(DELAY) < 0 && TIMER_WISHES.every((name) => table.find(name) < 0)) return true;
     const context = this.#context;

@@ -15,36 +15,36 @@ import type { SendHeader } from './send-header.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'mappings' | 'store' | 'topics' | 'traffic'>;
 
-/** A topic as sends need it, found by its bytes. */
+/** The topic data that sends need, looked up by the name's bytes. */
 export interface SendTopic {
-  /** Its config, and what most sends need of it, as of this version of the table; another version has it looked up again. */
+  /** The topic's config and its most used fields. They are reloaded when the table's version changes. */
   config: TopicConfig | undefined;
   version: number;
   queueNums: number;
   isMultiTag: boolean;
-  /** It is compacted by key: a message without one cannot be kept. */
+  /** True for a compacted topic, which can't keep messages without a key. */
   needsKey: boolean;
   /** What the store's `queuesOf` said. */
   queues: readonly ConsumeQueue[] | undefined;
   readonly name: string;
   readonly bytes: Uint8Array;
-  /** Why no one may send to it by its name alone. */
+  /** The refusal, if the topic's name alone forbids sending to it. */
   readonly fault: { code: number; remark: string } | undefined;
   readonly isRetry: boolean;
-  /** Of a static topic: where its logic queues lie. */
+  /** For a static topic: the mapping of its logic queues. */
   mapping: TopicQueueMappingDetail | undefined;
   /** The type that its messages must have; undefined: any. */
   expectedType: string | undefined;
-  /** Its messages never take the fast way: a retry or a static topic. */
+  /** True for retry and static topics, whose messages never take the fast path. */
   isSlow: boolean;
-  /** What has been sent to it; one of its own until the topic exists. */
+  /** Counts the sends to the topic. It is a private counter until the topic exists. */
   puts: TrafficCount;
 }
 
 export class SendTopics {
   readonly #context: Context;
   readonly #topics = new ByteTable<SendTopic>();
-  /** By length: where the name of the topic that is being put to lies. */
+  /** Buffers for the current topic's name, indexed by length. */
   readonly #names: Uint8Array[] = [];
 
   constructor(context: Context) {
@@ -61,7 +61,7 @@ export class SendTopics {
     return this.topicOf(header.buffer, start, header.topicEnd);
   }
 
-  /** The topic whose name lies at [start, end), as the table of topics has it now. */
+  /** Returns the up-to-date entry for the topic name at [start, end). */
   topicOf(bytes: Uint8Array, start: number, end: number): SendTopic {
     const topic = this.#topics.find(bytes, start, end) ?? this.#add(bytes, start, end);
     if (topic.version !== this.#context.topics.version) this.refresh(topic);
@@ -71,7 +71,7 @@ export class SendTopics {
   #add(bytes: Uint8Array, start: number, end: number): SendTopic {
     const own = copyBytes(bytes, start, end);
     const name = Buffer.from(own).toString('utf8');
-    // What each send looks at comes first: with thousands of topics in turn, every further cache line of the object is a miss.
+    // Fields that every send reads come first. With thousands of topics, each further cache line is a miss.
     const topic: SendTopic = {
       version: -1,
       config: undefined,
@@ -95,7 +95,7 @@ export class SendTopics {
     return topic;
   }
 
-  /** The topic's name, copied from the request, which is at hand, rather than from the entry's own array, which mostly is not. */
+  /** Copies the topic's name from the request, which is in the CPU cache. The entry's own array usually is not. */
   nameOf(header: SendHeader, topic: SendTopic): Uint8Array {
     const start = header.topicStart;
     if (start < 0) return topic.bytes;
@@ -122,7 +122,7 @@ export class SendTopics {
     topic.isSlow = topic.isRetry || topic.mapping !== undefined;
   }
 
-  /** Creates a topic for a send to it, if that may be; one that is there is answered as it is. */
+  /** Creates the topic of a send, if that is allowed. An existing topic is returned unchanged. */
   create(request: Request, header: SendHeader, topic: SendTopic): TopicConfig | undefined {
     const { topics } = this.#context;
     let topicSysFlag = 0;

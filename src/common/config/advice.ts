@@ -5,5 +5,5 @@ export const IF_TRUSTED = 'set it to false if only trusted clients can reach thi
 
 export const NO_ROCKSDB = 'Gantry cannot read or write RocksDB';
 
-/** Where data that RocketMQ stored would be missing. */
+/** Advice for settings where data that RocketMQ stored would be missing. */
 export const IF_NEW_STORE = 'remove this setting if the store is new, or keep RocketMQ for this broker';

@@ -1,4 +1,4 @@
-// RocketMQ: AuthConfig. A broker keeps all users in memory, so the sizes and times of caches decide nothing.
+// RocketMQ: AuthConfig. A broker keeps all users in memory, so the cache settings have no effect.
 
 import { honoured, moot, type SettingTable } from './setting.ts';
 

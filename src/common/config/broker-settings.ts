@@ -1021,7 +1021,7 @@ export const BROKER_SETTINGS: SettingTable = {
       'Base the adjustment of coldCtrStrategyEnable on the last 50 seconds. With false only the last 5 seconds count.',
     ),
 
-    // What belongs to Java's threads and memory.
+    // Settings for Java's threads and memory.
     moot('sendMessageThreadPoolNums', 'int', null, 'threads', 'Number of threads for sends in RocketMQ.'),
     moot(
       'putMessageFutureThreadPoolNums',

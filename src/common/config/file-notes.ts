@@ -26,7 +26,7 @@ export class FileNotes {
     items.push(item);
   }
 
-  /** All of one kind, as in a warning; undefined if there is nothing. */
+  /** Lists all problems of one kind, formatted for a warning; undefined if there are none. */
   list(kind: keyof typeof KINDS): string | undefined {
     const items = this.#items.get(kind);
     if (items === undefined) return undefined;
@@ -40,7 +40,7 @@ export class FileNotes {
   }
 }
 
-/** Settings that many published files have, and that RocketMQ 5 does not read: of old versions, and some that never were. */
+/** Settings that appear in many published files but that RocketMQ 5 ignores. They are outdated or never existed. */
 export const OUTDATED: ReadonlySet<string> = new Set([
   'mapedFileSizeCommitLog',
   'mapedFileSizeConsumeQueue',

@@ -1,4 +1,4 @@
-// The configuration tables of all roles. A door of its own, apart from common's, so that a library user does not load them.
+// The configuration tables of all roles. This entry point is separate from common's, so library users don't load them.
 
 export { nearestName } from './nearest.ts';
 export { parsePeers } from './peers.ts';

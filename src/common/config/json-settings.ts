@@ -3,7 +3,7 @@
 import { errorText, GantryError } from '../index.ts';
 import type { PropertyEntry } from './properties.ts';
 
-/** A string, or something between strings that JSON does not know. */
+/** Matches a string, or non-JSON syntax between strings. */
 const TOKENS = /"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*[\s\S]*?\*\/|,(?=\s*[}\]])/g;
 
 export function isJsonSettings(text: string): boolean {
@@ -12,7 +12,7 @@ export function isJsonSettings(text: string): boolean {
 
 /** All entries, with their values as texts. @throws GantryError CONFIG_FILE; `name` is the file in that text. */
 export function parseJsonSettings(text: string, name: string): PropertyEntry[] {
-  // What is taken out leaves blanks, so that places stay.
+  // Removed text is replaced with blanks, so positions don't change.
   const plain = text
     .replace(/^\uFEFF/, ' ')
     .replace(TOKENS, (token) => (token[0] === '"' ? token : token.replace(/[^\n]/g, ' ')));

@@ -1,6 +1,6 @@
 // The known name that a misspelt one most likely meant.
 
-/** Steps from one text to another: a character put in, taken out, replaced, or swapped with its neighbour. Case costs nothing. */
+/** Edit distance, ignoring case. An edit inserts, deletes or replaces a character, or swaps two neighbours. */
 export function editDistance(from: string, to: string): number {
   const a = from.toLowerCase();
   const b = to.toLowerCase();

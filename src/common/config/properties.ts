@@ -74,7 +74,7 @@ function readLogicalLine(text: string, start: number): LogicalLine {
     const continued = endsInOddBackslashes(text, first, end);
     content += text.slice(first, continued ? end - 1 : end);
     if (!continued) return { content: content === '' ? undefined : content, end, next, lines };
-    // Java: a backslash that ends the file goes on in nothing, and makes an entry even when nothing stands before it.
+    // As in Java, a backslash at the end of the file continues with nothing. Even a lone one creates an entry.
     if (next === text.length) return { content, end, next, lines };
     at = next;
   }
@@ -157,8 +157,8 @@ export function escapeValue(value: string): string {
 }
 
 /**
- * The text with one setting changed and nothing else: the line that counts gets the new value and keeps what stands before it; a
- * key that is not there is added at the end.
+ * Returns the text with one setting changed. Only the value on the effective line is replaced. A missing key is
+ * appended.
  */
 export function editProperties(text: string, key: string, value: string): string {
   const last = lastEntry(text, key);
@@ -177,7 +177,7 @@ export function editProperties(text: string, key: string, value: string): string
     text.slice(last.start, last.end),
   )![0];
   const edited = before + head + escapeValue(value) + after;
-  // A key alone on its line, or one that is broken over two, is written anew.
+  // A key that is alone on its line, or split over two lines, is rewritten.
   return lastEntry(edited, key)?.value === value ? edited : before + plain + after;
 }
 

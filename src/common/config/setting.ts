@@ -30,8 +30,8 @@ export interface Setting {
   readonly min?: number;
   readonly max?: number;
   /**
-   * Present on a setting that decides who may write, who may connect, what is durable or where data lies: a value that does not
-   * pass refuses the start, since ignoring it would be a lie.
+   * Set for settings that control write access, connections, durability or data location. A value that fails the guard
+   * prevents startup, because ignoring it would mislead the operator.
    */
   readonly guard?: Guard;
   /** May be changed while the broker runs. */
@@ -81,9 +81,9 @@ function row(state: SettingState): Row {
 
 /** A setting that is read and obeyed. */
 export const honoured: Row = row('honoured');
-/** A setting of RocketMQ's whose meaning is not there yet. */
+/** A RocketMQ setting that is not implemented yet. */
 export const later: Row = row('later');
-/** A setting of RocketMQ's that has nothing to decide here. */
+/** A RocketMQ setting that Gantry doesn't need. */
 export const moot: Row = row('moot');
 
 const REMOVE = 'remove this setting, or keep RocketMQ for this broker';

@@ -1,5 +1,5 @@
-// What a role runs with: the defaults of its tables, what a file says, and what the command line or the environment says over it.
-// Everything that is wrong is found here, before anything is opened.
+// A role's effective settings: defaults, overridden by a file, then by command line or environment. All validation
+// happens here, before anything is opened.
 
 import { GantryError } from '../index.ts';
 import { FileNotes, OUTDATED } from './file-notes.ts';
@@ -40,7 +40,7 @@ interface Given {
 
 /** Checked settings of one role. */
 export class Settings {
-  /** What the operator should know, a line each. */
+  /** Warnings for the operator, one line each. */
   readonly warnings: string[] = [];
   readonly file: SettingsFile | undefined;
   readonly #known: Map<string, Setting>;
@@ -129,7 +129,7 @@ export class Settings {
   }
 
   /**
-   * Checks a change while the broker runs and takes it over; the caller saves it (`editProperties`).
+   * Validates and applies a change at runtime. The caller saves it (`editProperties`).
    * @throws GantryError CONFIG_VALUE (response code 1) for an unknown key or a value that is not allowed, CONFIG_UNSUPPORTED
    * (response code 16, NO_PERMISSION) for a setting that only a start reads or that is not honoured.
    */
@@ -198,7 +198,7 @@ export class Settings {
     }
     if (isText && /^(["']).*\1\s*$/.test(value)) notes.add('quotes', `${key} (line ${line})`);
     if (file.encoding === 'latin1' && /[\x80-\xff]/.test(value)) notes.add('letters', `${key} (line ${line})`);
-    // C:\data reads C:data, and in C:\temp there is a tab.
+    // Backslashes are escapes: C:\data reads as C:data, and C:\temp contains a tab.
     if (isText && /(?<!\\)(\\\\)*\\[A-Za-tv-z0-9]/.test(file.text.slice(start, end))) {
       notes.add('backslash', `${key} (line ${line})`);
     }
@@ -219,7 +219,7 @@ export class Settings {
     return value;
   }
 
-  /** Refuses what may not be ignored: the first such setting with reason and advice, the others by name. */
+  /** Rejects settings that can't be ignored. The error gives reason and advice for the first, and names the others. */
   #guard(): void {
     const refused = [...this.#given].filter(([key, { value }]) => this.setting(key).guard?.passes(value) === false);
     const [first, ...others] = refused;

@@ -1,4 +1,4 @@
-// RocketMQ: MessageStoreConfig, what may be put, and how it is read again, by offset and by key.
+// RocketMQ: MessageStoreConfig, the settings for puts and for reads by offset and key.
 
 import { honoured, moot, type Setting } from './setting.ts';
 

@@ -1,4 +1,4 @@
-// RocketMQ: MessageStoreConfig, what a start looks at, and when files go.
+// RocketMQ: MessageStoreConfig, the settings for startup checks and retention.
 
 import { honoured, moot, type Setting } from './setting.ts';
 

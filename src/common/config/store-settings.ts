@@ -523,7 +523,7 @@ export const STORE_SETTINGS: SettingTable = {
       'How exactly coldDataScanEnable of RocketMQ looks: it checks one page out of this many.',
     ),
 
-    // What belongs to Java's threads, locks and mapped memory.
+    // Settings for Java's threads, locks and mapped memory.
     moot('sharedByteBufferNum', 'int', 16, 'buffers', 'Number of memory buffers that RocketMQ writes messages with.'),
     moot(
       'putConsumeQueueDataByFileChannel',

@@ -1,10 +1,10 @@
-// Texts to typed values, by the row of the table.
+// Parses text into a value of the setting's type.
 
 import type { Setting, SettingValue } from './setting.ts';
 
 const INT_MAX = 2_147_483_647;
 
-/** What a setting takes, for a person: "a whole number from 1 to 65535". */
+/** Describes a setting's allowed values: "a whole number from 1 to 65535". */
 export function allowedValues(setting: Setting): string {
   const { type, min, max, unit } = setting;
   if (type === 'bool') return 'true or false';
@@ -22,9 +22,8 @@ function oneOf(names: readonly string[]): string {
 }
 
 /**
- * The value that a text stands for; undefined if the setting does not take it. Blanks around it do not count, those of web pages
- * included, nor does a percent sign behind a percentage.
- * RocketMQ: drops a value that it cannot read without a word, a number with a blank behind it among them.
+ * Parses a value; returns undefined if it is invalid. Ignores surrounding blanks, Unicode ones too, and a % after a
+ * percentage. RocketMQ: silently drops unreadable values, even a number with a trailing blank.
  */
 export function parseValue(setting: Setting, text: string): SettingValue | undefined {
   const { type, unit } = setting;

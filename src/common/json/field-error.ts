@@ -1,4 +1,4 @@
-// A field that is not what it should be. It knows the object that it is in, so that who has the text can name the line.
+// The error for an invalid JSON field. It holds the enclosing object, so a caller with the text can find the line.
 
 import { GantryError } from '../errors.ts';
 import { type JsonObject, JsonPlaces, type JsonValue, lineAt, parseJson } from './parse.ts';
@@ -7,7 +7,7 @@ export class FieldError extends GantryError {
   readonly object: object;
   readonly field: string;
 
-  /** @param expected what the field is not: "a list" */
+  /** @param expected what the field should have been: "a list" */
   constructor(object: object, field: string, expected: string) {
     super('CONFIG_FILE', `field "${field}" is not ${expected}`, { responseCode: 1 });
     this.object = object;

@@ -5,17 +5,17 @@ import type { JsonObject, JsonValue } from './parse.ts';
 import { type PrettyBean, type PrettyDocument, PrettyTable, type PrettyValue, prettyJson } from './pretty.ts';
 
 export interface Kept {
-  /** A number or word as it stood, and what it is taken for here. */
+  /** The original number or word, and the value that it was read as. */
   readonly value?: { readonly stood: bigint | string; readonly taken: PrettyValue };
   /** Fields that have no place here. */
   readonly unknown?: PrettyBean;
-  /** What is kept inside of fields and entries, by name; of elements of a list, by their text. */
+  /** Preserved parts of children: fields and entries by name, list elements by their text. */
   readonly inner?: Map<string, Kept>;
 }
 
 type Written = PrettyValue | PrettyTable | PrettyDocument;
 
-/** What of `source` is lost when `written` takes its place; undefined if nothing is. */
+/** Returns the parts of `source` that `written` would lose; undefined if there are none. */
 export function keptOf(source: JsonValue | undefined, written: Written): Kept | undefined {
   const isTaken =
     (typeof source === 'bigint' && typeof written === 'number') ||
@@ -38,7 +38,7 @@ export function keptOf(source: JsonValue | undefined, written: Written): Kept | 
     for (const next of written.entries) {
       if (next === undefined) continue;
       const from = fieldOf(source, next[0]);
-      // Offsets are tables of plain numbers, and very many.
+      // Skip tables of plain numbers: offset files have very many of them.
       if (hasMoreThanNumbers(from)) look(next[0], from, written.toValue(next[1], next[0]));
     }
   } else if (written instanceof Map) {
@@ -53,12 +53,12 @@ export function keptOf(source: JsonValue | undefined, written: Written): Kept | 
   return { inner, unknown: Object.fromEntries(unknown) };
 }
 
-/** `value` with what is kept of what it replaces. */
+/** Returns `value` with the preserved parts restored. */
 export function withKept<T extends Written>(value: T, kept: Kept | undefined): T {
   return kept === undefined ? value : (merged(value, kept) as T);
 }
 
-/** Paths of the fields that have no place here. */
+/** Paths of the fields that this version doesn't know. */
 export function* unknownFields({ unknown, inner }: Kept, path = ''): Generator<string> {
   for (const name of Object.keys(unknown ?? {})) yield `${path}${name}`;
   for (const [name, kept] of inner ?? []) yield* unknownFields(kept, `${path}${name}.`);
@@ -80,7 +80,7 @@ function merged(value: Written, { value: word, unknown, inner = new Map() }: Kep
   ]) as PrettyDocument;
 }
 
-/** The entries; what was kept of others is forgotten behind the last one. */
+/** Yields the entries, then drops the preserved parts of all entries that were not among them. */
 function* noting(entries: PrettyTable['entries'], inner: Map<string, Kept>): PrettyTable['entries'] {
   const there = new Set<string>();
   for (const next of entries) {

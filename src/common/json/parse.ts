@@ -28,9 +28,9 @@ export interface ParseJsonOptions {
   lenientOnly?: boolean;
   /** Whether references are replaced by what they name. Default true. */
   references?: boolean;
-  /** Is told where the names of all fields end. */
+  /** Receives the position at which each field name ends. */
   places?: JsonPlaces;
-  /** Is told of a field that its object has already, and of the line; the last one counts. */
+  /** Called with the name and line of each duplicate field. The last one wins. */
   repeated?: (field: string, line: number) => void;
 }
 
@@ -232,7 +232,7 @@ class LenientParser {
     return value;
   }
 
-  /** Steps to the next entry; false at the end. fastjson takes entries without a comma between them, and one behind the last. */
+  /** Moves to the next entry; false at the end. fastjson accepts missing commas and a trailing comma. */
   #more(close: string): boolean {
     this.#skipSpace();
     if (this.#text[this.#at] === ',') this.#at++;

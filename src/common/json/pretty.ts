@@ -33,7 +33,7 @@ export function prettyJson(value: PrettyValue, depth = 0): string {
   return block('{', '}', prettyEntries(value as PrettyBean | ReadonlyMap<string | number, PrettyValue>, depth), depth);
 }
 
-/** `"name":value` or `7:value`, for those who put a large document together piece by piece. */
+/** Formats `"name":value` or `7:value`, for callers that build a large document in pieces. */
 export function prettyEntry(key: string | number, value: PrettyValue, depth: number): string {
   return `${typeof key === 'number' ? key : quote(key)}:${prettyJson(value, depth)}`;
 }
@@ -63,7 +63,7 @@ export interface PrettyDocument {
   readonly [field: string]: PrettyValue | PrettyTable;
 }
 
-/** The text of a document, in pieces of which each is quickly made. */
+/** Yields a document's text in pieces that are each quick to format. */
 export function* prettyDocument(document: PrettyDocument): Generator<string> {
   let before = '{';
   for (const name of Object.keys(document).sort()) {

@@ -4,14 +4,14 @@
 import { GantryError } from '../errors.ts';
 import type { JsonObject, JsonValue } from './parse.ts';
 
-/** Deeper documents keep what is nested there as it is. */
+/** Values nested deeper than this are left unchanged. */
 const MAX_DEPTH = 256;
 /** Values that the references of one document may repeat; a name server's answer for 20,000 topics repeats fewer. */
 const MAX_REPEATED = 1_000_000;
 
 /**
- * Replaces every reference below `root` by what it points to; one that points nowhere, or to what it stands in, becomes null.
- * @throws GantryError JSON if the references repeat more than a document can mean.
+ * Replaces every reference below `root` with its target. Dangling and circular references become null.
+ * @throws GantryError JSON if the references repeat too many values.
  */
 export function resolveReferences(root: JsonValue): JsonValue {
   return new References(root).replaced(root, 0);
@@ -61,7 +61,7 @@ class References {
     const found = follow(path, this.#root) ?? null;
     if (typeof found !== 'object' || found === null) return found;
     const size = this.#complete.get(found);
-    // Incomplete: it is what the reference stands in, and a message of RocketMQ has no such thing.
+    // An incomplete target means a circular reference. RocketMQ's messages have none.
     if (size === undefined) return null;
     this.#repeated += size;
     if (this.#repeated > MAX_REPEATED) {

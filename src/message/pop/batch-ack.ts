@@ -38,7 +38,7 @@ export function encodeBatchAcks({ brokerName, acks }: BatchAckBody): string {
   return `{"acks":[${texts.join(',')}]${name}}`;
 }
 
-/** Answers what is wrong with a body that cannot be read. An empty one, or one without acknowledgements, has none. */
+/** Returns an error text for an invalid body. An empty body is valid, and has no acknowledgements. */
 export function decodeBatchAcks(json: string): BatchAckBody | string {
   if (json === '') return { brokerName: undefined, acks: [] };
   let body: unknown;
@@ -59,7 +59,7 @@ export function decodeBatchAcks(json: string): BatchAckBody | string {
     const ack = readAck(fields as Record<string, unknown> | null);
     if (typeof ack === 'string') return `acks[${index}]: ${ack}`;
     messages += ack.bits.length;
-    // A bit here is a number of several digits in the log.
+    // Each bit here becomes a number of several digits in the log.
     if (messages > MAX_BITS) return `acks[${index}]: more than ${MAX_BITS} acknowledged messages`;
     read.push(ack);
   }
@@ -97,7 +97,7 @@ export function encodeBits(bits: readonly number[]): string {
   return Buffer.from(bytes).toString('base64');
 }
 
-/** The bits that are set, ascending; of a set that goes on for ever, the first 65,536. */
+/** Returns the set bits in ascending order. Only the first 65,536 bits are read. */
 export function decodeBits(base64: string): number[] {
   const bytes = Buffer.from(base64.slice(0, MAX_BITS / 4), 'base64');
   const bits: number[] = [];

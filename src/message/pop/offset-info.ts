@@ -1,4 +1,4 @@
-// What the answer to a pop says about its messages: three texts of items, one a queue. RocketMQ: ExtraInfoUtil.
+// The three strings in a pop response that describe its messages, with one item per queue. RocketMQ: ExtraInfoUtil.
 //
 //   startOffsetInfo   retryFlag queueId startOffset                 joined by ";"
 //   msgOffsetInfo     retryFlag queueId offset,offset,...           in the order of the messages
@@ -31,7 +31,7 @@ export function offsetOrderCountItem(topic: string, queueId: number, offset: num
   return `${retryFlagOf(topic)} qo${queueId}%${offset} ${count}`;
 }
 
-/** The items of a text by `retryFlag@queueId` (or `retryFlag@qo...`); undefined if it is none. */
+/** Parses the items, keyed by `retryFlag@queueId` (or `retryFlag@qo...`); undefined if the text is invalid. */
 function parseInfo(info: string | undefined): Map<string, string> | undefined {
   const items = new Map<string, string>();
   if (info === undefined || info === '') return items;
@@ -44,7 +44,7 @@ function parseInfo(info: string | undefined): Map<string, string> | undefined {
   return items;
 }
 
-/** startOffsetInfo or orderCountInfo; undefined if the text is none. */
+/** Parses startOffsetInfo or orderCountInfo; undefined if the text is invalid. */
 export function parseNumberInfo(info: string | undefined): Map<string, number> | undefined {
   const numbers = new Map<string, number>();
   const items = parseInfo(info);
@@ -56,7 +56,7 @@ export function parseNumberInfo(info: string | undefined): Map<string, number> |
   return numbers;
 }
 
-/** msgOffsetInfo; undefined if the text is none. */
+/** Parses msgOffsetInfo; undefined if the text is invalid. */
 export function parseMessageOffsets(info: string | undefined): Map<string, number[]> | undefined {
   const offsets = new Map<string, number[]>();
   const items = parseInfo(info);

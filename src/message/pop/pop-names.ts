@@ -44,7 +44,7 @@ export function isPopRetryTopicV2(topic: string): boolean {
   return topic.startsWith(RETRY_PREFIX) && topic.includes('+');
 }
 
-/** What kind of topic the name of one is. RocketMQ: ExtraInfoUtil#getRetry. */
+/** Returns the retry flag for a topic name. RocketMQ: ExtraInfoUtil#getRetry. */
 export function retryFlagOf(topic: string): RetryFlag {
   if (!topic.startsWith(RETRY_PREFIX)) return RetryFlag.NORMAL;
   return topic.includes('+') ? RetryFlag.V2 : RetryFlag.V1;
@@ -64,14 +64,17 @@ export function realTopicOf(topic: string, group: string, retryFlag: string): st
   }
 }
 
-/** The topic that a retry topic of `group` is of; itself if it is none. RocketMQ: parseNormalTopic(topic, cid). */
+/**
+ * Returns the original topic of a retry topic of `group`. Other topics are returned unchanged. RocketMQ:
+ * parseNormalTopic(topic, cid).
+ */
 export function normalTopicOf(topic: string, group: string): string {
   const prefix = RETRY_PREFIX + group;
   const mark = topic[prefix.length];
   return topic.startsWith(prefix) && (mark === '_' || mark === '+') ? topic.slice(prefix.length + 1) : topic;
 }
 
-/** Topic and group of a retry topic V2; undefined if it is none. */
+/** Splits a V2 retry topic into topic and group; undefined for any other topic. */
 export function splitRetryTopicV2(retryTopic: string): { topic: string; group: string } | undefined {
   const parts = retryTopic.split('+');
   if (!retryTopic.startsWith(RETRY_PREFIX) || parts.length !== 2) return undefined;

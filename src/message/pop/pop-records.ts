@@ -19,12 +19,12 @@ export interface PopCheckPoint {
   group: string;
   /** RocketMQ: 0 in what is stored; the reader sets it. */
   reviveOffset: number;
-  /** Offset of each message, less `startOffset`; empty: they lie side by side. */
+  /** Each message's offset minus `startOffset`. Empty if the offsets are consecutive. */
   offsetDiffs: number[];
   brokerName: string | undefined;
   /** How often the check point was stored again. */
   rePutTimes: string | undefined;
-  /** Its messages come back without counting as tried once more. */
+  /** If true, redelivery doesn't increase the messages' retry count. */
   suspend: boolean;
 }
 
@@ -32,7 +32,7 @@ export interface PopCheckPoint {
 export interface AckMsg {
   /** -1 in the batches that clients send. */
   ackOffset: number;
-  /** With the fields below, the name of the check point. */
+  /** Identifies the check point, together with the fields below. */
   startOffset: number;
   group: string;
   topic: string;
@@ -76,7 +76,7 @@ export function ckUniqueId(ck: PopCheckPoint): string {
   return `${ck.topic}@${ck.queueId}@${ck.startOffset}@${ck.group}@${ck.popTime}@${ck.brokerName}@ck`;
 }
 
-/** Of a single acknowledgement, and of a batch that a client has sent. */
+/** The unique id of a single acknowledgement, or of a client's batch. */
 export function ackUniqueId(ack: AckMsg): string {
   return `${ack.topic}@${ack.queueId}@${ack.ackOffset}@${ack.group}@${ack.popTime}@${ack.brokerName}@ack`;
 }
@@ -95,7 +95,7 @@ export function mergeKey(of: PopCheckPoint | AckMsg): string {
 
 // --- JSON
 
-/** Names of topics, groups and brokers mostly stand in JSON as they are. */
+/** Most topic, group and broker names need no JSON escaping. */
 const PLAIN = /^[\w%|+.-]*$/;
 const text = (value: string): string => (PLAIN.test(value) ? `"${value}"` : JSON.stringify(value));
 const nameField = (brokerName: string | undefined): string =>
@@ -163,7 +163,7 @@ export function decodeCheckPoint(json: string): PopCheckPoint | undefined {
   };
 }
 
-/** Reads the long names of early versions, too. undefined: it is none. */
+/** Also reads the long field names of early versions. Returns undefined if the JSON is not an acknowledgement. */
 export function decodeAckMsg(json: string): AckMsg | undefined {
   const fields = parseObject(json);
   return fields === undefined ? undefined : ackOf(fields);

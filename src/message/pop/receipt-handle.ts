@@ -14,16 +14,16 @@ export interface ReceiptHandle {
   invisibleTimeMs: number;
   /** Queue of the revive topic that holds the check point; POP_ORDER_REVIVE_QUEUE if it was popped in order. */
   reviveQueueId: number;
-  /** `RetryFlag`, or whatever stands there. */
+  /** A `RetryFlag`, not validated. */
   retryFlag: string;
   brokerName: string;
   /** -1 if it is missing or no number. */
   queueId: number;
-  /** Of the message; undefined in the short form, or if it is no number. */
+  /** The message's offset. Undefined in the short form, or if it is not a number. */
   queueOffset: number | undefined;
 }
 
-/** Words that a broker needs, and those of a handle of an ordered pop. */
+/** Number of words that a broker needs, and the number in an ordered pop's handle. */
 const WORDS = 6;
 const ORDER_WORDS = 4;
 
@@ -34,7 +34,7 @@ const ORDER_WORDS = 4;
  */
 export function parseReceiptHandle(text: string, orderFirst = false): ReceiptHandle | string {
   const parts = text.split(' ');
-  // As Java's split: nothing comes of what is empty at the end, but for a text without any blank.
+  // Like Java's split: drop trailing empty parts, unless the text has no blank at all.
   while (parts.length > 1 && parts.at(-1) === '') parts.pop();
   const { length } = parts;
   if (orderFirst && length < ORDER_WORDS) return `getReviveQid fail, extraInfoStrs length ${length}`;

@@ -1,5 +1,5 @@
-// What the gRPC services want of the brokers behind them. LocalBrokers asks the broker in the same process, ClusterBrokers asks any brokers
-// over the network. Both speak in requests of the remoting protocol, so that the rules of sends, pops and acknowledgements stay the brokers'.
+// The gRPC services' interface to brokers. LocalBrokers calls the in-process broker, ClusterBrokers calls any over the
+// network. Both use remoting requests, so the rules for sends, pops and acknowledgements stay in the broker.
 
 import type { Socket } from 'node:net';
 import type { AccessControl } from '../../auth/index.ts';
@@ -15,7 +15,7 @@ export interface TopicQueues {
   readonly writeQueueNums: number;
   /** Bits: 4 read, 2 write. */
   readonly perm: number;
-  /** It could not be reached a moment ago. */
+  /** True if the broker was recently unreachable. */
   readonly isAway?: boolean;
 }
 
@@ -46,19 +46,19 @@ export interface ClientIdentity {
   readonly localAddress: string;
   /** LanguageCode name, as x-mq-language says it. */
   readonly language: string;
-  /** Gets what a broker asks of the client, with the message that it is about, if any; undefined: no answer. */
+  /** Handles a broker's request to the client, with the message concerned, if any. Undefined means no response. */
   asked(
     code: number,
     ext: Record<string, string>,
     message: StoredMessage | undefined,
   ): Promise<RemotingResponse> | undefined;
-  /** The broker of this process ended the client's connection in place of an answer. */
+  /** Called when the in-process broker drops the client's connection instead of responding. */
   dropped(): void;
 }
 
 /** The groups that a client belongs to, as its heartbeats say. */
 export interface Membership {
-  /** Groups for which it may be asked after transactions: the topics that it publishes. */
+  /** Groups for which the client gets transaction checks. They are the topics that it publishes. */
   readonly producers: readonly string[];
   readonly consumer: ConsumerMembership | undefined;
 }
@@ -67,7 +67,7 @@ export interface ConsumerMembership {
   readonly group: string;
   readonly isPush: boolean;
   readonly isLite: boolean;
-  /** undefined: not known, what was said before holds on. */
+  /** Undefined if unknown; the earlier subscriptions then stay valid. */
   readonly subscriptions: ReadonlyArray<{ topic: string; expression: string; isSql: boolean }> | undefined;
 }
 
@@ -82,7 +82,7 @@ export interface BrokerRequest {
   readonly waitsFor?: GrpcCall;
 }
 
-/** How one client is known to the brokers. */
+/** One client's connection to the brokers. */
 export interface BrokerLink {
   /** Rejects with GantryError REMOTING_... or ProxyError when there was no answer. */
   ask(request: BrokerRequest): Promise<RemotingResponse>;
@@ -104,7 +104,7 @@ export interface Brokers {
   readonly access: AccessControl;
   /** Undefined if no broker has the topic. */
   topic(name: string): Promise<TopicInfo | undefined>;
-  /** The group, made if brokers may make it; undefined otherwise. */
+  /** Returns the group, and creates it if brokers allow that. Otherwise returns undefined. */
   group(name: string): Promise<GroupInfo | undefined>;
   connect(client: ClientIdentity): BrokerLink;
   /** Called once, when the first client of the remoting protocol comes. */

@@ -27,7 +27,7 @@ export interface ClusterOptions extends SecurityOptions {
   readonly auth?: AuthConfig;
   readonly namesrvAddr: string;
   readonly clusterName: string;
-  /** How old what is known of topics and groups may be. */
+  /** Maximum age of cached topics and groups. */
   readonly refreshMs: number;
   readonly heartbeatMs: number;
   readonly clock: Clock;
@@ -35,7 +35,7 @@ export interface ClusterOptions extends SecurityOptions {
   readonly logger: Logger;
 }
 
-/** So long nothing is sent to a broker that could not be reached, if there are others. */
+/** An unreachable broker gets no sends for this long, if there are other brokers. */
 const AWAY_MS = 10_000;
 /** Property of messages that other clusters send here. */
 const TRANSFER_FLAG = 'TRANSFER_FLAG';
@@ -48,7 +48,7 @@ export class ClusterBrokers implements Brokers {
   readonly #topics: Remembered<TopicInfo>;
   readonly #groups: Remembered<GroupInfo>;
   readonly #awayUntil = new Map<string, number>();
-  /** Clients that publish a topic: brokers ask one of them after its transactions. */
+  /** The clients that publish each topic. Transaction checks go to one of them. */
   readonly #producers = new Map<string, Set<ClientIdentity>>();
 
   constructor(options: ClusterOptions) {
@@ -120,7 +120,7 @@ export class ClusterBrokers implements Brokers {
       checkMessage: async (topic, properties) => {
         const isChecked = config.enableTopicMessageTypeCheck && isTyped(topic);
         if (!isChecked || properties.has(TRANSFER_FLAG)) return;
-        // A broker may create one that does not exist.
+        // The topic may not exist yet; a broker may create it.
         const type = (await this.#topics.get(topic))?.messageType;
         if (type !== undefined) expectType(type, typeOf(properties));
       },
@@ -175,7 +175,7 @@ export class ClusterBrokers implements Brokers {
     void this.#client.removeProducer(topic);
   }
 
-  /** Each time it is another client's turn: one may have lost its stream. */
+  /** Checks rotate among the clients, because one may have lost its stream. */
   #check(topic: string, ext: Readonly<Record<string, string>>, message: ReceivedMessage): void {
     const clients = this.#producers.get(topic);
     const client = clients?.values().next().value;

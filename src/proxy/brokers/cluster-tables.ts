@@ -41,7 +41,7 @@ export class ClusterTables {
     return { queues, messageType: attributes.get('message.type') ?? 'NORMAL' };
   }
 
-  /** The broker makes the group if it may. @throws GantryError or ProxyError when none can be asked */
+  /** The broker creates the group if that is allowed. @throws GantryError or ProxyError if no broker is reachable */
   async group(name: string): Promise<GroupInfo | undefined> {
     const answer = await this.askAnyMaster(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: name });
     if (answer.code === ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST) return undefined;

@@ -1,5 +1,5 @@
-// Local mode: the broker is in this process. Each client has a connection to it without a socket, so that the broker knows and asks gRPC
-// clients as it does all others.
+// Local mode: the broker is in this process. Each gRPC client gets a socketless connection, so the broker treats it
+// like any other client.
 
 import type { AccessControl } from '../../auth/index.ts';
 import type { Broker } from '../../broker/index.ts';
@@ -32,7 +32,7 @@ import { heartbeatBody } from './heartbeat.ts';
 /** RocketMQ: defaultTopicQueueNums of its clients. */
 const QUEUES = 4;
 
-/** The answer to a request that waited in vain. */
+/** The response to a waiting request that got no messages. */
 const NOTHING_CAME: RemotingResponse = {
   code: ResponseCode.POLLING_TIMEOUT,
   remark: undefined,
@@ -112,7 +112,7 @@ class LocalLink implements BrokerLink {
   async ask({ body, code, ext, waitsFor }: BrokerRequest): Promise<RemotingResponse> {
     if (waitsFor === undefined) return await this.#open().ask(code, ext, body);
     if (!waitsFor.isOpen) throw new GantryError('REMOTING_CLOSED', 'the client does not wait any more');
-    // A connection of its own, which ends when the client does not wait any more.
+    // Use a separate connection, which closes when the client stops waiting.
     const channel = this.#connect();
     waitsFor.onCancel = () => channel.close();
     const stopped = new Promise<RemotingResponse>((resolve) => {
@@ -134,7 +134,7 @@ class LocalLink implements BrokerLink {
     this.#channel.close();
   }
 
-  /** The broker closes the connection of a client that it has not heard of for long. */
+  /** The broker closes the connection of a client that has been silent for too long. */
   #open(): LoopbackChannel {
     if (!this.#channel.isOpen) this.#channel = this.#connect();
     return this.#channel;

@@ -1,4 +1,4 @@
-// Answers that are remembered for a while. An old one still serves while it is asked for anew, so that nobody waits for it.
+// A cache with expiry. A stale entry is still served while it is refreshed, so no caller waits.
 
 import type { Clock } from '../../common/index.ts';
 
@@ -8,7 +8,7 @@ interface Entry<T> {
   isAsking: boolean;
 }
 
-/** Names that clients make up are not remembered for ever. */
+/** Limits the cache, because clients can make up any number of names. */
 const MOST_ENTRIES = 20_000;
 
 export class Remembered<T> {
@@ -23,7 +23,7 @@ export class Remembered<T> {
     this.#ask = ask;
   }
 
-  /** Rejects as the question does, when there is no older answer. What does not exist is asked for each time. */
+  /** Rejects if the lookup fails and nothing is cached. Negative results are not cached. */
   get(name: string): Promise<T | undefined> {
     const known = this.#entries.get(name);
     if (known === undefined) return this.#first(name);

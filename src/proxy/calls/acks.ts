@@ -35,7 +35,7 @@ export async function ackMessage(
   if (request.entries.length === 0) throw new ProxyError(Code.INTERNAL_SERVER_ERROR, 'ack message result is empty');
   const entries = await Promise.all(
     request.entries.map(async (entry) => {
-      // The handle as it was sent: the client knows no other.
+      // Echo the handle from the request: the client knows no other.
       const { messageId, receiptHandle } = entry;
       try {
         const { held } = newest(parts, caller, group, topic, entry);
@@ -59,7 +59,7 @@ export async function changeInvisibleDuration(
   const asked = msOf(request.invisibleDuration);
   checkInvisibleTime(parts, asked, 0);
   const { failures, held } = newest(parts, caller, group, topic, request);
-  // The client for Node gives a failed message back after no time at all, and would be given it again and again.
+  // The Node client returns a failed message with no delay, which would redeliver it in a tight loop.
   const ms = failures === undefined ? asked : Math.max(asked, LEAST_RETRY_MS);
   const { session } = caller;
   const receiptHandle = await heldMessages.changeInvisibleTime(parts, session, held, ms, request.suspend === true);
@@ -77,7 +77,9 @@ export async function forwardMessageToDeadLetterQueue(
   return { status: OK };
 }
 
-/** What the client holds, with the newest handle if the proxy has renewed it; it does so no longer. `failures` is there only then. */
+/**
+ * Stops renewing a held message, and returns it with its newest handle. `failures` is set only if it was being renewed.
+ */
 function newest(
   { renewal }: ProxyParts,
   { session }: Caller,

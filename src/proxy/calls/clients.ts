@@ -1,5 +1,5 @@
-// Heartbeat, Telemetry and NotifyClientTermination: who is there, and what clients and brokers tell each other beside the messages.
-// RocketMQ: ClientActivity.
+// Heartbeat, Telemetry and NotifyClientTermination: they track clients and carry control commands. RocketMQ:
+// ClientActivity.
 
 import type { ConsumerMembership, GroupInfo } from '../brokers/brokers.ts';
 import type { ClientSession } from '../clients/client-session.ts';
@@ -25,8 +25,8 @@ const CONSUMERS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * RocketMQ: refuses a client that has sent no settings. After a restart clients for Go and Python send none for minutes, so they are taken for
- * what the heartbeat itself says.
+ * RocketMQ: refuses a client that has sent no settings. Go and Python clients send none for minutes after a restart, so
+ * we use the heartbeat's own data.
  */
 export async function heartbeat(
   parts: ProxyParts,
@@ -60,7 +60,7 @@ export async function notifyClientTermination(
   return { status: OK };
 }
 
-/** Takes one command of a client; `reply` goes back to it. @throws ProxyError: the client is refused */
+/** Handles one command from a client; `reply` sends to it. @throws ProxyError if the client is refused */
 export async function telemetry(
   parts: ProxyParts,
   { session }: Caller,
@@ -76,7 +76,7 @@ export async function telemetry(
   reply({ status: OK, settings });
 }
 
-/** Registers the client by its settings; answers those that it is to go by. */
+/** Registers the client from its settings. Returns the settings that it must use. */
 async function accept(parts: ProxyParts, session: ClientSession, settings: Settings): Promise<Settings> {
   const { publishing, subscription } = settings;
   if (publishing) {

@@ -1,5 +1,5 @@
-// What a consumer does with a message that it holds: acknowledge it, change how long it stays out of sight, move it to the dead letters.
-// Each is one request to the broker that the receipt handle names. RocketMQ: ConsumerProcessor, ProducerProcessor.
+// Operations on a held message: acknowledge it, change its invisible time, or dead-letter it. Each is one request to
+// the broker in the receipt handle. RocketMQ: ConsumerProcessor, ProducerProcessor.
 
 import { realTopicOf } from '../../message/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode } from '../../remoting/index.ts';
@@ -35,7 +35,7 @@ function fieldsOf({ group, handle, liteTopic, topic }: Held): ExtFields {
   };
 }
 
-/** @throws ProxyError INVALID_RECEIPT_HANDLE when its time is over; GantryError REMOTING_... */
+/** @throws ProxyError INVALID_RECEIPT_HANDLE if the handle has expired; GantryError REMOTING_... */
 export async function ackMessage({ clock }: Clocked, { link }: ClientSession, held: Held): Promise<RemotingResponse> {
   checkNotExpired(held.handle, clock.now());
   const { brokerName } = held.handle;
@@ -43,7 +43,7 @@ export async function ackMessage({ clock }: Clocked, { link }: ClientSession, he
 }
 
 /**
- * The message's new handle. `suspend`: that it comes back does not count as a try.
+ * Returns the message's new handle. With `suspend`, the redelivery doesn't count as an attempt.
  * @throws as `ackMessage`, and ProxyError when the broker refuses
  */
 export async function changeInvisibleTime(
@@ -80,7 +80,7 @@ export async function forwardToDeadLetters(
   held: Held,
 ): Promise<RemotingResponse> {
   const { group, handle, messageId, topic } = held;
-  // Otherwise somebody else may have the message by now.
+  // If the handle has expired, another consumer may have the message by now.
   checkNotExpired(handle, parts.clock.now());
   if (handle.commitLogOffset < 0) throw new ProxyError(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty');
   const response = await session.link.ask({

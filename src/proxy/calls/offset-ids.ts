@@ -1,8 +1,8 @@
-// The place of a record in the log, from the id that its broker gave it.
+// Extracts a record's physical offset from its offset message id.
 
 import { decodeOffsetMessageId } from '../../message/index.ts';
 
-/** @throws GantryError when it is no such id */
+/** @throws GantryError if it is not an offset message id */
 export function offsetIn(offsetMessageId: string): number {
   return decodeOffsetMessageId(offsetMessageId).offset;
 }

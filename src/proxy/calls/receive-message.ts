@@ -21,11 +21,11 @@ import { topicOf } from './routes.ts';
 
 /** RocketMQ: ConsumeInitMode.MAX. */
 const INIT_MAX = 1;
-/** So long before its deadline a client is answered. RocketMQ: longPollingReserveTimeInMillis. */
+/** The client is answered this long before its deadline. RocketMQ: longPollingReserveTimeInMillis. */
 const RESERVE_MS = 100;
 /** How long an answer may take after the broker has stopped waiting. */
 const ANSWER_MS = 10_000;
-/** What a client may leave untaken before it is given more. */
+/** A client with more unread bytes than this gets no more messages. */
 const MOST_UNSENT_BYTES = 16 * 1024 * 1024;
 
 const TAKES_NOTHING = status(Code.TOO_MANY_REQUESTS, 'the client does not take its messages');
@@ -52,12 +52,12 @@ interface Wish {
   readonly subscription: SubscriptionData;
   readonly pollMs: number;
   readonly invisibleMs: number;
-  /** The proxy keeps the messages out of sight for as long as the client works on them. */
+  /** If true, the proxy keeps the messages invisible while the client works on them. */
   readonly isRenewed: boolean;
   readonly isLite: boolean;
 }
 
-/** @throws ProxyError for what is wrong with the request */
+/** @throws ProxyError if the request is invalid */
 async function wishOf(parts: ProxyParts, caller: Caller, request: ReceiveMessageRequest): Promise<Wish> {
   const { brokers, config, random } = parts;
   const topic = topicName(request.messageQueue?.topic);
@@ -113,7 +113,7 @@ function checkHeldLites({ config, renewal }: ProxyParts, { session }: Caller, gr
   throw new ProxyError(Code.FORBIDDEN, text);
 }
 
-/** Sends the messages; or answers why there are none. */
+/** Sends the messages, or returns the reason why there are none. */
 async function receive(
   parts: ProxyParts,
   caller: Caller,
@@ -132,7 +132,7 @@ async function receive(
   const wanted = popped.filter((one) => isWanted(parts, caller, one, wish));
   if (wanted.length === 0) return status(Code.MESSAGE_NOT_FOUND, 'no match message');
   if (!call.isOpen || call.unsentBytes > MOST_UNSENT_BYTES) {
-    // Its client has gone, or takes nothing: somebody else is to have them soon, and this was no try.
+    // The client is gone or not reading. Release the messages for others, without counting an attempt.
     for (const { held } of wanted) give(parts, caller, held);
     return TAKES_NOTHING;
   }
@@ -153,7 +153,7 @@ function heldBy({ group, topic }: Wish, { handle, message }: PoppedMessage): Pop
   return { message, held: { group, topic, messageId: message.messageId, handle, liteTopic } };
 }
 
-/** Ms that the broker may wait. @throws ProxyError when the client would be gone before that */
+/** Ms that the broker may wait. @throws ProxyError if the client's deadline is too short */
 function pollTimeMs({ clock, config }: ProxyParts, { call, session }: Caller, request: ReceiveMessageRequest): number {
   const least = config.grpcClientConsumerMinLongPollingTimeoutMillis;
   const left = call.deadline - clock.monotonic();
@@ -188,7 +188,7 @@ function subscriptionOf(topic: string, filter: FilterExpression | null): Subscri
   }
 }
 
-/** What an answer without messages means; undefined if there are some. @throws ProxyError */
+/** Returns the status for a response without messages; undefined if it has some. @throws ProxyError */
 function nothingIn(response: RemotingResponse): Status | undefined {
   switch (response.code) {
     case ResponseCode.SUCCESS:
@@ -205,7 +205,9 @@ function nothingIn(response: RemotingResponse): Status | undefined {
   }
 }
 
-/** Two tags may share the hash that brokers filter by; and who has failed too often with a message is not given it again. */
+/**
+ * Rechecks the tag, since brokers filter by a hash that tags can share. Also rejects messages that failed too often.
+ */
 function isWanted(parts: ProxyParts, caller: Caller, { held, message }: Popped, wish: Wish): boolean {
   const { tagsSet } = wish.subscription;
   const tag = message.properties.get(PropertyName.TAGS)?.trim();

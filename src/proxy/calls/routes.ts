@@ -85,7 +85,8 @@ export async function queryAssignment(
 }
 
 /**
- * Where the client is to go: where it came from. RocketMQ: puts its own port into that, which is wrong behind a mapped port.
+ * Returns the endpoints that the client connected to. RocketMQ: substitutes its own port, which is wrong behind a
+ * mapped port.
  */
 function endpointsFor(asked: Endpoints | null, { call }: Caller): Endpoints {
   if (asked !== null && asked.addresses.length > 0) return asked;

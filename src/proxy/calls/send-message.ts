@@ -15,7 +15,7 @@ import { queueToWrite } from './queue-choice.ts';
 import { topicOf } from './routes.ts';
 
 const SEND_TIMEOUT_MS = 3_000;
-/** RocketMQ: the topic that new topics are made like; a send of the proxy never makes one. */
+/** RocketMQ: the template for new topics. The proxy's sends never create a topic. */
 const DEFAULT_TOPIC = 'TBW102';
 
 /** Ready to be sent. */
@@ -33,7 +33,7 @@ export async function sendMessage(
   const first = messages[0];
   if (first === undefined) throw new ProxyError(Code.MESSAGE_CORRUPTED, 'no message to send');
   const topic = topicName(first.topic);
-  // What is wrong with one is told before any is stored.
+  // Validate all messages before any is stored.
   const outgoing = messages.map((message) => check(parts, caller, message, topic));
   await checkType(parts, topic, outgoing[0]!.properties);
   if (outgoing.length === 1) {
@@ -48,7 +48,7 @@ export async function sendMessage(
   return { status: commonStatus(entries), entries };
 }
 
-/** @throws ProxyError for whatever is wrong with the message */
+/** @throws ProxyError if the message is invalid */
 function check({ clock, config }: ProxyParts, { call }: Caller, message: Message, topic: string): Outgoing {
   if (message.topic?.name !== topic) throw new ProxyError(Code.MESSAGE_CORRUPTED, 'topic in message is not same');
   checkBody(config, message.body);

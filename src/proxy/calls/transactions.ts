@@ -27,7 +27,7 @@ export async function endTransaction(
   const place = decodeTransactionId(request.transactionId);
   if (place === undefined) throw new ProxyError(Code.INTERNAL_SERVER_ERROR, 'cannot found transaction data');
   const commitOrRollback = RESOLUTIONS.get(request.resolution);
-  // The producer does not know yet: it is asked later.
+  // The producer has not decided yet. It gets a transaction check later.
   if (commitOrRollback === undefined) return { status: OK };
   const { brokerName, commitLogOffset, messageId, queueOffset } = place;
   const response = await session.link.ask({

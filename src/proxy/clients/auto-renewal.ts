@@ -54,7 +54,9 @@ export class AutoRenewal {
     messages.set(keyOf(held), entry);
   }
 
-  /** Stops renewing a message. What is held now, and how often it failed before; undefined if it was not renewed. */
+  /**
+   * Stops renewing a message. Returns its current handle and earlier failures; undefined if it was not being renewed.
+   */
   take(session: ClientSession, held: Held): { held: Held; failures: number } | undefined {
     const messages = this.#clients.get(session);
     const entry = messages?.get(keyOf(held));
@@ -68,7 +70,7 @@ export class AutoRenewal {
     return count;
   }
 
-  /** The client has gone: its messages are for others, and this was no try. */
+  /** Releases the messages of a client that is gone, without counting an attempt. */
   release(session: ClientSession): void {
     const messages = this.#clients.get(session);
     this.#clients.delete(session);
@@ -85,7 +87,7 @@ export class AutoRenewal {
     const soon = this.#clock.now() + this.#config.renewAheadTimeMillis;
     for (const [session, messages] of this.#clients) {
       if (messages.size === 0) this.#clients.delete(session);
-      // Should it come back, it has what time is left.
+      // Don't renew for a silent client. If it returns, it still has the remaining time.
       if (session.isSilent) continue;
       for (const [key, entry] of messages) {
         if (!entry.isBusy && visibleAt(entry.held.handle) <= soon) void this.#renew(session, messages, key, entry);
@@ -120,7 +122,7 @@ export class AutoRenewal {
   }
 }
 
-/** Handles of one message differ by their deliveries. */
+/** Each delivery of a message has a different handle. */
 function keyOf({ group, handle, messageId }: Held): string {
   return `${group} ${messageId} ${handle.text}`;
 }

@@ -33,7 +33,7 @@ export class BrokerQuestions {
     this.#answerMs = answerMs;
   }
 
-  /** Passes a request of a broker on; undefined if it is none that is answered. */
+  /** Forwards a broker's request. Returns undefined for requests that get no response. */
   ask(
     code: number,
     ext: Record<string, string>,
@@ -55,9 +55,9 @@ export class BrokerQuestions {
     }
   }
 
-  /** Takes what a client says in answer. True if somebody waits for it. */
+  /** Handles a client's reply. Returns true if a request was waiting for it. */
   answered(command: TelemetryCommand): boolean {
-    // The client for Node answers a verification in the field of the question.
+    // The Node client puts its verification result in the request's field.
     const nonce =
       (command.threadStackTrace ?? command.verifyMessageResult ?? command.verifyMessageCommand)?.nonce ?? '';
     const question = this.#open.get(nonce);
@@ -109,7 +109,9 @@ export class BrokerQuestions {
     );
   }
 
-  /** Puts a question and waits for the answer; for ever if there is none, as nobody listens then. Undefined without a stream. */
+  /**
+   * Sends a command and returns the reply, or a PROXY_TIMEOUT status if none comes in time. Undefined without a stream.
+   */
   #put(question: (nonce: string) => TelemetryCommand): Promise<TelemetryCommand | undefined> {
     const { command } = this.#client;
     if (command === undefined) return Promise.resolve(undefined);

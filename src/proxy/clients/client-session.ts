@@ -8,7 +8,7 @@ import type { CallerFacts } from '../transport/caller.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 import { type AskedClient, BrokerQuestions } from './broker-questions.ts';
 
-/** A client of which nothing was heard for so long gets no more time for its messages. */
+/** After this much silence, a client's messages are no longer renewed. */
 const SILENT_MS = 30_000;
 
 export class ClientSession implements AskedClient {
@@ -17,7 +17,7 @@ export class ClientSession implements AskedClient {
   readonly language: string;
   readonly link: BrokerLink;
   readonly questions: BrokerQuestions;
-  /** As the client sent them last; undefined when it has not since the proxy started. */
+  /** The client's latest settings; undefined if it has sent none since the proxy started. */
   settings: Settings | undefined;
   /** Sends a command to the client, while it has a stream for them. */
   command: ((command: TelemetryCommand) => void) | undefined;
@@ -44,7 +44,7 @@ export class ClientSession implements AskedClient {
     });
   }
 
-  /** The client has shown that it is there. */
+  /** Records activity from the client. */
   heard(): void {
     this.#heardAt = this.#clock.monotonic();
   }

@@ -43,7 +43,7 @@ export class ClientSessions {
     return session;
   }
 
-  /** The client says that it is going, or is taken to have gone. */
+  /** Ends a session, because the client has signed off or is presumed gone. */
   end(session: ClientSession): void {
     if (this.#sessions.get(session.clientId) !== session) return;
     this.#sessions.delete(session.clientId);

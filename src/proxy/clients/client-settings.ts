@@ -15,7 +15,7 @@ const RETRY_STEPS_MS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540
 const EXPONENTIAL = { initial: 5000, max: 7_200_000, multiplier: 2 };
 const LITE_QUOTA = 2000;
 
-/** The group that the proxy goes by where brokers know none. */
+/** The defaults for a group that the brokers don't know. */
 export const UNKNOWN_GROUP: GroupInfo = {
   consumeMessageOrderly: false,
   retryMaxTimes: 16,
@@ -44,7 +44,8 @@ export function producerSettings(config: ProxyConfig, own: Settings): Settings {
 }
 
 export function consumerSettings(config: ProxyConfig, own: Settings, group: GroupInfo): Settings {
-  // The client for Node goes by no steps, and takes a first failure in order for the last one without an exponential policy.
+  // The Node client ignores stepped backoff. Without an exponential policy, it treats an ordered message's first
+  // failure as final.
   const isNode = own.userAgent?.language === LanguageOfAgent.NODE_JS;
   return {
     ...own,

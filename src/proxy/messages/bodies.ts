@@ -1,4 +1,4 @@
-// Bodies as they travel. gRPC clients know gzip alone; clients of the remoting protocol compress by zlib, LZ4 or zstd.
+// Body compression. gRPC clients support only gzip; remoting clients use zlib, LZ4 or zstd.
 
 import { ReceivedMessage } from '../../client/index.ts';
 import { type StoredMessage, SysFlag } from '../../message/index.ts';
@@ -8,7 +8,7 @@ export function isGzipped({ body, sysFlag }: StoredMessage): boolean {
   return (sysFlag & SysFlag.COMPRESSED) !== 0 && body[0] === 0x1f && body[1] === 0x8b;
 }
 
-/** The body as its producer had it; as it is stored if it cannot be read. */
+/** Returns the decompressed body, or the stored bytes if decompression fails. */
 export function plainBody(stored: StoredMessage): Uint8Array {
   if ((stored.sysFlag & SysFlag.COMPRESSED) === 0) return stored.body;
   try {

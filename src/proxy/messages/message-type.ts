@@ -23,7 +23,7 @@ export function typeOf(properties: ReadonlyMap<string, string>): MessageTypeName
   return 'NORMAL';
 }
 
-/** Whether messages of a topic must be of its type; those that come again or are dead are of any. */
+/** Whether a topic's messages must have its type. Retry and dead-letter topics accept any type. */
 export function isTyped(topic: string): boolean {
   return !topic.startsWith('%RETRY%') && !topic.startsWith('%DLQ%');
 }

@@ -24,7 +24,9 @@ const SYSTEM_TOPICS: ReadonlySet<string> = new Set([
   'RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC',
 ]);
 
-/** The name of a topic that may be used. The namespace counts for nothing, as with RocketMQ. @throws ProxyError ILLEGAL_TOPIC */
+/**
+ * Validates a topic and returns its name. The namespace is ignored, as in RocketMQ. @throws ProxyError ILLEGAL_TOPIC
+ */
 export function topicName(topic: Resource | null | undefined): string {
   const name = topic?.name ?? '';
   const fault = topicFault(name);

@@ -20,10 +20,13 @@ export interface PoppedMessage {
   readonly handle: ProxyHandle;
 }
 
-/** RocketMQ: numbers of a pop in order count the deliveries of a queue or of one offset of it. */
+/** RocketMQ: the delivery counts of an ordered pop, for a queue or for one of its offsets. */
 type Counts = ReadonlyMap<string, number>;
 
-/** `brokerName`: who answered. Messages without a place in the header are left out: they come back when their time is over. */
+/**
+ * `brokerName` is the responding broker. Messages missing from the header are skipped, and redelivered after their
+ * invisible time.
+ */
 export function poppedMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
   const { popTime, invisibleTimeMs, reviveQueueId } = timesOf(ext);
   const starts: Counts = parseNumberInfo(ext['startOffsetInfo']) ?? new Map();
@@ -62,7 +65,7 @@ export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: 
     const queueOffset = Number(message.properties.get(PropertyName.INNER_MULTI_QUEUE_OFFSET));
     if (!Number.isInteger(queueOffset)) return [];
     const handle = { ...common, retryFlag: retryFlagOf(message.topic), queueOffset };
-    // An entry is a count, alone or behind the name of the message's place.
+    // An entry is a count, optionally preceded by a key for the message's position.
     const reconsumeTimes = counts.length === messages.length ? Number(counts[i]!.split(' ').at(-1)) || 0 : 0;
     return withHandle({ ...message, queueOffset, reconsumeTimes }, handle);
   });

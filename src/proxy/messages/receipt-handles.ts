@@ -17,7 +17,7 @@ export interface ProxyHandle extends ReceiptHandle {
 }
 
 /**
- * RocketMQ: answers INTERNAL_SERVER_ERROR for what is no handle, upon which its client for Java tries again for ever.
+ * RocketMQ: answers an invalid handle with INTERNAL_SERVER_ERROR, which its Java client retries for ever.
  * @throws ProxyError INVALID_RECEIPT_HANDLE
  */
 export function readHandle(text: string): ProxyHandle {
@@ -59,7 +59,7 @@ export function visibleAt({ invisibleTimeMs, popTime }: ReceiptHandle): number {
   return popTime + invisibleTimeMs;
 }
 
-/** @throws ProxyError INVALID_RECEIPT_HANDLE when the time of its holder is over. */
+/** @throws ProxyError INVALID_RECEIPT_HANDLE if the handle has expired. */
 export function checkNotExpired(handle: ReceiptHandle, nowMs: number): void {
   if (visibleAt(handle) <= nowMs) throw new ProxyError(Code.INVALID_RECEIPT_HANDLE, 'receipt handle is expired');
 }

@@ -11,7 +11,7 @@ import { resourceOf } from './names.ts';
 import { HIDDEN_PROPERTIES, RESERVED_PROPERTIES } from './reserved-properties.ts';
 import { timeOf } from './times.ts';
 
-/** `topic`: the one to show, which a message from a retry topic was first sent to. */
+/** `topic` is the topic to show. For a retried message, it is the original topic. */
 export function toProtocolMessage(stored: StoredMessage, topic: string): Message {
   const userProperties: Record<string, string> = {};
   for (const [name, value] of stored.properties) {
@@ -35,7 +35,7 @@ function systemPropertiesOf(stored: StoredMessage, body: Uint8Array, isGzip: boo
     tag: properties.get(PropertyName.TAGS) ?? null,
     keys: keys === undefined ? [] : keys.split(' ').filter((key) => key !== ''),
     messageId: stored.messageId,
-    // Clients throw without one, and of the other kinds each client writes the checksum in its own way.
+    // Clients throw without a digest. We use MD5, because clients format the other checksums differently.
     bodyDigest: { type: DigestType.MD5, checksum: md5(body) },
     bodyEncoding: isGzip ? Encoding.GZIP : Encoding.IDENTITY,
     messageType: MessageType[typeOf(properties)],

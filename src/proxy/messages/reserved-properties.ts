@@ -9,7 +9,7 @@ export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
   DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32# ORIGIN_GROUP _SYS_MSG_PRIORITY_ __LITE_TOPIC`.split(/\s+/),
 );
 
-/** Of what RocketMQ lets pass as a user's own, this is set by the system, and is left out of what a receiver is shown. */
+/** Properties that the system sets but RocketMQ treats as user properties. They are hidden from receivers. */
 export const HIDDEN_PROPERTIES: ReadonlySet<string> = new Set([
   '__SHARDINGKEY',
   'TRACE_CONTEXT',

@@ -36,7 +36,7 @@ export function sysFlagOf(system: SystemProperties): number {
 
 /**
  * The properties to store. `remoteAddress` is the born host if the client names none.
- * @throws ProxyError for whatever is wrong with them
+ * @throws ProxyError if they are invalid
  */
 export function storedProperties(
   config: ProxyConfig,
@@ -74,7 +74,7 @@ export function storedProperties(
     properties.set(PropertyName.PRIORITY, String(system.priority));
   }
   properties.set(PropertyName.RECONSUME_TIME, String(system.deliveryAttempt ?? 0));
-  // By the topic's name its producers are asked after a transaction.
+  // The topic's name serves as the producer group for transaction checks.
   properties.set(PropertyName.PGROUP, topic);
   if (system.messageGroup) {
     checkMessageGroup(system.messageGroup, config.maxMessageGroupSize);
@@ -134,7 +134,7 @@ function addDelivery(config: ProxyConfig, atMs: number, nowMs: number, propertie
   properties.set(PropertyName.TIMER_DELIVER_MS, String(atMs));
 }
 
-/** For texts of which RocketMQ asks nothing. */
+/** Adds a value that RocketMQ doesn't validate. */
 function addPlain(properties: Map<string, string>, name: string, value: string): void {
   if (value === '') return;
   if (hasControlCharacter(value)) refuse(Code.BAD_REQUEST, `${name} cannot contain control character`);

@@ -5,7 +5,7 @@ import { DEFINITION } from './definition.ts';
 
 /** One kind of message. */
 export interface Codec<T> {
-  /** @throws when the bytes are no such message. */
+  /** @throws if the bytes are not a valid message of this type. */
   decode(bytes: Uint8Array): T;
   encode(message: T): Uint8Array;
 }

@@ -1,6 +1,6 @@
 // The numbers of the protocol's enumerations. Zero is "unspecified" wherever it is not listed.
 
-/** What a call has come to; stands in the answer, whose gRPC status is OK. */
+/** The outcome of a call. It is part of the response, whose gRPC status is OK. */
 export const Code = {
   OK: 20000,
   MULTIPLE_RESULTS: 30000,

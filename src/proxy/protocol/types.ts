@@ -212,7 +212,7 @@ export interface HeartbeatRequest {
 export interface NotifyClientTerminationRequest {
   group: Resource | null;
 }
-/** The answer of calls that have nothing else to tell. */
+/** A response that has only a status. */
 export interface StatusResponse {
   status: Status;
 }

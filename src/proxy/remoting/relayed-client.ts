@@ -30,7 +30,7 @@ const ASKED = [
 const ANSWER_MS = 10_000;
 
 export class RelayedClient {
-  /** The last one: a broker that is connected to later, or again, is told it first. */
+  /** The latest heartbeat. It is sent first on every new broker connection. */
   heartbeat: RelayedRequest | undefined;
   readonly #channel: Channel;
   readonly #brokers: RemotingClient;
@@ -75,7 +75,7 @@ export class RelayedClient {
       return;
     }
     const responder = request.defer();
-    // Whoever asks waits no longer than this; without an answer it is as if the client had gone.
+    // The broker waits no longer than this. To it, a missing response looks like a disconnected client.
     this.#channel.request(code, ext, body, ANSWER_MS, (_, answer) => {
       if (answer !== undefined) responder.respond(answer.code, answer.remark, answer.ext, answer.body);
     });

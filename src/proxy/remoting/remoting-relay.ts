@@ -26,7 +26,7 @@ export interface RelayOptions {
   readonly logger: Logger;
   readonly toBrokers: RemotingClientOptions;
   readonly guard: RequestGuard | undefined;
-  /** Empty: the address that a client came by. */
+  /** If empty, the address that the client connected to is used. */
   readonly host: string;
   /** The name servers' answer for a topic. */
   readonly route: (topic: string) => Promise<RemotingResponse>;
@@ -36,7 +36,7 @@ export interface RelayOptions {
   readonly checkMessage: (topic: string, properties: ReadonlyMap<string, string>) => Promise<void>;
 }
 
-/** Ms for an answer, beside what the broker is told to wait. */
+/** Response timeout, in addition to the time that the broker may hold the request. */
 const ANSWER_MS = 3_000;
 const WAITING_ANSWER_MS = 10_000;
 const STOP_GRACE_MS = 1_500;
@@ -72,7 +72,7 @@ export class RemotingRelay {
   readonly #options: RelayOptions;
   readonly #server: RemotingServer;
   readonly #clients = new Map<Channel, RelayedClient>();
-  /** Brokers that some client was told of: all of them are told of each client. */
+  /** Brokers that appeared in any client's route. Every client is announced to all of them. */
   readonly #brokerNames = new Set<string>();
 
   constructor(options: RelayOptions) {

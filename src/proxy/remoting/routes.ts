@@ -11,7 +11,7 @@ import {
 
 const FAQ = 'See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.';
 
-/** Where a client is told to go: to `host`, or if that is empty to the address that it came by. */
+/** The address to advertise: `host`, or if that is empty, the address that the client connected to. */
 export function proxyAddress(channel: Channel, host: string): string {
   const came = splitAddress(channel.localAddress);
   return addressText(host === '' ? came.host : host, came.port);

@@ -1,4 +1,4 @@
-// Who calls, by the headers that every client of RocketMQ sends with each call.
+// Identifies the caller from the headers that every RocketMQ client sends with each call.
 
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../proxy-error.ts';

@@ -13,7 +13,7 @@ export interface GrpcPeer {
 
 /** What a call wants of its connection. */
 export interface CallOutput {
-  /** Bytes that the client has not taken yet, of all its calls. */
+  /** Bytes that the client has not read yet, across all its calls. */
   readonly unsentBytes: number;
   /** Ends the connection without a word. */
   destroy(): void;
@@ -40,18 +40,18 @@ export class GrpcCall {
   onEnd: () => void = () => {};
   /** The client has gone, or does not want the answer any more. Not called after `end`. */
   onCancel: () => void = () => {};
-  /** The proxy stops: a call that only waits for something to happen is to end. */
+  /** Called when the proxy stops. A call that is only waiting should end. */
   onStop: () => void = () => {};
 
   // The connection's notes.
   readonly reader: MessageReader;
-  /** Bytes that the client takes before it says that it takes more. */
+  /** The flow-control window: bytes that may be sent before the client's next window update. */
   window: number;
   /** Bytes received since we said so. */
   received = 0;
   hasHeaders = false;
   inputEnded = false;
-  /** Messages with their heads that wait for room, and then the status. */
+  /** Framed messages that wait for window space, and the status that follows them. */
   waiting: Buffer[] = [];
   waitingBytes = 0;
   last: StatusLine | undefined;
@@ -82,7 +82,7 @@ export class GrpcCall {
     return this.#open;
   }
 
-  /** Bytes that the client has not taken yet, of all calls of its connection. */
+  /** Bytes that the client has not read yet, across all calls of its connection. */
   get unsentBytes(): number {
     return this.#output.unsentBytes;
   }

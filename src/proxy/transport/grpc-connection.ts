@@ -19,15 +19,15 @@ export interface ConnectionOptions {
   readonly method: (path: string) => ((call: GrpcCall) => void) | undefined;
 }
 
-/** Longest frame that we take; and how much we take of a call, and of all, before we say that we take more. */
+/** Our maximum frame size, and our flow-control windows for a call and for the connection. */
 const MOST_FRAME_BYTES = 64 * 1024;
 const CALL_WINDOW = 1024 * 1024;
 const CONNECTION_WINDOW = 16 * 1024 * 1024;
 const DEFAULT_WINDOW = 65_535;
 const MOST_WINDOW = 2 ** 31 - 1;
-/** A peer that leaves more untaken is not read from. */
+/** Reading pauses while the peer has more unread bytes than this. */
 const MOST_UNSENT_BYTES = 8 * 1024 * 1024;
-/** Calls that a client may give up at once, and so many a second; more is a flood. */
+/** Rate limit for cancelled calls: the burst, and the number per second. More counts as a flood. */
 const CANCELS = 2000;
 const CANCELS_PER_SECOND = 200;
 
@@ -56,7 +56,7 @@ export class GrpcConnection implements CallOutput {
   /** Header block of a stream that goes on in the next frame. */
   #block: { id: number; flags: number; parts: Buffer[]; bytes: number } | undefined;
   #received = 0;
-  /** Bytes of messages that are not whole. */
+  /** Buffered bytes of incomplete messages. */
   #carried = 0;
   /** Bytes that wait for room. */
   #waiting = 0;
@@ -84,7 +84,7 @@ export class GrpcConnection implements CallOutput {
     this.#output.windowUpdate(0, CONNECTION_WINDOW - DEFAULT_WINDOW);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('drain', () => socket.resume());
-    // Whoever looked at the first bytes has stopped it.
+    // The socket was paused when its first bytes were inspected.
     socket.resume();
     socket.on('end', () => socket.end());
     socket.on('error', () => socket.destroy());
@@ -96,7 +96,7 @@ export class GrpcConnection implements CallOutput {
     });
   }
 
-  /** Asks whether the peer is there; `answered` is called if it is. */
+  /** Pings the peer, and calls `answered` when it replies. */
   ping(answered: () => void): void {
     this.#pong = answered;
     this.#output.frame(FrameType.PING, 0, 0, Buffer.alloc(8));
@@ -157,7 +157,7 @@ export class GrpcConnection implements CallOutput {
     if (this.#output.unsentBytes > MOST_UNSENT_BYTES) this.#socket.pause();
   }
 
-  /** Handles all frames that are whole; where the first one begins that is not. */
+  /** Handles all complete frames. Returns the start of the first incomplete one. */
   #frames(bytes: Buffer): number {
     let at = 0;
     while (at + FRAME_HEAD <= bytes.length) {
@@ -361,7 +361,7 @@ export class GrpcConnection implements CallOutput {
   }
 
   #finish(call: GrpcCall): void {
-    // A client that still sends is told that nobody listens.
+    // If the client is still sending, tell it to stop.
     if (!call.inputEnded) this.#output.reset(call.id, Fault.NO_ERROR);
     this.#forget(call);
   }

@@ -1,4 +1,4 @@
-// Statuses of gRPC itself. Business outcomes are no such statuses: they stand in the answers, under a status OK.
+// gRPC's own status codes. Application results go into the response, with the gRPC status OK.
 
 export const GrpcStatus = {
   OK: 0,
@@ -19,7 +19,7 @@ export function timeoutMs(text: string | undefined): number {
   return match === null ? Number.POSITIVE_INFINITY : Number(match[1]) * UNITS[match[2]!]!;
 }
 
-/** A status text as the trailer grpc-message has it: printable ASCII, all else by percent. */
+/** Percent-encodes a status text for the grpc-message trailer, which allows only printable ASCII. */
 export function escapeStatusText(text: string): string {
   let escaped = '';
   for (const byte of Buffer.from(text, 'utf8')) {

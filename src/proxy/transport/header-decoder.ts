@@ -7,7 +7,7 @@
 
 import { decodeHuffman } from './huffman.ts';
 
-/** Why a header block cannot be read: then nothing behind it on its connection can be. */
+/** An invalid header block. Nothing after it on that connection can be decoded. */
 export class HeaderFault extends Error {}
 
 export type Headers = Record<string, string>;
@@ -32,7 +32,7 @@ const STATIC: readonly Header[] = (
     return { name: name!, value: value.replace('_', ' ') };
   });
 
-/** The default, which we ask for no more than. */
+/** The default table size. We never ask for more. */
 const TABLE_BYTES = 4096;
 /** What an entry counts beside its texts. */
 const ENTRY_BYTES = 32;

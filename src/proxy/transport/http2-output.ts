@@ -5,7 +5,7 @@ import type { Clock } from '../../common/index.ts';
 import type { StatusLine } from './grpc-call.ts';
 import { Flag, FRAME_HEAD, FrameType } from './http2-protocol.ts';
 
-/** HPACK: header 8 of the static table, and texts that do not join the other one. */
+/** HPACK: entry 8 of the static table, and literals that are not added to the dynamic table. */
 const STATUS_200 = Buffer.from([0x88]);
 const HEADERS = Buffer.concat([STATUS_200, literal('content-type', 'application/grpc')]);
 const EMPTY = Buffer.alloc(0);
@@ -73,7 +73,7 @@ export class Http2Output {
     this.frame(FrameType.GOAWAY, 0, 0, Buffer.concat([int32(lastId), int32(code), Buffer.from(text)]));
   }
 
-  /** Ends the connection behind what was written. */
+  /** Ends the connection after the pending output. */
   end(): void {
     this.#ends = true;
     this.#queue();

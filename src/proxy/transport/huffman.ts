@@ -13,7 +13,9 @@ const LENGTHS: readonly number[] = [
   27, 27, 27, 26,
 ];
 
-/** A tree: from each node on, where a 0 and a 1 lead to; -1 - byte at the end of a code, 0 where no code goes on. */
+/**
+ * The decoding tree. Each node has entries for bit 0 and bit 1: the next node, -1 - byte for a leaf, or 0 if invalid.
+ */
 const TREE: Int16Array = buildTree();
 
 function buildTree(): Int16Array {
@@ -40,13 +42,13 @@ function buildTree(): Int16Array {
 
 let scratch = Buffer.alloc(1024);
 
-/** The text of `source[start, end)`; undefined if it is none. */
+/** Decodes `source[start, end)`; undefined if it is invalid. */
 export function decodeHuffman(source: Uint8Array, start: number, end: number): string | undefined {
   // The shortest codes have 5 bits.
   if (scratch.length < 2 * (end - start)) scratch = Buffer.alloc(2 * (end - start));
   let length = 0;
   let node = 0;
-  /** Bits since the last byte, as long as they are all 1: the end is filled up with fewer than 8 of them. */
+  /** Bits since the last decoded byte, as long as all are 1. Valid padding is fewer than 8 such bits. */
   let ones = 0;
   for (let at = start; at < end; at++) {
     const byte = source[at]!;

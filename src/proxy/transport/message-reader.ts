@@ -29,7 +29,7 @@ export class MessageReader {
     this.#encoding = encoding;
   }
 
-  /** Bytes of a message that is not whole. */
+  /** Buffered bytes of an incomplete message. */
   get carried(): number {
     return this.#bytes;
   }

@@ -149,8 +149,8 @@ export class AckQueue {
   }
 
   /**
-   * Lets `target` wait until everything below `offset` is written, with `flush` synced, and on so many replicas. Settles at once if
-   * all that is true already.
+   * Makes `target` wait until everything below `offset` is written, synced (with `flush`), and on enough replicas.
+   * Settles at once if that is already true.
    */
   park(offset: number, flush: boolean, target: AckTarget, replicas = 0): void {
     if (replicas > 0) {

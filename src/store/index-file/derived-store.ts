@@ -10,7 +10,7 @@ export interface DerivedStore {
   readonly durableOffset: number;
   /** Drops what came from records that start at or beyond the offset; durable when the promise resolves. */
   truncateTo(physicalOffset: number): Promise<void>;
-  /** Makes what was dispatched so far durable, and `durableOffset` follow. */
+  /** Makes everything dispatched so far durable, and advances `durableOffset`. */
   flush(done: Done): void;
   close(): Promise<void>;
   /** Removes all files. */

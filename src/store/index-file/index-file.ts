@@ -15,9 +15,9 @@ export class IndexFile {
   readonly layout: IndexLayout;
   /** Shared with the writer while there is one. */
   readonly header: IndexHeader;
-  /** While the file grows, and until it is written whole. */
+  /** Set while the file grows, and until it is completely written. */
   writer: IndexWriter | undefined;
-  /** The slot table, where that on disk is out of date and there is no writer: after a cut. */
+  /** The slot table after a cut, when the one on disk is outdated and there is no writer. */
   slots: Int32Array | undefined;
   /** Damage was found and reported: `header` may be a guess, and no more keys go in. */
   damaged = false;
@@ -49,7 +49,7 @@ export interface IndexUnit {
 
 /**
  * The units of a key hash with times in [begin, end], newest first.
- * @param onDamage told what ended the walk early.
+ * @param onDamage called with the reason if the walk ends early.
  * @throws GantryError IO when the file cannot be read.
  */
 export async function* walkChain(
@@ -114,7 +114,7 @@ class ChainReader {
     return this.view.getInt32(0);
   }
 
-  /** Whether a unit is at hand; one in the writer's memory is copied on the way. */
+  /** Whether a unit is available in `view`. A unit in the writer's memory is copied there first. */
   has(unit: number): boolean {
     if (unit >= this.#first && unit < this.#first + this.#count) return true;
     if (this.#file.writer?.unitInMemory(unit, this.#bytes) !== true) return false;

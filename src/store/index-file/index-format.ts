@@ -42,7 +42,7 @@ export class IndexLayout {
 
 /** The header's fields in memory. Times are store times in ms, offsets are physical. */
 export class IndexHeader {
-  /** Of unit 1; in a file that has no unit yet, the end of the file before it. */
+  /** Store time of unit 1. In a file without units, the end time of the previous file. */
   beginTimestamp = 0;
   endTimestamp = 0;
   beginPhyOffset = 0;
@@ -68,7 +68,7 @@ export class IndexHeader {
     return header;
   }
 
-  /** Reads 40 bytes as they are; an indexCount of 0 or less counts as 1. Nothing is judged here. */
+  /** Decodes 40 bytes without validating them. An indexCount of 0 or less counts as 1. */
   static decode(bytes: Uint8Array): IndexHeader {
     const view = viewOf(bytes);
     const header = new IndexHeader();
@@ -106,8 +106,8 @@ export function timeDiffSeconds(storeTimestamp: number, beginTimestamp: number):
 }
 
 /**
- * The name of a file made at `timeMs`: yyyyMMddHHmmssSSS in the local time zone, but always after `previous`, for names order
- * the files. RocketMQ: takes the clock as it is, so two files of one millisecond are one, and a clock set back disorders them.
+ * Names a file after `timeMs` (yyyyMMddHHmmssSSS, local time), but always later than `previous`: names order the files.
+ * RocketMQ: names collide within one millisecond, and a clock set back breaks their order.
  */
 export function indexFileName(timeMs: number, previous: string | undefined): string {
   const time = new Date(timeMs);

@@ -39,7 +39,7 @@ export interface IndexOptions {
   maxPhysicalOffset?: number;
   /** The saved progress of the last flush. It is used only if the files have not changed since. */
   progress?: IndexProgress | undefined;
-  /** What a thread has found in the file that is scanned first (scanAhead). */
+  /** A thread's scan result for the first file to scan (scanAhead). */
   scanned?: ScannedAhead | undefined;
   /** Store times of records, for headers that a crash left behind; optional. */
   storeTimeOf?: StoreTimeOf;
@@ -52,14 +52,14 @@ export interface IndexOptions {
   onUnsealed?: (endTimestamp: number, done: Done) => void;
 }
 
-/** How far an index was durable, and what it held then. */
+/** The durable offset of an index, and its contents at that time. */
 export interface IndexProgress {
   /** Every record that starts below this had its keys in the files. */
   durableOffset: number;
   /** Name and units of the newest file that had any; an empty name and 0 if none had. */
   file: string;
   units: number;
-  /** After an orderly stop: what that file held (indexSum). */
+  /** That file's checksum (indexSum), after a clean stop. */
   crc?: number;
 }
 
@@ -78,13 +78,13 @@ export interface LoadedIndex {
 export function loadIndex(options: IndexOptions): LoadedIndex {
   const { files, faults } = readHeaders(options);
   const { indexMsgTimestamp: claimed } = options;
-  // Files that are built again may come to end at the very time that the checkpoint names, before they are durable.
+  // A rebuilt file may end at exactly the checkpoint's time before it is durable.
   if (claimed > 0 && !files.some((file) => isFull(file) && file.header.endTimestamp === claimed))
     options.onUnsealed?.(0, rethrow);
   return options.lastExitClean ? trust(options, files, faults) : verify(options, files, faults);
 }
 
-/** The files, oldest first, with what is wrong with the header of each. */
+/** Returns the files, oldest first, and the fault in each header, if any. */
 function readHeaders(options: IndexOptions): { files: IndexFile[]; faults: Array<string | undefined> } {
   const { fs, path, layout } = options;
   const files: IndexFile[] = [];
@@ -118,14 +118,14 @@ export function firstDoubtful(
   };
 }
 
-/** The saved progress, if the files are as they were then. */
+/** Returns the saved progress if the files have not changed since. */
 function standingProgress({ progress }: IndexOptions, files: readonly IndexFile[]): IndexProgress | undefined {
   const last = files.findLast((file) => file.header.unitCount > 0);
   const stands = progress?.file === (last?.name ?? '') && progress.units === (last?.header.unitCount ?? 0);
   return stands && !last?.damaged ? progress : undefined;
 }
 
-/** Names of index files, oldest first; anything else in the folder is named once and left alone. */
+/** Names of index files, oldest first. Other entries of the folder are logged once and left alone. */
 function fileNames(options: IndexOptions): string[] {
   const { fs, path, logger } = options;
   const foreign: string[] = [];
@@ -166,7 +166,7 @@ function trust(options: IndexOptions, files: IndexFile[], faults: Array<string |
         `index file ${file.path} is damaged (${fault}): lookups use what is readable, new keys go to another file`,
       );
       guessHeader(options, file);
-      // The last message that proves itself may not be whole.
+      // The last valid message may lack some of its keys.
       durableOffset = Math.max(durableOffset, file.header.endPhyOffset);
     } else if (file.header.unitCount > 0) {
       durableOffset = Math.max(durableOffset, file.header.endPhyOffset + 1);
@@ -181,7 +181,7 @@ function dropRotten(options: IndexOptions, files: IndexFile[]): void {
   const at = files.findIndex(({ name }) => name === progress?.file);
   const file = files[at];
   if (file === undefined || progress?.crc === undefined) return;
-  // Another broker has added keys since, which changed slots and header: nothing says what should be there.
+  // Another broker has added keys since. That changed slots and header, so the checksum no longer applies.
   if (file.header.unitCount > progress.units) return;
   if (indexSum(fs, file.path, layout, progress.units) === progress.crc) return;
   logger.warn(
@@ -191,7 +191,7 @@ function dropRotten(options: IndexOptions, files: IndexFile[]): void {
   removeNewestFirst(fs, path, files.splice(at));
 }
 
-/** Replaces what cannot be believed of a damaged file's header by what its units say. The file itself stays as it is. */
+/** Replaces implausible header fields of a damaged file with values from its units. The file is not changed. */
 function guessHeader(options: IndexOptions, file: IndexFile): void {
   file.damaged = true;
   const scan = withFile(options.fs, file.path, (handle) => scanUnits(handle, file.layout, 0, maxOffset(options)));
@@ -205,7 +205,7 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
   let at = durable;
   let lastOffset = at === 0 ? 0 : files[at - 1]!.header.endPhyOffset;
 
-  // Keep files while they prove themselves whole; the first that does not is the last.
+  // Keep files as long as they are intact. The first one that is not becomes the last file.
   for (; at < files.length; at++) {
     const file = files[at]!;
     const claimed = file.header.unitCount;
@@ -256,8 +256,8 @@ function isFull(file: IndexFile): boolean {
 }
 
 /**
- * The last message's keys may not all be there, so its units go and it is put in again. It may have begun in the file before.
- * Answers the offset to go on from, and leaves on disk what `files` says.
+ * Drops the last message's units, which may be incomplete and may start in the previous file. Updates the disk to match
+ * `files`, and returns the offset from which to index again.
  */
 function settleEnd(options: IndexOptions, loaded: LoadedIndex, durable: number, doubtful: IndexFile[]): void {
   const { fs, path, layout, storeTimeOf } = options;

@@ -11,10 +11,10 @@ import { HEADER_BYTES, IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } f
 const BLOCK_UNITS = 52_428;
 const SLOT_BLOCK = 65_536;
 
-/** Store time (ms) of the record at a physical offset; undefined if it cannot be told. */
+/** Store time (ms) of the record at a physical offset; undefined if unknown. */
 export type StoreTimeOf = (physicalOffset: number) => number | undefined;
 
-/** Fills `target` from `position`; what the file does not have reads as zeros. */
+/** Fills `target` from `position`. Bytes beyond the file's end read as zeros. */
 export function readOrZeros(file: FileHandle, target: Uint8Array, position: number, length: number): void {
   const got = file.readSync(target, 0, length, position);
   if (got < length) target.fill(0, got, length);
@@ -27,7 +27,7 @@ export function readHeader(file: FileHandle): IndexHeader {
   return IndexHeader.decode(bytes);
 }
 
-/** Gives single units out of blocks; for walks along the file in either direction. */
+/** Reads single units through a block buffer, for walks along the file in either direction. */
 export class UnitBlocks {
   readonly view: DataView;
   readonly #file: FileHandle;
@@ -43,7 +43,7 @@ export class UnitBlocks {
     this.view = viewOf(this.#bytes);
   }
 
-  /** Position in `view` of a unit; reads forward from it, or backward to it, when it is not at hand. */
+  /** Returns a unit's position in `view`. On a miss, reads the block that starts (`forward`) or ends with it. */
   at(unit: number, forward: boolean): number {
     if (unit < this.#first || unit >= this.#first + this.#count) {
       const most = this.#bytes.length / UNIT_BYTES;
@@ -65,7 +65,7 @@ export class UnitBlocks {
   }
 }
 
-/** What is wrong with a header, judged by the units at its two ends; undefined if it is believable. */
+/** Checks a header against its first and last unit. Returns the fault, or undefined if it is plausible. */
 export function headerFault(file: FileHandle, layout: IndexLayout, header: IndexHeader): string | undefined {
   const { indexCount, hashSlotCount } = header;
   if (indexCount > layout.units) return `indexCount ${indexCount} is above ${layout.units}`;
@@ -83,7 +83,7 @@ export function headerFault(file: FileHandle, layout: IndexLayout, header: Index
   return undefined;
 }
 
-/** The sound units at the beginning of a file, and the slot table that they make. */
+/** The valid units at the start of a file, and the slot table built from them. */
 export interface UnitScan {
   /** Sound units: 1..units. */
   units: number;
@@ -98,7 +98,7 @@ export interface UnitScan {
   reason: string;
 }
 
-/** Walks the units from 1 on as far as they prove themselves. Offsets must lie in [minOffset, maxOffset). */
+/** Scans from unit 1 up to the first invalid unit. Offsets must lie in [minOffset, maxOffset). */
 export function scanUnits(file: FileHandle, layout: IndexLayout, minOffset: number, maxOffset: number): UnitScan {
   const { slots: slotCount, units: end } = layout;
   const slots = new Int32Array(slotCount);
@@ -145,7 +145,7 @@ export function scanUnits(file: FileHandle, layout: IndexLayout, minOffset: numb
   return { units: unit - 1, usedSlots, firstOffset, lastOffset, lastTimeDiff, slots, reason };
 }
 
-/** The slot table as the file has it. A value that cannot be a unit in use counts as empty, as RocketMQ takes it. */
+/** Reads the slot table from the file. As in RocketMQ, a slot that can't point to a used unit counts as empty. */
 export function loadSlots(file: FileHandle, layout: IndexLayout, indexCount: number): Int32Array {
   const slots = new Int32Array(layout.slots);
   eachDiskSlot(file, layout, (slot, value) => {
@@ -191,9 +191,9 @@ function eachDiskSlot(file: FileHandle, layout: IndexLayout, visit: (slot: numbe
 }
 
 /**
- * Takes units off the end while `drop` says so of their physical offsets, in `slots` and `header`. Exact, and as cheap as what is
- * dropped: each unit names the slot value that it replaced. The header's end time is asked of `storeTimeOf`; without an answer it
- * is taken from the last unit, at most a second too late.
+ * Removes trailing units from `slots` and `header` while `drop` is true for their physical offsets. No scan is needed:
+ * each unit holds the slot value that it replaced. The new end time comes from `storeTimeOf`, or else from the last
+ * unit (at most a second late).
  */
 export function popUnits(
   file: FileHandle,
@@ -237,8 +237,8 @@ function unitTime(
 }
 
 /**
- * Makes a file end, durably, with the units of `header`: what lies behind becomes zeros, so that it can never be taken for units
- * again. The slots on disk stay as they are; they are written when the file is sealed.
+ * Durably cuts a file after the units of `header`. The rest is zeroed, so it can't be mistaken for units. The slots on
+ * disk are written only when the file is sealed.
  * @throws GantryError IO, DISK_FULL.
  */
 export function cutFile(fs: FileSystem, path: string, layout: IndexLayout, header: IndexHeader): void {

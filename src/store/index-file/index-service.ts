@@ -15,7 +15,7 @@ import { compareSlots, cutFile, loadSlots, popUnits, removeNewestFirst, type Sto
 import { indexSum } from './index-sum.ts';
 import { IndexWriter } from './index-writer.ts';
 
-/** Units that may wait for a disk that refuses them; beyond, the index stands still until the next start. */
+/** Limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
 const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
 
 export class IndexService implements DerivedStore {
@@ -31,7 +31,7 @@ export class IndexService implements DerivedStore {
 
   /** Oldest first; never an empty writer in front of the last. */
   #files: IndexFile[];
-  /** Of the last file; undefined until the first key comes, and when there is no file. */
+  /** The last file's writer. Undefined until the first key arrives, and when there is no file. */
   #writer: IndexWriter | undefined;
   /** Physical offset of the last message begun; -1 before the first. */
   #lastMessage: number;
@@ -81,7 +81,7 @@ export class IndexService implements DerivedStore {
     return { durableOffset, file: last?.name ?? '', units: last?.header.unitCount ?? 0 };
   }
 
-  /** With what the newest file holds, for the next start to compare. */
+  /** Adds the newest file's checksum, which the next start compares. */
   #summed(progress: IndexProgress): IndexProgress {
     const file = this.#files.find(({ name }) => name === progress.file);
     if (file === undefined || file.damaged) return progress;
@@ -100,7 +100,7 @@ export class IndexService implements DerivedStore {
     return this.#files.at(-1)?.header.endPhyOffset ?? 0;
   }
 
-  /** Why keys are not taken until the next start; undefined while all is well. What is missing then comes from the log. */
+  /** Why indexing has stopped; undefined if it has not. The next start adds the missing keys from the log. */
   get standstill(): string | undefined {
     return this.#standstill;
   }
@@ -179,7 +179,7 @@ export class IndexService implements DerivedStore {
 
   // --- Life cycle
 
-  /** Makes the keys put so far durable, and `durableOffset` follow. Costs what was added since, not the slot table. */
+  /** Makes the keys put so far durable, and advances `durableOffset`. The slot table is not written. */
   flush(done: Done): void {
     const message = this.#lastMessage;
     const progress = this.#progressTo(message + 1);
@@ -222,7 +222,7 @@ export class IndexService implements DerivedStore {
    * @throws GantryError IO, DISK_FULL.
    */
   async truncateTo(physicalOffset: number): Promise<void> {
-    // Nothing is beyond it: what waits for a disk that is full keeps nobody from starting.
+    // Nothing to drop. Return at once, so writes that wait for a full disk don't block startup.
     if (this.#lastMessage < physicalOffset && this.#durableOffset <= physicalOffset) {
       const last = this.#files.at(-1)?.header.endPhyOffset ?? -1;
       if (last < physicalOffset) return;
@@ -233,7 +233,7 @@ export class IndexService implements DerivedStore {
       const { header } = file;
       if (header.endPhyOffset < physicalOffset) break;
       if (header.unitCount > 0 && header.beginPhyOffset < physicalOffset) {
-        // A damaged file stays as it is: what it says of records that are gone is found out when they are read.
+        // A damaged file is not changed. Its units for removed records are detected when those are read.
         if (file.damaged) header.endPhyOffset = physicalOffset - 1;
         else this.#cut(file, physicalOffset);
         break;
@@ -287,7 +287,7 @@ export class IndexService implements DerivedStore {
     this.#standstill = undefined;
   }
 
-  /** After a start that failed: lets the files go as they are. What they lack comes back from the log. */
+  /** Closes the files unchanged after a failed start. Missing keys are rebuilt from the log. */
   release(): void {
     this.#standstill ??= 'the start has failed';
     for (const { writer } of this.#sealing) writer.abandon(() => {});
@@ -317,7 +317,7 @@ export class IndexService implements DerivedStore {
     this.#writer = this.#newWriter(file, new Int32Array(this.#layout.slots), false);
   }
 
-  /** A writer that goes on behind the units of a file; undefined (and a report) if the file cannot be read. */
+  /** Returns a writer that appends to a file. If the file is unreadable, reports it and returns undefined. */
   #continue(file: IndexFile): IndexWriter | undefined {
     const known = file.slots;
     file.slots = undefined;
@@ -354,7 +354,7 @@ export class IndexService implements DerivedStore {
     return file.writer;
   }
 
-  /** Starts writing a file whole. Its writer answers lookups until that is done. */
+  /** Starts writing the rest of a file. Its writer serves lookups until that is done. */
   #seal(file: IndexFile, writer: IndexWriter): void {
     const entry = { file, writer, done: false };
     this.#sealing.push(entry);
@@ -366,7 +366,7 @@ export class IndexService implements DerivedStore {
     });
   }
 
-  /** Takes note of sealed files in order, as far as none is missing in between. */
+  /** Records sealed files in order, up to the first one that is still being sealed. */
   #sealed(): void {
     for (let first = this.#sealing[0]; first?.done; first = this.#sealing[0]) {
       this.#sealing.shift();
@@ -391,7 +391,7 @@ export class IndexService implements DerivedStore {
     else this.#whenSealed.push(fn);
   }
 
-  /** Waits until the disk has everything, and takes the last file out of its writer's hands. */
+  /** Waits until everything is on disk, then detaches the last file from its writer. */
   async #quiet(): Promise<void> {
     await new Promise<void>((resolve) => this.#afterSealing(resolve));
     const writer = this.#writer;
@@ -406,7 +406,7 @@ export class IndexService implements DerivedStore {
     else file.slots = writer.slots;
   }
 
-  /** Takes back that full files are durable which a cut at an offset will change. */
+  /** Stops counting full files as durable if a cut at this offset will change them. */
   async #unseal(physicalOffset: number): Promise<void> {
     const isFull = ({ header }: IndexFile): boolean => header.indexCount >= this.#layout.units;
     const first = this.#files.findIndex((file) => isFull(file) && file.header.endPhyOffset >= physicalOffset);
@@ -441,7 +441,10 @@ export class IndexService implements DerivedStore {
     if (file === this.#files.at(-1)) this.#writer?.stopFilling();
   }
 
-  /** A file could not be made durable: it and what comes after it is removed at the stop and built again at the next start. */
+  /**
+   * Gives up a file that can't be made durable. It and all later files are removed at shutdown, and rebuilt at the next
+   * start.
+   */
   #giveUp(error: GantryError): void {
     this.#stop(error.message);
   }

@@ -6,7 +6,7 @@ import type { FileSystem } from '../../io/index.ts';
 import type { IndexLayout } from './index-format.ts';
 
 const STEP_BYTES = 1024 * 1024;
-/** Units that are covered, the newest ones: 32 MB. Header and slots are covered whole. */
+/** The checksum covers this many of the newest units (32 MB), plus the header and all slots. */
 const COVERED_UNITS = 1_600_000;
 
 /** Checksum of a whole file with so many units in use. @throws GantryError IO. */

@@ -26,7 +26,7 @@ const LINK_UNITS = 64;
 const SLOT_CHUNK = 64 * 4096;
 const RETRY_MS = 1000;
 const SPARE_BUFFERS = 4;
-/** Bytes of units that may wait before they are written on the spot. */
+/** When more bytes of units than this are waiting, they are written synchronously. */
 const RELIEVE_BYTES = 32 * 1024 * 1024;
 
 /** Units that wait for the disk, or are on their way. */
@@ -39,7 +39,7 @@ interface UnitBuffer {
   count: number;
   /** The disk reads from `bytes` now. */
   inFlight: boolean;
-  /** Written ahead of its turn; `bytes` are gone. */
+  /** True if it was written ahead of the queue; `bytes` is then released. */
   written: boolean;
 }
 
@@ -58,7 +58,7 @@ export interface IndexWriterOptions {
   exists: boolean;
   /** The previous file's writer. That file must be created first, or a crash could leave a gap. */
   previous: IndexWriter | undefined;
-  /** Told once per spell of trouble that the disk refuses a write, and that it is tried again. */
+  /** Called once for each series of failed writes. The write is retried. */
   onTrouble: (error: GantryError) => void;
 }
 
@@ -82,7 +82,7 @@ export class IndexWriter {
   /** indexCount when the last flush was asked for. */
   #flushedCount: number;
   #tail: UnitBuffer;
-  /** Units at the tail's start whose slots know of them; the others have no `previous` yet. */
+  /** Number of units at the tail's start that are linked into their slots. The rest have no `previous` yet. */
   #tailLinked = 0;
   /** Units at the tail's start that are in the queue already. */
   #tailQueued = 0;
@@ -93,14 +93,14 @@ export class IndexWriter {
   #file: FileHandle | undefined;
   #exists: boolean;
   #previous: IndexWriter | undefined;
-  /** What waits for this file to exist, or for the certainty that it never will. */
+  /** Callbacks that run when this file is created, or its creation has failed for good. */
   #afterCreation: Array<() => void> = [];
   #steps: Step[] = [];
   #busy = false;
   #draining = false;
   #retry: Timer | undefined;
   #troubled = false;
-  /** True: a failing step is a fault at once, for nobody will be there to try again. */
+  /** If true, a failed step sets `fault` at once and is not retried. */
   #lastTry = false;
   #whenIdle: (() => void) | undefined;
 
@@ -126,7 +126,7 @@ export class IndexWriter {
     return this.header.indexCount >= this.#limit;
   }
 
-  /** Makes the file full as it is: it is damaged, and new keys go to a fresh one. */
+  /** Marks a damaged file as full, so new keys go to a new one. */
   stopFilling(): void {
     this.#limit = 0;
   }
@@ -136,7 +136,7 @@ export class IndexWriter {
     return this.#pending.length * BUFFER_UNITS * UNIT_BYTES;
   }
 
-  /** The disk refuses writes, and they are tried again. */
+  /** Whether writes are failing and being retried. */
   get troubled(): boolean {
     return this.#troubled;
   }
@@ -268,7 +268,7 @@ export class IndexWriter {
     this.#add((next) => this.#open((file) => file.write(header, 0, HEADER_BYTES, 0, next), next));
   }
 
-  /** Runs `done` when all steps before it are through, with the fault if there is one by then. */
+  /** Calls `done` after all earlier steps, with the fault if there is one. */
   #finally(done: Done): void {
     this.#add((next) => {
       next(undefined);
@@ -276,7 +276,7 @@ export class IndexWriter {
     });
   }
 
-  /** Runs steps until one waits for the disk. A loop: thousands may end on the spot, one after the other. */
+  /** Runs steps until one waits for the disk. It loops, because thousands may complete synchronously. */
   #run(): void {
     if (this.#draining) return;
     this.#draining = true;
@@ -318,7 +318,7 @@ export class IndexWriter {
     });
   }
 
-  /** Hands the open file to `use`; makes it first if it is not there. After a fault nothing touches the disk any more. */
+  /** Passes the open file to `use`, and creates it first if needed. After a fault, the disk is not touched. */
   #open(use: (file: FileHandle) => void, done: Done): void {
     if (this.fault !== undefined) return done(undefined);
     if (this.#file !== undefined) return use(this.#file);
@@ -413,7 +413,7 @@ export class IndexWriter {
     if (creating || this.#troubled || this.fault !== undefined) return;
     try {
       if (!this.#exists) this.#makeFolder();
-      // Made here if need be; its name becomes durable with the queued creation, which every sync comes after.
+      // Creates the file if needed. The queued creation step makes its name durable before any sync.
       const file = this.#fs.open(this.path, 'create');
       try {
         if (file.size() < this.#layout.fileBytes) file.truncateSync(this.#layout.fileBytes);

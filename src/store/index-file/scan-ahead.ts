@@ -6,7 +6,7 @@ import { errorText, type Logger } from '../../common/index.ts';
 import { firstDoubtful, type IndexOptions } from './index-load.ts';
 import type { UnitScan } from './index-scan.ts';
 
-/** A file with fewer units is scanned sooner than a thread is made. */
+/** With fewer units, scanning is faster than starting a thread. */
 const LEAST_UNITS = 1_000_000;
 
 /** What the thread is told. */
@@ -18,14 +18,14 @@ export interface ScanTask {
   maxOffset: number;
 }
 
-/** What it found, for whoever would scan the same. */
+/** The thread's result, which saves repeating the same scan. */
 export interface ScannedAhead {
   path: string;
   minOffset: number;
   scan: UnitScan;
 }
 
-/** Begins with the scan if there is much to look at and the disk is a real one. @throws GantryError IO, STORE_FILE_SIZE. */
+/** Starts the scan if there are many units and the disk is real. @throws GantryError IO, STORE_FILE_SIZE. */
 export function scanAhead(options: IndexOptions, leastUnits: number = LEAST_UNITS): ScanAhead | undefined {
   if (options.lastExitClean) return undefined;
   const first = firstDoubtful(options);
@@ -58,7 +58,7 @@ export class ScanAhead {
     }
   }
 
-  /** Waits for the thread; undefined if it was lost. */
+  /** Waits for the thread's result; undefined if the thread failed. */
   async end(): Promise<ScannedAhead | undefined> {
     const scanned = await this.#scanned;
     await this.close();

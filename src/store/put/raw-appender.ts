@@ -1,5 +1,5 @@
-// Appends the log's bytes as a master sends them. A piece may end in the middle of a record. The log takes whole records only, so the
-// beginning of an unfinished one waits here. That is why nothing else has to deal with parts of records, neither dispatch nor a start.
+// Appends log bytes from a master. A piece may end inside a record, which is then buffered here until it is complete.
+// So neither dispatch nor startup has to deal with partial records.
 //
 //   pieces   [ record ][ rec | ord ][ filler, 8 bytes | ........ ][ record ]
 //   log      [ record ][  record   ][ filler, the rest of the file is skipped ][ record ]

@@ -1,5 +1,5 @@
-// Keeps queue offsets for records that lie in the log and are not dispatched yet. Otherwise a message that is put meanwhile would get the
-// same offset. Puts of this process count by themselves; this is for records from a master or from an earlier run.
+// Reserves the queue offsets of records that are in the log but not dispatched yet, so a new put can't reuse them. This
+// is needed only for records from a master or an earlier run; local puts track their own offsets.
 
 import { ByteTable, copyBytes } from '../../common/index.ts';
 import { isCounted, parsePropertyBytes, type RecordView, SysFlag } from '../../message/index.ts';

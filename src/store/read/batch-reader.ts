@@ -132,8 +132,8 @@ export class BatchReader {
   }
 
   /**
-   * Queue offset behind the unit at `index`: where the next unit begins if its record agrees, otherwise `end`. -1: read that
-   * first.
+   * Returns the queue offset after unit `index`: the next unit's start if its record confirms it, otherwise `end`.
+   * Returns -1 if a disk read is needed first.
    */
   #endOfUnit(queue: BatchQueue, index: number, end: number, ready: Ready): number {
     const unit = this.#unit;
@@ -148,9 +148,8 @@ export class BatchReader {
   }
 
   /**
-   * Index of the unit from which a scan for `offset` must begin; -1 if bytes must be read first. If the unit that was found
-   * does not hold the offset, or does not end where the next one begins, it is doubtful: there may be a gap or a flipped bit.
-   * Then the result lies a little earlier.
+   * Returns the unit index at which a scan for `offset` starts, or -1 if a disk read is needed first. It starts a
+   * little earlier if the unit found lacks the offset or doesn't adjoin the next one (a gap or a flipped bit).
    */
   #find(queue: BatchQueue, offset: number, ready: Ready): number {
     const unit = this.#unit;

@@ -17,7 +17,7 @@ export class DamageNotes {
     this.#logger = logger;
   }
 
-  /** A unit leads to no record. `folder` holds the files of its queue. */
+  /** Warns that a unit points to no record. `folder` holds the files of its queue. */
   unit({ topic, queueId }: AnyQueue, folder: string, ordinal: number, position: number): void {
     if (!this.#isNew(position)) return;
     this.#logger.warn(

@@ -58,15 +58,15 @@ export class QueueScan {
   readonly #units = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
   readonly #unitView = viewOf(this.#units);
 
-  // Of the scan under way. Queue offsets, unless something else is said.
+  // State of the current scan. Values are queue offsets unless noted.
   #next = 0;
   #end = 0;
   /** End of the queue file that is read. */
   #fileEnd = 0;
   #files = 0;
-  /** No more units are looked at from here on. */
+  /** The scan stops at this offset. */
   #scanEnd = 0;
-  /** Physical offset below which the log has nothing any more. */
+  /** Records below this physical offset were removed from the log. */
   #skipBelow = 0;
   /** Physical offset of the last unit. */
   #newest = 0;
@@ -150,7 +150,7 @@ export class QueueScan {
       const match = filters && position >= this.#skipBelow ? this.#matches(filter, queue, at, mayWait) : Look.PASSES;
       if (match === Look.WAIT) return isFirst ? Step.WAIT : Step.END;
       let isOdd = size <= 0 || position < logMinimum || position + size > logEnd;
-      // A size beyond all limits is compared with the record's own.
+      // An implausibly large size is checked against the record's size field.
       if (size > largest && match === Look.PASSES && !isOdd && size !== FILLER_SIZE) {
         const look = this.#recordLook.sizeAt(position, size, mayWait);
         if (look === Look.WAIT) return isFirst ? Step.WAIT : Step.END;

@@ -97,7 +97,9 @@ export class RecordCopy {
     return next;
   }
 
-  /** Copies a record's bytes from the files. FAILS: there can be no record, and the result has lost it. */
+  /**
+   * Copies a record's bytes from the files. FAILS means that the record can't exist and was dropped from the result.
+   */
   #fetch(result: GetResult, index: number, target: Uint8Array, to: number, ready: Ready): Look {
     const position = result.positions[index]!;
     const size = result.sizes[index]!;
@@ -155,7 +157,7 @@ function isRecordIn({ used, view }: Chunk, at: number, size: number): boolean {
   return at + size <= used && size >= LEAST_RECORD_BYTES && view.getInt32(at) === size;
 }
 
-/** Whether what lies at `at` says that it is the record of this place in the log, and of a queue with this id. */
+/** Whether the record at `at` has this physical offset and queue id. */
 function isRecordOf(view: DataView, at: number, size: number, position: number, queueId: number): boolean {
   return (
     size >= LEAST_RECORD_BYTES &&
@@ -176,7 +178,7 @@ function isTopic(topic: string, bytes: Uint8Array, { topicStart, topicEnd }: Rec
   return true;
 }
 
-/** Whether a record names further queues that it is in: they have other topics than it has. */
+/** Whether a record is also listed in light queues. Their topics differ from the record's. */
 function isInLightQueues(bytes: Uint8Array, { propertiesStart, propertiesEnd }: RecordView): boolean {
   return parsePropertyBytes(bytes, propertiesStart, propertiesEnd).has(PropertyName.INNER_MULTI_DISPATCH);
 }

@@ -5,7 +5,7 @@ import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { GetMessageStatus, GetResult } from './get.ts';
 
-/** For reads that must not wait: what was found so far is the answer. */
+/** Callback for reads that must not wait: they return the records found so far. */
 export const NOBODY_WAITS: Ready = () => {};
 
 /** If a unit's size exceeds maxMessageSize by more than this, the record's own size is compared first. */

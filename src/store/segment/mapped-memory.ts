@@ -15,13 +15,13 @@ import type { FileMapper, Mapping } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
 
-/** Bytes of a pane at most, and how far it goes on into the next one. */
+/** Maximum size of a pane, and its overlap with the next one. */
 const PANE_BYTES = 4 * 1024 * 1024;
 const OVERLAP_BYTES = 64 * 1024;
 /** Panes that are ready or being prepared ahead of where the log ends. */
 const PANES_AHEAD = 4;
 const LOOK_MS = 1000;
-/** A disk that had no blocks is asked again after so long. */
+/** Delay before a retry after the disk was full. */
 const RETRY_MS = 10_000;
 
 interface Pane {
@@ -39,11 +39,11 @@ export interface MappedMemoryOptions {
   logger: Logger;
   /** Bytes of a file of the log. */
   fileSize: number;
-  /** Pages are made ready for writing, not only present (see the decision page). */
+  /** Whether pages are also prepared for writing, not just loaded. */
   writable: boolean;
   /** Pages are locked into memory. */
   lock: boolean;
-  /** The disk has no blocks for the log to go on into. */
+  /** Called when the disk has no free blocks for the log. */
   onDiskFull: (error: GantryError) => void;
 }
 
@@ -54,7 +54,7 @@ export class MappedMemory implements SegmentMemory {
   readonly #seldom: SeldomWarning;
   readonly #paneBytes: number;
   readonly #overlap: number;
-  /** Ready or under way, in the order of the log. */
+  /** Panes that are ready or being prepared, in log order. */
   #panes: Pane[] = [];
   readonly #used = new Map<Chunk, Pane>();
   /** End of the last pane, overlap apart. */
@@ -182,13 +182,13 @@ export class MappedMemory implements SegmentMemory {
     this.#seldom.warn('map', `${error.message}; from now on the log is written through memory of the process`);
   }
 
-  /** Looks whether a file that is mapped was cut. */
+  /** Checks whether a mapped file was truncated. */
   #look(): void {
     const files = new Set<SegmentFile>();
     for (const pane of this.#used.values()) files.add(pane.file);
     for (const pane of this.#panes) files.add(pane.file);
     for (const file of files) if (this.#wasCut(file)) return;
-    // A disk that had no blocks, or a next file that was not there yet.
+    // Retry: the disk may have been full, or the next file was not created yet.
     if (!this.#preparing) this.#prepare();
   }
 

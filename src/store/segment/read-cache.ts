@@ -12,7 +12,7 @@ import { type SegmentFile, shortRead } from './segment-directory.ts';
 
 export interface Block {
   readonly bytes: Uint8Array;
-  /** What `bytes` is over, from its start. `new Uint8Array(buffer, ...)` is half the price of `subarray`. */
+  /** The buffer behind `bytes`, from offset 0. `new Uint8Array(buffer, ...)` costs half as much as `subarray`. */
   readonly buffer: ArrayBufferLike;
   /** Number of usable bytes: those committed when the block was read, or 0 once it is dropped. */
   valid: number;
@@ -26,7 +26,7 @@ interface Waiter {
   ready: Ready;
 }
 
-/** Runs when a read can be repeated; with the error if the bytes cannot be had. */
+/** Called when a read can be retried, or with an error if the bytes can't be read. */
 export type Ready = (error?: GantryError) => void;
 
 const KEY_BLOCKS = 2 ** 24;
@@ -42,13 +42,13 @@ export class ReadCache {
   /** The block used last, so that neighbours cost no look-up. */
   #lastKey = -1;
   #lastBlock: Block | undefined;
-  /** Of the last block: its file, and where it starts there. */
+  /** The last block's file, and its start in that file. */
   #lastFile: SegmentFile | undefined;
   #lastStart = 0;
   readonly #free: Uint8Array[] = [];
   readonly #readsAhead: () => boolean;
 
-  /** `readsAhead`: whether the block behind the one that is being read is fetched too when reads are slow. */
+  /** `readsAhead`: whether to prefetch the next block when reads are slow. */
   constructor(lane: ReadLane, blockBytes: number, budgetBytes: number, readsAhead: () => boolean = () => true) {
     this.#readsAhead = readsAhead;
     this.#lane = lane;
@@ -96,7 +96,7 @@ export class ReadCache {
     return copied;
   }
 
-  /** The block that the last `copy` ended in, and where it begins in its file; for who has more to copy from there. */
+  /** The block in which the last `copy` ended, and its start in the file. Callers can copy more from it. */
   get lastBlock(): Block | undefined {
     return this.#lastBlock;
   }
@@ -139,7 +139,7 @@ export class ReadCache {
         }
         return block;
       }
-      // Read when less was committed: read it again.
+      // The block was cached when fewer bytes were committed, so read it again.
       this.#blocks.delete(key);
       this.#lastKey = -1;
       this.#lastBlock = undefined;
@@ -165,7 +165,7 @@ export class ReadCache {
     this.#blocks.set(key, block);
     this.#lane.read(file, bytes, valid, start, (error, got) => {
       block.loading = false;
-      // What was read before a fault is as good as ever: only who needs more is told of it.
+      // Bytes read before an error stay valid. Only waiters that need more get the error.
       block.valid = got;
       const failure = error ?? (got < valid ? shortRead(file, start, valid, got) : undefined);
       if (got === 0 && this.#blocks.get(key) === block) this.#blocks.delete(key);

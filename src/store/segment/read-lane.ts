@@ -9,9 +9,9 @@ import type { Clock } from '../../common/index.ts';
 import type { DoneBytes } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 
-/** So long after the last write of the log reads keep to their rate. */
+/** Reads stay rate-limited for this long after the last write to the log. */
 const WRITING_MS = 200;
-/** What the rate allows in one go after a pause. */
+/** The burst that the rate limit allows after a pause. */
 const BURST_MS = 20;
 /** A read that takes longer than this comes from a disk, not from the system's memory. */
 const SLOW_MS = 1;
@@ -22,7 +22,7 @@ export interface ReadLaneOptions {
   clock: Clock;
   /** Bytes in flight at most. */
   maxBytes: number;
-  /** Bytes a second while messages are being written; 0: any number. */
+  /** Rate limit while messages are being written; 0 means no limit. */
   bytesPerSecond: number;
 }
 
@@ -67,12 +67,12 @@ export class ReadLane {
     return this.#waiting.length - this.#head;
   }
 
-  /** Whether a read that nobody waits for yet would delay none that somebody does. */
+  /** Whether a read-ahead can run without delaying a read that a caller waits for. */
   get isIdle(): boolean {
     return this.waiting === 0 && !this.#yielding && !this.#resting && this.inFlight < this.#maxBytes;
   }
 
-  /** Whether reads take so long of late that it is worth while to begin them early. */
+  /** Whether recent reads were slow enough to make read-ahead worthwhile. */
   get isSlow(): boolean {
     return this.#meanMs > SLOW_MS;
   }
@@ -84,7 +84,7 @@ export class ReadLane {
     this.#pump();
   }
 
-  /** Whether somebody waits for a sync now: reads then go one by one. */
+  /** Sets whether a sync is being waited for. If so, reads run one at a time. */
   yieldTo(sync: boolean): void {
     this.#yielding = sync;
     if (!sync) this.#pump();
@@ -104,7 +104,7 @@ export class ReadLane {
     }
   }
 
-  /** Takes the read's bytes from what the rate allows; true, and a later look, if it has to wait. */
+  /** Charges the read to the rate limit. If it must wait, schedules a retry and returns true. */
   #mustRest(length: number): boolean {
     if (this.#bytesPerMs === 0) return false;
     const now = this.#clock.monotonic();
@@ -144,7 +144,7 @@ export class ReadLane {
         this.#clock.soon(() => ended(undefined, length));
       } else handle.read(target, 0, length, position, ended);
     } catch (error) {
-      // The file cannot be opened; told later, as everything that ends here is.
+      // The file can't be opened. The error is reported asynchronously, like every other result.
       this.#clock.soon(() => ended(error as Parameters<DoneBytes>[0], 0));
     }
   }

@@ -38,7 +38,7 @@ export class SegmentFile {
     this.ready = ready;
   }
 
-  /** Made when it is asked for: of very many files, texts are most of what they would cost. */
+  /** Built on demand: with very many files, the path strings would take most of their memory. */
   get path(): string {
     const folder = typeof this.#folder === 'string' ? this.#folder : this.#folder.folder;
     return `${folder}/${segmentName(this.base)}`;
@@ -48,7 +48,7 @@ export class SegmentFile {
     return this.base + this.size;
   }
 
-  /** Takes a handle of it that somebody has opened. */
+  /** Takes over a handle that is already open. */
   adopt(handle: FileHandle): void {
     assert(this.#handle === undefined, 'a file is opened twice');
     this.#handle = handle;
@@ -88,7 +88,7 @@ export class SegmentFile {
   }
 }
 
-/** A file is shorter than it was: it was cut under us. */
+/** The error for a file that was truncated while in use. */
 export function shortRead(file: SegmentFile, position: number, wanted: number, got: number): GantryError {
   return new GantryError(
     'IO',
@@ -107,9 +107,12 @@ export interface SegmentFolder {
   path: string;
   /** Bytes of each file. */
   size: number;
-  /** Name of the setting that `size` comes from, for the refusal's text. */
+  /** Name of the setting that `size` comes from, for the error message. */
   setting: string;
-  /** The files can be built again from the log: what follows a gap or an unfinished file is removed instead of refused. */
+  /**
+   * True if the files can be rebuilt from the log. Files after a gap or an unfinished file are then removed instead of
+   * causing an error.
+   */
   derived: boolean;
   /** For derived files: whether an unexpected length means damage. Otherwise it means a changed setting. */
   isDamage?: (length: number) => boolean;
@@ -117,8 +120,8 @@ export interface SegmentFolder {
 }
 
 /**
- * Lists the files of a folder, oldest first. A last file of length 0 (a kill between creating and sizing it) is removed; foreign
- * files are named once and left alone. Changes nothing else.
+ * Lists a folder's files, oldest first. Removes an empty last file, left by a kill between creating and sizing it.
+ * Foreign files are logged once. Nothing else is changed.
  * @throws GantryError STORE_FILE_SIZE for a file of another length, STORE_DAMAGED for a gap between files.
  */
 export function loadSegments(folder: SegmentFolder): SegmentFile[] {
@@ -190,7 +193,7 @@ export function zeroBytes(handle: FileHandle, position: number, length: number):
   }
 }
 
-/** Behind so many zeros in a file nothing more is looked for: a tear is never that far from the end of what was written. */
+/** The search stops after this many zeros: a torn write is never that far from the end of the written data. */
 const ZERO_RUN_BYTES = 4 * 1024 * 1024;
 
 /**
@@ -210,7 +213,7 @@ export function cutSegments(
     const file = files.pop()!;
     file.close();
     fs.remove(file.path);
-    // One by one from the end: names may come back in any order after a power cut, and must not leave a gap.
+    // Sync each removal, newest first. Otherwise a power cut could restore any of the files and leave a gap.
     fs.syncDirectory(folder);
   }
   const last = files.at(-1);

@@ -1,4 +1,4 @@
-// Where the bytes of an append lie until they are committed: the one interface of the two kinds of segments.
+// The memory that holds appended bytes until they are committed. Both kinds of segments share this interface.
 //
 //   buffered   memory of the process; a commit writes it to the file                            (the default)
 //   mapped     pages of the file itself, reserved and present before they are needed; a commit has nothing to write
@@ -16,7 +16,7 @@ export interface Chunk {
   /** Over the same bytes. */
   readonly view: DataView;
   readonly file: SegmentFile;
-  /** The bytes are the file's own pages: they are in the file as soon as they are here. */
+  /** True if the bytes are the file's own pages, so writing them here writes the file. */
   readonly mapped: boolean;
 }
 
@@ -28,16 +28,19 @@ export interface SegmentMemory {
   chunkFor(file: SegmentFile, offset: number, size: number, mayMap: boolean): Chunk;
   /** Whether a chunk at `offset` would be mapped, so that one of the process's memory need not be filled first. */
   canMap(file: SegmentFile, offset: number): boolean;
-  /** Takes a chunk back that nothing reads any more. */
+  /** Releases a chunk that is no longer read. */
   release(chunk: Chunk): void;
-  /** Memory of the process for at least `size` bytes, with old bytes in it; to become a chunk, or to be given back. */
+  /** Returns an uncleared buffer of at least `size` bytes. It must become a chunk or be given back. */
   takeBuffer(size: number): Uint8Array;
   giveBuffer(bytes: Uint8Array): void;
   /** Called as the log moves on: `next` is the file behind the one that `offset` lies in. */
   advance(file: SegmentFile, offset: number, next: SegmentFile | undefined): void;
-  /** A file is about to be cut or removed, or the log is closed (no file): lets go of what is kept of it, chunks apart. */
+  /**
+   * Releases everything held for a file, except chunks. Called before a cut or removal, and without a file when the log
+   * closes.
+   */
   forget(file?: SegmentFile): void;
-  /** Told when a file was found to be shorter than it must be. */
+  /** Called when a file is found to be truncated. */
   onCut: (error: GantryError) => void;
 }
 
@@ -49,7 +52,7 @@ const FREE_LONG_BYTES = 24 * CHUNK_BYTES;
 
 /** Memory of the process. */
 export class BufferedMemory implements SegmentMemory {
-  /** Never called: a read of a file that was cut says so itself. */
+  /** Never called: a read of a truncated file reports the error itself. */
   onCut: (error: GantryError) => void = () => {};
   readonly #free: Uint8Array[] = [];
   readonly #freeLong: Uint8Array[] = [];

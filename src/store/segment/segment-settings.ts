@@ -1,4 +1,4 @@
-// Which kind of segments a store has, from its settings. What contradicts itself refuses the start by name.
+// Chooses a store's kind of segments from its settings. Conflicting settings fail the start, and the error names them.
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import type { FileMapper, FileSystem } from '../../io/index.ts';
@@ -63,7 +63,7 @@ export function segmentMemory(
   });
 }
 
-/** Fills files ahead, if that is asked for. RocketMQ: not with writeWithoutMmap. */
+/** Pre-fills files if that is enabled. RocketMQ: not with writeWithoutMmap. */
 export function warmFiles(config: MessageStoreConfig, fs: FileSystem, logger: Logger): WarmFiles | undefined {
   if (!config.warmMapedFileEnable || config.writeWithoutMmap) return undefined;
   const syncPages = config.flushDiskType === 'SYNC_FLUSH' ? config.flushLeastPagesWhenWarmMapedFile : 0;

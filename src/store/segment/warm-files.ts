@@ -11,7 +11,7 @@ const PAGE_BYTES = 4096;
 export class WarmFiles {
   readonly #fs: FileSystem;
   readonly #logger: Logger;
-  /** With SYNC_FLUSH a sync follows each so many bytes (flushLeastPagesWhenWarmMapedFile); 0: none. */
+  /** Bytes between two syncs under SYNC_FLUSH (flushLeastPagesWhenWarmMapedFile); 0 means no syncs. */
   readonly #syncBytes: number;
   readonly #zeros: Uint8Array;
 

@@ -15,7 +15,7 @@ const NETWORK_BYTES = 56;
 export class TimerCheckpoint {
   /** Ms: slots before this one are done. */
   lastReadTimeMs = 0;
-  /** What of the timer log the other fields rely on. */
+  /** The other fields rely on the timer log up to this position. */
   lastTimerLogFlushPos = 0;
   /** Next message of the timer's topic. */
   lastTimerQueueOffset = 0;
@@ -25,7 +25,7 @@ export class TimerCheckpoint {
   counter = 0;
   readonly path: string;
   readonly #fs: FileSystem;
-  /** The file as it was read: what stands behind the fields is kept. */
+  /** The file as it was read, so that the bytes after the fields are preserved. */
   readonly #page = new Uint8Array(FILE_BYTES);
 
   constructor(fs: FileSystem, root: string) {
@@ -33,7 +33,7 @@ export class TimerCheckpoint {
     this.path = `${root}/config/timercheck`;
   }
 
-  /** Reads the file; false if there is none. Values that no broker can have written read 0. */
+  /** Reads the file; returns false if it is missing. Impossible values read as 0. */
   load(): boolean {
     const bytes = readWhole(this.#fs, this.path);
     if (bytes === undefined || bytes.length < 32) return false;

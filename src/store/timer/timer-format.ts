@@ -15,7 +15,7 @@ export const FILLER_MAGIC: number = 0xcbd43194 | 0;
 /** Bits of a unit's magic. These reach the disk: never renumber them. */
 export const TimerMagic = { DEFAULT: 1, ROLL: 2, DELETE: 4 } as const;
 
-/** A unit, filled anew for each one that is read or written. */
+/** A unit. The object is reused for each read and write. */
 export class TimerUnit {
   /** Position of the previous unit of the same slot; -1: none. */
   prevPos = -1;

@@ -1,4 +1,4 @@
-// The callbacks of a file as promises, for what is written once a second.
+// Promise wrappers for file callbacks, used for writes that happen once a second.
 
 import type { FileHandle } from '../../io/index.ts';
 

@@ -1,5 +1,5 @@
-// The timer log: a unit for each message that waits, in the order in which they came, chained backwards slot by slot
-// (docs/formats/timer.md). Files of one length; where no unit fits any more a filler says so.
+// The timer log has one unit for each waiting message, in arrival order. Each slot's units are chained backwards
+// (docs/formats/timer.md). Files have equal length, and end with a filler where no unit fits.
 //
 // New units stay in memory until `flush`. After a crash they are rebuilt from the timer's queue. RocketMQ: TimerLog.
 
@@ -10,9 +10,9 @@ import { syncFile, writeAt } from './timer-io.ts';
 
 const NAME_DIGITS = 20;
 const ZERO_CHUNK = 64 * 1024;
-/** Bytes of the file that one read of a unit fetches: those before it too, since chains run backwards. */
+/** Block size for reading a unit. The block includes earlier units, since chains run backwards. */
 const BLOCK_BYTES = 4096;
-/** Units of a scan that are read at once, and looked at before the loop gets a turn: some 0.3 ms. */
+/** Units that a scan reads and visits before it yields to the event loop: about 0.3 ms. */
 const UNITS_PER_TURN = 4096;
 const FIRST_TAIL_BYTES = 64 * 1024;
 
@@ -64,7 +64,7 @@ export class TimerLog {
     for (const [i, start] of starts.entries()) {
       const path = this.#path(start);
       const size = this.#fs.stat(path)?.size ?? 0;
-      // A new file whose length was never set holds nothing; where the power went in between, nothing that counts.
+      // Ignore a last file whose length was never set. After a power cut it may hold data, but none that was synced.
       if (i === starts.length - 1 && (size === 0 || (size < this.fileSize && synced <= start))) {
         starts.pop();
         break;
@@ -93,7 +93,7 @@ export class TimerLog {
     return start + this.fileSize - ((this.fileSize - FILLER_BYTES) % UNIT_BYTES) - FILLER_BYTES - UNIT_BYTES;
   }
 
-  /** Appends a unit in memory; its position. */
+  /** Appends a unit in memory, and returns its position. */
   append(unit: TimerUnit): number {
     const left = this.fileSize - (this.end % this.fileSize);
     if (UNIT_BYTES + FILLER_BYTES > left) {
@@ -131,7 +131,7 @@ export class TimerLog {
     const got = this.#open(base).readSync(this.#block, 0, length, start - base);
     if (start + got < position + UNIT_BYTES) return false;
     this.#blockStart = start;
-    // What is appended behind it later must be read then.
+    // Cache only written bytes. Units appended later need a new read.
     this.#blockEnd = Math.min(start + got, this.#tailStart);
     return position + UNIT_BYTES <= this.#blockEnd;
   }
@@ -150,8 +150,8 @@ export class TimerLog {
   }
 
   /**
-   * As `scan`, with a pause each so many units, in which the log may grow and lose files at its front; one that answers
-   * false ends it. What it answers is where `scanOn` goes on.
+   * Like `scan`, but pauses regularly; the log may grow or lose old files meanwhile. A pause that returns false ends
+   * the scan. Returns the position for `scanOn`.
    * @throws GantryError IO.
    */
   async scanInTurns(
@@ -180,7 +180,7 @@ export class TimerLog {
     return this.#scanFrom(Math.max(from, this.#first), visit, unit);
   }
 
-  /** Start of the file, of those that are there, that holds a position. */
+  /** Start of the existing file that holds a position. */
   #fileOf(position: number): number {
     return Math.max(this.#first, position - (position % this.fileSize));
   }
@@ -280,7 +280,7 @@ export class TimerLog {
       const file = this.#fs.open(this.#path(base), 'create');
       try {
         if (fresh) {
-          // What a power cut has left of an earlier one must not be taken for units.
+          // A power cut may have left an earlier file here. Its bytes must not be mistaken for units.
           file.truncateSync(0);
           file.truncateSync(this.fileSize);
         }
@@ -323,7 +323,7 @@ export class TimerLog {
   }
 
   /**
-   * Ends the chain of a unit: those before it are done. On the spot, and durable with the next flush at the latest.
+   * Ends a chain at this unit, because the earlier ones are done. Takes effect at once; durable by the next flush.
    * @throws GantryError IO, DISK_FULL.
    */
   endChain(position: number): void {
@@ -380,7 +380,7 @@ export class TimerLog {
   }
 }
 
-/** Makes what is not zero in a file from `at` on zero. */
+/** Zeroes a file's non-zero bytes from `at` on. */
 function zeroFrom(file: FileHandle, at: number, end: number): void {
   const chunk = new Uint8Array(ZERO_CHUNK);
   const zeros = new Uint8Array(ZERO_CHUNK);

@@ -15,7 +15,7 @@ import { TimerMagic, TimerUnit } from './timer-format.ts';
 import { TimerLog } from './timer-log.ts';
 import { BLANK_SLOTS, TimerSlot, TimerWheel, WHEEL_SLOTS_TOTAL } from './timer-wheel.ts';
 
-/** Bytes of the log that are read in the time of one read of a unit. */
+/** Scanning this many bytes of the log takes as long as reading a single unit. */
 const BYTES_A_READ = 8192;
 
 export interface TimerOptions {
@@ -44,7 +44,7 @@ export interface RecoveredTimer {
   readonly checkpoint: TimerCheckpoint;
   /** Next message of the queue to look at. */
   readonly queueOffset: number;
-  /** Messages before this one were handled in an earlier life, if their time lies before `readMs`. */
+  /** Messages before this one were handled by an earlier run, if they were due before `readMs`. */
   readonly knownOffset: number;
   /** Ms: first slot that is not done. */
   readonly readMs: number;
@@ -62,7 +62,7 @@ export function checkTimerFiles(fs: FileSystem, root: string, logFileBytes: numb
   new TimerLog(fs, root, logFileBytes).load(checkpoint.lastTimerLogFlushPos);
 }
 
-/** What waits in the files of a timer that is switched off. Nothing is changed. */
+/** The waiting messages in the files of a disabled timer. Reading them changes nothing. */
 export interface IdleTimer {
   readonly log: TimerLog;
   /** Messages of the queue before this one are in the log. */
@@ -80,7 +80,7 @@ export function readIdleTimer(fs: FileSystem, root: string, logFileBytes: number
   return { log, queueOffset: checkpoint.lastTimerQueueOffset, readMs: checkpoint.lastReadTimeMs };
 }
 
-/** Opens and mends the timer's files. @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, IO, DISK_FULL. */
+/** Opens and repairs the timer's files. @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, IO, DISK_FULL. */
 export async function recoverTimer(options: TimerOptions, truth: TimerTruth): Promise<RecoveredTimer> {
   const log = new TimerLog(options.fs, options.root, options.logFileBytes);
   try {
@@ -141,14 +141,14 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   queueOffset = Math.min(Math.max(queueOffset, truth.queueMin), Math.max(truth.queueMin, truth.queueMax));
   let checkpointWaits = false;
   if (known && (checkpoint.lastTimerLogFlushPos !== end || saved > truth.queueMax)) {
-    // Units that are appended now must not be taken for those that the checkpoint speaks of.
+    // New units must not be mistaken for those that the checkpoint covers.
     checkpoint.lastTimerLogFlushPos = end;
     checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
   }
   return { wheel, log, checkpoint, queueOffset, knownOffset, readMs, checkpointWaits };
 }
 
-/** Saves what a start has mended. False: the disk is full, which is no reason not to start. @throws GantryError IO. */
+/** Saves the repairs. Returns false if the disk is full, which doesn't prevent startup. @throws GantryError IO. */
 async function saveMended(wheel: TimerWheel, checkpoint: TimerCheckpoint, logger: Logger): Promise<boolean> {
   const pages = wheel.takeDirty();
   try {
@@ -176,7 +176,7 @@ function readTime(saved: number, now: number, precisionMs: number, logger: Logge
   return saved > 0 ? floor(saved, precisionMs) : Math.max(0, oldest);
 }
 
-/** The end of what can be relied on, and the last unit before it (-1: none). */
+/** Returns the end of the reliable part of the log, and its last unit (-1 if none). */
 function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; lastPos: number } {
   const { fileSize, first, last } = log;
   const unit = new TimerUnit();
@@ -184,7 +184,7 @@ function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; 
   const limit = Math.min(relied, last);
   let base = Math.max(first, limit - fileSize);
   base -= (base - first) % fileSize;
-  // Units come in the order of the CommitLog: those that it has not any more are at the end.
+  // Units are in CommitLog order, so those whose records were lost are at the end.
   while (base > first && !(log.read(base, unit) && unit.offset + unit.size <= logEnd)) base -= fileSize;
   let lastPos = -1;
   const stop = log.scan(
@@ -200,7 +200,7 @@ function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; 
   return { end: stop, lastPos };
 }
 
-/** Takes units at and behind `end` out of their slots. False if that cannot be told from the wheel and the log. */
+/** Removes units from `end` on from their slots. Returns false if wheel and log lack the data for that. */
 function shortenSlots(wheel: TimerWheel, log: TimerLog, end: number, readMs: number): boolean {
   const slot = new TimerSlot();
   const unit = new TimerUnit();
@@ -230,7 +230,7 @@ function shortenSlots(wheel: TimerWheel, log: TimerLog, end: number, readMs: num
   return count === 0 || slotsFit(wheel, log, readMs, count, oldest);
 }
 
-/** Whether the newest unit of each slot is one of that slot; those whose file has gone are due no more. */
+/** Whether each slot's newest unit belongs to that slot. Units whose file was removed are no longer due. */
 function slotsFit(wheel: TimerWheel, log: TimerLog, readMs: number, count: number, oldest: number): boolean {
   const slot = new TimerSlot();
   const unit = new TimerUnit();
@@ -241,7 +241,7 @@ function slotsFit(wheel: TimerWheel, log: TimerLog, readMs: number, count: numbe
     }
     return true;
   }
-  // One pass through the log costs less than a read for each.
+  // One scan of the log is cheaper than a read for each slot.
   let found = 0;
   log.scan(
     oldest,

@@ -13,9 +13,9 @@ import type { FileSystem } from '../../io/index.ts';
 import { syncFile, writeAt } from './timer-io.ts';
 
 export const SLOT_BYTES = 32;
-/** Slots of seven days of seconds; the wheel has twice as many. */
+/** One slot a second for seven days. The wheel has twice as many. */
 export const WHEEL_SLOTS_TOTAL: number = 7 * 86_400;
-/** Slots that a new message stays away from, so that it cannot meet one that is not read yet. */
+/** A margin of slots that new messages don't use, so they can't collide with an unread slot. */
 export const BLANK_SLOTS = 60;
 export const SLOTS: number = WHEEL_SLOTS_TOTAL * 2;
 const WHEEL_BYTES = SLOTS * SLOT_BYTES;
@@ -29,7 +29,7 @@ const KEPT_SNAPSHOTS = 2;
 export class TimerSlot {
   firstPos = -1;
   lastPos = -1;
-  /** Messages minus orders to delete some. */
+  /** Number of messages minus number of delete orders. */
   num = 0;
 }
 
@@ -41,7 +41,7 @@ export class TimerWheel {
   readonly precisionMs: number;
   readonly #fs: FileSystem;
   readonly #pages: Array<DataView | undefined> = new Array(PAGES);
-  /** After `load` of a snapshot: the position that it goes to in the timer log. */
+  /** The timer log position that the loaded snapshot covers. */
   loadedTo: number | undefined;
   readonly #dirty = new Set<number>();
   #onDisk = false;
@@ -64,7 +64,7 @@ export class TimerWheel {
     return true;
   }
 
-  /** The file that `load` reads; of a snapshot, with its position. undefined: there is none of the right length. */
+  /** The file that `load` reads, with its position if it is a snapshot. Undefined if none has the right length. */
   source(): { path: string; position: number | undefined } | undefined {
     const [newest] = this.#snapshots();
     const modified = (path: string): number => this.#fs.stat(path)?.modifiedMs ?? Number.NEGATIVE_INFINITY;
@@ -120,7 +120,7 @@ export class TimerWheel {
     this.#onDisk = false;
   }
 
-  /** The slot of a time; false, and an empty one, if nothing is due then. */
+  /** Reads the slot of a time. If nothing is due then, empties `slot` and returns false. */
   read(timeMs: number, slot: TimerSlot): boolean {
     const tick = Math.floor(timeMs / this.precisionMs);
     const index = tick % SLOTS;
@@ -164,7 +164,7 @@ export class TimerWheel {
     this.#dirty.add(number);
   }
 
-  /** The time that the slot which `timeMs` would take holds now; -1 if it was never written. */
+  /** The time now stored in the slot for `timeMs`; -1 if the slot was never written. */
   occupant(timeMs: number): number {
     const index = Math.floor(timeMs / this.precisionMs) % SLOTS;
     const page = this.#pages[Math.floor(index / PAGE_SLOTS)];
@@ -221,7 +221,7 @@ export class TimerWheel {
     return pages;
   }
 
-  /** Has pages written again that could not be. */
+  /** Marks pages as dirty again after a failed write. */
   giveBack(pages: WheelPages): void {
     for (const number of pages.keys()) if (this.#pages[number] !== undefined) this.#dirty.add(number);
   }
@@ -247,7 +247,7 @@ export class TimerWheel {
     }
   }
 
-  /** Makes a file of these pages, by another name first; its name is not durable yet. */
+  /** Writes the pages to a temporary file and renames it. The rename is not durable yet. */
   async #writeWhole(path: string, pages: WheelPages): Promise<void> {
     const unfinished = `${path}.tmp`;
     this.#fs.remove(unfinished);

@@ -2,7 +2,7 @@
 
 import { BLANK_SLOTS, WHEEL_SLOTS_TOTAL } from './timer-wheel.ts';
 
-/** Ms that the wheel is used for before a message goes round. RocketMQ: timerRollWindowSlots. */
+/** A message due more than this many ms ahead is rolled: stored again later. RocketMQ: timerRollWindowSlots. */
 export function rollWindow(timerRollWindowSlot: number, precisionMs: number): number {
   const most = WHEEL_SLOTS_TOTAL - BLANK_SLOTS;
   return (timerRollWindowSlot > most || timerRollWindowSlot < 2 ? most : timerRollWindowSlot) * precisionMs;
@@ -13,7 +13,7 @@ export function rollSlot(dueMs: number, writeMs: number, windowMs: number, preci
   const beyond = dueMs - writeMs - windowMs;
   if (beyond < 0) return -1;
   const slots = windowMs / precisionMs;
-  // What would be left is so little that it is left for the second half.
+  // If little time would remain after a full window, roll after half a window.
   const near = beyond < Math.floor(slots / 3) * precisionMs;
   return writeMs + (near ? Math.floor(slots / 2) * precisionMs : windowMs);
 }

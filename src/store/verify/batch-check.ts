@@ -1,5 +1,5 @@
-// Holds the units of one batch queue against the records of the CommitLog, in the order of the log (docs/formats/consume-queue.md). They lie one
-// behind the other: which record is whose is told by base and physical offset, both of which rise.
+// Compares a batch queue's units with the CommitLog's records, in log order (docs/formats/consume-queue.md). Units are
+// consecutive. They are matched to records by base and physical offset, which both increase.
 
 import { peekI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -46,10 +46,10 @@ export class BatchCheck {
     this.#next = 0;
   }
 
-  /** The log has this record for the queue, with the messages [base, base + count). RocketMQ: no unit for one that is not `isInner`. */
+  /** Checks a record with the messages [base, base + count). RocketMQ: writes no unit unless `isInner`. */
   record(record: UnitOf, base: number, count: number, isInner: boolean): void {
     if (this.#begun && base < this.#next) {
-      // Its place is taken; or the topic was made anew, and the queue is that of its later life.
+      // A repeat, or the topic was deleted and created again.
       if (base > 0) return;
       this.#begin();
     }
@@ -90,7 +90,7 @@ export class BatchCheck {
     }
   }
 
-  /** The units that the queue lacks at its end had been written. */
+  /** Reports the units missing at the queue's end as lost: they had been written. */
   lost(): void {
     const reason = `the last ${this.lacks} units are missing`;
     if (this.#bytes.files.length > 0) this.#fault(this.#at - this.lacks * BATCH_UNIT_BYTES, reason);
@@ -116,13 +116,13 @@ export class BatchCheck {
     if (wrong !== '') this.#fault(this.#at, wrong);
   }
 
-  /** The log ends there, and has no further record for the queue. `isClean`: the last stop was orderly. */
+  /** Called at the log's end, after the queue's last record. `isClean`: the last stop was orderly. */
   end(logEnd: number, isClean: boolean): void {
     if (!this.#begun || this.lacks > 0) return;
     const at = this.#bytes.at(this.#at, BATCH_UNIT_BYTES);
     if (at < 0 || this.#bytes.isZero(at, BATCH_UNIT_BYTES)) return;
     const offset = peekI64(this.#bytes.view, at);
-    // A start that comes behind a power cut ends the queue where the log ends.
+    // After a power cut, the next start cuts the queue at the log's end.
     if (offset >= logEnd && !isClean) return;
     if (offset >= logEnd) this.#fault(this.#at, `it names ${offset}, where the log has ended`);
     else if (!this.#damaged.has(offset))

@@ -32,7 +32,7 @@ export async function buildTimer(input: BuildInput, settings: TimerSettings, sav
   const savedMs = saved.lastReadTimeMs;
   const isSaved = savedMs > 0 && savedMs % precision === 0 && savedMs < Math.max(clock.now(), newestMs) + DAY_MS;
   const readMs = isSaved ? savedMs : Math.max(0, Math.floor((doneMs - MARGIN_MS) / precision) * precision);
-  // A broker takes the messages from here on itself.
+  // The broker itself enqueues the messages from this offset on.
   const taken = isSaved ? Math.min(saved.lastTimerQueueOffset, saved.masterTimerQueueOffset, queueEnd) : queueEnd;
   const windowMs = rollWindow(settings.timerRollWindowSlot, precision);
   makeDirectoryDurably(fs, `${target}/timerlog`);
@@ -50,7 +50,7 @@ export async function buildTimer(input: BuildInput, settings: TimerSettings, sav
         link(log, wheel, unitOf(message, readMs, onTheWay < 0 ? dueMs : onTheWay));
         if (++waiting % FLUSH_UNITS === 0) await log.flush();
       } else if (message.queueOffset === taken - 1) {
-        // Brokers go on behind the message of the last unit. So this one needs a unit, although it is done.
+        // Brokers resume after the last unit's message. So this message needs a unit, although it is done.
         log.append(unitOf(message, readMs - precision, readMs - precision));
       }
     }

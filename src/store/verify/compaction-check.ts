@@ -1,5 +1,5 @@
-// Holds the compaction log of one queue against the CommitLog (docs/formats/compaction.md): what both have is the same, and behind what is compacted
-// no message with a key is missing. Whether the files are whole in themselves is `verifyCompaction`'s look.
+// Compares a queue's compaction log with the CommitLog (docs/formats/compaction.md). Shared records must be equal, and
+// no keyed message may be missing after the compacted part. `verifyCompaction` checks the files themselves.
 
 import { viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -44,11 +44,11 @@ export class CompactionCheck {
     this.#bases = basesIn(fs, this.#queueFolder);
     this.#logBytes = this.#bases.length === 0 ? 0 : (fs.stat(this.#pathOf(this.#logFolder, 0))?.size ?? 0);
     this.#nextFile();
-    // Without a position: what it does not begin with, it may never have had.
+    // Without a saved position, messages before the first unit may never have been copied.
     this.#compactedTo = Math.max(compactedTo, this.#unit.queueOffset - 1);
   }
 
-  /** The CommitLog has this record for the queue. */
+  /** Checks the queue's next record in the CommitLog. */
   record(bytes: Uint8Array, record: RecordView): void {
     const { queueOffset, totalSize, physicalOffset } = record;
     while (this.#file < this.#bases.length && this.#unit.queueOffset < queueOffset) this.#next();
@@ -63,7 +63,7 @@ export class CompactionCheck {
     }
   }
 
-  /** The unit at hand is of a later message; one fault says that of all that are missing before it. */
+  /** The current unit belongs to a later message. Reports one fault for all messages missing before it. */
   #missing(queueOffset: number, physicalOffset: number): void {
     const path = this.#pathOf(this.#queueFolder, this.#file);
     const byte = this.#index * UNIT_BYTES;
@@ -77,7 +77,7 @@ export class CompactionCheck {
     return propertiesEnd - totalSize;
   }
 
-  /** Whether the copy is the record, but for its place. */
+  /** Checks that the copy equals the record, except for its position. */
   #compare(bytes: Uint8Array, start: number, size: number): void {
     const { position, size: copySize, queueOffset } = this.#unit;
     const base = this.#bases[this.#file]!;
@@ -102,7 +102,7 @@ export class CompactionCheck {
     }
   }
 
-  /** Index in `#copies` of bytes of a log file; -1: it has them not. */
+  /** Returns the index of a log file's bytes in `#copies`; -1 if the file lacks them. */
   #copyAt(path: string, at: number, size: number): number {
     if (at < this.#copiesAt || at + size > this.#copiesAt + this.#copiesCount) {
       if (at < 0 || this.#fs.stat(path) === undefined) return -1;
@@ -118,7 +118,7 @@ export class CompactionCheck {
     return at + size > this.#copiesAt + this.#copiesCount ? -1 : at - this.#copiesAt;
   }
 
-  /** Moves on to the next unit. What is none ends its file: `verifyCompaction` has named it. */
+  /** Moves to the next unit. An invalid unit ends its file; `verifyCompaction` has reported it. */
   #next(): void {
     this.#index++;
     if (!this.#read()) this.#nextFile();

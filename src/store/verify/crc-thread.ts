@@ -5,7 +5,7 @@ import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { type Damage, LogCursor } from './log-cursor.ts';
 import type { LogFiles, LogOptions } from './log-files.ts';
 
-/** A shorter log is checked sooner than a thread starts. */
+/** For a shorter log, checking is faster than starting a thread. */
 const LEAST_BYTES = 64 * 1024 * 1024;
 
 export interface CrcTask extends LogOptions {

@@ -1,5 +1,5 @@
-// Holds the ext units of one ConsumeQueue against the records whose units name them (docs/formats/consume-queue.md). They lie one behind the
-// other in the order of the queue, so that each address follows from the one before. Filter bits are not compared: they are the groups' affair.
+// Compares a ConsumeQueue's ext units with their records (docs/formats/consume-queue.md). They are stored in queue
+// order, so each address follows from the previous one. Filter bits depend on the groups and are not compared.
 
 import { peekI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -17,7 +17,7 @@ export class ExtCheck {
   units = 0;
   lacks = false;
   readonly #bytes: FileBytes;
-  /** Where the next unit lies; -1: nothing says so. */
+  /** Position of the next unit; -1 if unknown. */
   #next = -1;
 
   constructor(fs: FileSystem, folder: string) {
@@ -30,14 +30,14 @@ export class ExtCheck {
     if (this.#bytes.first === 0) this.#next = 0;
   }
 
-  /** A unit of the queue is not there, or has no ext address that can be told. */
+  /** Skips a queue unit that is missing or has no readable ext address. */
   skip(): void {
     this.#next = -1;
   }
 
   /**
-   * Compares the ext unit that a record's unit names; answers what is wrong with its address. `lacks` is then whether there is nothing at all where it
-   * must lie: after a kill units may have reached the disk before their ext units.
+   * Checks a record's ext unit, and returns the fault in its address, if any. Sets `lacks` if the ext unit is missing:
+   * after a kill, units may be on disk without their ext units.
    */
   check(position: number, record: UnitOf): string | undefined {
     const due = this.#next;
@@ -84,7 +84,10 @@ export class ExtCheck {
     return wrong;
   }
 
-  /** Whether the units go on at `position` although one may lie at `due`: in the next file, or behind units that a repeat has left (RocketMQ). */
+  /**
+   * Whether the units validly continue at `position` instead of `due`: in the next file, or after units left by a
+   * repeat (RocketMQ).
+   */
   #goesOn(due: number, position: number, record: UnitOf): boolean {
     if (position === this.#nextFile(due)) {
       const mark = this.#sizeAt(due);

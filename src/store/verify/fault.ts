@@ -1,6 +1,6 @@
 // The faults that a check finds.
 
-/** A place of a file that is not what it must be. */
+/** An invalid place in a file. */
 export interface Fault {
   /** The part of the store that the file belongs to. */
   readonly of: 'log' | 'queue' | 'index' | 'timer' | 'compaction' | 'pop' | 'config' | 'other';
@@ -9,7 +9,7 @@ export interface Fault {
   readonly reason: string;
 }
 
-/** Bytes of the log that are no record, in order. What names one of them is not wrong for that. */
+/** The damaged ranges of the log, in order. A unit is not faulty just because it points into one. */
 export class DamagedRuns {
   readonly #runs: Array<{ start: number; end: number }> = [];
 

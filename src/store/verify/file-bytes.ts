@@ -48,7 +48,7 @@ export class FileBytes {
     this.view = viewOf(this.block);
   }
 
-  /** Index in the block of the bytes at a position; -1: no file has them, or not all. @throws GantryError IO. */
+  /** Returns the index of these bytes in the block; -1 if no file has all of them. @throws GantryError IO. */
   at(position: number, length: number): number {
     if (position < this.#blockAt || position + length > this.#blockAt + this.#blockBytes) {
       if (!this.#read(position, length)) return -1;
@@ -56,7 +56,7 @@ export class FileBytes {
     return position - this.#blockAt;
   }
 
-  /** Reads so many bytes at once from now on. */
+  /** Sets the block size for later reads. */
   widen(blockBytes: number): void {
     this.block = new Uint8Array(blockBytes);
     this.view = viewOf(this.block);

@@ -1,5 +1,5 @@
-// Holds the index files against the CommitLog: the units of all files, one behind the other, are the keys of the records in the order of the log
-// (docs/formats/index-file.md). Within a file each unit names its slot's unit before it, and the slots name the newest ones.
+// Compares the index files with the CommitLog (docs/formats/index-file.md). The units must be the records' keys, in log
+// order. Within a file, each slot points to its newest unit, and each unit to the previous one of its slot.
 
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { IndexLayout } from '../index-file/index.ts';
@@ -15,13 +15,13 @@ export class IndexCheck {
   units = 0;
   /** Messages with keys before the first unit or behind the last one. */
   lag = 0;
-  /** Bytes of the log behind the last record and before here are damaged. */
+  /** The log is damaged between the last record and this offset. */
   damagedTo = 0;
   readonly files: readonly string[];
   readonly #fs: FileSystem;
   readonly #layout: IndexLayout;
   #isClean = true;
-  /** Behind the last sound unit of the newest file, if a kill may have left others behind it. */
+  /** End of the newest file's valid units, if a kill may have left invalid ones after them. */
   #newestEnd = Number.POSITIVE_INFINITY;
   #at = -1;
   #handle: FileHandle | undefined;
@@ -45,7 +45,7 @@ export class IndexCheck {
       .map((name) => `${folder}/${name}`);
   }
 
-  /** Looks at each file for itself. `isClean`: the last stop was orderly, so that the newest one is whole, too. */
+  /** Checks each file on its own. `isClean`: the last stop was orderly, so the newest file must be complete too. */
   checkFiles(isClean: boolean): void {
     const layout = this.#layout;
     this.#isClean = isClean;
@@ -84,7 +84,7 @@ export class IndexCheck {
     }
   }
 
-  /** The log has a record with these keys. `hasTag`: the last one is its tag. `logStart`: where the log begins. */
+  /** Checks a record's keys. `hasTag`: the last key is its tag. `logStart`: where the log begins. */
   record(
     offset: number,
     storeTimestamp: number,
@@ -105,7 +105,7 @@ export class IndexCheck {
     }
     while (this.#handle !== undefined && this.#peek() < offset) {
       const place = this.#peek();
-      // A Java broker adds the last message's keys once more after a crash; of damaged records the log says nothing.
+      // A Java broker indexes the last message again after a crash. Keys of damaged records can't be checked.
       if (place !== this.#last && (place < this.#last || place >= this.damagedTo))
         this.#unitFault(`it names ${place}, where no record with such a key lies`);
       this.#next();
@@ -117,7 +117,7 @@ export class IndexCheck {
       if (this.#peek() === offset) {
         this.units++;
         const found = this.#hash();
-        // A Java broker begins the next file with all keys of the message whose keys a crash has cut in two.
+        // If a crash interrupted a message's keys, a Java broker repeats all of them at the start of the next file.
         if (this.#unit === 1 && found !== hashes[i] && found === hashes[0]) i = 0;
         if (found !== hashes[i]) this.#unitFault(`its hash is ${found}, that of the key ${hashes[i]}`);
         else this.#checkTimes(storeTimestamp);
@@ -133,7 +133,10 @@ export class IndexCheck {
     }
   }
 
-  /** The header has the times of the first record and of the newest one (or a later one, that a cut has taken); a unit, the seconds since the first. */
+  /**
+   * The header holds the times of the first and the newest record (or of a later one that was cut off). A unit holds
+   * the seconds since the first.
+   */
   #checkTimes(storeTimestamp: number): void {
     const path = this.files[this.#at]!;
     const header = this.#header;
@@ -160,7 +163,7 @@ export class IndexCheck {
     this.#handle = undefined;
   }
 
-  /** Whether the unit at hand names something out of order: the one behind it goes on as it must. */
+  /** Whether the current unit is out of order, while the next one continues correctly. */
   #isStray(offset: number, isLastKey: boolean): boolean {
     if (this.#unit + 1 >= this.#end) return true;
     const behind = this.#blocks!.phyOffset(this.#unit + 1);
@@ -182,7 +185,7 @@ export class IndexCheck {
     return this.#toUnit();
   }
 
-  /** Makes sure that there is a unit at hand, in a later file if need be. */
+  /** Ensures that there is a current unit, moving to a later file if needed. */
   #toUnit(): boolean {
     while (this.#handle === undefined || this.#unit >= this.#end) {
       this.close();

@@ -44,7 +44,7 @@ export class LogCursor {
   position: number;
   verify: Verify = Verify.BODY_CRC;
   onDamage: (damage: Damage) => void = () => {};
-  /** Told now and then, during long reads, how many bytes of the log are done. */
+  /** Called periodically during long reads with the number of log bytes done. */
   progress: ((done: number, total: number) => void) | undefined;
   readonly #log: LogFiles;
   #view = viewOf(this.bytes);
@@ -146,7 +146,7 @@ export class LogCursor {
     return isExpected && outcome !== RecordOutcome.RECORD ? 'the property CRC is wrong' : undefined;
   }
 
-  /** Reads more at a time while the reader goes straight on, and little after a jump. */
+  /** Reads larger blocks while access is sequential, and small ones after a jump. */
   #fill(offset: number, atLeast: number): void {
     if (this.#have >= WINDOW_BYTES) this.progress?.(Math.min(offset - this.#log.start, this.total), this.total);
     const goesOn = offset >= this.#from && offset <= this.#from + this.#have + FIRST_WINDOW_BYTES;
@@ -203,8 +203,8 @@ export class LogCursor {
   }
 
   /**
-   * Finds the first sound record in [from, to), or -1. Behind `known` it gives up after `mostZeros` zeros in a row.
-   * The bytes that it has seen behind `usedTo` are zeros.
+   * Returns the first valid record in [from, to), or -1. Past `known`, it gives up after `mostZeros` consecutive zeros.
+   * All bytes seen past `usedTo` are zeros.
    */
   #search(from: number, to: number, known: number, mostZeros: number): { found: number; usedTo: number } {
     const log = this.#log;

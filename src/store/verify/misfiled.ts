@@ -9,7 +9,7 @@ import type { QueueFiles } from './queue-files.ts';
 /** Records that are looked up. Each costs a search in all queues. */
 export const MOST_SUSPECTS = 100;
 
-/** Those of the records at `suspects` that contradict a unit which names them, each with the reason. */
+/** Returns the records among `suspects` that contradict a unit pointing to them, each with the reason. */
 export function findMisfiled(
   log: LogFiles,
   queues: Iterable<QueueFiles>,

@@ -1,4 +1,4 @@
-// Holds the units of one ConsumeQueue against the records of the CommitLog, in the order of the log (docs/formats/consume-queue.md).
+// Compares a ConsumeQueue's units with the CommitLog's records, in log order (docs/formats/consume-queue.md).
 
 import { peekI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -31,7 +31,7 @@ export class QueueCheck {
   lacks = 0;
   #faults: Fault[] = [];
   readonly #bytes: FileBytes;
-  /** Of units that have an ext address in the place of their tagsCode. */
+  /** Checks units that hold an ext address instead of a tagsCode. */
   #ext: ExtCheck | undefined;
   readonly #makeExt: () => ExtCheck;
   /** Newest units whose ext units are not there. */
@@ -76,7 +76,7 @@ export class QueueCheck {
     return at < 0 || unitOffset(this.#bytes.view, at) !== record.offset;
   }
 
-  /** The log has this record for the queue. */
+  /** Checks the queue's next record in the log. */
   record(ordinal: number, record: UnitOf): void {
     if (ordinal < this.#next) {
       // A repeat, or the topic was deleted and created again.
@@ -92,7 +92,7 @@ export class QueueCheck {
       this.#ext?.skip();
       return;
     }
-    // The queue does not lag: it goes on behind them.
+    // The missing units are a gap, not lag: the queue continues after them.
     if (this.lacks > 0) {
       this.#fault(position - this.lacks * CQ_UNIT_BYTES, `${this.lacks} units are missing`);
       this.lacks = 0;
@@ -119,7 +119,7 @@ export class QueueCheck {
     }
   }
 
-  /** The units that the queue lacks at its end had been written. */
+  /** Reports the units missing at the queue's end as lost: they had been written. */
   lost(): void {
     const reason = `the last ${this.lacks} units are missing`;
     if (this.#bytes.files.length > 0) this.#fault((this.#next - this.lacks) * CQ_UNIT_BYTES, reason);
@@ -132,7 +132,7 @@ export class QueueCheck {
     return this.#ext.check(position, record);
   }
 
-  /** Ext units that are not there are no mere lag: others are, behind them. */
+  /** Reports missing ext units as a fault. They are not lag, because later ones exist. */
   #settleExt(): void {
     if (this.#extLacks === undefined) return;
     const { position, count, reason } = this.#extLacks;
@@ -140,12 +140,12 @@ export class QueueCheck {
     this.#fault(position, count === 1 ? reason : `${reason}, nor have ${count - 1} units behind it theirs`);
   }
 
-  /** Whether an ordinal lies so far behind the end that dispatch does not follow it: a client has made it up. */
+  /** Whether an ordinal is so far past the end that dispatch ignores it. Such a value was made up by a client. */
   isFar(ordinal: number): boolean {
     return this.#next > 0 && ordinal - this.#next > this.#bytes.fileBytes / CQ_UNIT_BYTES;
   }
 
-  /** The log ends there, and has no further record for the queue. `isClean`: the last stop was orderly. */
+  /** Called at the log's end, after the queue's last record. `isClean`: the last stop was orderly. */
   end(logEnd: number, damaged: DamagedRuns, isClean: boolean): void {
     if (this.#next === 0) return;
     if (isClean) this.#settleExt();
@@ -154,7 +154,7 @@ export class QueueCheck {
     const { view } = this.#bytes;
     if (at < 0 || !isUnit(view, at) || unitSize(view, at) === FILLER_SIZE) return;
     const offset = unitOffset(view, at);
-    // A start that comes behind a power cut ends the queue where the log ends.
+    // After a power cut, the next start cuts the queue at the log's end.
     if (offset >= logEnd && !isClean) return;
     if (offset >= logEnd) this.#fault(position, `it names ${offset}, where the log has ended`);
     else if (!damaged.has(offset)) this.#fault(position, `it names ${offset}, where no record of this queue lies`);

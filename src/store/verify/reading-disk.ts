@@ -1,5 +1,5 @@
-// The disk as tools see it: nothing can be written, and no bad file ends the work. What can't be read is noted and
-// counts as empty. A folder that has the name of a file is noted and counts as missing.
+// A read-only disk for tools, on which a bad file never aborts the work. An unreadable file counts as empty, and a
+// folder in place of a file as missing. Both are recorded.
 
 import { assert, errorText } from '../../common/index.ts';
 import type { FileHandle, FileStat, FileSystem } from '../../io/index.ts';
@@ -67,7 +67,7 @@ export class ReadingDisk {
   }
 }
 
-/** An object with these members. Using any other one is a fault of the program. */
+/** Returns an object with only these members. Using any other member is a bug. */
 export function only<T extends object>(members: Partial<T>): T {
   return new Proxy(members as T, {
     get(target, name) {

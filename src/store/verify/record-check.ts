@@ -39,13 +39,13 @@ interface Topic {
   readonly name: string;
   readonly role: 'plain' | 'schedule' | 'timer' | 'revive' | 'invalid';
   readonly seeds: TopicSeeds;
-  /** undefined: no queue of it can be compared. */
+  /** Undefined if none of the topic's queues can be compared. */
   readonly queues: Map<number, QueueCheck> | undefined;
   /** undefined: it has no batch queues. */
   readonly batches: Map<number, BatchCheck> | undefined;
   /** undefined: it has no compaction logs that could be compared. */
   readonly copies: Map<number, CompactionCheck> | undefined;
-  /** Records before are of an earlier life. */
+  /** Records before this offset belong to a deleted topic of the same name. */
   readonly livesFrom: number;
 }
 
@@ -74,7 +74,7 @@ export class RecordCheck {
   readonly #topics = new Map<string, Topic>();
   readonly #properties = new RecordProperties();
   readonly #unit = new UnitOf();
-  /** Of whole compaction logs, `topic/queueId`: queue offset up to which they are compacted. */
+  /** For each intact compaction log, by `topic/queueId`: the queue offset up to which it is compacted. */
   readonly #compactedTo = new Map<string, number>();
   readonly #copyFaults: Fault[] = [];
   readonly #notes: string[] = [];
@@ -148,7 +148,7 @@ export class RecordCheck {
     };
   }
 
-  /** Checks the files of the compaction logs in themselves. */
+  /** Checks the compaction logs' files for internal consistency. */
   #lookAtCopies(isClean: boolean): void {
     for (const { topic, queueId, files, compactedTo, faults } of verifyCompaction(this.#fs, this.#root)) {
       for (const file of files) this.#compactionRecords += file.records;
@@ -200,7 +200,7 @@ export class RecordCheck {
     );
   }
 
-  /** As LogDispatcher: what the record's units have in common. */
+  /** Fills in the fields that all units of the record share, as LogDispatcher does. */
   #fillUnit(bytes: Buffer, record: RecordView, { role }: Topic): void {
     const p = this.#properties;
     const unit = this.#unit;
@@ -214,7 +214,7 @@ export class RecordCheck {
     unit.tagsCode = time ?? (p.tagsEnd > p.tagsStart ? javaHashUtf8(bytes, p.tagsStart, p.tagsEnd) : 0);
   }
 
-  /** Compares what the record's own topic has of it. */
+  /** Compares the record with the files of its own topic. */
   #own(bytes: Buffer, record: RecordView, topic: Topic): void {
     const { queueId, queueOffset } = record;
     if (topic.batches !== undefined) {
@@ -248,7 +248,7 @@ export class RecordCheck {
       this.#popFaults.push({ ...this.#log.faultAt(physicalOffset, reason), of: 'pop' });
   }
 
-  /** Light queues that there are: with enableMultiDispatch off they have no units. */
+  /** Checks only light queues that exist: with enableMultiDispatch off, they get no units. */
   #light(bytes: Buffer, record: RecordView): void {
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     if (!properties.has(PropertyName.INNER_MULTI_DISPATCH)) return;

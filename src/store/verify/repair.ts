@@ -1,11 +1,11 @@
-// Takes what is damaged of that which is derived from the log out of the way, where the next start builds it again.
+// Moves damaged derived files aside, if the next start can rebuild them from the log.
 
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
 import type { Fault } from './fault.ts';
 
 export interface Repair {
   moved: Array<{ from: string; to: string }>;
-  /** What stays damaged: of the log, or what is not built again from it alone. */
+  /** Faults that remain: in the log, or in files that can't be rebuilt from the log alone. */
   left: Fault[];
 }
 
@@ -46,7 +46,7 @@ export function repairStore(
   return repair;
 }
 
-/** Whether the next start builds again what a fault is about. */
+/** Whether the next start rebuilds the faulty file. */
 function isRebuilt(root: string, { of, file }: Fault, faults: readonly Fault[]): boolean {
   if (of === 'queue' || of === 'index') return true;
   if (of === 'timer') return !file.startsWith(`${root}/config/`);

@@ -1,4 +1,4 @@
-// What a store's small files say about how far it had come.
+// The progress saved in a store's small files.
 
 import { FakeClock, silentLogger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

@@ -1,6 +1,6 @@
-// Holds the timer's files against the messages of its topic in the CommitLog (docs/formats/timer.md): each unit of the timer log names one of them and
-// stands in the chain of its slot, the wheel is what follows from the timer log, and the checkpoint speaks of neither more nor less. Units come in
-// the order of the queue, but for those that were put in again; so their records are looked up, mostly one behind the other.
+// Compares the timer's files with its topic's messages in the CommitLog (docs/formats/timer.md). Each unit must point
+// to such a message and be in its slot's chain. Wheel and checkpoint must match the timer log. Re-enqueued units are
+// out of queue order, so records are looked up, mostly sequentially.
 
 import { javaHashUtf8, peekI64, viewOf } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';
@@ -26,14 +26,16 @@ export const TIMER_TOPIC = 'rmq_sys_wheel_timer';
 const MOST_FAULTS = 100;
 const RECORDS_BYTES = 256 * 1024;
 const SCAN_BYTES = 4096;
-/** A message that comes for a slot which is over is delivered without a unit; the timer may have been so far ahead of the newest record. */
+/**
+ * How far the timer may have been ahead of the newest record. A message for a past slot is delivered without a unit.
+ */
 const LATE_MS = 60_000;
 const FIRST_ORDINALS = 1 << 16;
 const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
 const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
 
-/** What the walk through the CommitLog has shown. */
+/** Results of the CommitLog scan. */
 export interface WalkedRecords {
   readonly folder: string;
   readonly start: number;
@@ -54,22 +56,25 @@ export class TimerCheck {
   readonly #fs: FileSystem;
   readonly #root: string;
   readonly #precisionMs: number;
-  /** undefined: there are no files, or ones that do not fit together. */
+  /** Undefined if the files are missing or inconsistent. */
   readonly #log: TimerLog | undefined;
   readonly #wheel: TimerWheel;
-  /** Of the checkpoint: slots before are done, so much of the timer log counts, next message of the queue. Without one 0 and Infinity. */
+  /**
+   * From the checkpoint: the time before which slots are done, the timer log's valid length, and the queue's next
+   * message. Without a checkpoint, 0 and Infinity.
+   */
   #readMs = 0;
   #flushPos = Number.POSITIVE_INFINITY;
   #queueOffset = Number.POSITIVE_INFINITY;
   #masterOffset = Number.POSITIVE_INFINITY;
-  /** Messages that wait, as far as no unit is known that names them: a bit for each ordinal from `#ordinals` on. */
+  /** Waiting messages for which no unit was found yet: one bit for each ordinal from `#ordinals` on. */
   #waiting = new Uint8Array(FIRST_ORDINALS / 8);
   #ordinals = -1;
   /** Ordinal behind the last message. */
   #max = 0;
   /** End of the newest unit whose record was read. */
   #newest = -1;
-  /** Units that are none, or whose slot cannot be told. */
+  /** Units that are invalid, or whose slot is unknown. */
   readonly #strays = new Set<number>();
   readonly #properties = new PropertyTable();
   readonly #record = new RecordView();
@@ -84,7 +89,7 @@ export class TimerCheck {
     this.#log = this.#open();
   }
 
-  /** The log has this record in the timer's topic. */
+  /** Called for each record of the timer's topic. */
   record(bytes: Uint8Array, record: RecordView): void {
     if (record.queueId !== 0) return;
     const { queueOffset, propertiesStart, propertiesEnd } = record;
@@ -155,7 +160,7 @@ export class TimerCheck {
     ];
   }
 
-  /** The timer log, unless its files do not fit together; a start refuses those. */
+  /** Opens the timer log. Returns undefined if its files are inconsistent; a start refuses such files. */
   #open(): TimerLog | undefined {
     const folder = `${this.#root}/timerlog`;
     const { first, odd, fileBytes } = new FileBytes(this.#fs, folder, 1, 0);
@@ -172,7 +177,7 @@ export class TimerCheck {
     return log;
   }
 
-  /** Compares the units up to `log.end`, and makes the wheel of them; answers where they end. */
+  /** Checks the units up to `log.end`, and builds a wheel from them. Returns where they end. */
   #scan(log: TimerLog, records: FileBytes, walked: WalkedRecords): number {
     const unit = new TimerUnit();
     const raw = new FileBytes(this.#fs, log.folder, 1, SCAN_BYTES);
@@ -202,7 +207,7 @@ export class TimerCheck {
       if (bad < 0) bad = stop;
       from = stop - (stop % log.fileSize) + log.fileSize;
     }
-    // Behind the last unit are zeros, if nothing says how far the units go.
+    // If the units' end is not recorded, zeros must follow the last unit.
     if (this.#flushPos <= log.end || (bad >= 0 && !this.#isBlank(bad, raw))) settle();
     else for (const position of this.#strays) if (position >= end) this.#strays.delete(position);
     this.#checkFillers(log, end, raw);
@@ -248,7 +253,7 @@ export class TimerCheck {
     const { offset, size, slotTime, prevPos } = unit;
     const slot = this.#slot;
     let wrong = '';
-    // What the log has lost in a power cut is cut off the timer log by the next start.
+    // The next start cuts off units whose records were lost in a power cut.
     const isLost = !walked.isClean && offset >= walked.end;
     if (offset >= walked.start && !isLost && !walked.damaged.has(offset)) {
       wrong = this.#readMessage(records, offset, size)
@@ -263,7 +268,7 @@ export class TimerCheck {
         prevPos === -1 || (slot.lastPos < 0 && prevPos >= 0 && prevPos < log.first) || this.#strays.has(prevPos);
       if (prevPos !== slot.lastPos && !isLoose)
         wrong = `the unit before it in the slot of ${slotTime} lies at ${slot.lastPos}; it says ${prevPos}`;
-      // A stop within a slot has ended its chain there; its file may also have gone.
+      // A stop in the middle of a slot has ended the chain here, or the earlier file was removed.
       if (prevPos === -1 || slot.firstPos < 0) {
         slot.firstPos = position;
         slot.num = 0;
@@ -277,7 +282,7 @@ export class TimerCheck {
     this.#fault(`${log.folder}/${String(position - byte).padStart(20, '0')}`, byte, wrong);
   }
 
-  /** Reads the record of a unit; false if there lies none of the timer's topic. */
+  /** Reads a unit's record. Returns false if no record of the timer's topic is there. */
   #readMessage(records: FileBytes, offset: number, size: number): boolean {
     const at = records.at(offset, size);
     if (at < 0) return false;
@@ -297,7 +302,7 @@ export class TimerCheck {
     return true;
   }
 
-  /** What of a unit does not fit to its message, which was just read; '' if all does. */
+  /** Compares a unit with its message, which was just read. Returns the mismatch, or ''. */
   #againstMessage({ magic, writeTime, delay, slotTime, topicHash }: TimerUnit): string {
     const p = this.#properties;
     const precision = this.#precisionMs;
@@ -311,7 +316,7 @@ export class TimerCheck {
     if (magic !== wanted) return `its magic is ${magic}; that of its message is ${wanted}`;
     const topic = p.find(REAL_TOPIC);
     const hash = topic < 0 ? 0 : javaHashUtf8(p.sourceOf(topic), p.valueStart(topic), p.valueEnd(topic));
-    // One whose record the disk did not give waits some slots more, under no topic.
+    // If a record could not be read, its unit is postponed by a few slots, without a topic.
     if (topicHash === 0 && hash !== 0) return '';
     if (topicHash !== hash) return `its topic's hash is ${topicHash}, that of its message's ${hash}`;
     const dueTick = this.#tick(dueMs);
@@ -321,7 +326,7 @@ export class TimerCheck {
     return '';
   }
 
-  /** Looks whether what the checkpoint says of timer log and queue can be; `lastTimerLogFlushPos` counts only if it can. */
+  /** Checks that the checkpoint is plausible for timer log and queue. Only then is `lastTimerLogFlushPos` used. */
   #checkCheckpoint(log: TimerLog, { isClean }: WalkedRecords): void {
     const path = this.#checkpointPath;
     const [flushPos, queueOffset] = [this.#flushPos, this.#queueOffset];
@@ -343,7 +348,7 @@ export class TimerCheck {
       );
   }
 
-  /** The newest unit, which was read last and ends at `end`, names a message that the timer has taken. */
+  /** Checks that the timer has consumed the newest unit's message. That unit was read last, and ends at `end`. */
   #checkQueueOffset(end: number, { isClean }: WalkedRecords): void {
     const { queueOffset } = this.#record;
     if (!isClean || this.#newest !== end || queueOffset < this.#queueOffset) return;
@@ -351,7 +356,7 @@ export class TimerCheck {
     this.#fault(this.#checkpointPath, 16, reason);
   }
 
-  /** Messages that wait, and that no unit names. */
+  /** Reports waiting messages that have no unit. */
   #checkWaiting(end: number, records: FileBytes, { newestMs }: WalkedRecords): void {
     const queue = new FileBytes(this.#fs, `${this.#root}/consumequeue/${TIMER_TOPIC}/0`, CQ_UNIT_BYTES, SCAN_BYTES);
     for (let i = 0; i < this.#waiting.length; i++) {

@@ -1,22 +1,22 @@
 // What a record says of its unit in a queue.
 
-/** One object, filled anew for each record. */
+/** One object, reused for each record. */
 export class UnitOf {
   offset = 0;
   size = 0;
   tagsCode = 0;
   storeTimestamp = 0;
-  /** Its tagsCode is the time of its delivery, which messageDelayLevel decides: as it is now, that would be `tagsCode`. */
+  /** True if the tagsCode is a delivery time. `tagsCode` is then computed from the current messageDelayLevel. */
   isDelayed = false;
-  /** Delayed messages whose time is another one, but may be that of other levels. */
+  /** Delayed messages whose time differs, possibly because they were stored with other delay levels. */
   otherDelays = 0;
   /** Queues that have taken a large read buffer. */
   longQueues = 0;
 }
 
 /**
- * What is wrong with a tagsCode; undefined: nothing. Levels are whole seconds, and no flipped bit changes a time by such: what is another number of
- * them was written with other levels.
+ * Returns the fault in a tagsCode, or undefined. A time that differs by whole seconds was written with other delay
+ * levels: no flipped bit causes such a difference.
  */
 export function tagsCodeFault(found: number, record: UnitOf): string | undefined {
   const { tagsCode, storeTimestamp, isDelayed } = record;

@@ -23,7 +23,7 @@ export interface VerifyOptions extends LogOptions, IndexSizes {
   isBatchTopic?: (topic: string) => boolean | undefined;
   /** Also searches all the zeros behind the log's end for records. */
   thorough?: boolean;
-  /** Told now and then how many bytes of the log were checked. */
+  /** Called periodically with the number of log bytes checked. */
   progress?: (scanned: number, total: number) => void;
 }
 

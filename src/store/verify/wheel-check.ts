@@ -1,4 +1,4 @@
-// Holds the timer wheel's file, or the snapshot that a start would read, against the wheel that follows from the timer log.
+// Compares the wheel's file, or the snapshot that a start would read, with a wheel built from the timer log.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -17,8 +17,8 @@ export interface ComparedWheel {
 }
 
 /**
- * `made`: the wheel of the units of `log` below `logEnd`. What was done before `readMs` counts no more, and what was put in behind `logEnd` is
- * looked at again by a start. @throws GantryError IO.
+ * `made` is the wheel built from the units of `log` below `logEnd`. Slots before `readMs` are ignored. Units past
+ * `logEnd` are rechecked at startup. @throws GantryError IO.
  */
 export function compareWheel(
   fs: FileSystem,
@@ -63,7 +63,7 @@ export function compareWheel(
         if (tick !== 0 && tick % SLOTS !== index) fault(index, `its time is ${tick}, which is that of another slot`);
         else if (foundMs >= readMs || wantedMs >= readMs) {
           const [firstPos, lastPos, num] = [peekI64(view, at + 8), peekI64(view, at + 16), view.getInt32(at + 24)];
-          // Put in since what the checkpoint speaks of, or, after an unclean stop, cut off the timer log before.
+          // The unit was added after the checkpoint, or was cut off the timer log (after an unclean stop).
           if (lastPos >= logEnd && (!isClean || (log.read(lastPos, unit) && unit.slotTime === foundMs))) continue;
           if (wantedMs < readMs) {
             if (lastPos >= log.first)
@@ -87,7 +87,7 @@ export function compareWheel(
   return result;
 }
 
-/** What of a slot is not what it must be; '' if nothing. */
+/** Returns how a slot differs from the expected one, or ''. */
 function differs(
   isItsTime: boolean,
   tick: number,
@@ -102,6 +102,6 @@ function differs(
   // The files of older ones are gone.
   if (firstPos < logFirst) return '';
   if (firstPos !== wanted.firstPos) return `its first unit is at ${firstPos}`;
-  // RocketMQ: what it puts in again after a kill is not counted.
+  // RocketMQ: doesn't count the units that it adds again after a kill.
   return num > wanted.num || num < Math.min(0, wanted.num) ? `it counts ${num}` : '';
 }

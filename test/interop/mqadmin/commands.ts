@@ -23,8 +23,8 @@ export interface Command {
   readonly note: string;
   readonly runs: readonly Run[];
   /**
-   * What is not compared: the order of lines that come from a hash table; figures, of which only the form counts; all but the names of
-   * settings.
+   * Loosens the comparison: ignore the order of hash table lines, compare only the format of figures, or compare only
+   * the names of settings.
    */
   readonly loose?: 'order' | 'figures' | 'names';
 }

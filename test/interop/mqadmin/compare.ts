@@ -74,7 +74,10 @@ export interface Pair {
   readonly gantry: string;
 }
 
-/** How far a command gets, by its runs; undefined if it differs without saying why. Some print the same because no server is asked. */
+/**
+ * Derives a command's state from its runs; undefined for an unexplained difference. Some outputs match only because no
+ * server is asked.
+ */
 export function stateOf(pairs: readonly Pair[], expected: State): State | undefined {
   const refusals = pairs.map(({ gantry }) => REFUSAL.exec(gantry)?.[1]);
   if (refusals.some((thing) => thing !== undefined)) return "can't apply";

@@ -1,5 +1,5 @@
-// One store with every kind of message at once, which goes from Java to Gantry and back while delayed messages, timers, transactions, retries and pops
-// are under way. At each step everything that is there is compared with what was there before, and whoever consumes goes on where it was.
+// Moves one store from Java to Gantry and back while delayed messages, timers, transactions, retries and pops are
+// pending. Each step compares all content with the previous step, and consumers must resume where they were.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -254,7 +254,7 @@ class Journey {
   }
 }
 
-/** What is left in order at a round's pop: one of the three that came with each round before has been acknowledged at each of them. */
+/** The ordered messages left at a round's pop. Each earlier round has added three and acknowledged one. */
 function fifo(round: number): number[] {
   return range(0, round + 1)
     .flatMap((i) => range(firstOf(i), firstOf(i) + 3))

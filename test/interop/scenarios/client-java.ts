@@ -1,5 +1,4 @@
-// Gantry's own client at a Java broker: what a producer and a consumer do beyond plain sends and pulls, judged by the broker that the
-// protocol comes from.
+// Tests Gantry's client against a Java broker: producer and consumer features beyond plain sends and pulls.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -184,8 +183,8 @@ async function delays(env: Env): Promise<void> {
 }
 
 /**
- * Two ordered consumers, of which the second comes while messages flow and goes again: every queue's messages are consumed in order and,
- * since a queue changes hands only between two calls, each once. A message that always fails ends in the dead letter topic.
+ * A second ordered consumer joins and leaves while messages flow. Each queue is consumed in order and exactly once,
+ * since it changes owner only between calls. A message that always fails ends in the dead-letter topic.
  */
 async function orderly(env: Env): Promise<void> {
   const topic = 'ClientOrder';

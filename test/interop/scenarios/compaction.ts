@@ -1,5 +1,5 @@
-// A topic that is compacted by key, written and compacted by Gantry, which is killed meanwhile, then by RocketMQ on the same directory, which is
-// killed, too, and by Gantry again: the newest message of each key is always there, in the same place, and nothing older below the checkpoint.
+// Gantry, RocketMQ and Gantry again write and compact one topic in the same directory; the first two are killed. Each
+// key's newest message must keep its place, and no older one may remain below the checkpoint.
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';

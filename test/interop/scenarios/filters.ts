@@ -130,7 +130,10 @@ function extBits(broker: RunningBroker, topic: string): string[] {
   );
 }
 
-/** Each broker in turn finds the group's filter and the bits of the others, and passes over what their bits say does not match. */
+/**
+ * Each broker in turn loads the group's filter and the others' filter bits, and skips the messages that those bits rule
+ * out.
+ */
 async function handOver(env: Env): Promise<void> {
   const topic = 'FilterBits';
   const storeDir = join(env.dir, 'store');

@@ -1,5 +1,4 @@
-// What the Java client does beside sending and consuming: requests with replies, message traces, and an administrator's questions to
-// live clients and moves of groups.
+// Other features of the Java client: request-reply, message traces, admin queries to live clients, and offset resets.
 
 import assert from 'node:assert/strict';
 import type { Child, Row } from '../child.ts';

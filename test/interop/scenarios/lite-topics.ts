@@ -1,5 +1,5 @@
-// Light queues and lite topics by the calls that RocketMQ's proxy makes of its client: everything that was sent comes to who subscribes to it until it
-// is acknowledged, over a kill and from one broker to the other, and RocketMQ's own command line shows it.
+// Tests light queues and lite topics with the client calls that RocketMQ's proxy makes. Subscribers get every message
+// until they acknowledge it, across a kill and a change of broker. RocketMQ's command line must show it too.
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -43,8 +43,8 @@ const ADMIN: ReadonlyArray<[code: number, fields: Record<string, string>]> = [
 ];
 
 /**
- * An answer without what differs from broker to broker: times, whom a name belongs to, the number of topics of a broker's own, and what is out
- * (RocketMQ counts queues as well of which everything is acknowledged).
+ * Returns a response without the parts that differ between brokers: times, owners of names, the number of system
+ * topics, and in-flight counts (RocketMQ includes fully acknowledged queues).
  */
 async function shownBy(broker: RunningBroker, code: number, fields: Record<string, string>): Promise<object> {
   const answer = await call(broker.brokerAddr, code, fields);

@@ -1,5 +1,5 @@
-// RocketMQ's own command line: every sub-command is run against a Java cluster and against the system under test, which hold the same topics,
-// groups, messages and consumers, and prints the same; where it does not, it is where the list of commands says so.
+// Runs every mqadmin sub-command against a Java cluster and the system under test, with the same topics, groups,
+// messages and consumers. The output must match, except where the command list notes a difference.
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';

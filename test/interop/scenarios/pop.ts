@@ -1,5 +1,5 @@
-// Pops with the Java client: by the calls of its API and by its push consumer, which asks the broker for its queues and how to fetch; a kill
-// in between, and one store directory that goes from the system under test to RocketMQ and back with messages in flight.
+// Tests pops with the Java client's API and its push consumer, which asks the broker for its queues and fetch mode.
+// Includes a kill, and moving the store to RocketMQ and back with messages in flight.
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
@@ -130,7 +130,8 @@ export const pop: Suite = {
         await saved(one, PUSH, 40);
         await one.kill();
 
-        // The 8 that were not acknowledged are still under way. What was brought back just before a kill may come twice, so it is later.
+        // The 8 unacknowledged messages are still in flight. They are revived only now: just before a kill, they could
+        // come twice.
         const two = await env.startBroker(env.sutKind, restarted);
         assert.deepEqual(await hand.change(TOPIC, first.slice(12), 1000), all(8));
         const second = await hand.pop(TOPIC, 28, PATIENCE_MS, LONG_MS);

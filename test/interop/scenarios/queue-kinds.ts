@@ -1,5 +1,5 @@
-// Stores with extended units, batch queues and light queues, opened in turn by RocketMQ and by the system under test: every message drains equal from
-// both, from each kind of queue, and with a tag filter, which reads through the extended units.
+// RocketMQ and the system under test take turns opening stores with ext units, batch queues and light queues. Both must
+// return the same messages from each kind of queue, also with a tag filter, which reads the ext units.
 
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';

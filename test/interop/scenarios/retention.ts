@@ -1,5 +1,5 @@
-// Old files of a store that Gantry serves: they go at an administrator's request, a consumer whose messages went with them goes on, and
-// RocketMQ opens what is left, also after a kill in the middle of a removal.
+// Gantry removes old files at an administrator's request, and a consumer whose messages were removed continues.
+// RocketMQ must open the remaining store, even after a kill during a removal.
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';

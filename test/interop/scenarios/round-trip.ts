@@ -75,7 +75,10 @@ async function fill(env: Env, broker: RunningBroker, prefix: string): Promise<Ro
   return sent(rows);
 }
 
-/** Lets the group consume everything there is of its topic, and waits until the broker has been told: what a client says as it shuts down may be lost. */
+/**
+ * Consumes the whole topic, and waits until the broker has the group's offsets. A commit during client shutdown may be
+ * lost.
+ */
 async function consumeAll(env: Env, broker: RunningBroker, count: number): Promise<Row[]> {
   const child = env.java.start('consume', { namesrv: broker.namesrvAddr, topic: 'RoundGroup', group: GROUP });
   await child.until(`${count} messages`, (rows) => received(rows).length >= count);
@@ -260,7 +263,10 @@ async function deleteAndOpen(env: Env, writer: SystemKind): Promise<void> {
   await opened.stop();
 }
 
-/** A bit of a stored body is flipped in the middle of the log, and the queues are gone: Gantry does what it was told to, and RocketMQ goes on with that. */
+/**
+ * Flips a body bit in the middle of the log, and deletes the queues. Gantry applies its damage policy, and RocketMQ
+ * continues from the result.
+ */
 async function damageAndOpen(env: Env, gantryDamagedRecord: 'skip' | 'cut'): Promise<void> {
   const storeDir = join(env.dir, 'store');
   const options = { storeDir, smallFiles: true, brokerName: 'damage-broker' };

@@ -1,5 +1,5 @@
-// Kinds of topics that RocketMQ 5 brought, with its client and admin tool: static topics whose queues move from one broker to the other,
-// topics of batch queues, priorities, and what mqadmin is told of attributes that may not be.
+// Tests RocketMQ 5's topic kinds with its client and mqadmin: static topics whose queues move between brokers, batch
+// queues, priorities, and the errors for invalid attributes.
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -25,8 +25,8 @@ async function consumeAll(env: Env, namesrv: string, topic: string, count: numbe
 }
 
 /**
- * A static topic on a Java broker and one of the system under test: all is sent and consumed while its queues move there and back, also
- * from places that only the other broker has, through a kill and in the hands of Java.
+ * A static topic spans a Java broker and the system under test. Everything is sent and consumed while its queues move
+ * back and forth. This includes parts that only the other broker has, a kill, and a handover to Java.
  */
 async function staticTopic(env: Env): Promise<void> {
   const topic = 'Static';

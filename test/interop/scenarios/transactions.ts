@@ -56,7 +56,8 @@ async function handOver(env: Env, order: readonly SystemKind[]): Promise<void> {
   const expected: number[] = [];
   let open: number[] = [];
   for (const [turn, kind] of order.entries()) {
-    // Nobody is there to answer while the one before stops, which may take a busy machine more rounds than are allowed by default.
+    // No producer answers checks while the previous broker stops. On a busy machine that can exceed the default number
+    // of checks.
     const conf = { ...QUICK, transactionCheckMax: 1000 };
     const broker = await env.startBroker(kind, { ...SMALL, conf, ...(storeDir === undefined ? {} : { storeDir }) });
     storeDir = broker.storeDir;

@@ -114,7 +114,7 @@ export class PopReviveService implements RetentionFloor {
     this.#queues = [];
   }
 
-  /** How many records a removal would take that unfinished pops need. */
+  /** Counts the records in a removal that unfinished pops still need. */
   needed(removal: Removal): number {
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {
