@@ -277,13 +277,15 @@ interface SavedState {
   bounds: QueueBounds;
 }
 
-function readSavedState({ fs, clock, logger, root, opened }: Surroundings, kinds: QueueKinds): SavedState {
+function readSavedState({ config, fs, clock, logger, root, opened }: Surroundings, kinds: QueueKinds): SavedState {
   const checkpoint = StoreCheckpoint.load(fs, `${root}/checkpoint`);
   opened.push(() => checkpoint.close());
   const deleted = DeletedTopics.load(fs, root, logger);
-  kinds.checkKinds((topic) => deleted.endOf(topic) > 0);
   const { mark, found } = DurableMark.load(fs, clock, root, checkpoint.isAbsent ? undefined : checkpoint.values);
   checkpoint.mark = mark;
+  // A replica may have built queues before it had their topic's config. Only Gantry's saved bounds bring them back.
+  const mayRebuild = found !== undefined && (config.brokerRole === 'SLAVE' || isConfirmedByOthers(config));
+  kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);
   const bounds = loadQueueBounds({ fs, root, checkpoint, isOurs: found !== undefined, deleted, logger });
   return { checkpoint, deleted, durable: found, bounds };
 }

@@ -75,7 +75,8 @@ export class Duties {
     const { logger, peerClock, pop, schedule, timer } = this.#parts;
     const sender = new EscapeSender(this.#parts);
     for (const log of [schedule.log, timer.log, pop.revive.log]) {
-      const sink = new Escape(peerClock, logger, (message) => sender.send(message));
+      // Clients wait for the records of pops, and need a quick answer.
+      const sink = new Escape(peerClock, logger, (message) => sender.send(message), log === pop.revive.log);
       log.sink = sink;
       this.#escapes.push(sink);
     }

@@ -21,17 +21,28 @@ const RETRY_MS = 3000;
 /** Works until all are handed over, or the result is stopped. */
 export function escapeHalves(parts: Parts, sender: EscapeSender): Rounds {
   const { logger, offsets, peerClock: clock } = parts;
+  /** Queue offsets of the half messages that are ended or handed over. */
+  const ended = new Set<number>();
   const work = async (): Promise<void> => {
-    const ended = new Set<number>();
+    let failed: unknown;
     for await (const record of unread(parts, TRANS_OP_HALF_TOPIC)) {
       for (const offset of offsetsIn(record.body) ?? []) ended.add(offset);
     }
     for await (const half of unread(parts, TRANS_HALF_TOPIC)) {
       if (rounds.stopped) return;
-      if (originOf(half) === undefined) logger.error(`half message ${half.messageId} names no producer: set aside`);
-      else if (!ended.has(half.queueOffset)) await sender.send(half);
-      if (!rounds.stopped) offsets.commit('escape', TRANS_GROUP, TRANS_HALF_TOPIC, QUEUE_ID, half.queueOffset + 1);
+      try {
+        if (originOf(half) === undefined && !ended.has(half.queueOffset)) {
+          logger.error(`half message ${half.messageId} names no producer: set aside`);
+        } else if (!ended.has(half.queueOffset)) await sender.send(half);
+        ended.add(half.queueOffset);
+      } catch (error) {
+        failed ??= error;
+      }
+      // The offset stays before a message that was not taken, so that the master finds it.
+      if (rounds.stopped || failed !== undefined) continue;
+      offsets.commit('escape', TRANS_GROUP, TRANS_HALF_TOPIC, QUEUE_ID, half.queueOffset + 1);
     }
+    if (failed !== undefined) throw failed;
     rounds.stop();
   };
   const failure = 'an open transaction cannot be handed to another broker';

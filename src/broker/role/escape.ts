@@ -19,17 +19,20 @@ const ENDED = 'this slave no longer acts as master';
 export class Escape implements MessageSink {
   readonly #clock: Clock;
   readonly #send: (message: EscapedMessage) => Promise<void>;
+  readonly #failsFast: boolean;
   readonly #rounds: Rounds;
   readonly #queue: Array<{ readonly message: EscapedMessage; isSent: boolean }> = [];
   #waiters: Array<{ readonly position: number; readonly target: AckTarget }> = [];
   #sent = FIRST_POSITION;
   #bytes = 0;
   #sending: Promise<unknown> = Promise.resolve();
-  /** Why the last send failed. New messages are refused until it succeeds. */
+  /** Why the last send failed; set only with `failsFast`. */
   #failure: string | undefined;
   #ended = false;
 
-  constructor(clock: Clock, logger: Logger, send: (message: EscapedMessage) => Promise<void>) {
+  /** `failsFast`: new messages are refused while an earlier one can't be sent. */
+  constructor(clock: Clock, logger: Logger, send: (message: EscapedMessage) => Promise<void>, failsFast: boolean) {
+    this.#failsFast = failsFast;
     this.#clock = clock;
     this.#send = send;
     const failure = 'a message cannot be handed to another broker';
@@ -79,20 +82,28 @@ export class Escape implements MessageSink {
     return isFull ? `${this.#queue.length} messages wait for other brokers` : this.#failure;
   }
 
+  /** After a failure, the rest of that topic waits for the next round. Other topics pass it. */
   async #drain(): Promise<void> {
-    while (this.#queue.length > 0 && !this.#rounds.stopped) {
-      const sending = Promise.allSettled(
-        this.#queue.slice(0, SENT_TOGETHER).map(async (entry) => {
-          if (!entry.isSent) await this.#send(entry.message);
-          entry.isSent = true;
+    const failures = new Map<string, unknown>();
+    while (!this.#rounds.stopped) {
+      const ready = this.#queue.filter(({ isSent, message }) => !isSent && !failures.has(message.topic));
+      if (ready.length === 0) break;
+      this.#sending = Promise.all(
+        ready.slice(0, SENT_TOGETHER).map(async (entry) => {
+          try {
+            await this.#send(entry.message);
+            entry.isSent = true;
+          } catch (error) {
+            failures.set(entry.message.topic, error);
+          }
         }),
       );
-      this.#sending = sending;
-      const failed = (await sending).find((outcome) => outcome.status === 'rejected');
-      this.#failure = failed && errorText(failed.reason);
+      await this.#sending;
+      const [error] = failures.values();
+      if (this.#failsFast) this.#failure = error === undefined ? undefined : errorText(error);
       this.#release();
-      if (failed !== undefined) throw failed.reason;
     }
+    if (failures.size > 0) throw failures.values().next().value;
   }
 
   #release(): void {

@@ -3,6 +3,8 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
+import { innerCredentials } from '../../auth/index.ts';
+import type { Settings } from '../../common/config/index.ts';
 import { type Clock, CollectingLogger, systemClock } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { propertiesTextInJavaOrder } from '../../message/index.ts';
@@ -36,6 +38,9 @@ const QUICK: Partial<BrokerConfig> = {
 const SMALL: Partial<MessageStoreConfig> = {
   mappedFileSizeCommitLog: 65_536,
   mappedFileSizeConsumeQueue: 2000,
+  mapperFileSizeBatchConsumeQueue: 4600,
+  compactionMappedFileSize: 65_536,
+  compactionCqMappedFileSize: 4600,
   maxHashSlotNum: 100,
   maxIndexNum: 400,
   flushDiskType: 'SYNC_FLUSH',
@@ -55,11 +60,18 @@ export class Group {
     every: (ms, run) => systemClock.every(ms, run),
     soon: (run) => systemClock.soon(run),
   };
-  readonly #client = new RemotingClient({ clock: systemClock, logger: this.logger });
+  readonly #client: RemotingClient;
+  readonly #settings: Settings | undefined;
   readonly #brokers: Broker[] = [];
   readonly #nameServer: Promise<NameServer>;
 
-  constructor(t: TestContext) {
+  constructor(t: TestContext, settings?: Settings) {
+    this.#settings = settings;
+    this.#client = new RemotingClient({
+      clock: systemClock,
+      logger: this.logger,
+      credentials: innerCredentials(settings),
+    });
     const deps = { fs: new MemoryFileSystem({ clock: systemClock }), clock: systemClock, logger: this.logger };
     this.#nameServer = NameServer.start({ host: '127.0.0.1', port: 0, kvConfigPath: '/kv.json', deps });
     t.after(async () => {
@@ -78,6 +90,7 @@ export class Group {
     const fs = before?.context.fs ?? new MemoryFileSystem({ clock: systemClock });
     const broker = await Broker.start({
       config: { ...QUICK, ...config },
+      ...(this.#settings && { settings: this.#settings }),
       storeConfig: { ...SMALL, ...store, storePathRootDir: '/store' },
       namesrvAddrs: (await this.#nameServer).address,
       host: '127.0.0.1',

@@ -84,14 +84,15 @@ export class SlaveSynchronize {
 
   /** For a new master: creates the topics whose messages have arrived since the table was last copied. */
   restoreTopics(): void {
-    const { config, logger, topics } = this.#parts;
+    const { config, logger, store, topics } = this.#parts;
     for (const [name, queueId] of this.#storedTopics()) {
       if (topics.has(name) || this.#strays.has(name)) continue;
       logger.warn(
         `topic ${name} has messages, but its settings were not copied in time: check them on ${config.brokerName}`,
       );
       const topic = new TopicConfig(name, { readQueueNums: queueId + 1, writeQueueNums: queueId + 1 });
-      topics.update([{ topic, attributes: new Map() }]).catch((error: unknown) => logger.error(errorText(error)));
+      const attributes = new Map(store.replication.hasBatchQueues(name) ? [['+queue.type', 'BatchCQ']] : []);
+      topics.update([{ topic, attributes }]).catch((error: unknown) => logger.error(errorText(error)));
     }
   }
 
@@ -120,13 +121,14 @@ export class SlaveSynchronize {
   }
 
   async #copyTopics(): Promise<void> {
-    const { mappings, topics } = this.#parts;
+    const { mappings, store, topics } = this.#parts;
     const version = await this.#master.versionOf(TOPICS);
     if (version === this.#versions.get(TOPICS)) return;
     const stored = [...this.#storedTopics().keys()];
     const table = await this.#master.whole(TOPICS);
     if (this.#fetching.stopped) return;
     topics.replace(table);
+    store.replication.correctQueueKinds();
     mappings.replace({
       dataVersion: table['mappingDataVersion'] ?? null,
       topicQueueMappingInfoMap: table['topicQueueMappingDetailMap'] ?? null,

@@ -89,9 +89,10 @@ export class QueueKinds {
   /**
    * Checks that the queue files of each topic are of the kind that its config says. RocketMQ refuses such a start, too.
    * `mayBeLeft`: whether files may be left of a deleted topic with this name.
+   * `mayRebuild`: queues of the wrong kind are removed instead, and recovery builds them again.
    * @throws GantryError STORE_DAMAGED.
    */
-  checkKinds(mayBeLeft: (topic: string) => boolean): void {
+  checkKinds(mayBeLeft: (topic: string) => boolean, mayRebuild: boolean): void {
     for (const [kind, topics] of [
       ['consumequeue', new Set([...this.plain.all()].map(({ topic }) => topic))],
       ['batchconsumequeue', new Set([...this.batch.all()].map(({ topic }) => topic))],
@@ -99,6 +100,10 @@ export class QueueKinds {
       for (const topic of topics) {
         const told = isLightQueue(topic) ? false : this.#isBatchTopic(topic);
         if (told === undefined || told === (kind === 'batchconsumequeue') || mayBeLeft(topic)) continue;
+        if (mayRebuild) {
+          (told ? this.plain : this.batch).remove(topic);
+          continue;
+        }
         throw new GantryError(
           'STORE_DAMAGED',
           `${kind}/${topic} has queue files, but the topic's queue.type is ${told ? 'BatchCQ' : 'SimpleCQ'}; remove that folder, or mend config/topics.json`,

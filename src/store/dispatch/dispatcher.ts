@@ -76,6 +76,11 @@ export interface KeyIndex {
 
 /** Milliseconds until a failed index is tried again. */
 const INDEX_RETRY_MS = 500;
+/** A gap in a queue up to this many units is filled without a check. */
+const SMALL_GAP = 2 ** 20;
+/** No record is shorter, and no queue is longer. */
+const LEAST_RECORD_BYTES = 91;
+const MOST_UNITS = 2 ** 48;
 
 interface DispatchTopic {
   readonly name: string;
@@ -255,6 +260,7 @@ export class LogDispatcher {
     ext: ConsumeQueueExt | undefined,
   ): void {
     const { physicalOffset, totalSize } = record;
+    if (ordinal - queue.maxOffset > SMALL_GAP && this.#isImpossible(queue, ordinal, physicalOffset)) return;
     this.onRecovered?.(queue, ordinal, physicalOffset);
     let outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, ordinal);
     if (outcome === UnitPut.CONFLICT && ordinal === 0) {
@@ -268,6 +274,18 @@ export class LogDispatcher {
       ext.put(queue, tagsCode, record.storeTimestamp, bits);
     }
     if (queue.watched) this.#arrived(bytes, topic, record, queue.queueId, queue.maxOffset, tagsCode);
+  }
+
+  /** No CRC covers a queue offset. Filling the gap up to a damaged one could take all memory, at every start. */
+  #isImpossible(queue: ConsumeQueue, ordinal: number, physicalOffset: number): boolean {
+    const mostMissing = queue.isFresh ? MOST_UNITS : (physicalOffset - queue.maxPhysicalEnd) / LEAST_RECORD_BYTES;
+    if (ordinal - queue.maxOffset <= mostMissing) return false;
+    this.disorders++;
+    this.#options.logger.warn(
+      `${queue.topic} queue ${queue.queueId} ends at ${queue.maxOffset}, and the record at ${physicalOffset} claims ` +
+        `queue offset ${ordinal}: it is in no queue and can be read by its offset only`,
+    );
+    return true;
   }
 
   #arrived(

@@ -7,12 +7,14 @@
 // The last two never go beyond the first.
 
 import { GantryError, viewOf } from '../../common/index.ts';
-import { type ConsumeQueue, CQ_UNIT_BYTES, unitOffset } from '../consume-queue/index.ts';
+import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from '../consume-queue/index.ts';
 import type { Engine } from '../engine.ts';
 import type { StoreParts } from '../load-store.ts';
 import { copyAside } from '../recovery/keep-aside.ts';
 import { truncate } from '../recovery/truncation.ts';
 import { reserveOffsets } from '../recovery/unconfirmed.ts';
+import { segmentAt } from '../segment/index.ts';
 
 /** How long a move of the log waits for files that are being made. */
 const NEW_FILES_MS = 5000;
@@ -106,6 +108,49 @@ export class Replication {
     const { log } = this.#engine;
     await this.settle();
     await reserveOffsets(this.#parts, log.files, this.#parts.dispatcher.dispatched, log.wrote);
+  }
+
+  hasBatchQueues(topic: string): boolean {
+    return this.#parts.kinds.batch.has(topic);
+  }
+
+  /**
+   * Call this when the configs of topics have arrived. Records of a BatchCQ topic that came earlier may be in plain
+   * queues, and move to batch queues. It blocks, so that no newer record gets there first. @throws GantryError IO.
+   */
+  correctQueueKinds(): void {
+    const { kinds, dispatcher } = this.#parts;
+    const wrong = [...kinds.plain.all()].filter(({ topic }) => kinds.isBatch(topic));
+    if (wrong.length === 0) return;
+    const { lastPhysicalOffset, lastStoreTimestamp } = dispatcher;
+    dispatcher.livesChanged();
+    try {
+      for (const queue of wrong) this.#dispatchAgain(queue);
+      for (const { topic } of wrong) kinds.plain.remove(topic);
+    } catch (error) {
+      // Half a batch queue must take no newer records. The next start builds it from the log.
+      if (error instanceof GantryError) this.#engine.log.fail(error);
+      throw error;
+    } finally {
+      Object.assign(dispatcher, { lastPhysicalOffset, lastStoreTimestamp });
+    }
+  }
+
+  #dispatchAgain(queue: ConsumeQueue): void {
+    const { kinds, dispatcher, logger } = this.#parts;
+    const unit = new Uint8Array(CQ_UNIT_BYTES);
+    const [view, record] = [viewOf(unit), new RecordView()];
+    for (let ordinal = queue.minOffset; ordinal < queue.maxOffset; ordinal++) {
+      if (kinds.plain.readUnitsSync(queue, ordinal, 1, unit) === 0 || !isUnit(view, 0)) continue;
+      const [offset, size] = [unitOffset(view, 0), unitSize(view, 0)];
+      const file = segmentAt(this.#engine.log.files, offset);
+      if (size === FILLER_SIZE || file === undefined) continue;
+      const bytes = Buffer.allocUnsafe(size);
+      const length = file.handle().readSync(bytes, 0, size, offset - file.base);
+      const outcome = readRecord(bytes, viewOf(bytes), 0, length, Verify.STRUCTURE, record);
+      if (outcome === RecordOutcome.RECORD) dispatcher.dispatchRecord(bytes, record, false);
+      else logger.warn(`${queue.topic} queue ${queue.queueId}: the record at ${offset} is damaged and is set aside`);
+    }
   }
 
   /** Whether a record or a filler starts at `offset`. */
