@@ -21,7 +21,7 @@ export async function runLedgerHistory(seed: number, trace?: (line: string) => v
     watch.check();
     const node = nodes[random.int(4 * nodes.length)];
     const body = (_: unknown, i: number) => `m${sent.length + i}`.padEnd(random.int(4) * 150, '.');
-    if (node?.member?.isMaster) sent.push(...node.put(...Array.from({ length: 1 + random.int(3) }, body)));
+    if (node?.member !== undefined) sent.push(...node.put(...Array.from({ length: 1 + random.int(3) }, body)));
   };
   const faults = Object.entries(faultsOf(group));
   for (let i = 0; i < FAULTS; i++) {
