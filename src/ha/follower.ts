@@ -158,8 +158,9 @@ export class Follower {
 
   async #beginEmpty(link: MasterLink): Promise<never> {
     const piece = await this.#askForAnyFile(link);
-    if (piece.offset !== this.#store.watermarks.wrote) {
-      await this.#store.replication.beginAt(piece.offset);
+    // Also needed if the place stays the same: the queues may still end where those of a log that was cut began.
+    if (piece.offset > 0 || this.#store.watermarks.wrote > 0) await this.#store.replication.beginAt(piece.offset);
+    if (piece.offset > 0) {
       this.#options.logger.warn(
         `the master ${this.address} sends its log from ${piece.offset} on: this slave gets no older messages`,
       );

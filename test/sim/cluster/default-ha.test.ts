@@ -182,6 +182,19 @@ describe('a slave', () => {
     });
   }
 
+  it('whose only file differs forgets where its queues began', async () => {
+    const pair = new Pair();
+    await pair.start(pair.master);
+    await pair.send(20);
+    await pair.start(pair.slave);
+    pair.slave.end('kill');
+    await pair.time.settle(pair.master.store!.truncateTo(0));
+    await pair.send(6, pair.master, 4000);
+    await pair.start(pair.slave);
+    await pair.expectCopy();
+    assert.equal(pair.slave.store!.minOffsetInQueue('T', 0), 4);
+  });
+
   it('cuts nothing for a master that has lost its disk until that writes, nor if the bytes cannot be kept', async () => {
     const pair = new Pair();
     await pair.start(pair.slave, { brokerRole: 'ASYNC_MASTER' });
