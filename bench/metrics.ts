@@ -1,4 +1,5 @@
 // What metrics cost: a scrape with 1,000 groups that are behind, and sends with metrics on and off.
+// Also how long commands take from start to end.
 // node dist/bench/metrics.js [--rounds 9] [--seconds 2]
 
 import assert from 'node:assert/strict';
@@ -11,6 +12,7 @@ import { type ExtFields, RemotingClient, RequestCode, toJsonBytes } from '../src
 import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import type { RunningBroker } from '../test/interop/system.ts';
+import { Gantry } from '../test/monitoring/gantry.ts';
 import { Scrape } from '../test/monitoring/scrape.ts';
 import { type DrivenFigures, drive } from './drive.ts';
 import { cpuMicros } from './process-figures.ts';
@@ -89,8 +91,20 @@ async function scrape({ brokerAddr, pid }: RunningBroker): Promise<void> {
   await client.close();
 }
 
+async function commands({ namesrvAddr }: RunningBroker): Promise<void> {
+  for (const words of ['status', 'topics', 'lag']) {
+    const times: number[] = [];
+    while (times.length < 5) {
+      const start = performance.now();
+      await new Gantry(namesrvAddr).run(words);
+      times.push(performance.now() - start);
+    }
+    console.log(`gantry ${words}: ${spread(times)!.median.toFixed(0)} ms`);
+  }
+}
+
 try {
-  await send('PROM', scrape);
+  await send('PROM', (broker) => commands(broker).then(() => scrape(broker)));
   const runs = { DISABLE: [] as DrivenFigures[], PROM: [] as DrivenFigures[] };
   for (let round = 0; round < Number(values.rounds); round++) {
     for (const [type, figures] of Object.entries(runs)) figures.push(await send(type));

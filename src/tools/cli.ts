@@ -100,6 +100,8 @@ function usageLine(text: string): string {
   const line = text
     .trim()
     .replace(/^error: /, '')
+    // A misspelt sub-command reaches the default one as an argument.
+    .replace(/^too many arguments for 'list'.*/, 'unknown sub-command, or an argument too many')
     .replace(/\s*\n\s*/g, ' ')
     .replace(/\.$/, '');
   return `gantry: ${line}; see --help\n`;

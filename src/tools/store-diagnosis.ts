@@ -61,9 +61,9 @@ function* diskOf({ diskUsed = 0, watermarks }: Inspection, settings: StoreSettin
   }
 }
 
-function* backlogsOf({ groups, log, queues, watermarks }: Inspection): Iterable<Remark> {
+function* backlogsOf({ groups, isClean, log, queues, watermarks }: Inspection): Iterable<Remark> {
   const { wrote, dispatched = wrote } = watermarks;
-  const hasNoQueues = queues.length === 0 && log.firstTime !== undefined && dispatched < wrote;
+  const hasNoQueues = isClean && queues.length === 0 && log.firstTime !== undefined && dispatched < wrote;
   if (hasNoQueues || wrote - dispatched >= FAR_BEHIND_BYTES) {
     yield {
       id: 'dispatch-behind',

@@ -3,7 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import { brokerSnapshot } from '../../src/broker/index.ts';
+import { SimpleConsumer } from '../../src/client/index.ts';
 import { nodeFileSystem } from '../../src/io/index.ts';
+import { RequestCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { forecastOf } from '../../src/tools/commands/capacity.ts';
 import { goldenFiles, goldenManifest, packed, unpack } from '../compat/golden.ts';
@@ -22,11 +24,39 @@ test("topics, groups, offsets, messages and settings, also by mqadmin's names", 
 test('status, top and dead letters show what clients have done', async () => {
   const close = await runLoad(broker.namesrvAddress);
   await until('a dead letter', async () => (await broker.messages('%DLQ%pushers')).length > 0).finally(close);
+  await until('two ends', async () => (await brokerSnapshot(broker.broker.context)).transactions.open === 1);
   assert.match(await gantry.run('status'), /2 groups, \d+ messages behind, 1 dead letter\n.* 1 open transaction\n/);
   assert.match(await gantry.run('top'), /WROTE +FLUSHED.*\npoppers +plain +\S+ +0 +[78] /s);
   assert.match(await gantry.run('dead-letters'), /^pushers +1 /m);
   assert.match(await gantry.run('dlq read pushers'), /^body +m0$/m);
   assert.equal((await gantry.json('dlq replay pushers --to later')).topic, 'later');
+});
+
+test('a replayed dead letter reaches a group that pops', async () => {
+  const group = 'workers';
+  await broker.publish('jobs', 'hard');
+  const consumer = new SimpleConsumer({
+    namesrvAddr: broker.namesrvAddress,
+    group,
+    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+  });
+  const next = (invisibleMs: number) =>
+    until('a message', async () => (await consumer.receive(1, invisibleMs, 100))[0]);
+  await consumer.start();
+  try {
+    await consumer.subscribe('jobs');
+    await next(1000);
+    await broker.advance('20s');
+    const giveUp = { group, offset: (await next(3_600_000)).physicalOffset, delayLevel: -1, maxReconsumeTimes: 0 };
+    await consumer.client.invokeBroker(broker.address, RequestCode.CONSUMER_SEND_MSG_BACK, giveUp);
+    await broker.broker.registration.registerAll();
+    await gantry.run(`replay ${group}`);
+    const again = await next(3_600_000);
+    assert.deepEqual([again.topic, again.text(), again.reconsumeTimes], ['jobs', 'hard', 0]);
+    assert.equal(broker.broker.context.groups.has('workers_jobs'), false);
+  } finally {
+    await consumer.close();
+  }
 });
 
 test('capacity tells when the disk is full, and which retention fits', async () => {

@@ -36,10 +36,11 @@ async function watched(t: TestContext, settings: Partial<MetricsConfig> = {}) {
 test('every kind of traffic is counted as a Java broker counts it, and the Grafana file finds its metrics', async (t) => {
   const { broker, scrape } = await watched(t, { gantryExporterMetricsEnable: true });
   const close = await runLoad(broker.namesrvAddress);
-  const page = await broker
+  await broker
     .advance('20s')
     .then(() => settled(scrape))
     .finally(close);
+  const page = await scrape();
   assert.deepEqual(
     page.samples.filter(({ value }) => !(value >= 0)),
     [],
@@ -50,11 +51,11 @@ test('every kind of traffic is counted as a Java broker counts it, and the Grafa
   assert.equal(page.sum('rocketmq_producer_offset', { topic: 'plain' }), 9);
   assert.equal(page.sum('rocketmq_group_diff', { group: 'poppers', topic: 'plain' }), 7);
   const asked = new Set(readFileSync('conf/grafana-dashboard.json', 'utf8').match(/\b(rocketmq|gantry)_\w+/g));
-  assert.deepEqual([...asked].filter((name) => page.sum(name) === undefined).sort(), [
-    'gantry_findings',
-    'gantry_refused_sends_total',
-    'gantry_replica_behind_bytes',
-  ]);
+  const onlyWithTrouble = /findings|refused|replica/;
+  assert.deepEqual(
+    [...asked].filter((name) => page.sum(name) === undefined && !onlyWithTrouble.test(name)),
+    [],
+  );
 });
 
 test('what is unknown, switched off or deleted is absent', async (t) => {

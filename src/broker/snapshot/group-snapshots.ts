@@ -22,6 +22,8 @@ export type GroupSource = Pick<
 >;
 
 const MODES = { CONSUME_ACTIVELY: 'pull', CONSUME_PASSIVELY: 'push', CONSUME_POP: 'pop' } as const;
+/** Groups with this prefix only mark how far `gantry replay` has come. */
+const REPLAY_READER = 'gantry-replay-';
 /** The disk reads of so many groups run together. Then other work gets a turn. */
 const GROUPS_PER_TURN = 32;
 
@@ -79,7 +81,7 @@ async function groupSnapshot(
   const dead = context.topics.select(dlqTopic(group));
   return {
     group,
-    isSystem: isSystemPullGroup(group),
+    isSystem: isSystemPullGroup(group) || group.startsWith(REPLAY_READER),
     consumeEnable,
     mode: pops ? 'pop' : type && MODES[type],
     clients: [...(online?.channels.values() ?? [])].map(({ channel, clientId, language, version }) => ({

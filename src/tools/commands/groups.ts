@@ -21,9 +21,9 @@ const FIELDS = {
   retries: 'retryMaxTimes',
   retryQueues: 'retryQueueNums',
 };
-/** The groups that every broker has. */
+/** The groups of brokers and tools. */
 export const BUILT_IN_GROUP: RegExp =
-  /^(CID_RMQ_SYS_|CID_ONS(API_|-HTTP)|(TOOLS_CONSUMER|FILTERSRV_CONSUMER|SELF_TEST_C_GROUP)$)/;
+  /^(gantry-replay-|CID_RMQ_SYS_|CID_ONS(API_|-HTTP)|(TOOLS_CONSUMER|FILTERSRV_CONSUMER|SELF_TEST_C_GROUP)$)/;
 
 interface Members {
   connectionSet: Array<Record<'clientId' | 'clientAddr' | 'language', string>>;

@@ -13,7 +13,7 @@ export function addReplay(program: Command, ends: Ends): void {
       'after',
       `
 Dead letters stay where they are, and the next replay begins behind those that were sent.
-A group that consumes in order, or by gRPC, gets them only with --to.
+A group that consumes in order, or that pops without retries, gets them only with --to.
 
 Examples:
   gantry replay GID_orders

@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { timeText } from '../../common/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { Progress } from '../output/index.ts';
@@ -12,7 +12,6 @@ import {
   printRows,
   sumOf,
   trueOrFalse,
-  zeroOrMore,
 } from './cluster-command.ts';
 import { command, wholeNumber } from './frame.ts';
 
@@ -20,7 +19,7 @@ interface SetOptions {
   queues?: number;
   readQueues?: number;
   writeQueues?: number;
-  perm?: number;
+  perm?: string;
   order?: boolean;
   attributes?: string;
 }
@@ -61,7 +60,7 @@ export function addTopics(program: Command): void {
     .option('--queues <n>', 'queues on each broker (a new topic: 8)', wholeNumber)
     .option('--read-queues <n>', 'queues that consumers read', wholeNumber)
     .option('--write-queues <n>', 'queues that producers write', wholeNumber)
-    .option('--perm <bits>', '2 write, 4 read, 6 both', zeroOrMore)
+    .addOption(new Option('--perm <bits>', '2 write, 4 read, 6 both').choices(['0', '2', '4', '6']))
     .option('--order <boolean>', 'mark it as ordered', trueOrFalse)
     .option('--attributes <changes>', 'as in +name=value,-name')
     .action(onCluster(set));

@@ -22,6 +22,8 @@ export interface Command {
   /** What differs, or why not; for the page. */
   readonly note: string;
   readonly runs: readonly Run[];
+  /** Text that differs, as the note says. */
+  readonly ignored?: RegExp;
   /**
    * Loosens the comparison: ignore the order of hash table lines, compare only the format of figures, or compare only
    * the names of settings.
@@ -316,6 +318,7 @@ export const COMMANDS: readonly Command[] = [
 ];
 
 const CONTROLLER = '-a {controller}';
+const OWN_WORDS = { note: "A refusal has Java's code, in other words.", ignored: /DESC: .*/g };
 const SET = '-bn {brokerName} -c {cluster}';
 
 /** These run against a broker that has a controller. */
@@ -324,9 +327,13 @@ export const CONTROLLED: readonly Command[] = [
   works('getSyncStateSet', [`${CONTROLLER} -b {brokerName}`, `${CONTROLLER} -c {cluster}`, `${CONTROLLER} -b none`]),
   works('getBrokerEpoch', ['-b {brokerName}', '-c {cluster}']),
   works('updateControllerConfig', [`${CONTROLLER} -k enableElectUncleanMaster -v true`]),
-  works('getControllerConfig', [CONTROLLER], { loose: 'names' }),
-  works('electMaster', [`${CONTROLLER} -b 1 ${SET}`]),
-  works('cleanBrokerMetadata', [`${CONTROLLER} -b 1 ${SET}`, `${CONTROLLER} -b 1 ${SET} -l`]),
+  works('getControllerConfig', [CONTROLLER], {
+    loose: 'names',
+    note: 'Settings of the network server and a few others are not listed.',
+    ignored: /^(server|writeBuffer|useEpoll|enableShutdown|shutdownWait|configBlackList|jraftConfig|scanNotActive).*/gm,
+  }),
+  works('electMaster', [`${CONTROLLER} -b 1 ${SET}`], OWN_WORDS),
+  works('cleanBrokerMetadata', [`${CONTROLLER} -b 1 ${SET}`, `${CONTROLLER} -b 1 ${SET} -l`], OWN_WORDS),
 ];
 
 export const ALL_COMMANDS: readonly Command[] = [...BEFORE, ...COMMANDS, ...CONTROLLED];

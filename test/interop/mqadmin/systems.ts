@@ -143,9 +143,9 @@ function wordsOf(name: string, run: Run, values: Values): string[] {
 }
 
 /** The output and the files, without what varies; saves what later runs need. */
-function told(output: string, { loose }: Command, run: Run, values: Values): string {
+function told(output: string, { ignored, loose }: Command, run: Run, values: Values): string {
   for (const [name, pattern] of Object.entries(run.save ?? {})) values[name] = pattern.exec(output)?.[1] ?? '';
   const files = (run.files ?? []).map((path) => fillIn(path, values));
   const texts = files.map((path) => (existsSync(path) ? readFileSync(path, 'utf8') : 'no file'));
-  return essence([output, ...texts].join('\n'), values, loose);
+  return essence([output.replace(ignored ?? '', ''), ...texts].join('\n'), values, loose);
 }
