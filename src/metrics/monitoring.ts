@@ -1,5 +1,5 @@
-// What a server shows to monitors: /metrics, /healthz, /readyz, and pushed metrics. The ports open before the store does,
-// so that a long recovery does not look like a dead process. The SDK is loaded only if metrics are on.
+// What a server shows to monitors: /metrics, /healthz, /readyz, and pushed metrics. The ports open before the store
+// does, so that a long recovery does not look like a dead process. The SDK is loaded only if metrics are on.
 
 import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -36,7 +36,7 @@ export class Monitoring {
     this.#logger = logger;
   }
 
-  /** Without its health port a container would be killed, so only that one fails a start. @throws GantryError PORT_TAKEN */
+  /** Only the health port fails a start: without it a container is killed. @throws GantryError PORT_TAKEN */
   async listen(host: string): Promise<void> {
     const { gantryHealthPort, metricsExporterType, metricsPromExporterHost, metricsPromExporterPort } = this.#config;
     const hasPage = metricsExporterType === 'PROM';

@@ -1,4 +1,5 @@
-// The command line: the list of commands, each of which has a file in commands/. A usage error is one line and exit code 2.
+// The command line: the list of commands, each of which has a file in commands/. A usage error is one line and exit
+// code 2.
 
 import { Command, CommanderError } from 'commander';
 import { addBroker } from './commands/broker.ts';

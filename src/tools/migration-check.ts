@@ -68,7 +68,8 @@ function contentsOf({ topics }: StoreDirectory, { groups, log, queues }: Inspect
   const messages = queues.reduce((sum, queue) => sum + queue.maxOffset - queue.minOffset, 0);
   const has = (prefix: string): boolean => queues.some(({ topic }) => topic.startsWith(prefix));
   return [
-    `${bytesText(log.end - log.start)} of log, with ${countOf(messages, 'message')} in ${countOf(queues.length, 'queue')}`,
+    `${bytesText(log.end - log.start)} of log`,
+    `${countOf(messages, 'message')} in ${countOf(queues.length, 'queue')}`,
     countOf(topics.size, 'topic'),
     `the offsets of ${countOf(new Set(groups.map(({ group }) => group)).size, 'group')}`,
     ...Object.entries(IN_TOPICS).flatMap(([prefix, what]) => (has(prefix) ? what : [])),
@@ -78,7 +79,7 @@ function contentsOf({ topics }: StoreDirectory, { groups, log, queues }: Inspect
 function* leftBehind({ given, log, root }: StoreDirectory, { hasRocksDbQueues }: Inspection): Iterable<Remark> {
   const { mappedFileSizeCommitLog } = { ...defaultSettings(root), ...given };
   if (log.files.length > 0 && log.fileBytes !== mappedFileSizeCommitLog) {
-    const text = `The log's files have ${log.fileBytes} bytes, and mappedFileSizeCommitLog is ${mappedFileSizeCommitLog}.`;
+    const text = `Log files have ${log.fileBytes} bytes, and mappedFileSizeCommitLog is ${mappedFileSizeCommitLog}.`;
     yield { id: 'setting', severity: 'error', text, advice: "Name the Java broker's own configuration with -c." };
   }
   if (hasRocksDbQueues) {

@@ -18,7 +18,8 @@ export async function everyday(gantry: Gantry): Promise<void> {
   await moveGroup(gantry);
   await gantry.run('updateBrokerConfig -k fileReservedTime -v 99');
   assert.match(await gantry.run('config get fileReservedTime'), /fileReservedTime +at once +99\n/);
-  await gantry.run('deleteSubGroup -g billing');
+  // Without -r a Java broker creates the group again.
+  await gantry.run('deleteSubGroup -g billing -r true');
   assert.match(await gantry.run('groups show billing', 1), /no group billing/);
   await gantry.run('deleteTopic -t orders');
   assert.match(await gantry.run('find orders Aa', 1), /no topic orders/);

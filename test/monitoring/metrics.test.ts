@@ -33,7 +33,7 @@ async function watched(t: TestContext, settings: Partial<MetricsConfig> = {}) {
   return { ...opened, broker };
 }
 
-test('every kind of traffic is counted as a Java broker counts it, and the Grafana file finds its metrics', async (t) => {
+test('every kind of traffic is counted as in Java, and the Grafana file finds its metrics', async (t) => {
   const { broker, scrape } = await watched(t, { gantryExporterMetricsEnable: true });
   const close = await runLoad(broker.namesrvAddress);
   await broker

@@ -51,7 +51,7 @@ const POOLS = ['send', 'pull', 'litePull', 'query', 'ack'];
 
 type Lines = Record<string, string | undefined>;
 
-/** Answers GET_BROKER_RUNTIME_INFO. With the field `gantryReport` the answer is a BrokerReport in place of the table. */
+/** With the field `gantryReport` the answer is a BrokerReport in place of the table. */
 export function getRuntimeInfo(context: Context, request: Request): void {
   const wantsReport = request.header.bool('gantryReport', false);
   const group = request.header.get('consumerGroup');

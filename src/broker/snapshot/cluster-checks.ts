@@ -10,11 +10,12 @@ export function* wrongAddress({ address, network: { listenHost } }: BrokerSnapsh
   if (listenHost === undefined || LOOPBACK.test(listenHost) === LOOPBACK.test(address)) return;
   // A container with published ports rightly tells its host to use localhost.
   const isUsable = LOOPBACK.test(address);
+  const why = isUsable ? 'which other machines cannot reach' : `but the broker listens only on ${listenHost}`;
   yield {
     id: 'wrong-address',
     severity: isUsable ? 'note' : 'warning',
     figures: { address, listenHost },
-    text: `Clients are told to connect to ${address}, ${isUsable ? 'which other machines cannot reach' : `but the broker listens only on ${listenHost}`}.`,
+    text: `Clients are told to connect to ${address}, ${why}.`,
     advice: 'Set brokerIP1 or --advertise to an address that clients can reach, and listen there with --host.',
   };
 }

@@ -55,7 +55,7 @@ async function topicsByGroup(
     if (committed.size === 0 && consumers.find(group)?.isBroadcasting !== false) return;
     if (consumers.hasLeft(group, topic)) return;
     found.add(topic);
-    // A retry topic of pops has no offset before its first pop. Its name may also be that of another group's retry topic.
+    // A retry topic of pops has no offset before its first pop. Another group's retry topic may have its name.
     const retries = [popRetryTopicV2(topic, group)];
     if (!groups.has(`${group}_${topic}`)) retries.push(popRetryTopicV1(topic, group));
     for (const retry of retries) if (topics.has(retry)) found.add(retry);

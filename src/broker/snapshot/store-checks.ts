@@ -120,8 +120,8 @@ export function* coldReads({ coldGroup: group, lastMinute }: BrokerSnapshot): It
     severity: 'warning',
     figures: { bytes, group },
     text:
-      `In the last minute consumers such as ${group} read ${bytesText(bytes)} of messages too old for the page cache. ` +
-      'These reads compete with sends for the disk.',
+      `In the last minute consumers such as ${group} read ${bytesText(bytes)} of messages ` +
+      'too old for the page cache. These reads compete with sends for the disk.',
     advice: 'Limit them with coldDataFlowControlEnable=true, or let a slave serve them with slaveReadEnable=true.',
   };
 }

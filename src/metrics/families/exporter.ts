@@ -1,5 +1,5 @@
-// The metrics of the separate rocketmq-exporter, for dashboards that were made for it. Those that it fetches from clients
-// (rocketmq_client_*) are left out.
+// The metrics of the separate rocketmq-exporter, for dashboards that were made for it. Those that it fetches from
+// clients (rocketmq_client_*) are left out.
 
 import { runtimeTable, type TopicSnapshot, topicNames, topicSnapshots } from '../../broker/index.ts';
 import { type Family, gauge, type Labels, type Point } from '../family.ts';

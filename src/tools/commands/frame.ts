@@ -1,5 +1,5 @@
-// What command files share. Each of them exports `addName(parent, ends)`, which states options, help and examples. All are
-// loaded for every run, so an action imports what it needs with `await import()`.
+// What command files share. Each of them exports `addName(parent, ends)`, which states options, help and examples. All
+// are loaded for every run, so an action imports what it needs with `await import()`.
 
 import { type Command, InvalidArgumentError } from 'commander';
 

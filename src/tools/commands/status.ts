@@ -44,15 +44,13 @@ function reportText({ broker, groups, findings }: BrokerReport): string {
     'dead letter',
   );
   const delayed = countText(sumOf(broker.delayLevels, (level) => level.waiting));
+  const connections = countOf(broker.network.connections, 'connection');
   const refusals = Object.entries(broker.refusals).map(([cause, count]) => `${countText(count)} ${cause}`);
   return facts([
     ['health', isHealthy(findings) ? 'healthy' : `${findings[0]!.text} See "gantry doctor".`],
     ['role', `${broker.replication.role} in ${broker.cluster}, up ${durationText(broker.atMs - broker.bootMs)}`],
     ['replication', replicationText(broker.replication)],
-    [
-      'traffic',
-      `${rateText(rates?.messagesIn)} in, ${rateText(rates?.messagesOut)} out, ${countOf(broker.network.connections, 'connection')}`,
-    ],
+    ['traffic', `${rateText(rates?.messagesIn)} in, ${rateText(rates?.messagesOut)} out, ${connections}`],
     ['refused', refusals.join(', ') || undefined],
     ['log', `${bytesText(wrote - minimum)} in ${countOf(log.files, 'file')}, ${log.folder}`],
     ['oldest', log.firstMs === undefined ? undefined : timeText(log.firstMs)],

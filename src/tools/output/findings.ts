@@ -12,5 +12,6 @@ export function isHealthy(findings: readonly Remark[]): boolean {
 
 /** Two lines: what is wrong, and what helps. */
 export function findingText({ severity, text, advice }: Remark): string {
-  return `  ${paint(STYLES[severity], safeText(severity).padEnd(7))}  ${safeText(text)}\n           ${paint('dim', safeText(advice))}`;
+  const label = paint(STYLES[severity], safeText(severity).padEnd(7));
+  return `  ${label}  ${safeText(text)}\n           ${paint('dim', safeText(advice))}`;
 }
