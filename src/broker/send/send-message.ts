@@ -61,6 +61,7 @@ type Context = Pick<
   | 'config'
   | 'groups'
   | 'locks'
+  | 'offsets'
   | 'logger'
   | 'mappings'
   | 'random'

@@ -40,7 +40,7 @@ import type { SendTopic } from './send-topics.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'groups' | 'locks' | 'random' | 'schedule' | 'stats' | 'store' | 'timer' | 'topics'
+  'clock' | 'config' | 'groups' | 'locks' | 'offsets' | 'random' | 'schedule' | 'stats' | 'store' | 'timer' | 'topics'
 >;
 
 const DELAY = nameBytes(PropertyName.DELAY);
@@ -208,6 +208,9 @@ export class SendRules {
   #buryIfDead(request: Request, header: SendHeader, topic: string, put: PutRequest, table: PropertyTable): boolean {
     const { groups, topics, locks } = this.#context;
     const groupName = topic.slice(names.RETRY_GROUP_TOPIC_PREFIX.length);
+    // RocketMQ: takes %RETRY%group_topic, the retry topic of pops, for that of a new group.
+    const popsIt = (reader: string): boolean => topic.startsWith(`${names.retryTopic(reader)}_`);
+    if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
     const group = groups.findOrCreate(groupName);
     if (group === undefined) {
       const remark = `subscription group not exist, ${groupName}`;

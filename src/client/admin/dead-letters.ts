@@ -2,7 +2,7 @@
 // The broker keeps the position, so the next call continues there.
 
 import { GantryError } from '../../common/index.ts';
-import { PropertyName } from '../../message/index.ts';
+import { normalTopicOf, PropertyName } from '../../message/index.ts';
 import { ClientInstance } from '../connection/client-instance.ts';
 import type { ClientOptions } from '../connection/client-options.ts';
 import { PullConsumer } from '../consumer/pull-consumer.ts';
@@ -86,7 +86,7 @@ export async function replayDeadLetters(options: ReplayOptions): Promise<number>
       if (message === undefined) break;
       // It came after the start and is left for the next call.
       if (message.queueOffset >= ends.get(queueKey(message.queue))!) continue;
-      const result = await kernel.send(deadLetterCopy(message, target));
+      const result = await kernel.send(deadLetterCopy(message, options.topic ?? retryTopicOf(message, group)));
       sent++;
       options.onSent?.(message, result);
       if (sent % 100 === 0) await consumer.commit();
@@ -97,6 +97,12 @@ export async function replayDeadLetters(options: ReplayOptions): Promise<number>
   } finally {
     await consumer.close();
   }
+}
+
+/** A message that was given up in a retry topic of pops goes back there: its consumers may read no other one. */
+function retryTopicOf({ properties }: ReceivedMessage, group: string): string {
+  const last = properties.get(PropertyName.RETRY_TOPIC) ?? '';
+  return normalTopicOf(last, group) === last ? retryTopic(group) : last;
 }
 
 /** A dead letter as it is sent again. */
