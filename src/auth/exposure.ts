@@ -1,7 +1,7 @@
 import { addressMatcher } from './address-ranges.ts';
 
 /** Whether other machines can reach a server that listens on this address. */
-export function isExposed(host: string): boolean {
+function isExposed(host: string): boolean {
   return host !== 'localhost' && !addressMatcher(['127.0.0.0/8', '::1'])(host);
 }
 

@@ -1,7 +1,7 @@
 export { AccessControl } from './access-control.ts';
 export { type AuthConfig, authConfigOf, innerCredentials } from './auth-config.ts';
 export { protectBroker } from './broker-access.ts';
-export { exposureWarning, isExposed, replicaExposureWarning } from './exposure.ts';
+export { exposureWarning, replicaExposureWarning } from './exposure.ts';
 export { GrpcGuard } from './grpc-guard.ts';
 export type { Action, Need } from './model.ts';
 export { RemoteAccounts } from './remote-accounts.ts';

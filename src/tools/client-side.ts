@@ -21,7 +21,14 @@ export async function withHints<T>(namesrvAddr: string, act: () => Promise<T>): 
   try {
     return await act();
   } catch (error) {
-    if (!(error instanceof GantryError) || error.code !== 'REMOTING_CONNECT') throw error;
+    if (!(error instanceof GantryError)) throw error;
+    if (error.message.includes('username cannot be null')) {
+      throw new CommandFailure('the broker asks for a user: set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY');
+    }
+    if (error.code === 'REMOTING_CLOSED') {
+      throw new CommandFailure(`${error.message}; if the server requires TLS, see GANTRY_TLS in docs/security.md`);
+    }
+    if (error.code !== 'REMOTING_CONNECT') throw error;
     const isNameServer = namesrvAddr.split(';').some((address) => error.message.includes(address.trim()));
     const hint = isNameServer
       ? 'is a name server running there, as by "gantry start"? -n names another one'
