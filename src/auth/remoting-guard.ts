@@ -56,6 +56,7 @@ const BY_OFFSET = new Map<number, [Action, string?]>([
   [RequestCode.VIEW_MESSAGE_BY_ID, ['Get']],
   [RequestCode.CONSUMER_SEND_MSG_BACK, ['Sub', 'group']],
   [RequestCode.CONSUME_MESSAGE_DIRECTLY, ['Sub', 'consumerGroup']],
+  [RequestCode.RESUME_CHECK_HALF_MESSAGE, ['Update']],
 ]);
 
 export class RemotingGuard implements RequestGuard {
@@ -156,8 +157,10 @@ export class RemotingGuard implements RequestGuard {
     if (this.#resumed || this.#topicAt === undefined || !enabled || whitelist.has(String(code))) return false;
     const [action, groupField] = BY_OFFSET.get(code)!;
     const group = groupField && header.get(groupField);
-    const isById = code === RequestCode.CONSUME_MESSAGE_DIRECTLY;
+    const isById = code === RequestCode.CONSUME_MESSAGE_DIRECTLY || code === RequestCode.RESUME_CHECK_HALF_MESSAGE;
     const offset = isById ? Number(`0x${header.required('msgId').slice(-16)}`) : header.long('offset');
+    // A producer's id names no offset. It is looked up in the header's topic, which is already checked.
+    if (isById && !Number.isSafeInteger(offset)) return false;
     const refusal = this.#topicAt(offset).then((topic) => {
       if (topic === undefined) throw new Error(`can not find message by the offset, ${offset}`);
       return this.#access.refusal(username, [topicNeed(topic, [action], group)], sourceIp, String(code));

@@ -40,6 +40,7 @@ import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
 import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import { type ConfigManager, saveInTurn } from './config-manager.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
+import { refuseHalfChangedStore } from './interrupted-tool.ts';
 import type { LedgerRole } from './ledger-role.ts';
 import { writeQueues } from './lite/write-queues.ts';
 import { Arrivals } from './longpolling/arrivals.ts';
@@ -182,6 +183,7 @@ export class Broker {
     const client = new RemotingClient({ clock: peerClock, logger, tls, credentials: innerCredentials(settings) });
     const undo: Array<() => Promise<unknown>> = [() => client.close(), () => server.close(0)];
     try {
+      refuseHalfChangedStore(environment.fs, options.storeConfig.storePathRootDir);
       const access = await protectBroker(server, {
         ...environment,
         clock: peerClock,

@@ -1,13 +1,28 @@
-import { PropertyName } from '../message/index.ts';
+import { decodeMessages, PHYSICAL_OFFSET_AT, PropertyName } from '../message/index.ts';
 import type { MessageStore } from '../store/index.ts';
-import { messageAt } from './store-reads.ts';
 
 /** Where messages wait. Only there is REAL_TOPIC set by the broker, and not by a producer. */
 const WAITING = /^(SCHEDULE_TOPIC_XXXX|rmq_sys_wheel_timer|RMQ_SYS_TRANS_HALF_TOPIC|TRANS_CHECK_MAX_TIME_TOPIC)$/;
+/** The first bytes of the magic number, in both versions of a record. */
+const MAGIC = Buffer.from('daa320', 'hex');
+const MAGIC_AT = 4;
 
 /** The topic whose permissions protect the message at a physical offset. */
 export async function topicAt(store: MessageStore, offset: number): Promise<string | undefined> {
-  const message = Number.isSafeInteger(offset) ? await messageAt(store, offset) : undefined;
+  const record = await store.recordAt(offset);
+  if (record === undefined || coversAnotherRecord(record, offset)) return undefined;
+  const [message] = decodeMessages(record);
   if (message === undefined || !WAITING.test(message.topic)) return message?.topic;
   return message.properties.get(PropertyName.REAL_TOPIC) ?? message.topic;
+}
+
+/** A producer can send a body that looks like a record, with a length that reaches into other people's messages. */
+function coversAnotherRecord(record: Uint8Array, offset: number): boolean {
+  const bytes = Buffer.from(record.buffer, record.byteOffset, record.length);
+  for (let at = bytes.indexOf(MAGIC, MAGIC_AT + 1); at >= 0; at = bytes.indexOf(MAGIC, at + 1)) {
+    const start = at - MAGIC_AT;
+    const field = start + PHYSICAL_OFFSET_AT;
+    if (field + 8 <= bytes.length && Number(bytes.readBigInt64BE(field)) === offset + start) return true;
+  }
+  return false;
 }

@@ -1,12 +1,14 @@
 // Makes a copy of a store with the other layout of the log, plain or DLedger. Queue offsets stay, physical ones change.
 // The original is only read.
 
+import { fchmodSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
 import { makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
 import { buildDerived, buildTimer, isLightQueue } from '../store/index.ts';
 import { checkStore } from './check.ts';
 import { compareLogs, copyLog } from './convert-log.ts';
+import { changeFile } from './file-changes.ts';
 import { checkCanBuild, requireLogFiles } from './rebuild.ts';
 import { settingsOf } from './settings.ts';
 import { type Progress, StoreDirectory } from './store-directory.ts';
@@ -92,6 +94,8 @@ function copyTree(store: StoreDirectory, name: string, target: string): void {
   if (stat?.isDirectory) for (const child of fs.list(from)) copyTree(store, `${name}/${child}`, target);
   else if (stat !== undefined) {
     makeDirectoryDurably(fs, dirname(to));
+    // These files hold passwords.
+    if (name.startsWith('config/users')) changeFile(fs, to, ({ fd }) => fd >= 0 && fchmodSync(fd, 0o600));
     writeWhole(fs, to, readWhole(fs, from)!, true);
     fs.syncDirectory(dirname(to));
   }

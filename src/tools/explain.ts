@@ -31,7 +31,7 @@ export function explain(key: string, options: ExplainOptions): string {
   const setting = settings.setting(key);
   const facts = {
     key,
-    value: settings.value(key),
+    value: setting.secret && settings.value(key) ? '(hidden)' : settings.value(key),
     source: settings.origin(key),
     default: setting.default,
     ...(setting.rocketmq === undefined ? {} : { rocketmqDefault: setting.rocketmq }),
