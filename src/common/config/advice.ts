@@ -1,8 +1,5 @@
 // Reasons and advice that the refusals of several settings share.
 
-/** Where clients cannot be checked. */
-export const IF_TRUSTED = 'set it to false if only trusted clients can reach this broker, or keep RocketMQ for it';
-
 export const NO_ROCKSDB = 'Gantry cannot read or write RocksDB';
 
 /** Advice for settings where data that RocketMQ stored would be missing. */
