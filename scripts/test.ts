@@ -2,6 +2,7 @@
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -20,7 +21,11 @@ if (files.length === 0) {
   process.exit(2);
 }
 const reporter = process.stdout.isTTY ? 'spec' : 'tap';
-const run = spawnSync(process.execPath, ['--test', '--test-timeout=600000', `--test-reporter=${reporter}`, ...files], {
-  stdio: 'inherit',
-});
+// Node's default leaves one core idle, which doubles the time on two.
+const options = [
+  '--test-timeout=600000',
+  `--test-concurrency=${availableParallelism()}`,
+  `--test-reporter=${reporter}`,
+];
+const run = spawnSync(process.execPath, ['--test', ...options, ...files], { stdio: 'inherit' });
 process.exit(run.status ?? 1);
