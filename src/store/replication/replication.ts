@@ -48,6 +48,9 @@ export class Replication {
   }
 
   /** Number of replicas that `park` waits for. */
+  get needed(): number {
+    return this.#engine.replicas.needed;
+  }
   set needed(count: number) {
     this.#engine.replicas.needed = count;
   }
