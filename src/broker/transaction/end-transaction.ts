@@ -26,6 +26,7 @@ import { TurnAnswers } from '../requests/turn-answers.ts';
 import { type SendTopic, SendTopics } from '../send/send-topics.ts';
 import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { refusalOf } from './end-outcome.ts';
+import { isListed } from './half-listing.ts';
 import { type End, SlowEnds } from './slow-ends.ts';
 
 type Context = Pick<
@@ -129,6 +130,7 @@ export class EndTransactionProcessor {
     const record = this.#record;
     const bytes = store.recordInMemory(commitLogOffset, record);
     if (bytes === undefined || record.queueOffset !== queueOffset || !this.#isHalf(bytes, record)) return false;
+    if (!isListed(store, record)) return false;
     const table = this.#table;
     table.read(bytes, record.propertiesStart, record.propertiesEnd);
     const group = table.find(this.#group);

@@ -10,6 +10,7 @@ import { answerLater, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
 import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { refusalOf } from './end-outcome.ts';
+import { isListedLater } from './half-listing.ts';
 import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';
 
 type Context = Pick<
@@ -54,7 +55,9 @@ export class SlowEnds {
 
   end(request: Request, end: End): void {
     answerLater(request, async (responder) => {
-      const half = await messageAt(this.#context.store, end.commitLogOffset);
+      const { clock, store } = this.#context;
+      const found = await messageAt(store, end.commitLogOffset);
+      const half = found?.topic === TRANS_HALF_TOPIC && (await isListedLater(store, clock, found)) ? found : undefined;
       const refusal = this.#refusalOf(half, end);
       if (refusal !== undefined) {
         this.#refuse(responder, refusal.code, refusal.remark, end);
@@ -99,7 +102,7 @@ export class SlowEnds {
 
   #refusalOf(half: StoredMessage | undefined, end: End): { code: number; remark: string } | undefined {
     const { config, clock } = this.#context;
-    if (half === undefined || half.topic !== TRANS_HALF_TOPIC) {
+    if (half === undefined) {
       return { code: ResponseCode.SYSTEM_ERROR, remark: NOT_FOUND };
     }
     const { transactionTimeOut } = config;

@@ -304,6 +304,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   resume(half: StoredMessage, done: (status: PutMessageStatus, reason: string) => void): boolean {
     const origin = originOf(half);
     const isHalf = half.topic === TRANS_HALF_TOPIC;
+    // In any other topic, a producer may have set REAL_TOPIC.
+    if (!isHalf && half.topic !== TRANS_CHECK_MAX_TIME_TOPIC) return false;
     const queue = this.queue(isHalf ? half.queueId : 0);
     if (origin === undefined || (isHalf && queue.hasEnded(half.queueOffset))) return false;
     const copy = renewed(half, { [PropertyName.TRANSACTION_CHECK_TIMES]: '0' });
