@@ -106,7 +106,7 @@ export async function openProxyWorld(
         topicSysFlag: 0,
         order: false,
         attributes: `+message.type=${messageType}`,
-      }),
+      }).then(() => broker.registration.registerAll()),
     createGroup: (groupName, fields = {}) =>
       order(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, toJsonBytes({ groupName, ...fields })),
   };
