@@ -1,5 +1,5 @@
-// Connects a broker with the others of its group: the port that slaves copy the log from, the stream from the master,
-// and whoever decides the role. Loaded only by a broker that has such a port.
+// Sets up replication between a master and its slaves: serves the log to slaves, copies it from the master and, in
+// controller mode, takes this broker's role from the controller. Loaded only if the broker has a replication port.
 
 import type { ReplicaAccess } from '../../auth/index.ts';
 import { errorText } from '../../common/index.ts';
@@ -35,9 +35,9 @@ export type ReplicationParts = Pick<
   | 'brokerAddress'
 >;
 
-/** Ms between two questions to the name servers while a slave has no master. Each topic to send adds one. */
+/** Pause between registrations with the name servers while a slave has no master. Each topic adds 1 ms. */
 const FIND_MASTER_MS = 1000;
-/** Most ms that a master's stop waits for its slaves to have the whole log, and ms between two looks. */
+/** How long a stopping master waits at most for its slaves to catch up, and how often it checks. */
 const DRAIN_MS = 2000;
 const DRAIN_LOOK_MS = 20;
 
@@ -78,7 +78,10 @@ export class Replication {
     });
   }
 
-  /** @throws GantryError if the port is taken and the broker is known to need it. */
+  /**
+   * Opens the replication port.
+   * @throws GantryError if that fails in controller mode or on a SYNC_MASTER with inSyncReplicas > 1. Others only warn.
+   */
   async listen(host: string, port: number): Promise<void> {
     const { config, logger, store } = this.#parts;
     try {
@@ -104,7 +107,7 @@ export class Replication {
     await this.#group?.start();
   }
 
-  /** Lets a slave copy this master. Under a controller, only the controller's word counts. */
+  /** If this broker is a slave, starts copying from the given master. Does nothing in controller mode. */
   async follow(masterAddr: string, haAddress: string): Promise<void> {
     const { brokerAddress, role, store } = this.#parts;
     if (this.#replicas !== undefined || !role.isSlave || masterAddr === brokerAddress || this.#search.stopped) return;
@@ -116,7 +119,7 @@ export class Replication {
     if (role.masterAddr === masterAddr) this.ha.setMaster(store.config.haMasterAddress || haAddress);
   }
 
-  /** Replaces the handlers of a broker without replicas. */
+  /** Registers the handlers for replication requests, replacing the defaults used without replication. */
   register(registry: HandlerRegistry): void {
     registry.register(RequestCode.GET_BROKER_HA_STATUS, (request) => {
       request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(this.ha.runtimeInfo()));
@@ -126,7 +129,7 @@ export class Replication {
     this.#replicas?.register(registry);
   }
 
-  /** The role changes no more. The log is still copied, because the last answers may wait for that. */
+  /** Stops role changes. Replication continues until `close`, because pending responses may be waiting for it. */
   stop(): void {
     this.#search.stop();
     this.#group?.stop();
@@ -145,7 +148,7 @@ export class Replication {
     await this.ha.close();
   }
 
-  /** With an address, a master says that it is back. Without one, a slave asks where the log is served. */
+  /** A request with `masterHaAddress` announces that the master is back. One without it asks for that address. */
   #exchange(request: Request): void {
     const { brokerAddress, role, store } = this.#parts;
     const haAddress = request.header.get('masterHaAddress');

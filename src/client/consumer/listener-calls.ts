@@ -16,7 +16,7 @@ export interface ListenerCallsOptions<C, S extends string> {
   success: S;
   failure: S;
   group: string;
-  /** Ms after which the trace calls a call timed out. */
+  /** A call that takes at least this long is traced as TIME_OUT. It is not cancelled. */
   timeoutMs: number;
   trace: MessageTrace | undefined;
   clock: Clock;

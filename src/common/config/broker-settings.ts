@@ -1,4 +1,4 @@
-// RocketMQ: BrokerConfig. Every key of 5.5.0, in the order in which an operator meets them.
+// Every key of RocketMQ 5.5.0's BrokerConfig, plus Gantry's own (`gantry*`). Grouped by subject, basics first.
 
 import { IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
 import { SENDS_AND_PULLS } from './broker-client-settings.ts';
@@ -775,7 +775,7 @@ export const BROKER_SETTINGS: SettingTable = {
       },
     ),
 
-    // Figures.
+    // Statistics and metrics.
     honoured('enableDetailStat', 'bool', true, '', 'Count the traffic of each delay level apart.', { live: true }),
     honoured(
       'autoDeleteUnusedStats',
@@ -926,7 +926,7 @@ export const BROKER_SETTINGS: SettingTable = {
       'Metrics: whether unread messages and dead letters are included.',
     ),
 
-    // Changes while it runs.
+    // Limits on runtime changes, where new groups start reading, and message type checks.
     honoured(
       'configBlackList',
       'text',

@@ -85,13 +85,13 @@ export function headerFault(file: FileHandle, layout: IndexLayout, header: Index
 
 /** The valid units at the start of a file, and the slot table built from them. */
 export interface UnitScan {
-  /** Sound units: 1..units. */
+  /** Number of valid units. They are numbered from 1. */
   units: number;
   usedSlots: number;
   /** Physical offset of unit 1 and of the last sound unit; -1 without units. */
   firstOffset: number;
   lastOffset: number;
-  /** timeDiff of the last sound unit. */
+  /** Store time of the last valid unit, in seconds after the header's beginTimestamp. */
   lastTimeDiff: number;
   slots: Int32Array;
   /** Why the scan ended before the file did; empty if the units simply end. */
@@ -145,7 +145,7 @@ export function scanUnits(file: FileHandle, layout: IndexLayout, minOffset: numb
   return { units: unit - 1, usedSlots, firstOffset, lastOffset, lastTimeDiff, slots, reason };
 }
 
-/** Reads the slot table from the file. As in RocketMQ, a slot that can't point to a used unit counts as empty. */
+/** Reads the slot table from the file. As in RocketMQ, a value outside [1, indexCount) counts as an empty slot. */
 export function loadSlots(file: FileHandle, layout: IndexLayout, indexCount: number): Int32Array {
   const slots = new Int32Array(layout.slots);
   eachDiskSlot(file, layout, (slot, value) => {
@@ -237,8 +237,8 @@ function unitTime(
 }
 
 /**
- * Durably cuts a file after the units of `header`. The rest is zeroed, so it can't be mistaken for units. The slots on
- * disk are written only when the file is sealed.
+ * Zeroes everything after the units that `header` counts, so old bytes can't be mistaken for units, then writes the
+ * header and syncs. Leaves the slots on disk unchanged: they are written only when the file is sealed.
  * @throws GantryError IO, DISK_FULL.
  */
 export function cutFile(fs: FileSystem, path: string, layout: IndexLayout, header: IndexHeader): void {

@@ -9,7 +9,7 @@ const STEP_BYTES = 1024 * 1024;
 /** The checksum covers this many of the newest units (32 MB), plus the header and all slots. */
 const COVERED_UNITS = 1_600_000;
 
-/** Checksum of a whole file with so many units in use. @throws GantryError IO. */
+/** CRC-32 of the header, slots and newest COVERED_UNITS units. `units` is the number in use. @throws GantryError IO. */
 export function indexSum(fs: FileSystem, path: string, layout: IndexLayout, units: number): number {
   const file = fs.open(path, 'read');
   try {

@@ -16,7 +16,7 @@ interface TopOptions {
   count?: number;
 }
 
-/** The terminal's second screen, without cursor and without wrapping of lines. */
+/** Switches to the terminal's alternate screen, hides the cursor and turns off line wrapping. */
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l';
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l';
 const CLEAR = '\x1b[H\x1b[J';

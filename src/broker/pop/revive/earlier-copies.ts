@@ -1,6 +1,7 @@
-// Finds messages that were already revived before the last restart. The saved position may be older than the last revived
-// messages, so the same check points are read again. Before a message is stored in its retry topic, this class looks for an
-// earlier copy near the end of that topic, by unique key, number of deliveries and time. RocketMQ: stores it twice.
+// Avoids reviving a message twice across a restart. To revive is to copy a popped, unacknowledged message to its retry
+// topic. Saved progress can lag, so a restart may replay check points (records of pops) that were already handled.
+// This class looks for an earlier copy near the end of the retry queue, by unique key, delivery count, body CRC and
+// store time. RocketMQ stores the message twice in this case.
 
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
@@ -10,9 +11,9 @@ import type { ReviveParts } from './revive-parts.ts';
 const MOST_MESSAGES = 20_000;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
-/** Most copies remembered for all queues. Further queues are not searched, so their messages may come twice. */
+/** Once this many copies are cached in total, no new queue is searched, so its messages may be revived twice. */
 const MOST_KEPT = 400_000;
-/** Ms after startup during which such check points are expected. */
+/** How long after startup to look for earlier copies. */
 const KEPT_MS = 600_000;
 
 export class EarlierCopies {
@@ -30,7 +31,8 @@ export class EarlierCopies {
   }
 
   /**
-   * Whether a copy with `tries` deliveries was stored after the pop's time was up and before this start. @throws GantryError IO.
+   * Whether a copy with `tries` deliveries was stored between `reviveMs` (the acknowledgement deadline) and startup.
+   * @throws GantryError IO.
    */
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {
     if (reviveMs > this.#startMs) return false;
@@ -72,7 +74,7 @@ export class EarlierCopies {
   }
 }
 
-/** Clients may use their own keys twice, so the body must be equal too. */
+/** Identifies a copy. Includes the body's CRC, because a client may reuse a key for a different message. */
 function nameOf(key: string, tries: number, bodyCrc: number): string {
   return `${key} ${tries} ${bodyCrc}`;
 }
