@@ -30,8 +30,21 @@ export function logObstacle(
     return 'this is a DLedger log: copy it from another member';
   if (damage.every(({ isTail }) => isTail)) return undefined;
   if (store.isReplicated) return 'other brokers have the same log: copy the damaged file from one of them';
+  if (hitsBatchQueue(store, damage))
+    return 'records of a batch queue cannot be replaced: restore the file from a copy, or export the sound messages';
   if (skipDamaged) return undefined;
   return 'sound records lie behind the damage: restore the file from a copy, or give up the damaged messages with --skip-damaged';
+}
+
+/** A replacement is one message. In place of a batch it would leave a gap, at which Java's readers can get stuck. */
+function hitsBatchQueue(store: StoreDirectory, damage: readonly Damage[]): boolean {
+  if (![...store.topics.keys()].some((topic) => store.isBatchTopic(topic))) return false;
+  const { records } = planReplacements(
+    store.log,
+    store.queues,
+    damage.filter(({ isTail }) => !isTail),
+  );
+  return records.some(({ topic }) => topic !== undefined && store.isBatchTopic(topic));
 }
 
 export function logSteps(store: StoreDirectory, { damage, end }: StoreReport): Step[] {

@@ -64,7 +64,8 @@ for (const name of ROUNDS > 0 ? FILE_STORES : ['550-ext', '550-features']) {
           const readable = messagesOf(store).map(({ offsetMessageId }) => offsetMessageId);
           const { advice } = await repair(store);
           if (advice.length === 0) await assertSound(store);
-          else assert.match(advice[0]!, /other brokers have the same log|has no log files|json from a copy/);
+          else
+            assert.match(advice[0]!, /other brokers have the same log|has no log files|batch queue|json from a copy/);
           const kept = new Set(messagesOf(store).map(({ offsetMessageId }) => offsetMessageId));
           // A record with a flipped topic or queue is readable, but damaged.
           assert.ok(readable.filter((id) => !kept.has(id)).length <= (way === 'bit-flipped' ? 1 : 0));

@@ -92,8 +92,9 @@ function damagedInEachWay(name: string): Scenario {
       const random = new SeededRandom(name.length);
       const stores = WAYS.map((way) => source.open(nodeFileSystem, join(env.dir, way)));
       for (const [i, store] of stores.entries()) {
-        // A repair leaves the log of a replica alone. And a log of one file would be gone.
-        const sparesLog = store.isReplicated || store.log.limit === store.log.fileBytes;
+        // A repair leaves records of replicas and batch queues alone. And a log of one file would be gone.
+        const sparesLog =
+          store.isReplicated || store.queues.some(({ isBatch }) => isBatch) || store.log.limit === store.log.fileBytes;
         const paths = oneOfEachPart(source, random).filter((path) => !(sparesLog && path.startsWith('commitlog')));
         for (const path of paths) damage(nodeFileSystem, `${store.root}/${path}`, WAYS[i]!, random);
         await repair(store);
