@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { crc32, errorText, GantryError } from '../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
+import { refuseHalfChangedStore } from '../store/index.ts';
 import { changeFile, copyRange, moveDurably } from './file-changes.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
@@ -108,6 +109,7 @@ export async function journaled(
   change: (journal: Journal) => unknown,
 ): Promise<string> {
   const fs = store.writableFs;
+  refuseHalfChangedStore(fs, store.root);
   const folder = `${store.root}/gantry/journal/${lastNumber(store) + 1}`;
   makeDirectoryDurably(fs, `${folder}/old`);
   try {

@@ -160,6 +160,7 @@ test('a repair that a power cut interrupts at any rename can be undone', async (
     fault.clear();
     fs.powerCut(new SeededRandom(skip));
     if (failure === '') await assertSound(store);
+    if (failure.includes('gantry store undo')) await assert.rejects(rebuilt(store, 'index'), /was interrupted/);
     if (failure === '' || failure.includes('gantry store undo')) undoLast(store.reread(), true);
     assert.deepEqual(fingerprint(store), before, `rename ${skip}`);
     if (failure === '') return assert.ok(skip > 5);

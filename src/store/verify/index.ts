@@ -7,6 +7,7 @@ export type { Fault } from './fault.ts';
 export { faultOfPath } from './fault.ts';
 export { commonSize, FileBytes, readAt } from './file-bytes.ts';
 export { guessIndexSizes, keyCandidates, listIndexFiles } from './index-files.ts';
+export { refuseHalfChangedStore } from './interrupted-tool.ts';
 export { type Damage, LogCursor } from './log-cursor.ts';
 export { LogFiles } from './log-files.ts';
 export { hasRocksDbQueues, listQueues, type QueueFiles, type QueueUnit } from './queue-files.ts';
