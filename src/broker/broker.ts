@@ -33,14 +33,19 @@ import {
   RemotingClient,
   RemotingServer,
 } from '../remoting/index.ts';
-import { checkTimerFiles, type FilterBits, MessageStore, type MessageStoreConfig } from '../store/index.ts';
+import {
+  checkTimerFiles,
+  type FilterBits,
+  MessageStore,
+  type MessageStoreConfig,
+  refuseHalfChangedStore,
+} from '../store/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
 import { TopicRoutes } from './assignment/topic-routes.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
 import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import { type ConfigManager, saveInTurn } from './config-manager.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
-import { refuseHalfChangedStore } from './interrupted-tool.ts';
 import type { LedgerRole } from './ledger-role.ts';
 import { writeQueues } from './lite/write-queues.ts';
 import { Arrivals } from './longpolling/arrivals.ts';

@@ -73,6 +73,6 @@ function noReport(error: string | undefined): Remark {
     id: 'no-report',
     severity: 'error',
     text: `The broker gives no report: ${error}.`,
-    advice: `If it runs but takes no connection, set its ${SET_ADDRESS}`,
+    advice: `If it refuses you, set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. If it takes no connection, set its ${SET_ADDRESS}`,
   };
 }
