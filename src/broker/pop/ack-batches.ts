@@ -1,9 +1,8 @@
 // Collects the acknowledgements of one event-loop turn. Consumers acknowledge messages one by one, in requests that follow each
 // other. All acknowledgements of one check point are stored as one record, in RocketMQ's format for client batches.
 //
-// Only the first request is parsed completely. The following ones are compared byte by byte, and only their offset is read.
+// Only the first request is parsed completely. The following ones are compared with it, and only their offset is read.
 
-import { sameBytes } from '../../common/index.ts';
 import type { ReceiptHandle } from '../../message/index.ts';
 import { type Channel, FrameWriter, type HeaderView, type Request, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -15,10 +14,8 @@ type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
 /** Most acknowledgements in one record. A check point has at most 32 messages, but a client may repeat itself. */
 const MOST_OFFSETS = 64;
 const KEPT = 64;
-const EMPTY = Buffer.alloc(0);
-const SPACE = 0x20;
-/** Number of words in a receipt handle that identify the check point. Queue id and offset of the message follow. */
-const NAMING_WORDS = 6;
+/** The words of a receipt handle that identify the check point. Queue id and offset of the message follow. */
+const NAMING_WORDS = /^(?:[^ ]* ){6}/;
 
 /** Acknowledgements of one check point. */
 export class PendingAck {
@@ -33,10 +30,8 @@ export class PendingAck {
   /** The requests that need a response. */
   readonly channels: Channel[] = [];
   readonly opaques: number[] = [];
-  // Copies of the request's header fields. Empty if a field contains escape sequences.
-  groupBytes: Buffer = EMPTY;
-  topicBytes: Buffer = EMPTY;
-  handleBytes: Buffer = EMPTY;
+  /** The start of the receipt handle, which all messages of the check point share. */
+  handleStart: string | undefined;
 }
 
 export class AckBatches {
@@ -53,12 +48,11 @@ export class AckBatches {
   /** The entry that a request belongs to: the last one, if it matches and has room. */
   match(header: HeaderView): PendingAck | undefined {
     const last = this.#pending.at(-1);
-    if (last === undefined || last.handleBytes.length === 0 || last.offsets.length >= MOST_OFFSETS) return undefined;
-    if (!startsWith(header, 'extraInfo', last.handleBytes, false)) return undefined;
-    if (!startsWith(header, 'consumerGroup', last.groupBytes, true)) return undefined;
-    if (!startsWith(header, 'topic', last.topicBytes, true)) return undefined;
+    if (last?.handleStart === undefined || last.offsets.length >= MOST_OFFSETS) return undefined;
+    if (!startsWith(header, 'extraInfo', last.handleStart)) return undefined;
+    if (header.get('consumerGroup') !== last.group || header.get('topic') !== last.topic) return undefined;
     // Acknowledgements of lite topics are handled by lite/ack-lite.ts.
-    return header.indexOf('liteTopic') < 0 && header.int('queueId') === last.queueId ? last : undefined;
+    return header.get('liteTopic') === undefined && header.int('queueId') === last.queueId ? last : undefined;
   }
 
   /** Creates the entry for a request that was checked. */
@@ -72,9 +66,7 @@ export class AckBatches {
     pending.handle = handle;
     pending.minOffset = store.minOffsetInQueue(topic, queueId);
     pending.maxOffset = store.maxOffsetInQueue(topic, queueId);
-    pending.groupBytes = rawOf(header, 'consumerGroup');
-    pending.topicBytes = rawOf(header, 'topic');
-    pending.handleBytes = namingPart(rawOf(header, 'extraInfo'));
+    pending.handleStart = NAMING_WORDS.exec(header.required('extraInfo'))?.[0];
     this.#pending.push(pending);
     return pending;
   }
@@ -137,26 +129,12 @@ export class AckBatches {
   }
 }
 
-/** Copies the bytes of a field; empty if it contains escape sequences. */
-function rawOf(header: HeaderView, name: string): Buffer {
+/** Creates no string for a header from the network. Text beyond ASCII may then count as different. */
+function startsWith(header: HeaderView, name: string, text: string): boolean {
   const index = header.indexOf(name);
-  if (index < 0 || header.escaped[index] === 1) return EMPTY;
-  return Buffer.from(header.buffer.subarray(header.valueStart(index), header.valueEnd(index)));
-}
-
-function namingPart(handle: Buffer): Buffer {
-  let words = 0;
-  for (let i = 0; i < handle.length; i++) {
-    if (handle[i] === SPACE && ++words === NAMING_WORDS) return handle.subarray(0, i + 1);
-  }
-  return EMPTY;
-}
-
-function startsWith(header: HeaderView, name: string, bytes: Buffer, whole: boolean): boolean {
-  const index = header.indexOf(name);
-  if (index < 0 || header.escaped[index] === 1) return false;
+  if (index < 0 || header.escaped[index] === 1) return header.get(name)?.slice(0, text.length) === text;
   const start = header.valueStart(index);
-  const length = header.valueEnd(index) - start;
-  const fits = whole ? length === bytes.length : length >= bytes.length;
-  return fits && sameBytes(header.buffer, start, bytes, 0, bytes.length);
+  if (header.valueEnd(index) - start < text.length) return false;
+  for (let i = 0; i < text.length; i++) if (header.buffer[start + i] !== text.charCodeAt(i)) return false;
+  return true;
 }
