@@ -38,7 +38,7 @@ export async function ackMessage(
       // Echo the handle from the request: the client knows no other.
       const { messageId, receiptHandle } = entry;
       try {
-        const { held } = newest(parts, caller, group, topic, entry);
+        const { held } = await newest(parts, caller, group, topic, entry);
         const { code } = await heldMessages.ackMessage(parts, caller.session, held);
         return { messageId, receiptHandle, status: code === ResponseCode.SUCCESS ? OK : ACK_FAILED };
       } catch (error) {
@@ -58,7 +58,7 @@ export async function changeInvisibleDuration(
   const group = groupName(request.group);
   const asked = msOf(request.invisibleDuration);
   checkInvisibleTime(parts, asked, 0);
-  const { failures, held } = newest(parts, caller, group, topic, request);
+  const { failures, held } = await newest(parts, caller, group, topic, request);
   // The Node client returns a failed message with no delay, which would redeliver it in a tight loop.
   const ms = failures === undefined ? asked : Math.max(asked, LEAST_RETRY_MS);
   const { session } = caller;
@@ -73,7 +73,8 @@ export async function forwardMessageToDeadLetterQueue(
 ): Promise<StatusResponse> {
   const topic = topicName(request.topic);
   const group = groupName(request.group);
-  await heldMessages.forwardToDeadLetters(parts, caller.session, newest(parts, caller, group, topic, request).held);
+  const { held } = await newest(parts, caller, group, topic, request);
+  await heldMessages.forwardToDeadLetters(parts, caller.session, held);
   return { status: OK };
 }
 
@@ -86,7 +87,7 @@ function newest(
   group: string,
   topic: string,
   { liteTopic, messageId, receiptHandle }: AckMessageEntry,
-): { held: heldMessages.Held; failures?: number } {
+): Promise<{ held: heldMessages.Held; failures?: number }> {
   const held = { group, topic, messageId, handle: readHandle(receiptHandle), liteTopic };
-  return renewal.take(session, held) ?? { held };
+  return renewal.take(session, held);
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { FakeClock, silentLogger } from '../../common/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import type { BrokerRequest, Brokers } from '../brokers/brokers.ts';
-import { readHandle } from '../messages/receipt-handles.ts';
+import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
 import { defaultProxyConfig } from '../proxy-config.ts';
 import { AutoRenewal } from './auto-renewal.ts';
 import type { ClientSession } from './client-session.ts';
@@ -43,7 +43,10 @@ test('a message stays out of sight while its client works on it, and is given ba
   await advance(MINUTE);
   assert.equal(asked.at(-1)!.ext['invisibleTime'], 3 * MINUTE);
   // The client knows the first handle alone; what is done with the message is done by the newest.
-  const taken = renewal.take(session, held)!.held;
+  // That holds during a renewal, too.
+  while (asked.length < 3) clock.advance(5000);
+  const taken = (await renewal.take(session, held)).held;
+  assert.equal(visibleAt(taken.handle), clock.now() + 5 * MINUTE);
   assert.notEqual(taken.handle.text, handle.text);
   assert.equal(taken.handle.commitLogOffset, 4096);
   renewal.add(session, { ...held, handle: taken.handle }, 0);

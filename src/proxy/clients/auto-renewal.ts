@@ -21,7 +21,8 @@ interface Renewed {
   readonly since: number;
   renewals: number;
   tries: number;
-  isBusy: boolean;
+  /** The renewal in progress. It replaces the handle. */
+  renewing?: Promise<void> | undefined;
 }
 
 /** Messages of one client by message id and the handle that it has. */
@@ -50,18 +51,17 @@ export class AutoRenewal {
       messages = new Map();
       this.#clients.set(session, messages);
     }
-    const entry = { held, failures, since: this.#clock.monotonic(), renewals: 0, tries: 0, isBusy: false };
+    const entry = { held, failures, since: this.#clock.monotonic(), renewals: 0, tries: 0 };
     messages.set(keyOf(held), entry);
   }
 
-  /**
-   * Stops renewing a message. Returns its current handle and earlier failures; undefined if it was not being renewed.
-   */
-  take(session: ClientSession, held: Held): { held: Held; failures: number } | undefined {
+  /** Stops renewing a message, and returns its current handle. `failures` is set only if it was being renewed. */
+  async take(session: ClientSession, held: Held): Promise<{ held: Held; failures?: number }> {
     const messages = this.#clients.get(session);
     const entry = messages?.get(keyOf(held));
     messages?.delete(keyOf(held));
-    return entry;
+    if (entry?.renewing !== undefined) await entry.renewing;
+    return entry ?? { held };
   }
 
   countOf(session: ClientSession, group: string): number {
@@ -90,7 +90,7 @@ export class AutoRenewal {
       // Don't renew for a silent client. If it returns, it still has the remaining time.
       if (session.isSilent) continue;
       for (const [key, entry] of messages) {
-        if (!entry.isBusy && visibleAt(entry.held.handle) <= soon) void this.#renew(session, messages, key, entry);
+        if (visibleAt(entry.held.handle) <= soon) entry.renewing ??= this.#renew(session, messages, key, entry);
       }
     }
   }
@@ -98,7 +98,6 @@ export class AutoRenewal {
   async #renew(session: ClientSession, messages: OfClient, key: string, entry: Renewed): Promise<void> {
     const { held } = entry;
     const isOver = this.#clock.monotonic() - entry.since >= this.#config.renewMaxTimeMillis;
-    entry.isBusy = true;
     try {
       const group = isOver ? ((await this.#brokers.group(held.group)) ?? UNKNOWN_GROUP) : UNKNOWN_GROUP;
       const ms = isOver
@@ -113,7 +112,7 @@ export class AutoRenewal {
       const isFinal = error instanceof ProxyError || ++entry.tries >= this.#config.maxRenewRetryTimes;
       if (isFinal) messages.delete(key);
     } finally {
-      entry.isBusy = false;
+      entry.renewing = undefined;
     }
   }
 
