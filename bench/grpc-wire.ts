@@ -16,6 +16,13 @@ const END_STREAM = 1;
 const END_HEADERS = 4;
 const ACK = 1;
 const WIDE = 2 ** 30;
+const INDEXED = 0x80;
+const JOINS_TABLE = 0x40;
+const FIRST_INDEX = 62;
+/** Real clients send a new one with each call, so it is never in the table. */
+const REQUEST_ID = literal(0, 'x-mq-request-id', '5f0c1d6e-8a57-4b1e-9c3d-2e7f6a4b8c90');
+
+type Headers = Readonly<Record<string, string>>;
 
 /** Gets the messages of an answer. */
 export type Answered = (messages: readonly Buffer[]) => void;
@@ -24,6 +31,9 @@ export class GrpcWire {
   readonly #socket: Socket;
   readonly #calls = new Map<number, { done: Answered; data: Buffer[]; began?: () => void }>();
   #rest: Buffer = Buffer.alloc(0);
+  /** The HPACK table, newest first. It never fills up. */
+  readonly #table: string[] = [];
+  readonly #blocks = new Map<Headers, Buffer>();
   #nextId = 1;
   #output: Buffer[] = [];
 
@@ -47,19 +57,39 @@ export class GrpcWire {
     return new GrpcWire(socket);
   }
 
-  call(headers: Buffer, message: Uint8Array, done: Answered): void {
+  call(headers: Headers, message: Uint8Array, done: Answered): void {
     this.#begin(headers, message, END_STREAM, done);
   }
 
-  #begin(headers: Buffer, message: Uint8Array, flags: number, done: Answered): number {
+  #begin(headers: Headers, message: Uint8Array, flags: number, done: Answered): number {
     const id = this.#nextId;
     this.#nextId += 2;
     this.#calls.set(id, { done, data: [] });
     const head = Buffer.alloc(MESSAGE_HEAD);
     head.writeUInt32BE(message.length, 1);
     if (this.#output.length === 0) setImmediate(() => this.#flush());
-    this.#output.push(frame(HEADERS, END_HEADERS, id, headers), frame(DATA, flags, id, head, message));
+    this.#output.push(
+      frame(HEADERS, END_HEADERS, id, this.#encode(headers), REQUEST_ID),
+      frame(DATA, flags, id, head, message),
+    );
     return id;
+  }
+
+  /** Like a real client: sends each header once as text, and then as its index in the table. */
+  #encode(headers: Headers): Buffer {
+    const known = this.#blocks.get(headers);
+    if (known !== undefined) return known;
+    const size = this.#table.length;
+    const fields = Object.entries(headers).map(([name, value]) => {
+      const index = this.#table.indexOf(`${name} ${value}`);
+      if (index >= 0) return Buffer.from([INDEXED | (FIRST_INDEX + index)]);
+      this.#table.unshift(`${name} ${value}`);
+      return literal(JOINS_TABLE, name, value);
+    });
+    const block = Buffer.concat(fields);
+    if (this.#table.length === size) this.#blocks.set(headers, block);
+    else this.#blocks.clear();
+    return block;
   }
 
   /** Tells the settings of a consumer, without which RocketMQ's proxy serves none. The stream for them stays open. */
@@ -137,9 +167,8 @@ function frame(type: number, flags: number, id: number, ...parts: Uint8Array[]):
   return Buffer.concat([head, ...parts]);
 }
 
-/** The headers of a call, as texts that join no table. Values are shorter than 127 bytes. */
-export function headersOf(path: string, clientId: string): Buffer {
-  const headers = {
+export function headersOf(path: string, clientId: string): Headers {
+  return {
     ':method': 'POST',
     ':scheme': 'http',
     ':path': path,
@@ -152,9 +181,8 @@ export function headersOf(path: string, clientId: string): Buffer {
     'x-mq-client-version': '5.0.8',
     'x-mq-protocol': 'v2',
   };
-  const text = (value: string): Buffer => Buffer.concat([Buffer.from([value.length]), Buffer.from(value)]);
-  const fields = Object.entries(headers).map(([name, value]) =>
-    Buffer.concat([Buffer.from([0]), text(name), text(value)]),
-  );
-  return Buffer.concat(fields);
+}
+
+function literal(kind: number, name: string, value: string): Buffer {
+  return Buffer.from([kind, name.length, ...Buffer.from(name), value.length, ...Buffer.from(value)]);
 }

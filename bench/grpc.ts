@@ -48,9 +48,9 @@ export async function measureGrpc(
       await call(broker.brokerAddr, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group);
       const target = { grpcAddr: broker.grpcAddr!, pid: broker.pid, backlog: 0 };
       targets.set(system.kind, target);
-      if (system.kind !== 'java') continue;
-      await measureGrpcSends(target, { warmup: 0, seconds: effort.jvmWarmSeconds });
-      await measureGrpcReceives(target, { warmup: 0, seconds: effort.jvmWarmSeconds });
+      const seconds = system.kind === 'java' ? effort.jvmWarmSeconds : effort.warmup;
+      await measureGrpcSends(target, { warmup: 0, seconds });
+      await measureGrpcReceives(target, { warmup: 0, seconds });
     }
     for (let round = 1; round <= effort.rounds; round++) {
       for (const [kind, target] of targets) {
