@@ -30,6 +30,11 @@ export function writeI64(view: DataView, position: number, value: number): void 
   view.setInt32(position + 4, (value - high * TWO_32) | 0);
 }
 
+/** A Buffer over the same bytes. */
+export function bufferOf(bytes: Uint8Array): Buffer {
+  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
 /** A DataView over exactly the bytes of an array. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -76,14 +81,11 @@ export function indexOfByte(bytes: Uint8Array, byte: number, start: number, end:
   return i;
 }
 
-const HEX = '0123456789ABCDEF';
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).toUpperCase().padStart(2, '0'));
 
 /** Upper-case hex text, as RocketMQ writes ids. */
 export function toHex(bytes: Uint8Array): string {
   let text = '';
-  for (let i = 0; i < bytes.length; i++) {
-    const byte = bytes[i]!;
-    text += HEX[byte >> 4]! + HEX[byte & 15]!;
-  }
+  for (let i = 0; i < bytes.length; i++) text += HEX[bytes[i]!]!;
   return text;
 }

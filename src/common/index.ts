@@ -1,6 +1,17 @@
 export { assert, InvariantError } from './assert.ts';
 export { ByteTable } from './byte-table.ts';
-export { copyBytes, indexOfByte, peekI64, readI64, sameBytes, toHex, viewOf, writeDigits, writeI64 } from './bytes.ts';
+export {
+  bufferOf,
+  copyBytes,
+  indexOfByte,
+  peekI64,
+  readI64,
+  sameBytes,
+  toHex,
+  viewOf,
+  writeDigits,
+  writeI64,
+} from './bytes.ts';
 export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On } from './crc32.ts';
 export { ErrorCode, errorText, GantryError } from './errors.ts';

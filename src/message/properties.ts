@@ -8,7 +8,7 @@
 //
 // The hot path uses PropertyTable, and other code the functions on a Map. A test checks that they agree.
 
-import { indexOfByte, javaHashUtf8, javaStringHash, sameBytes } from '../common/index.ts';
+import { bufferOf, indexOfByte, javaHashUtf8, javaStringHash, sameBytes } from '../common/index.ts';
 import { copy } from './record-writer.ts';
 
 const NAME_END = 0x01;
@@ -363,16 +363,20 @@ export class PropertyTable {
 /** Parses stored or sent property text by RocketMQ's rules: needs a name and a value, the last duplicate wins. */
 export function parseProperties(text: string): Map<string, string> {
   const map = new Map<string, string>();
-  for (const pair of text.split('\u0002')) {
-    const at = pair.indexOf('\u0001');
-    if (at > 0 && at < pair.length - 1) map.set(pair.slice(0, at), pair.slice(at + 1));
+  for (let start = 0, at = -1; start < text.length; ) {
+    if (at < start) at = text.indexOf('\u0001', start);
+    if (at < 0) break;
+    const next = text.indexOf('\u0002', start);
+    const end = next < 0 ? text.length : next;
+    if (at > start && at < end - 1) map.set(text.slice(start, at), text.slice(at + 1, end));
+    start = end + 1;
   }
   return map;
 }
 
 /** As `parseProperties`, from UTF-8 bytes. */
 export function parsePropertyBytes(bytes: Uint8Array, start: number, end: number): Map<string, string> {
-  return parseProperties(Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString('utf8'));
+  return parseProperties(bufferOf(bytes).toString('utf8', start, end));
 }
 
 /** Property text in the map's own order. */

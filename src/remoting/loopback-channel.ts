@@ -1,14 +1,13 @@
 // A connection without a socket, for a client in the same process, such as the proxy. Requests are passed as fields and
 // never encoded. They reach the same handlers as requests from the network, so every rule exists once.
 
-import type { GantryError } from '../common/index.ts';
+import { bufferOf, type GantryError } from '../common/index.ts';
 import { COPY_LIMIT } from './channel-output.ts';
 import { LANGUAGE_NAMES } from './codes.ts';
 import type { ConnectionHub } from './connection-hub.ts';
 import type { FrameHandler, ServedChannel } from './dispatcher.ts';
-import { decodeFrame } from './frame.ts';
 import { FrameWriter } from './frame-writer.ts';
-import { HeaderView } from './header-view.ts';
+import type { HeaderView } from './header-view.ts';
 import { KeptBody } from './kept-body.ts';
 import { PendingCalls } from './pending-calls.ts';
 import { SlabPool } from './slab-pool.ts';
@@ -33,6 +32,11 @@ interface Question {
   readonly code: number;
   readonly resolve: (response: RemotingResponse) => void;
   readonly reject: (error: GantryError) => void;
+}
+
+interface WrittenHeader extends Pick<RemotingResponse, 'code' | 'remark' | 'version'> {
+  readonly opaque: number;
+  readonly extFields?: Record<string, string>;
 }
 
 const NOTHING = Buffer.alloc(0);
@@ -124,7 +128,7 @@ export class LoopbackChannel implements ServedChannel {
     header.parsed = textsOf(ext);
     // The turn commits what the request appends.
     this.#hub.wake();
-    const bytes = Buffer.from(body.buffer, body.byteOffset, body.byteLength);
+    const bytes = bufferOf(body);
     this.#handler(this, header, bytes, 0, bytes.length);
     header.release();
   }
@@ -165,22 +169,20 @@ export class LoopbackChannel implements ServedChannel {
   send(bytes: Uint8Array, answered = 0, slab?: Buffer): void {
     this.inFlight -= answered;
     // We own the slab now. Short frames without a slab lie in memory that will be reused.
-    this.#read(
-      Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
-      slab === undefined && bytes.length <= COPY_LIMIT,
-    );
+    this.#read(bufferOf(bytes), slab === undefined && bytes.length <= COPY_LIMIT);
   }
 
   #read(frames: Buffer, copyBodies: boolean): void {
-    const header = new HeaderView();
     for (let at = 0; at < frames.length; ) {
       const end = at + 4 + frames.readInt32BE(at);
-      const bodyStart = decodeFrame(frames, at + 4, end, header);
-      const body = frames.subarray(bodyStart, end);
+      const bodyStart = at + 8 + frames.readInt32BE(at + 4);
+      // FrameWriter wrote this header, so it is valid JSON.
+      const header = JSON.parse(frames.toString('utf8', at + 8, bodyStart)) as WrittenHeader;
+      const body = bodyStart === end ? NOTHING : frames.subarray(bodyStart, end);
       this.#settle(header.opaque, {
         code: header.code,
         remark: header.remark,
-        ext: header.toObject(),
+        ext: header.extFields ?? {},
         body: copyBodies && body.length > 0 ? Buffer.from(body) : body,
         version: header.version,
       });

@@ -135,7 +135,9 @@ async function fateOf(
     Number.MAX_SAFE_INTEGER,
     'U',
   );
-  const waiting = records.flatMap(decodeMessages).filter((message) => isOf(message, handle, slotMs));
+  const waiting = records
+    .flatMap((record) => decodeMessages(record))
+    .filter((message) => isOf(message, handle, slotMs));
   if (waiting.length === 0) return 'unknown';
   return waiting.some((message) => message.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) ? 'cancelled' : 'there';
 }

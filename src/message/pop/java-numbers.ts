@@ -2,14 +2,25 @@
 
 const DIGITS = /^[+-]?\d{1,30}$/;
 
-/** A long that JavaScript holds exactly. */
+/** The value of a long that JavaScript holds exactly; undefined for any other text. */
+export function safeLong(text: string): number | undefined {
+  // Plain digits are the usual case, and `Number` is slow for long ones.
+  let value = text === '' || text.length > 15 ? -1 : 0;
+  for (let i = 0; i < text.length && value >= 0; i++) {
+    const digit = text.charCodeAt(i) - 0x30;
+    value = digit >= 0 && digit <= 9 ? value * 10 + digit : -1;
+  }
+  if (value >= 0) return value;
+  return DIGITS.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined;
+}
+
 export function isSafeLong(text: string): boolean {
-  return DIGITS.test(text) && Number.isSafeInteger(Number(text));
+  return safeLong(text) !== undefined;
 }
 
 export function isJavaInt(text: string): boolean {
-  const value = DIGITS.test(text) ? Number(text) : Number.NaN;
-  return (value | 0) === value;
+  const value = safeLong(text);
+  return value !== undefined && (value | 0) === value;
 }
 
 /** A whole number of a JSON text; `fallback` if it is missing, undefined if it is anything else. */

@@ -3,7 +3,7 @@
 //
 //   startOffset popTime invisibleTime reviveQueueId retryFlag brokerName queueId [queueOffset]      one space between
 
-import { isJavaInt, isSafeLong } from './java-numbers.ts';
+import { isJavaInt, isSafeLong, safeLong } from './java-numbers.ts';
 import { POP_ORDER_REVIVE_QUEUE } from './pop-names.ts';
 
 export interface ReceiptHandle {
@@ -52,14 +52,14 @@ export function parseReceiptHandle(text: string, orderFirst = false): ReceiptHan
   for (const long of [start, popTime, invisible]) if (!isSafeLong(long)) return `For input string: "${long}"`;
   if (!isJavaInt(revive)) return `For input string: "${revive}"`;
   return {
-    startOffset: Number(start),
-    popTime: Number(popTime),
-    invisibleTimeMs: Number(invisible),
+    startOffset: safeLong(start)!,
+    popTime: safeLong(popTime)!,
+    invisibleTimeMs: safeLong(invisible)!,
     reviveQueueId: Number(revive),
     retryFlag,
     brokerName,
     queueId: queueId !== undefined && isJavaInt(queueId) ? Number(queueId) : -1,
-    queueOffset: queueOffset !== undefined && isSafeLong(queueOffset) ? Number(queueOffset) : undefined,
+    queueOffset: safeLong(queueOffset ?? ''),
   };
 }
 

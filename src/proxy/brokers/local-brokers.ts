@@ -109,8 +109,15 @@ class LocalLink implements BrokerLink {
     });
   }
 
-  async ask({ body, code, ext, waitsFor }: BrokerRequest): Promise<RemotingResponse> {
-    if (waitsFor === undefined) return await this.#open().ask(code, ext, body);
+  ask(request: BrokerRequest): Promise<RemotingResponse> {
+    const { body, code, ext, waitsFor } = request;
+    return waitsFor === undefined ? this.#open().ask(code, ext, body) : this.#askAndWait(request, waitsFor);
+  }
+
+  async #askAndWait(
+    { body, code, ext }: BrokerRequest,
+    waitsFor: NonNullable<BrokerRequest['waitsFor']>,
+  ): Promise<RemotingResponse> {
     if (!waitsFor.isOpen) throw new GantryError('REMOTING_CLOSED', 'the client does not wait any more');
     // Use a separate connection, which closes when the client stops waiting.
     const channel = this.#connect();

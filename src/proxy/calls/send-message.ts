@@ -2,6 +2,7 @@
 
 import { propertiesText } from '../../message/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { TopicQueues } from '../brokers/brokers.ts';
 import { expectType, isTyped, type MessageTypeName, typeOf } from '../messages/message-type.ts';
 import { topicName } from '../messages/names.ts';
 import { checkBody, storedProperties, sysFlagOf } from '../messages/sent-message.ts';
@@ -35,14 +36,17 @@ export async function sendMessage(
   const topic = topicName(first.topic);
   // Validate all messages before any is stored.
   const outgoing = messages.map((message) => check(parts, caller, message, topic));
-  await checkType(parts, topic, outgoing[0]!.properties);
+  const { messageType, queues } = await topicOf(parts, topic);
+  if (isChecked(parts, topic)) expectType(messageType, typeOf(outgoing[0]!.properties));
   if (outgoing.length === 1) {
-    const entry = await sendOne(parts, caller, topic, outgoing[0]!);
+    const entry = await sendOne(parts, caller, topic, queues, outgoing[0]!);
     return { status: entry.status, entries: [entry] };
   }
   const entries = await Promise.all(
     outgoing.map((one) =>
-      sendOne(parts, caller, topic, one).catch((error: unknown): SendResultEntry => ({ status: statusOf(error) })),
+      sendOne(parts, caller, topic, queues, one).catch(
+        (error: unknown): SendResultEntry => ({ status: statusOf(error) }),
+      ),
     ),
   );
   return { status: commonStatus(entries), entries };
@@ -56,20 +60,23 @@ function check({ clock, config }: ProxyParts, { call }: Caller, message: Message
 }
 
 /** @throws ProxyError MESSAGE_PROPERTY_CONFLICT_WITH_TYPE */
-export async function checkType(
-  parts: ProxyParts,
-  topic: string,
-  message: ReadonlyMap<string, string> | MessageTypeName,
-): Promise<void> {
-  if (!parts.config.enableTopicMessageTypeCheck || !isTyped(topic)) return;
-  const { messageType } = await topicOf(parts, topic);
-  expectType(messageType, typeof message === 'string' ? message : typeOf(message));
+export async function checkType(parts: ProxyParts, topic: string, type: MessageTypeName): Promise<void> {
+  if (isChecked(parts, topic)) expectType((await topicOf(parts, topic)).messageType, type);
 }
 
-async function sendOne(parts: ProxyParts, { session }: Caller, topic: string, out: Outgoing): Promise<SendResultEntry> {
+function isChecked({ config }: ProxyParts, topic: string): boolean {
+  return config.enableTopicMessageTypeCheck && isTyped(topic);
+}
+
+async function sendOne(
+  parts: ProxyParts,
+  { session }: Caller,
+  topic: string,
+  queues: readonly TopicQueues[],
+  out: Outgoing,
+): Promise<SendResultEntry> {
   const { message, properties } = out;
   const system = message.systemProperties!;
-  const { queues } = await topicOf(parts, topic);
   const queue = queueToWrite(queues, system.messageGroup || system.liteTopic || '', parts.random);
   if (queue === undefined) throw new ProxyError(Code.FORBIDDEN, 'no writable queue');
   const response = await session.link.ask({

@@ -32,7 +32,7 @@ export function poppedMessages({ body, ext }: RemotingResponse, brokerName: stri
   const starts: Counts = parseNumberInfo(ext['startOffsetInfo']) ?? new Map();
   const counts: Counts = parseNumberInfo(ext['orderCountInfo']) ?? new Map();
   const messages: PoppedMessage[] = [];
-  for (const record of decodeMessages(body)) {
+  for (const record of decodeMessages(body, { shareBodies: true })) {
     for (const message of isInnerBatch(record) ? innerMessages(record, plainBody(record)) : [record]) {
       const { properties, queueId, queueOffset, topic } = message;
       const retryFlag = retryFlagOf(topic);

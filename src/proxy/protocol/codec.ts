@@ -11,6 +11,7 @@ export interface Codec<T> {
 }
 
 const PACKAGE = 'apache.rocketmq.v2';
+const KEPT_WRITER_BYTES = 16 * 1024;
 
 /** 64-bit fields become numbers: offsets and times are exact in them. */
 protobuf.util.Long = undefined as never;
@@ -21,8 +22,16 @@ const root = protobuf.parse(DEFINITION, new protobuf.Root()).root;
 /** The codec of a message by its name in the definition. */
 export function codecOf<T>(name: string): Codec<T> {
   const type = root.lookupType(`${PACKAGE}.${name}`);
+  // A new writer would grow its buffer several times for each message.
+  let spare: protobuf.Writer | undefined;
   return {
     decode: (bytes) => type.decode(bytes) as unknown as T,
-    encode: (message) => type.encode(message as Record<string, unknown>).finish(),
+    encode: (message) => {
+      const writer = spare ?? protobuf.Writer.create();
+      spare = undefined;
+      const bytes = type.encode(message as Record<string, unknown>, writer).finish();
+      if (bytes.length <= KEPT_WRITER_BYTES) spare = writer.reset();
+      return bytes;
+    },
   };
 }
