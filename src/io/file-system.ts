@@ -20,8 +20,6 @@ export interface FileHandle {
   readonly path: string;
   readSync(target: Uint8Array, targetStart: number, length: number, position: number): number;
   read(target: Uint8Array, targetStart: number, length: number, position: number, done: DoneBytes): void;
-  /** Reads without waiting for a disk. False unless the system had all bytes in memory. */
-  readCached?(target: Uint8Array, length: number, position: number): boolean;
   /** Writes all bytes or throws. */
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void;
   /** Writes all bytes or fails. The source must not change before `done`. */

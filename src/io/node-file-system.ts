@@ -7,7 +7,7 @@ import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from
 import { ioError } from './io-error.ts';
 import { loadFileMapper } from './mmap.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
-import { adviseRandom, readCached } from './page-cache.ts';
+import { adviseRandom } from './read-advice.ts';
 
 class NodeFileHandle implements FileHandle {
   readonly path: string;
@@ -42,10 +42,6 @@ class NodeFileHandle implements FileHandle {
       fs.read(this.fd, target, targetStart + total, length - total, position + total, step);
     };
     fs.read(this.fd, target, targetStart, length, position, step);
-  }
-
-  readCached(target: Uint8Array, length: number, position: number): boolean {
-    return readCached(this.fd, target, length, position);
   }
 
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void {

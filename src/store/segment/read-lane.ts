@@ -15,8 +15,6 @@ const WRITING_MS = 200;
 const BURST_MS = 20;
 /** A read that takes longer than this comes from a disk, not from the system's memory. */
 const SLOW_MS = 1;
-/** Up to this size, copying from the page cache costs the event loop less than handing the read to a thread. */
-const ON_LOOP_BYTES = 256 * 1024;
 
 export interface ReadLaneOptions {
   clock: Clock;
@@ -140,9 +138,7 @@ export class ReadLane {
     try {
       const handle = file.handle();
       handle.readNoMore();
-      if (length <= ON_LOOP_BYTES && handle.readCached?.(target, length, position)) {
-        this.#clock.soon(() => ended(undefined, length));
-      } else handle.read(target, 0, length, position, ended);
+      handle.read(target, 0, length, position, ended);
     } catch (error) {
       // The file can't be opened. The error is reported asynchronously, like every other result.
       this.#clock.soon(() => ended(error as Parameters<DoneBytes>[0], 0));

@@ -1,0 +1,31 @@
+// Turns off Linux's read-ahead by FFI (koffi, optional). It can be as large as 8 MiB, and a sync waits for all of it.
+//
+//   POSIX_FADV_RANDOM 1
+
+import { createRequire } from 'node:module';
+
+const RANDOM = 1;
+
+type Advise = (fd: number, offset: number, length: number, advice: number) => number;
+let advise: Advise | undefined;
+let isLoaded = false;
+
+function load(): Advise | undefined {
+  if (process.platform !== 'linux') return undefined;
+  try {
+    const koffi = createRequire(import.meta.url)('koffi') as { load(path: null): { func(prototype: string): unknown } };
+    const prototype = 'int posix_fadvise(int fd, int64_t offset, int64_t length, int advice)';
+    return koffi.load(null).func(prototype) as Advise;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Turns the system's reading ahead off for an open file; nothing happens where that cannot be said. */
+export function adviseRandom(fd: number): void {
+  if (!isLoaded) {
+    isLoaded = true;
+    advise = load();
+  }
+  advise?.(fd, 0, 0, RANDOM);
+}
