@@ -36,6 +36,8 @@ export interface RecordedAnswer {
 const TOPIC = ['t', 'BadT'] as const;
 const GROUP = ['t', 'BadG'] as const;
 const QUEUE = ['i', '0'] as const;
+const USER = { username: ['t', 'u'] } as const;
+const SUBJECT = { subject: ['t', 'User:u'] } as const;
 const LONG_SEND = {
   producerGroup: ['t', 'P'],
   topic: TOPIC,
@@ -313,6 +315,20 @@ export const SOUND: Readonly<Partial<Record<keyof typeof RequestCode, Sound>>> =
   REMOVE_COLD_DATA_FLOW_CTR_CONFIG: broker({}, 'BadG'),
   GET_COLD_DATA_FLOW_CTR_INFO: broker(),
   SET_COMMITLOG_READ_MODE: broker({ read_ahead_mode: ['i', '0'] }),
+  NOTIFY_MIN_BROKER_ID_CHANGE: broker({ minBrokerId: ['l', '0'], brokerName: ['t', 'interop-broker'] }),
+  EXCHANGE_BROKER_HA_INFO: broker({ masterFlushOffset: ['l', '0'] }),
+  GET_BROKER_EPOCH_CACHE: broker(),
+  NOTIFY_BROKER_ROLE_CHANGED: broker({ masterEpoch: ['i', '1'] }, '{"syncStateSet":[1],"syncStateSetEpoch":1}'),
+  AUTH_CREATE_USER: broker(USER, '{"username":"u","password":"p"}'),
+  AUTH_UPDATE_USER: broker(USER, '{"username":"u","password":"q"}'),
+  AUTH_DELETE_USER: broker(USER),
+  AUTH_GET_USER: broker(USER),
+  AUTH_LIST_USER: broker(),
+  AUTH_CREATE_ACL: broker(SUBJECT, '{"subject":"User:u"}'),
+  AUTH_UPDATE_ACL: broker(SUBJECT, '{"subject":"User:u"}'),
+  AUTH_DELETE_ACL: broker(SUBJECT),
+  AUTH_GET_ACL: broker(SUBJECT),
+  AUTH_LIST_ACL: broker(),
 
   GET_ROUTEINFO_BY_TOPIC: namesrv({ topic: ['t', 'Bad|None'], acceptStandardJsonOnly: ['b', 'true'] }),
   REGISTER_BROKER: namesrv(
