@@ -62,7 +62,7 @@ test('each field missing, mistyped or too long, and each body that is none, is a
   assert.deepEqual(wrong, []);
 });
 
-/** Where our answer differs on purpose: it is a refusal, too, or refuses what Java does with nothing in the field's place. */
+/** Where our answer differs on purpose. */
 const OTHERWISE: ReadonlyArray<[request: RegExp, ours: number, java: number]> = [
   // Java registers, unregisters, resets or deletes what has no name, takes a number that it cannot read for absent, and a body that
   // is none for an empty one.
@@ -83,6 +83,8 @@ const OTHERWISE: ReadonlyArray<[request: RegExp, ours: number, java: number]> = 
   [/^PEEK_MESSAGE \w+="/, ResponseCode.SYSTEM_ERROR, ResponseCode.PULL_NOT_FOUND],
   // Java has popped it all, by requests that are refused here.
   [/^PEEK_MESSAGE without queueId$/, ResponseCode.SUCCESS, ResponseCode.PULL_NOT_FOUND],
+  // A broker without replicas ignores these notices. Java reads them first, and runs into an exception.
+  [/^NOTIFY_(MIN_BROKER_ID_CHANGE|BROKER_ROLE_CHANGED) /, ResponseCode.SUCCESS, ResponseCode.SYSTEM_ERROR],
   // A setting that is read at the start only.
   [/^UPDATE_NAMESRV_CONFIG without fields$/, ResponseCode.NO_PERMISSION, ResponseCode.SUCCESS],
 ];
@@ -94,6 +96,8 @@ const EXCEPTION = /^(java|com|org)\.|^Cannot invoke /;
  */
 function isSame(name: string, ours: RecordedAnswer, theirs: RecordedAnswer | undefined): boolean {
   if (theirs === undefined) return false;
+  // Both refuse these without access control. We name the setting first, and Java the request's own faults.
+  if (name.startsWith('AUTH_')) return ours.code === ResponseCode.SYSTEM_ERROR && /keeps no users/.test(ours.remark!);
   if (ours.code !== theirs.code) {
     return OTHERWISE.some(([request, a, b]) => request.test(name) && ours.code === a && theirs.code === b);
   }

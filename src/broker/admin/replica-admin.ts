@@ -35,6 +35,7 @@ export function registerReplicaAdmin(registry: HandlerRegistry, context: Context
       'this broker has no port for slaves: name its brokerRole in its settings',
     );
   });
+  // These notices mean nothing to a broker without replicas, so they are not read.
   for (const code of [RequestCode.NOTIFY_BROKER_ROLE_CHANGED, RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE]) {
     registry.register(code, (request) => request.respond(ResponseCode.SUCCESS));
   }
