@@ -1,10 +1,8 @@
-// The table of docs/reliability.md, a test for each cell: what a message that was answered with success survives, and what is not promised.
-// The columns are what fails, the rows how sends are answered. A single broker is all there is yet: where a replica would promise more, the
-// settings that ask for it refuse the start, and the row says what one broker holds.
+// A test for each cell of the table in docs/reliability.md: what an acknowledged message survives on a single broker.
+// What replicas add is tested in cluster/.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { readBrokerSettings } from '../../src/common/config/index.ts';
 import { GantryError } from '../../src/common/index.ts';
 import { PutMessageStatus, type PutResult } from '../../src/store/index.ts';
 import { removeTree } from './damage.ts';
@@ -150,13 +148,3 @@ for (const { row, settings } of ROWS) {
     });
   });
 }
-
-describe('what is promised: replicated', () => {
-  it('no setting claims a replica that is not there', () => {
-    for (const text of ['brokerRole=SYNC_MASTER\ninSyncReplicas=2', 'brokerRole=SLAVE', 'enableControllerMode=true']) {
-      const file = { path: 'broker.conf', text };
-      const read = (): unknown => readBrokerSettings({ file, overrides: [], strict: false });
-      assert.throws(read, { code: 'CONFIG_UNSUPPORTED' }, text);
-    }
-  });
-});
