@@ -6,6 +6,7 @@ import { MQ_VERSION, type Request, ResponseCode, toJsonBytes } from '../../remot
 import type { BrokerContext } from '../broker-context.ts';
 import { asDouble } from '../broker-stats.ts';
 import { answerLater } from '../requests/handler-registry.ts';
+import type { SnapshotSource } from '../snapshot/broker-snapshot.ts';
 import {
   type BrokerReport,
   type BrokerSnapshot,
@@ -16,32 +17,27 @@ import {
   type TopicLag,
 } from '../snapshot/index.ts';
 
-type Context = Pick<
-  BrokerContext,
-  | 'brokerAddress'
-  | 'clock'
-  | 'config'
-  | 'consumers'
-  | 'fs'
-  | 'groups'
-  | 'lite'
-  | 'offsets'
-  | 'orders'
-  | 'pop'
-  | 'producers'
-  | 'revive'
-  | 'role'
-  | 'schedule'
-  | 'settings'
-  | 'stats'
-  | 'store'
-  | 'timer'
-  | 'topics'
-  | 'traffic'
-  | 'transactions'
-  | 'unread'
-  | 'watch'
->;
+type Context = SnapshotSource &
+  Pick<
+    BrokerContext,
+    | 'clock'
+    | 'config'
+    | 'consumers'
+    | 'lite'
+    | 'offsets'
+    | 'orders'
+    | 'pop'
+    | 'producers'
+    | 'role'
+    | 'schedule'
+    | 'settings'
+    | 'store'
+    | 'timer'
+    | 'traffic'
+    | 'transactions'
+    | 'unread'
+    | 'watch'
+  >;
 
 /** What a tool shows as the broker's version. */
 const VERSION_DESCRIPTION = 'V5_5_0';
