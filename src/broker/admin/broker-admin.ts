@@ -7,34 +7,12 @@ import { GetMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { forEachInTurns } from '../in-turns.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
-import type { SnapshotSource } from '../snapshot/broker-snapshot.ts';
+import type { GroupSource, SnapshotSource } from '../snapshot/index.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 import { getRuntimeInfo } from './runtime-info.ts';
 
-type Context = SnapshotSource &
-  Pick<
-    BrokerContext,
-    | 'clock'
-    | 'config'
-    | 'consumers'
-    | 'filters'
-    | 'lite'
-    | 'logger'
-    | 'offsets'
-    | 'orders'
-    | 'pop'
-    | 'producers'
-    | 'role'
-    | 'schedule'
-    | 'settings'
-    | 'store'
-    | 'timer'
-    | 'traffic'
-    | 'transactions'
-    | 'unread'
-    | 'watch'
-  >;
+type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'filters' | 'logger' | 'settings' | 'unread'>;
 
 /** Most queue units in one response. RocketMQ has no limit. */
 const MOST_UNITS = 1024;

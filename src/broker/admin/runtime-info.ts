@@ -6,7 +6,7 @@ import { MQ_VERSION, type Request, ResponseCode, toJsonBytes } from '../../remot
 import type { BrokerContext } from '../broker-context.ts';
 import { asDouble } from '../broker-stats.ts';
 import { answerLater } from '../requests/handler-registry.ts';
-import type { SnapshotSource } from '../snapshot/broker-snapshot.ts';
+import type { GroupSource, SnapshotSource } from '../snapshot/index.ts';
 import {
   type BrokerReport,
   type BrokerSnapshot,
@@ -17,27 +17,7 @@ import {
   type TopicLag,
 } from '../snapshot/index.ts';
 
-type Context = SnapshotSource &
-  Pick<
-    BrokerContext,
-    | 'clock'
-    | 'config'
-    | 'consumers'
-    | 'lite'
-    | 'offsets'
-    | 'orders'
-    | 'pop'
-    | 'producers'
-    | 'role'
-    | 'schedule'
-    | 'settings'
-    | 'store'
-    | 'timer'
-    | 'traffic'
-    | 'transactions'
-    | 'unread'
-    | 'watch'
-  >;
+type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'settings' | 'unread'>;
 
 /** What a tool shows as the broker's version. */
 const VERSION_DESCRIPTION = 'V5_5_0';
