@@ -135,6 +135,7 @@ export class MessagingService {
       try {
         if (this.#guard !== undefined) await admit(this.#guard, call, 'TelemetryCommand', command);
         caller ??= this.#callerOf(call);
+        caller.session.endStream = end;
         await telemetry(this.#parts, caller, command, reply);
       } catch (error) {
         reply({ status: this.#statusOf(error, call) });

@@ -30,6 +30,19 @@ test('a wall clock that is set takes out no gRPC client', () => {
   sessions.close();
 });
 
+test('the stream of a silent gRPC client is ended, so that its shutdown does not wait for ever', (t) => {
+  const clock = new FakeClock();
+  const brokers = { connect: () => ({ close: () => {} }) } as unknown as Brokers;
+  const sessions = new ClientSessions(brokers, defaultProxyConfig(), clock, silentLogger);
+  const endStream = t.mock.method(
+    sessions.of('c', () => ({}) as never),
+    'endStream',
+  );
+  clock.advance(defaultProxyConfig().channelExpiredTimeout + 5_000);
+  assert.equal(endStream.mock.callCount(), 1);
+  sessions.close();
+});
+
 test('a wall clock that is set back does not keep old routes for hours', async () => {
   const clock = new FakeClock();
   let asked = 0;

@@ -21,6 +21,8 @@ export class ClientSession implements AskedClient {
   settings: Settings | undefined;
   /** Sends a command to the client, while it has a stream for them. */
   command: ((command: TelemetryCommand) => void) | undefined;
+  /** Ends that stream. */
+  endStream: () => void = () => {};
   /** Set once the client has subscribed to lite topics. */
   lite: { group: string; topic: string } | undefined;
   lastCall: GrpcCall | undefined;

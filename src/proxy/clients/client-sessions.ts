@@ -63,6 +63,8 @@ export class ClientSessions {
       this.#logger.info(`the gRPC client ${session.clientId} is gone: nothing was heard of it`, {
         peer: session.remoteAddress,
       });
+      // A Java client can reopen its stream while it closes, and then waits until we end it.
+      session.endStream();
       this.end(session);
     }
   }

@@ -200,11 +200,12 @@ const scenarios: [name: string, run: (party: Party, env: Env, language: Language
         grpcPort: portOf(broker.grpcAddr!),
       });
       producer.write('go on');
-      await producer.finish();
+      await producer.until('the sends after the restart', (rows) => sent(rows).length === 3);
       for (const child of consumers) {
         await child.until('what came after the restart', (rows) => different(rows).length === 3);
-        await child.close();
       }
+      // A Java client that closes while it reconnects can hang until its session expires.
+      for (const child of [producer, ...consumers]) await child.kill();
     },
   ],
 ];
