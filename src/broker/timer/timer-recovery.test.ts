@@ -219,3 +219,16 @@ test('after a stop longer than the wheel has time for, everything that waited ar
   assert.deepEqual(await w.bodies(), [...numbered(20), 'new']);
   await w.stop();
 });
+
+test('timers survive a Java broker that stopped before the first flush of its timer log', async () => {
+  const w = await new TimerWorld().start();
+  await w.at(w.clock.now() + 2000, 'delivered');
+  await w.at(w.clock.now() + 20_000, 'waiting');
+  await w.pass(5000);
+  await w.stop();
+  setCheckpoint(w, 8, 0);
+  await w.start();
+  await w.pass(20_000);
+  assert.deepEqual(await w.bodies(), ['delivered', 'waiting']);
+  await w.stop();
+});

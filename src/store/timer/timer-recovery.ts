@@ -135,7 +135,8 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     log.read(lastPos, unit);
     const ordinal = await truth.ordinalOf(unit.offset, unit.size);
     if (ordinal !== undefined) queueOffset = known ? Math.min(ordinal + 1, knownOffset) : ordinal + 1;
-  } else if (end < checkpoint.lastTimerLogFlushPos || !known) {
+  } else {
+    // Java saves its queue offset before it flushes the log, so that offset may count units that were just cut.
     queueOffset = truth.queueMin;
   }
   queueOffset = Math.min(Math.max(queueOffset, truth.queueMin), Math.max(truth.queueMin, truth.queueMax));
