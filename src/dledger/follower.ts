@@ -105,7 +105,9 @@ export class Follower {
     try {
       const isEqual = await compared;
       session.hasCompared = true;
-      session.isPrefix = isEqual && index === this.#ledger.endIndex;
+      const isPrefix = isEqual && index === this.#ledger.endIndex;
+      if (isPrefix) await this.#ledger.cutLastFiller();
+      session.isPrefix = isPrefix;
       answer(isEqual ? SUCCESS : INCONSISTENT_STATE, index);
     } catch (error) {
       this.#warn(`cannot follow the leader: ${errorText(error)}`);

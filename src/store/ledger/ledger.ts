@@ -90,6 +90,7 @@ export class Ledger {
       );
     }
     this.committedIndex = this.#index.lastBelow(report.confirmed);
+    await this.cutLastFiller();
     await this.#save();
     const seldom = new SeldomWarning(clock, logger);
     this.#timer = clock.every(CHECKPOINT_MS, () => {
@@ -195,6 +196,7 @@ export class Ledger {
       checkEntry(bytes, view, at, record);
       if (record.entryIndex <= this.#index.end) continue;
       this.#checkPlace(record);
+      if (record.frameOffset > log.wrote) log.endFile();
       const chunk = log.reserve(record.frameSize);
       chunk.bytes.set(bytes.subarray(at, at + record.frameSize), chunk.used);
       log.appended(chunk, record.frameSize);
@@ -213,6 +215,14 @@ export class Ledger {
     await this.#cut(index, async () => {
       this.#parts.logger.warn(`${text}; they are kept in ${await this.#replication.cutAndKeep(offset)}`);
     });
+  }
+
+  /** Cuts a filler whose next entry was lost. Other members may have a shorter entry in the filler's place. */
+  async cutLastFiller(): Promise<void> {
+    const { end } = this.#index;
+    const offset = end < 0 ? -1 : this.#index.endOf(end);
+    if (offset <= this.#log.minimum || offset >= this.#log.wrote) return;
+    await this.#cut(end, () => this.#replication.cutAndKeep(offset));
   }
 
   /** Empties the log, so that it can begin with the oldest entry that the leader still has. */
@@ -250,11 +260,13 @@ export class Ledger {
     }
     const { wrote, fileSize } = this.#log;
     const room = fileSize - (wrote % fileSize);
-    const place = frameSize + BLANK_BYTES > room ? wrote + room : wrote;
+    // After a failed write, the leader may have ended its file for a longer entry than this one.
+    const isInNextFile = frameSize + BLANK_BYTES > room || (room < fileSize && frameOffset === wrote + room);
+    const place = isInNextFile ? wrote + room : wrote;
     if (frameOffset !== place || !this.#log.fits(frameSize)) throw misplaced(entryIndex, frameOffset, place);
   }
 
-  async #cut(index: number, cut: () => Promise<void>): Promise<void> {
+  async #cut(index: number, cut: () => Promise<unknown>): Promise<void> {
     this.#isCutting = true;
     try {
       await this.#replication.settle();

@@ -195,3 +195,7 @@ test('an entry that a Java member could not store is refused', async () => {
 test('seeded histories lose no acknowledged message', async () => {
   for (let seed = 0; seed < 6; seed++) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
 });
+
+test('a leader or follower that kept a filler but lost the entry behind it does not stall the group', async () => {
+  for (const seed of [6, 478]) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
+});

@@ -34,6 +34,8 @@ export async function runLedgerHistory(seed: number, trace?: (line: string) => v
   }
   group.afterStep = () => watch.check();
   group.cutOff = [];
+  // A transfer that is under way would add an entry during the comparison.
+  await group.step(100);
   await group.inStep();
   await assertSameEverywhere(group, sent);
   const cuts = nodes.flatMap(({ warnings }) => warnings.filter((text) => text.includes('they are kept in')));
