@@ -151,10 +151,13 @@ class Journey {
   async #arrived(broker: RunningBroker): Promise<void> {
     for (const [topic, due] of Object.entries(this.#due)) {
       if (due.length === 0) continue;
-      await until(`${due.length} messages in ${topic}`, async () => {
-        return (await storedMessages(broker.brokerAddr, topic)) >= due.length;
+      let repeats = 0;
+      const rows = await until(`${due.length} different messages in ${topic}`, async () => {
+        if ((await storedMessages(broker.brokerAddr, topic)) < due.length + repeats) return false;
+        const all = received(await this.#session.run('drain', { namesrv: broker.namesrvAddr, topics: topic }));
+        repeats = all.length - new Set(indexesOf(all)).size;
+        return all.length >= due.length + repeats && all;
       });
-      const rows = received(await this.#session.run('drain', { namesrv: broker.namesrvAddr, topics: topic }));
       // RocketMQ may ask once more about a transaction that has just been ended, and then delivers it twice.
       const isOnce = topic !== 'AllTrans' || broker.kind !== 'java';
       const indexes = isOnce ? this.#delivered(rows) : [...new Set(indexesOf(rows))];
