@@ -20,7 +20,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     system: { type: 'string', default: 'gantry' },
-    lanes: { type: 'string', default: '4' },
+    lanes: { type: 'string', default: '3' },
     long: { type: 'boolean', default: false },
     keep: { type: 'boolean', default: false },
     list: { type: 'boolean', default: false },
