@@ -11,6 +11,7 @@ const LAYERS = [
   'common',
   'common/config',
   'io',
+  'rocksdb',
   'message',
   'filter',
   'store',

@@ -1,0 +1,64 @@
+// What Gantry asks of a RocksDB database. Keys are ordered as unsigned bytes.
+// Failures are GantryError: DISK_FULL, STORE_DAMAGED for bad bytes, IO for all else. Each names the database's folder.
+
+import type { WriteBatch } from './write-batch.ts';
+
+export type Compression = 'none' | 'snappy' | 'zlib' | 'bzip2' | 'lz4' | 'lz4hc' | 'zstd';
+
+export interface FamilyOptions {
+  compression?: Compression;
+  /** For the oldest rows; as `compression` if absent. */
+  bottommostCompression?: Compression;
+  compactionStyle?: 'level' | 'universal';
+  writeBufferBytes?: number;
+}
+
+export interface DatabaseOptions {
+  /** Column families by name, created if missing. Others that the folder has are opened too. */
+  families: Record<string, FamilyOptions>;
+  /** Changes nothing in the folder, and takes no lock. */
+  readOnly?: boolean;
+}
+
+export interface Family {
+  readonly name: string;
+  readonly id: number;
+}
+
+/** When a write is durable: at the next `flush`, at the next `syncWal` or `flush`, or when it returns. */
+export type Durability = 'no-wal' | 'wal' | 'synced';
+
+/** The keys in [from, to). An absent bound is open. */
+export interface KeyRange {
+  from?: Uint8Array;
+  to?: Uint8Array;
+  reverse?: boolean;
+}
+
+/** Returns false to end the scan. The bytes are valid only during the call. */
+export type RowVisitor = (key: Buffer, value: Buffer) => boolean;
+
+/** Methods named `…Sync` may wait for the disk: they are for the start and for offline tools. */
+export interface Database {
+  readonly path: string;
+  readonly families: readonly Family[];
+  family(name: string): Family;
+  get(family: Family, key: Uint8Array): Promise<Buffer | undefined>;
+  getSync(family: Family, key: Uint8Array): Buffer | undefined;
+  /** Seeks off the loop. A long scan lets other work run between its slices. */
+  scan(family: Family, range: KeyRange, visit: RowVisitor): Promise<void>;
+  scanSync(family: Family, range: KeyRange, visit: RowVisitor): void;
+  /** Applies a batch whole or not at all, off the loop, in the order of the calls. The batch may be reused at once. */
+  write(batch: WriteBatch, durability: Durability): Promise<void>;
+  /** Keeps its place in that order: it first waits for earlier writes. */
+  writeSync(batch: WriteBatch, durability: Durability): void;
+  /** Makes durable what earlier calls wrote with the WAL. */
+  syncWal(): Promise<void>;
+  /** Makes durable what earlier calls wrote. After a crash, all families are at the same batch. */
+  flush(): Promise<void>;
+  flushSync(): void;
+  /** Gives the space of deleted rows back. */
+  compact(family: Family, range?: KeyRange): Promise<void>;
+  /** Waits for calls under way. It makes nothing durable. */
+  close(): Promise<void>;
+}

@@ -1,0 +1,2 @@
+export type * from './database.ts';
+export { WriteBatch } from './write-batch.ts';

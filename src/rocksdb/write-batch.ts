@@ -1,0 +1,81 @@
+// Changes to a database, kept in RocksDB's own form of a batch. So the library takes any number of rows in one call.
+//
+//   u64 sequence, u32 count (little endian), then for each change: tag, [varint family], varint length + key, [the same for a value]
+
+import type { Family } from './database.ts';
+
+const HEADER_BYTES = 12;
+/** The tag, and three varints. */
+const MOST_FRAMING_BYTES = 16;
+
+/** Each change has one tag for the default family, and one that a family's id follows. */
+export const BatchTag = {
+  DELETE: 0x0,
+  PUT: 0x1,
+  FAMILY_DELETE: 0x4,
+  FAMILY_PUT: 0x5,
+  FAMILY_DELETE_RANGE: 0xe,
+  DELETE_RANGE: 0xf,
+} as const;
+
+export class WriteBatch {
+  count = 0;
+  #bytes = Buffer.alloc(1024);
+  #end = HEADER_BYTES;
+
+  put(family: Family, key: Uint8Array, value: Uint8Array): this {
+    this.#begin(family, BatchTag.PUT, BatchTag.FAMILY_PUT, key.length + value.length);
+    this.#slice(key);
+    this.#slice(value);
+    return this;
+  }
+
+  delete(family: Family, key: Uint8Array): this {
+    this.#begin(family, BatchTag.DELETE, BatchTag.FAMILY_DELETE, key.length);
+    this.#slice(key);
+    return this;
+  }
+
+  /** Deletes the keys in [from, to). */
+  deleteRange(family: Family, from: Uint8Array, to: Uint8Array): this {
+    this.#begin(family, BatchTag.DELETE_RANGE, BatchTag.FAMILY_DELETE_RANGE, from.length + to.length);
+    this.#slice(from);
+    this.#slice(to);
+    return this;
+  }
+
+  get byteLength(): number {
+    return this.#end;
+  }
+
+  /** Valid until the next change. */
+  bytes(): Buffer {
+    this.#bytes.writeUInt32LE(this.count, 8);
+    return this.#bytes.subarray(0, this.#end);
+  }
+
+  clear(): void {
+    this.count = 0;
+    this.#end = HEADER_BYTES;
+  }
+
+  #begin(family: Family, defaultTag: number, familyTag: number, bytes: number): void {
+    const needed = this.#end + MOST_FRAMING_BYTES + bytes;
+    if (needed > this.#bytes.length) this.#bytes = Buffer.concat([this.#bytes], 2 * needed);
+    this.count++;
+    this.#bytes[this.#end++] = family.id === 0 ? defaultTag : familyTag;
+    if (family.id !== 0) this.#varint(family.id);
+  }
+
+  #slice(bytes: Uint8Array): void {
+    this.#varint(bytes.length);
+    this.#bytes.set(bytes, this.#end);
+    this.#end += bytes.length;
+  }
+
+  #varint(value: number): void {
+    let rest = value;
+    for (; rest > 0x7f; rest >>>= 7) this.#bytes[this.#end++] = (rest & 0x7f) | 0x80;
+    this.#bytes[this.#end++] = rest;
+  }
+}
