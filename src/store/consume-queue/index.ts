@@ -16,4 +16,5 @@ export {
 } from './consume-queue-ext.ts';
 export { ConsumeQueueStore, canBeFolder, type TopicQueues } from './consume-queue-store.ts';
 export { type AnyQueue, isLightQueue, isOneLightName, QueueKinds } from './queue-kinds.ts';
+export * from './queue-rows.ts';
 export { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize, unitTag } from './unit.ts';

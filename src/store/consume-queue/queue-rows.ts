@@ -1,0 +1,103 @@
+// The rows of ConsumeQueues in RocksDB (docs/formats/consume-queue.md). `name` is i32 length | 1 | topic | 1.
+//
+//   family    key                                    value
+//   default   name | queueId i32 | 1 | ordinal i64   physicalOffset i64 | size i32 | tagsCode i64 | storeTimestamp i64
+//   offset    name | "min" or "max" | 1 | queueId    physicalOffset i64 | ordinal i64, of the first or the last unit
+//   offset    CHECKPOINT_KEY                         i64: all records that end by this offset have their units
+
+import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
+import { CQ_UNIT_BYTES } from './unit.ts';
+
+export const UNIT_FAMILY = 'default';
+export const BOUND_FAMILY = 'offset';
+/** The value of a unit's row is the unit of a queue file, and then the store time. */
+export const ROW_UNIT_BYTES: number = CQ_UNIT_BYTES + 8;
+const BOUND_BYTES = 16;
+/** Bytes of a bound's key beside the topic. */
+const BOUND_KEY_BYTES = 14;
+const TOPIC_AT = 5;
+
+export interface BoundRow {
+  topic: string;
+  queueId: number;
+  bound: 'min' | 'max';
+  physicalOffset: number;
+  ordinal: number;
+}
+
+/** The folder of the database. `isSeparate` is useSeparateStorePathForRocksdbCQ. */
+export function queueDatabasePath(root: string, isSeparate: boolean): string {
+  return `${root}/${isSeparate ? 'consumequeue_rocksdb' : 'consumequeue'}`;
+}
+
+/** The topic's name and `more` bytes. All separators are in place. */
+function keyOf(topic: string, more: number): Buffer {
+  const length = Buffer.byteLength(topic);
+  const key = Buffer.allocUnsafe(TOPIC_AT + length + 1 + more).fill(1);
+  key.writeInt32BE(length);
+  key.write(topic, TOPIC_AT);
+  return key;
+}
+
+export function unitKey(topic: string, queueId: number, ordinal: number): Buffer {
+  const key = keyOf(topic, 13);
+  key.writeInt32BE(queueId, key.length - 13);
+  writeI64(viewOf(key), key.length - 8, ordinal);
+  return key;
+}
+
+/** The keys of the units [from, to) of a queue. */
+export function unitRange(
+  topic: string,
+  queueId: number,
+  from = 0,
+  to: number = Number.MAX_SAFE_INTEGER,
+): { from: Buffer; to: Buffer } {
+  return { from: unitKey(topic, queueId, from), to: unitKey(topic, queueId, to) };
+}
+
+export function ordinalOfKey(key: Buffer): number {
+  return key.readInt32BE(key.length - 8) * 2 ** 32 + key.readUInt32BE(key.length - 4);
+}
+
+export function boundKey(topic: string, queueId: number, bound: BoundRow['bound']): Buffer {
+  const key = keyOf(topic, 8);
+  key.write(bound, key.length - 8);
+  key.writeInt32BE(queueId, key.length - 4);
+  return key;
+}
+
+export function boundValue(physicalOffset: number, ordinal: number): Buffer {
+  const value = Buffer.allocUnsafe(BOUND_BYTES);
+  const view = viewOf(value);
+  writeI64(view, 0, physicalOffset);
+  writeI64(view, 8, ordinal);
+  return value;
+}
+
+/** Reads a row of the family `offset`; undefined for the checkpoint, and for what is no bound. */
+export function parseBoundRow(key: Buffer, value: Buffer): BoundRow | undefined {
+  const length = key.length - BOUND_KEY_BYTES;
+  if (length <= 0 || value.length !== BOUND_BYTES || key.readInt32BE(0) !== length) return undefined;
+  const bound = key.toString('latin1', key.length - 8, key.length - 5);
+  if (bound !== 'min' && bound !== 'max') return undefined;
+  const view = viewOf(value);
+  return {
+    topic: key.toString('utf8', TOPIC_AT, TOPIC_AT + length),
+    queueId: key.readInt32BE(key.length - 4),
+    bound,
+    physicalOffset: peekI64(view, 0),
+    ordinal: peekI64(view, 8),
+  };
+}
+
+export const CHECKPOINT_KEY: Buffer = boundKey('CHECKPOINT_TOPIC', 0, 'max');
+
+export function checkpointValue(physicalEnd: number): Buffer {
+  return boundValue(physicalEnd, 0).subarray(0, 8);
+}
+
+/** 0 without the row. */
+export function parseCheckpoint(value: Buffer | undefined): number {
+  return value?.length === 8 ? peekI64(viewOf(value), 0) : 0;
+}
