@@ -9,10 +9,10 @@
 //   PROT_NONE 0  PROT_READ 1  PROT_WRITE 2     MAP_SHARED 1  MAP_PRIVATE 2  MAP_FIXED 0x10  MAP_ANONYMOUS 0x20  MAP_NORESERVE 0x4000
 //   MADV_POPULATE_READ 22  MADV_POPULATE_WRITE 23 (Linux 5.14; before that, pages are fetched when they are touched)
 
-import { createRequire } from 'node:module';
 import { GantryError } from '../common/index.ts';
 import type { DoneMapping, FileMapper, MapOptions, Mapping } from './file-mapper.ts';
 import type { FileHandle } from './file-system.ts';
+import { loadKoffi } from './koffi.ts';
 
 const READ_WRITE = 3;
 const SHARED_FIXED = 0x11;
@@ -51,7 +51,7 @@ interface Slot {
 export function loadFileMapper(): FileMapper | undefined {
   if (process.platform !== 'linux' || !SIXTY_FOUR_BIT.includes(process.arch)) return undefined;
   try {
-    const koffi = createRequire(import.meta.url)('koffi') as Koffi;
+    const koffi = loadKoffi() as Koffi;
     const library = koffi.load(null);
     const native = <A extends unknown[], R>(prototype: string): Native<A, R> => library.func(prototype) as Native<A, R>;
     const pageSize = native<[], number>('int getpagesize()');

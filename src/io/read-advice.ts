@@ -2,7 +2,7 @@
 //
 //   POSIX_FADV_RANDOM 1
 
-import { createRequire } from 'node:module';
+import { loadKoffi } from './koffi.ts';
 
 const RANDOM = 1;
 
@@ -13,7 +13,7 @@ let isLoaded = false;
 function load(): Advise | undefined {
   if (process.platform !== 'linux') return undefined;
   try {
-    const koffi = createRequire(import.meta.url)('koffi') as { load(path: null): { func(prototype: string): unknown } };
+    const koffi = loadKoffi() as { load(path: null): { func(prototype: string): unknown } };
     const prototype = 'int posix_fadvise(int fd, int64_t offset, int64_t length, int advice)';
     return koffi.load(null).func(prototype) as Advise;
   } catch {

@@ -1,2 +1,5 @@
 export type * from './database.ts';
+export { Cursor, checksum, readRecords, recordFile, sized, varint } from './encoding.ts';
+export { hasRocksDbLibrary, requireRocksDbLibrary } from './native/library.ts';
+export { isDatabase, openDatabase } from './open-database.ts';
 export { WriteBatch } from './write-batch.ts';

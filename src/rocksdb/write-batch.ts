@@ -3,6 +3,7 @@
 //   u64 sequence, u32 count (little endian), then for each change: tag, [varint family], varint length + key, [the same for a value]
 
 import type { Family } from './database.ts';
+import { Cursor } from './encoding.ts';
 
 const HEADER_BYTES = 12;
 /** The tag, and three varints. */
@@ -38,6 +39,8 @@ export class WriteBatch {
 
   /** Deletes the keys in [from, to). */
   deleteRange(family: Family, from: Uint8Array, to: Uint8Array): this {
+    // RocksDB takes no more writes after a range that ends before it begins.
+    if (Buffer.compare(from, to) >= 0) return this;
     this.#begin(family, BatchTag.DELETE_RANGE, BatchTag.FAMILY_DELETE_RANGE, from.length + to.length);
     this.#slice(from);
     this.#slice(to);
@@ -77,5 +80,39 @@ export class WriteBatch {
     let rest = value;
     for (; rest > 0x7f; rest >>>= 7) this.#bytes[this.#end++] = (rest & 0x7f) | 0x80;
     this.#bytes[this.#end++] = rest;
+  }
+}
+
+/** One batch with the changes of all, in their order. */
+export function joinBatches(batches: readonly Buffer[]): Buffer {
+  if (batches.length === 1) return batches[0]!;
+  const joined = Buffer.concat([Buffer.alloc(HEADER_BYTES), ...batches.map((batch) => batch.subarray(HEADER_BYTES))]);
+  const count = batches.reduce((sum, batch) => sum + batch.readUInt32LE(8), 0);
+  joined.writeUInt32LE(count, 8);
+  return joined;
+}
+
+/** A put has a `value`, the deletion of a range has an `end`, and the deletion of a key has neither. */
+export interface BatchChange {
+  familyId: number;
+  key: Buffer;
+  value: Buffer | undefined;
+  end: Buffer | undefined;
+}
+
+const TAGS: readonly number[] = Object.values(BatchTag);
+const FAMILY_TAGS: readonly number[] = [BatchTag.FAMILY_DELETE, BatchTag.FAMILY_PUT, BatchTag.FAMILY_DELETE_RANGE];
+
+export function* changesOf(batch: Buffer): Generator<BatchChange> {
+  const cursor = new Cursor(batch);
+  for (cursor.take(HEADER_BYTES); cursor.hasMore; ) {
+    const tag = cursor.varint();
+    if (!TAGS.includes(tag)) throw new Error(`it has an entry of the unknown type ${tag}`);
+    yield {
+      familyId: FAMILY_TAGS.includes(tag) ? cursor.varint() : 0,
+      key: cursor.sized(),
+      value: tag === BatchTag.PUT || tag === BatchTag.FAMILY_PUT ? cursor.sized() : undefined,
+      end: tag === BatchTag.DELETE_RANGE || tag === BatchTag.FAMILY_DELETE_RANGE ? cursor.sized() : undefined,
+    };
   }
 }

@@ -12,7 +12,7 @@
 //   24 l_pid     i32                   22 l_whence  i16
 
 import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { loadKoffi } from '../io/index.ts';
 
 /** Locks byte 0 of open files for this process. */
 export interface RecordLocks {
@@ -53,7 +53,7 @@ export function loadRecordLocks(): RecordLocks | undefined {
   let koffi: Koffi;
   let fcntl: (...args: unknown[]) => number;
   try {
-    koffi = createRequire(import.meta.url)('koffi') as Koffi;
+    koffi = loadKoffi() as Koffi;
     fcntl = koffi.load(null).func('int fcntl(int fd, int cmd, ...)');
   } catch {
     return undefined;

@@ -1,6 +1,6 @@
 // The three kinds of files in a RocksDB folder, as far as RocketMQ's users and ACLs need them. All else is an error.
 
-import { Cursor, checksum, readRecords, recordFile, sized, varint } from './encoding.ts';
+import { Cursor, checksum, readRecords, recordFile, sized, varint } from '../../rocksdb/index.ts';
 
 /** Of all changes of a key, the one with the highest sequence number counts. No value means that it was deleted. */
 export interface Change {

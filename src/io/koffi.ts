@@ -1,0 +1,15 @@
+import { createRequire } from 'node:module';
+
+/** What a thread gets on most systems at least. With koffi's own 128 KiB, a deep call into RocksDB could overrun it. */
+const ASYNC_STACK_BYTES = 1 << 20;
+
+/** The optional package koffi, which calls C functions. @throws if it is not installed. */
+export function loadKoffi(): unknown {
+  const koffi = createRequire(import.meta.url)('koffi') as { config(settings: object): void };
+  try {
+    koffi.config({ async_stack_size: ASYNC_STACK_BYTES });
+  } catch {
+    // Its settings are fixed once it has loaded a library.
+  }
+  return koffi;
+}

@@ -1,0 +1,31 @@
+// What the library and its simulation each provide. OrderedDatabase adds order, grouping and a safe close.
+
+import { type ErrorCode, GantryError } from '../common/index.ts';
+import type { Database, Family, KeyRange, RowVisitor } from './database.ts';
+
+/** Walks over the rows of a range, as they were when it was made. */
+export interface RowIterator {
+  /** Moves to the next row; at the first call, to the first row. */
+  step(): Promise<void>;
+  stepSync(): void;
+  /** Shows the current row. Returns false at the end, or if the visitor does. */
+  show(visit: RowVisitor): boolean;
+  close(): void;
+}
+
+export interface Engine
+  extends Pick<Database, 'families' | 'get' | 'getSync' | 'syncWal' | 'flush' | 'flushSync' | 'compact' | 'close'> {
+  iterate(family: Family, range: KeyRange): RowIterator;
+  /** Only one write is under way at a time, and no batch is empty. */
+  write(batch: Buffer, usesWal: boolean): Promise<void>;
+  /** Blocks until the write under way has been applied. @throws if it failed. */
+  finishWrite(): void;
+  writeSync(batch: Buffer, usesWal: boolean): void;
+  syncWalSync(): void;
+  /** Ends calls of `compact` early. */
+  stopCompacting(): void;
+}
+
+export function databaseError(code: ErrorCode, path: string, reason: string): GantryError {
+  return new GantryError(code, `RocksDB in ${path}: ${reason}`);
+}
