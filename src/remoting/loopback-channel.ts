@@ -1,7 +1,7 @@
 // A connection without a socket, for a client in the same process, such as the proxy. Requests are passed as fields and
 // never encoded. They reach the same handlers as requests from the network, so every rule exists once.
 
-import { bufferOf, type GantryError } from '../common/index.ts';
+import { bufferOf } from '../common/index.ts';
 import { COPY_LIMIT } from './channel-output.ts';
 import { LANGUAGE_NAMES } from './codes.ts';
 import type { ConnectionHub } from './connection-hub.ts';
@@ -11,7 +11,7 @@ import type { HeaderView } from './header-view.ts';
 import { KeptBody } from './kept-body.ts';
 import { PendingCalls } from './pending-calls.ts';
 import { SlabPool } from './slab-pool.ts';
-import type { ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
+import type { AnswerWriter, ExtFields, LocalFields, RemotingResponse, ResponseCallback } from './types.ts';
 
 /** Who is at the other end. */
 export interface LoopbackPeer {
@@ -27,21 +27,31 @@ export interface LoopbackPeer {
   dropped?(): void;
 }
 
+/**
+ * Hears once what became of a request, perhaps before `call` has returned. It runs in the middle of the server's work,
+ * so it must neither throw nor call the server.
+ */
+export interface AnswerListener {
+  answered(code: number, remark: string | undefined, ext: ExtFields, body: Uint8Array): void;
+  failed(error: unknown): void;
+}
+
 /** An open question to the server. */
 interface Question {
   readonly code: number;
-  readonly resolve: (response: RemotingResponse) => void;
-  readonly reject: (error: GantryError) => void;
+  readonly listener: AnswerListener;
 }
 
-interface WrittenHeader extends Pick<RemotingResponse, 'code' | 'remark' | 'version'> {
+interface WrittenHeader extends Pick<RemotingResponse, 'code' | 'remark'> {
   readonly opaque: number;
   readonly extFields?: Record<string, string>;
 }
 
 const NOTHING = Buffer.alloc(0);
+const NO_FIELDS: ExtFields = Object.freeze({});
 
-export class LoopbackChannel implements ServedChannel {
+export class LoopbackChannel implements ServedChannel, AnswerWriter {
+  readonly local: AnswerWriter = this;
   readonly id: number;
   readonly slabs: SlabPool = new SlabPool(0);
   inFlight = 0;
@@ -104,19 +114,26 @@ export class LoopbackChannel implements ServedChannel {
    * Sends a request. `body` must not change until the answer arrives. Handlers must not call this. Rejects with
    * GantryError REMOTING_CLOSED if the channel closes first.
    */
-  ask(code: number, ext: ExtFields, body: Uint8Array = NOTHING, flag = 0): Promise<RemotingResponse> {
-    return new Promise((resolve, reject) => {
-      if (!this.#open) {
-        reject(this.#asked.closedError(code));
-        return;
-      }
-      this.#opaque = (this.#opaque + 1) | 0;
-      this.#questions.set(this.#opaque, { code, resolve, reject });
-      this.#hand(code, this.#opaque, flag, ext, body);
+  ask(code: number, ext: LocalFields, body: Uint8Array = NOTHING, flag = 0): Promise<RemotingResponse> {
+    return new Promise((resolve, failed) => {
+      const answered: AnswerListener['answered'] = (code, remark, ext, body) =>
+        resolve({ code, remark, ext: textsOf(ext), body, version: 0 });
+      this.call(code, ext, body, { answered, failed }, flag);
     });
   }
 
-  #hand(code: number, opaque: number, flag: number, ext: ExtFields, body: Uint8Array): void {
+  /** As `ask`, for callers that send thousands a second. The bytes of fields may change as soon as it returns. */
+  call(code: number, ext: LocalFields, body: Uint8Array | undefined, listener: AnswerListener, flag = 0): void {
+    if (!this.#open) {
+      listener.failed(this.#asked.closedError(code));
+      return;
+    }
+    this.#opaque = (this.#opaque + 1) | 0;
+    this.#questions.set(this.#opaque, { code, listener });
+    this.#hand(code, this.#opaque, flag, ext, body ?? NOTHING);
+  }
+
+  #hand(code: number, opaque: number, flag: number, ext: LocalFields, body: Uint8Array): void {
     const { header } = this.#hub;
     header.reset(NOTHING);
     header.code = code;
@@ -125,7 +142,7 @@ export class LoopbackChannel implements ServedChannel {
     header.languageCode = this.languageCode;
     header.version = this.version;
     header.count = -1;
-    header.parsed = textsOf(ext);
+    header.parsed = ext;
     // The turn commits what the request appends.
     this.#hub.wake();
     const bytes = bufferOf(body);
@@ -142,13 +159,22 @@ export class LoopbackChannel implements ServedChannel {
     ext?: ExtFields | null,
     body?: Uint8Array | null,
   ): void {
-    this.#settle(opaque, {
-      code,
-      remark: remark ?? undefined,
-      ext: ext ? textsOf(ext) : {},
-      body: body ?? NOTHING,
-      version: 0,
-    });
+    const question = this.#questions.get(opaque);
+    if (question === undefined) return;
+    this.#questions.delete(opaque);
+    this.#answeredIn = this.#hub.turn;
+    question.listener.answered(code, remark ?? undefined, ext ?? NO_FIELDS, body ?? NOTHING);
+  }
+
+  response(
+    code: number,
+    opaque: number,
+    remark?: string | null,
+    ext?: ExtFields | null,
+    body?: Uint8Array | null,
+  ): void {
+    this.inFlight--;
+    this.respond(code, opaque, remark, ext, body);
   }
 
   /** For whole frames, which are read at the end of the turn. */
@@ -179,23 +205,9 @@ export class LoopbackChannel implements ServedChannel {
       // FrameWriter wrote this header, so it is valid JSON.
       const header = JSON.parse(frames.toString('utf8', at + 8, bodyStart)) as WrittenHeader;
       const body = bodyStart === end ? NOTHING : frames.subarray(bodyStart, end);
-      this.#settle(header.opaque, {
-        code: header.code,
-        remark: header.remark,
-        ext: header.extFields ?? {},
-        body: copyBodies && body.length > 0 ? Buffer.from(body) : body,
-        version: header.version,
-      });
+      this.respond(header.code, header.opaque, header.remark, header.extFields, copyBodies ? Buffer.from(body) : body);
       at = end;
     }
-  }
-
-  #settle(opaque: number, response: RemotingResponse): void {
-    const question = this.#questions.get(opaque);
-    if (question === undefined) return;
-    this.#questions.delete(opaque);
-    this.#answeredIn = this.#hub.turn;
-    question.resolve(response);
   }
 
   drop(count: number): void {
@@ -259,7 +271,7 @@ export class LoopbackChannel implements ServedChannel {
     this.#open = false;
     const isAsked = this.#questions.size > 0 || this.#answeredIn === this.#hub.turn;
     if (reason !== undefined && isAsked) this.#peer.dropped?.();
-    for (const { code, reject } of this.#questions.values()) reject(this.#asked.closedError(code));
+    for (const { code, listener } of this.#questions.values()) listener.failed(this.#asked.closedError(code));
     this.#questions.clear();
     this.#asked.fail();
     for (const fn of this.#closeListeners.splice(0)) fn();
@@ -272,7 +284,7 @@ export class LoopbackChannel implements ServedChannel {
 }
 
 /** Converts the fields to strings, as in a header from the network. */
-function textsOf(ext: ExtFields): Record<string, string> {
+export function textsOf(ext: LocalFields): Record<string, string> {
   const texts: Record<string, string> = {};
   for (const name of Object.keys(ext)) {
     const value = ext[name];

@@ -8,17 +8,11 @@
 
 import { errorText } from '../../common/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../message/index.ts';
-import {
-  type Channel,
-  type ExtFields,
-  FrameWriter,
-  type Request,
-  RequestCode,
-  ResponseCode,
-} from '../../remoting/index.ts';
+import { type Channel, type ExtFields, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
+import { sendAnswer } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { copyLater, isYoungQueue, selectLater } from '../store-reads.ts';
 import { isReadable } from '../topic/topic-config.ts';
@@ -345,12 +339,7 @@ class Pop implements HeldPop {
   }
 
   answer(code: number, remark: string, fields: ExtFields, body?: Uint8Array): void {
-    if (this.#oneway) {
-      this.channel.drop(1);
-      return;
-    }
-    const writer = new FrameWriter();
-    writer.response(code, this.opaque, remark, fields, body);
-    this.channel.send(writer.take().bytes, 1);
+    if (this.#oneway) this.channel.drop(1);
+    else sendAnswer(this.channel, code, this.opaque, remark, fields, body);
   }
 }

@@ -4,9 +4,9 @@
 // Only the first request is parsed completely. The following ones are compared with it, and only their offset is read.
 
 import type { ReceiptHandle } from '../../message/index.ts';
-import { type Channel, FrameWriter, type HeaderView, type Request, ResponseCode } from '../../remoting/index.ts';
+import { type Channel, type HeaderView, type Request, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { ackCode } from '../requests/connection-answers.ts';
+import { ackCode, sendAnswer } from '../requests/connection-answers.ts';
 import type { TurnAnswers } from '../requests/turn-answers.ts';
 
 type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
@@ -104,7 +104,7 @@ export class AckBatches {
     const ack = { ackOffset: single ? offsets[0]! : -1, startOffset, group, topic, queueId, popTime, brokerName };
     const isStored = single
       ? revive.ack(ack, reviveQueueId, reviveTime)
-      : revive.batchAck({ ...ack, ackOffsets: offsets }, reviveQueueId, reviveTime);
+      : revive.batchAck(Object.assign(ack, { ackOffsets: offsets }), reviveQueueId, reviveTime);
     if (!isStored) {
       this.#refuse(pending);
       return;
@@ -112,19 +112,14 @@ export class AckBatches {
     traffic.acknowledged(topic, group, offsets.length);
     queues.landed(topic, group, queueId, popTime, offsets.length);
     for (let i = 0; i < channels.length; i++) {
-      const writer = this.#answers.writerOf(channels[i]!, revive.logEnd);
-      writer.begin(ResponseCode.SUCCESS, opaques[i]!);
-      writer.endHeader();
-      writer.endFrame();
+      this.#answers.writerOf(channels[i]!, revive.logEnd).response(ResponseCode.SUCCESS, opaques[i]!);
     }
   }
 
   #refuse({ channels, opaques }: PendingAck): void {
     const { reason, result } = this.#context.pop.revive;
     for (let i = 0; i < channels.length; i++) {
-      const writer = new FrameWriter();
-      writer.response(ackCode(result.status), opaques[i]!, `the acknowledgement cannot be stored: ${reason}`);
-      channels[i]!.send(writer.take().bytes, 1);
+      sendAnswer(channels[i]!, ackCode(result.status), opaques[i]!, `the acknowledgement cannot be stored: ${reason}`);
     }
   }
 }

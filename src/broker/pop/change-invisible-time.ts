@@ -3,14 +3,7 @@
 // ChangeInvisibleTimeProcessor.
 
 import { isOrderHandle, parseReceiptHandle, type ReceiptHandle } from '../../message/index.ts';
-import {
-  type ExtFields,
-  type FrameWriter,
-  type Request,
-  RequestCode,
-  type Responder,
-  ResponseCode,
-} from '../../remoting/index.ts';
+import { type ExtFields, type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { changeLiteInvisible, isAboutLite } from '../lite/ack-lite.ts';
 import { ConnectionAnswersPool, lacksOnlyReplicas } from '../requests/connection-answers.ts';
@@ -145,10 +138,8 @@ export class ChangeInvisibleTimeProcessor {
     if (request.oneway) return;
     request.takeOver();
     const writer = this.#answers.writerOf(request.channel, Math.max(logEnd, revive.logEnd));
-    writer.begin(ResponseCode.SUCCESS, request.opaque);
-    writeFields(writer, popTime, invisibleTimeMs, handle.reviveQueueId);
-    writer.endHeader(NO_REMARK_SET);
-    writer.endFrame();
+    const fields = { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId };
+    writer.response(ResponseCode.SUCCESS, request.opaque, NO_REMARK_SET, fields);
   }
 
   /** RocketMQ: ackOrigin. A failure is only logged; both check points then redeliver the message. */
@@ -184,10 +175,4 @@ export class ChangeInvisibleTimeProcessor {
       });
     });
   }
-}
-
-function writeFields(writer: FrameWriter, popTime: number, invisibleTime: number, reviveQid: number): void {
-  writer.numberField('popTime', popTime);
-  writer.numberField('invisibleTime', invisibleTime);
-  writer.numberField('reviveQid', reviveQid);
 }

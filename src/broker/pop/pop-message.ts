@@ -275,28 +275,20 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
       return;
     }
     const code = polling === Polling.FULL ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT;
-    const writer = new FrameWriter();
-    this.#header(writer, code, pop, 'NO_MESSAGE_IN_QUEUE');
-    writer.endFrame();
     this.#giveBody(pop);
-    pop.send(writer.take().bytes);
+    pop.answer(code, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop));
   }
 
   #found(pop: Pop): void {
-    const writer = new FrameWriter(pop.channel.slabs);
-    writer.ensure(HEADER_ROOM + pop.offsets.length + pop.starts.length + pop.bodyBytes);
-    this.#header(writer, ResponseCode.SUCCESS, pop, 'FOUND');
-    writer.body(pop.body, 0, pop.bodyBytes);
-    writer.endFrame();
+    const send = preparedAnswer(pop);
     this.#giveBody(pop);
-    const { bytes, slab } = writer.take();
     if (pop.logEnd === 0) {
-      pop.send(bytes, slab);
+      send();
       return;
     }
     this.context.pop.revive.log.park(pop.logEnd, true, {
       settle: (status, reason) => {
-        if (status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status)) pop.send(bytes, slab);
+        if (status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status)) send();
         else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${reason}`);
       },
     });
@@ -306,23 +298,9 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     this.context.logger.info(`pop of ${group} from ${topic} queue ${queueId}: ${what}`);
   }
 
-  #header(writer: FrameWriter, code: number, pop: Pop, remark: string): void {
-    writer.begin(code, pop.opaque);
-    writer.numberField('popTime', pop.popTime);
-    writer.numberField('invisibleTime', pop.wants.invisibleTimeMs);
-    writer.numberField('reviveQid', pop.reviveQueueId);
-    writer.numberField('restNum', pop.rest);
-    writer.field('startOffsetInfo', pop.starts);
-    writer.field('msgOffsetInfo', pop.offsets);
-    if (pop.wants.isOrder) writer.field('orderCountInfo', pop.orderCounts);
-    writer.endHeader(remark);
-  }
-
   #refuse(pop: Pop, code: number, remark: string): void {
     this.#giveBody(pop);
-    const writer = new FrameWriter();
-    writer.response(code, pop.opaque, remark, NO_FIELDS);
-    pop.send(writer.take().bytes);
+    pop.answer(code, remark, NO_FIELDS);
   }
 
   #giveBody(pop: Pop): void {
@@ -330,6 +308,32 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     pop.body = NO_BODY;
     if (body.length > 0 && body.length <= LONGEST_SPARE && this.#bodies.length < SPARE_BODIES) this.#bodies.push(body);
   }
+}
+
+/** Copies the messages that a pop has found into its response. Returns the function that sends it. */
+function preparedAnswer(pop: Pop): () => void {
+  const found = pop.body.subarray(0, pop.bodyBytes);
+  if (pop.channel.local !== undefined) {
+    const body = Buffer.from(found);
+    return () => pop.answer(ResponseCode.SUCCESS, 'FOUND', fieldsOf(pop), body);
+  }
+  const writer = new FrameWriter(pop.channel.slabs);
+  writer.ensure(HEADER_ROOM + pop.offsets.length + pop.starts.length + pop.bodyBytes);
+  writer.response(ResponseCode.SUCCESS, pop.opaque, 'FOUND', fieldsOf(pop), found);
+  const { bytes, slab } = writer.take();
+  return () => pop.send(bytes, slab);
+}
+
+function fieldsOf(pop: Pop): ExtFields {
+  return {
+    popTime: pop.popTime,
+    invisibleTime: pop.wants.invisibleTimeMs,
+    reviveQid: pop.reviveQueueId,
+    restNum: pop.rest,
+    startOffsetInfo: pop.starts,
+    msgOffsetInfo: pop.offsets,
+    orderCountInfo: pop.wants.isOrder ? pop.orderCounts : undefined,
+  };
 }
 
 /**

@@ -1,7 +1,8 @@
 // One pop request: what it asks for, and what it has found so far. A pop visits queues one by one, and may wait and run again.
 
-import type { Channel } from '../../remoting/index.ts';
+import type { Channel, ExtFields } from '../../remoting/index.ts';
 import type { TagFilter } from '../../store/index.ts';
+import { sendAnswer } from '../requests/connection-answers.ts';
 import type { WaitingPop } from './pop-parts.ts';
 
 /** The fields of the request. */
@@ -153,6 +154,12 @@ export class Pop implements WaitingPop {
   }
 
   /** Sends the response. One-way requests get none. */
+  answer(code: number, remark: string, fields: ExtFields, body?: Uint8Array): void {
+    if (this.oneway) this.channel.drop(1);
+    else sendAnswer(this.channel, code, this.opaque, remark, fields, body);
+  }
+
+  /** The same for a response that is encoded already. */
   send(frame: Uint8Array, slab?: Buffer): void {
     if (this.oneway) this.channel.drop(1);
     else this.channel.send(frame, 1, slab);

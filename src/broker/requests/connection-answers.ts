@@ -1,14 +1,23 @@
 // The answers to one connection's sends in one loop turn. They are encoded as successes at once, and sent together when
 // their messages are safe. If the wait fails, which is rare, they are decoded and rewritten with the real status.
+// Answers to a client in this process are kept as fields.
 
 import { viewOf } from '../../common/index.ts';
-import { type Channel, decodeFrame, FrameWriter, HeaderView, ResponseCode } from '../../remoting/index.ts';
+import {
+  type AnswerWriter,
+  type Channel,
+  decodeFrame,
+  type ExtFields,
+  FrameWriter,
+  HeaderView,
+  ResponseCode,
+} from '../../remoting/index.ts';
 import { type AckTarget, isStored, PutMessageStatus } from '../../store/index.ts';
 
 const KEPT_ACKS = 256;
 
 /** Writes the response for a put that did not succeed. `old` is the success response that it replaces. */
-export type Rewrite = (writer: FrameWriter, old: HeaderView, status: PutMessageStatus, reason: string) => void;
+export type Rewrite = (writer: AnswerWriter, old: HeaderView, status: PutMessageStatus, reason: string) => void;
 
 /** Makes ConnectionAnswers and takes them back when they have been sent. */
 export class ConnectionAnswersPool {
@@ -32,22 +41,53 @@ export class ConnectionAnswersPool {
   }
 }
 
+interface LocalAnswer {
+  readonly code: number;
+  readonly opaque: number;
+  readonly remark: string | null | undefined;
+  readonly ext: ExtFields | null | undefined;
+}
+
 export class ConnectionAnswers implements AckTarget {
   channel!: Channel;
   readonly writer: FrameWriter = new FrameWriter();
-  /** Answers in `writer`. */
+  /** Answers that wait. */
   count = 0;
+  #local: LocalAnswer[] = [];
   readonly #pool: ConnectionAnswersPool;
 
   constructor(pool: ConnectionAnswersPool) {
     this.#pool = pool;
   }
 
+  /** Adds an answer in the form that the connection takes. */
+  response(code: number, opaque: number, remark?: string | null, ext?: ExtFields | null): void {
+    if (this.channel.local === undefined) this.writer.response(code, opaque, remark, ext);
+    else this.#local.push({ code, opaque, remark, ext });
+  }
+
   settle(status: PutMessageStatus, reason: string): void {
-    if (status !== PutMessageStatus.PUT_OK) this.#rewrite(status, reason);
-    const { bytes, slab } = this.writer.take();
-    this.channel.send(bytes, this.count, slab);
+    if (this.#local.length > 0) this.#settleLocal(this.channel.local!, status, reason);
+    if (this.count > 0) {
+      if (status !== PutMessageStatus.PUT_OK) this.#rewrite(status, reason);
+      const { bytes, slab } = this.writer.take();
+      this.channel.send(bytes, this.count, slab);
+    }
     this.#pool.give(this);
+  }
+
+  #settleLocal(peer: AnswerWriter, status: PutMessageStatus, reason: string): void {
+    const answers = this.#local;
+    this.#local = [];
+    this.count -= answers.length;
+    if (status === PutMessageStatus.PUT_OK) {
+      for (const { code, ext, opaque, remark } of answers) peer.response(code, opaque, remark, ext);
+      return;
+    }
+    const old = new HeaderView();
+    for (const { code, ext, opaque } of answers) {
+      this.#pool.rewrite(peer, Object.assign(old, { code, opaque, parsed: ext ?? {} }), status, reason);
+    }
   }
 
   #rewrite(status: PutMessageStatus, reason: string): void {
@@ -63,11 +103,29 @@ export class ConnectionAnswers implements AckTarget {
   }
 }
 
-function rewriteSend(writer: FrameWriter, old: HeaderView, status: PutMessageStatus, reason: string): void {
+function rewriteSend(writer: AnswerWriter, old: HeaderView, status: PutMessageStatus, reason: string): void {
   // If the message is stored, the response keeps its position.
   const { MSG_REGION, TRACE_ON, ...place } = old.toObject();
   const fields = isStored(status) ? { MSG_REGION, TRACE_ON, ...place } : { MSG_REGION, TRACE_ON };
   writer.response(ackCode(status), old.opaque, reason, fields);
+}
+
+/** Answers a request that was taken over, at once. `body` must not change afterwards. */
+export function sendAnswer(
+  channel: Channel,
+  code: number,
+  opaque: number,
+  remark: string,
+  ext?: ExtFields,
+  body?: Uint8Array,
+): void {
+  if (channel.local !== undefined) {
+    channel.local.response(code, opaque, remark, ext, body);
+    return;
+  }
+  const writer = new FrameWriter();
+  writer.response(code, opaque, remark, ext, body);
+  channel.send(writer.take().bytes, 1);
 }
 
 /** Whether a record is safe on this broker, but not on enough slaves. Consumers go on then, as with RocketMQ. */

@@ -1,7 +1,7 @@
 // Collects the answers of one loop turn. At its end they start to wait for the log, one entry for each connection. If a
 // write fails during the turn, its messages are refused at once, because later messages will reuse their offsets.
 
-import type { Channel, FrameWriter } from '../../remoting/index.ts';
+import type { Channel } from '../../remoting/index.ts';
 import { type MessageStore, PutMessageStatus } from '../../store/index.ts';
 import type { ConnectionAnswers, ConnectionAnswersPool } from './connection-answers.ts';
 
@@ -26,8 +26,8 @@ export class TurnAnswers {
     store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
   }
 
-  /** Returns the writer for one response, for a message that ends at `logEnd`. */
-  writerOf(channel: Channel, logEnd: number): FrameWriter {
+  /** Returns the place for one response, for a message that ends at `logEnd`. */
+  writerOf(channel: Channel, logEnd: number): Pick<ConnectionAnswers, 'response' | 'writer'> {
     this.#end = logEnd;
     let acks = this.#last;
     if (acks?.channel !== channel) {
@@ -39,7 +39,7 @@ export class TurnAnswers {
       this.#last = acks;
     }
     acks.count++;
-    return acks.writer;
+    return acks;
   }
 
   /** Queues the turn's responses. They wait for everything that the turn appended. */
