@@ -5,6 +5,7 @@ import { GantryError, setOwn, viewOf } from '../common/index.ts';
 import { LANGUAGE_NAMES, LanguageCode } from './codes.ts';
 import type { HeaderLayout } from './header-layouts.ts';
 import { unescapeText } from './json-unescape.ts';
+import type { LocalFields } from './types.ts';
 
 /** More fields than this are parsed into `parsed`; a real request has at most about twenty. */
 export const MAX_RANGES = 64;
@@ -18,8 +19,8 @@ const I64_MAX = 0x7fff_ffff_ffff_ffffn;
 
 /**
  * The header of the current frame, valid as long as `buffer` is. Each of the `count` fields is a key range and a value
- * range, relative to `base`. A header that needed the general parser is in `parsed`, and `count` is -1. The getters
- * work on both forms. Only codecs write the fields.
+ * range, relative to `base`. A header that needed the general parser, or was never encoded, is in `parsed`, and `count`
+ * is -1. The getters work on both forms. Only codecs write the fields.
  */
 export class HeaderView {
   code = 0;
@@ -41,7 +42,7 @@ export class HeaderView {
   /** The digits of `opaque`, where the scanner found them. */
   opaqueStart = 0;
   opaqueEnd = 0;
-  parsed: Record<string, string> | undefined = undefined;
+  parsed: LocalFields | undefined = undefined;
   /** The remark's bytes; -1 when there is none or it is in `remarkText`. */
   remarkStart = -1;
   remarkEnd = -1;
@@ -134,7 +135,12 @@ export class HeaderView {
 
   /** The text of a field; undefined if absent. The last of duplicate keys wins. */
   get(name: string): string | undefined {
-    if (this.parsed !== undefined) return Object.hasOwn(this.parsed, name) ? this.parsed[name] : undefined;
+    if (this.parsed !== undefined) {
+      const value = this.parsed[name];
+      // Nothing that an object inherits is a string.
+      if (typeof value === 'string' || value === undefined) return value;
+      return value !== null && Object.hasOwn(this.parsed, name) ? String(value) : undefined;
+    }
     const index = this.indexOf(name);
     return index < 0 ? undefined : this.valueAt(index);
   }
@@ -181,7 +187,10 @@ export class HeaderView {
   toObject(): Record<string, string> {
     const object: Record<string, string> = {};
     if (this.parsed !== undefined) {
-      for (const key of Object.keys(this.parsed)) setOwn(object, key, this.parsed[key]!);
+      for (const key of Object.keys(this.parsed)) {
+        const text = this.get(key);
+        if (text !== undefined) setOwn(object, key, text);
+      }
       return object;
     }
     for (let i = 0; i < this.count; i++) {
@@ -198,6 +207,8 @@ export class HeaderView {
   /** The value of a decimal field; undefined if absent. */
   #number(name: string): number | undefined {
     if (this.parsed !== undefined) {
+      const value = this.parsed[name];
+      if (Number.isSafeInteger(value)) return value as number;
       const text = this.get(name);
       return text === undefined ? undefined : numberOf(name, text);
     }

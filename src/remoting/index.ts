@@ -33,7 +33,7 @@ export { decodeJsonHeader } from './header-scanner.ts';
 export { HeaderView, missingText, notANumberText } from './header-view.ts';
 export { unescapeInto, unescapeText } from './json-unescape.ts';
 export { KeptBody } from './kept-body.ts';
-export type { LoopbackChannel, LoopbackPeer } from './loopback-channel.ts';
+export { type AnswerListener, type LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
 export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
@@ -42,10 +42,12 @@ export { SlabPool } from './slab-pool.ts';
 export { TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
 export type { TlsPaths } from './tls-files.ts';
 export type {
+  AnswerWriter,
   Channel,
   ChannelMeter,
   ExtFields,
   HeldRequest,
+  LocalFields,
   RemotingResponse,
   Request,
   RequestGate,

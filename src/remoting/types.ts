@@ -10,6 +10,20 @@ import type { SlabPool } from './slab-pool.ts';
 /** Header fields of a response or of a request that we send; null and undefined fields are left out, all others become text. */
 export type ExtFields = Record<string, string | number | boolean | null | undefined>;
 
+/** Header fields of a request that stays in this process. A Buffer stands for its UTF-8 text. */
+export type LocalFields = Readonly<Record<string, ExtFields[string] | Buffer>>;
+
+/** Takes whole responses. `body` must not change afterwards. */
+export interface AnswerWriter {
+  response(
+    code: number,
+    opaque: number,
+    remark?: string | null,
+    ext?: ExtFields | null,
+    body?: Uint8Array | null,
+  ): void;
+}
+
 /** Answers one request, once, now or later. Answering a one-way request, or a peer that has gone, does nothing. */
 export interface Responder {
   readonly channel: Channel;
@@ -101,6 +115,8 @@ export interface Channel {
   /** Only the connection of a socket can have a meter. */
   readonly meter?: ChannelMeter | undefined;
   measure?(meter: ChannelMeter): void;
+  /** Only a connection within this process has it. It answers taken-over requests as `send` does, without frames. */
+  readonly local?: AnswerWriter;
   readonly id: number;
   /** `ip:port` of the peer. */
   readonly remoteAddress: string;

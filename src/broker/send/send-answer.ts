@@ -4,7 +4,7 @@
 //   length | header length | {"code":0,"extFields":{"MSG_REGION":..,"TRACE_ON":..,"msgId":"HOST PORT offset as 16 hex digits","queueId":"n",
 //   "queueOffset":"n","transactionId":"UNIQ_KEY"},"flag":1,"language":"JAVA","opaque":n,"serializeTypeCurrentRPC":"JSON","version":513}
 
-import { viewOf } from '../../common/index.ts';
+import { toHex, viewOf } from '../../common/index.ts';
 import { copy, createOffsetMessageId, writeHexWord } from '../../message/index.ts';
 import { type FrameWriter, MQ_VERSION } from '../../remoting/index.ts';
 
@@ -17,6 +17,9 @@ const FRAME_HEAD_BYTES = 8;
 const OFFSET_DIGITS = 16;
 /** The physical offset's digits, and those of three decimal numbers. */
 const VALUE_BYTES = OFFSET_DIGITS + 3 * 20;
+/** The ids of a block differ only in their last two bytes. */
+const ID_BLOCK_BYTES = 0x1_0000;
+const ID_END = new Uint8Array(2);
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const MINUS = 0x2d;
@@ -50,8 +53,13 @@ export class SendAnswer {
   #idEnd = 0;
   #opaqueAt = 0;
   #opaqueEnd = 0;
+  readonly #storeHost: Uint8Array;
+  /** What the ids within one block of the log share, and the block's number. */
+  #idStart = '';
+  #idBlock = -1;
 
   constructor(regionId: string, traceOn: boolean, storeHost: Uint8Array) {
+    this.#storeHost = storeHost;
     const idHead = createOffsetMessageId(storeHost, 0).slice(0, -OFFSET_DIGITS);
     const text = `{"code":0,"extFields":{"MSG_REGION":${JSON.stringify(regionId)},"TRACE_ON":"${traceOn}","msgId":"${idHead}`;
     this.#head = Buffer.concat([Buffer.alloc(FRAME_HEAD_BYTES), Buffer.from(text)]);
@@ -90,6 +98,16 @@ export class SendAnswer {
     const at = writer.reserve(frame.length);
     writer.bytes.set(frame, at);
     return true;
+  }
+
+  /** The field msgId, for answers that `write` does not make. */
+  messageId(physicalOffset: number): string {
+    const block = Math.floor(physicalOffset / ID_BLOCK_BYTES);
+    if (block !== this.#idBlock) this.#idStart = createOffsetMessageId(this.#storeHost, physicalOffset).slice(0, -4);
+    this.#idBlock = block;
+    ID_END[0] = physicalOffset >>> 8;
+    ID_END[1] = physicalOffset;
+    return this.#idStart + toHex(ID_END);
   }
 
   /** Builds the frame for values of these lengths. Fills in everything except id and physical offset. */

@@ -199,7 +199,8 @@ export class SendHeader {
   }
 
   #has(slot: number): boolean {
-    return this.#view.parsed === undefined ? this.#slots[slot]! >= 0 : this.#view.get(this.#names[slot]!) !== undefined;
+    const { parsed } = this.#view;
+    return parsed === undefined ? this.#slots[slot]! >= 0 : (parsed[this.#names[slot]!] ?? null) !== null;
   }
 
   #text(slot: number): string {
@@ -252,8 +253,8 @@ export class SendHeader {
   readProperties(): void {
     const index = this.#slots[PROPERTIES]!;
     if (index < 0) {
-      const text = this.#view.parsed === undefined ? '' : this.#text(PROPERTIES);
-      this.properties = Buffer.from(text, 'utf8');
+      const value = this.#view.parsed?.[this.#names[PROPERTIES]!] ?? '';
+      this.properties = typeof value === 'object' ? value : Buffer.from(String(value), 'utf8');
       this.propertiesStart = 0;
       this.propertiesEnd = this.properties.length;
       return;

@@ -8,10 +8,9 @@
 //
 // A normal message allocates no objects: the processor reuses its header, properties, request and result.
 
-import { viewOf } from '../../common/index.ts';
+import { bufferOf, viewOf } from '../../common/index.ts';
 import {
   BatchMember,
-  createOffsetMessageId,
   delayFault,
   delayWish,
   MAX_PROPERTIES_BYTES,
@@ -25,7 +24,7 @@ import {
 } from '../../message/index.ts';
 import {
   type Channel,
-  type FrameWriter,
+  type ExtFields,
   type HeldInput,
   type Request,
   RequestCode,
@@ -35,7 +34,7 @@ import {
 import { isBlankKey, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { parseDelayLevel } from '../internal-put.ts';
-import { ConnectionAnswersPool } from '../requests/connection-answers.ts';
+import { type ConnectionAnswers, ConnectionAnswersPool } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { type LogicQueue, logicQueueOf, notLeaderText } from '../statictopic/mapping-context.ts';
@@ -243,35 +242,29 @@ export class SendMessageProcessor {
     if (result.wroteBytes > LONG_BODY_BYTES) request.keepBody().release();
     if (request.oneway) return;
     request.takeOver();
-    const writer = this.#writerOf(request.channel);
-    const { opaque } = request;
+    const { channel, opaque } = request;
+    const answers = this.#answersOf(channel);
     const { queueOffset, wroteOffset } = result;
-    const isUsual = more === undefined && topic.mapping === undefined;
-    if (isUsual && this.#answer.write(writer, opaque, wroteOffset, queueId, queueOffset, id, idStart, idEnd)) return;
-    this.#answerInFull(writer, opaque, topic, queueId, Buffer.from(id.subarray(idStart, idEnd)).toString('utf8'), more);
+    const isUsual = more === undefined && topic.mapping === undefined && channel.local === undefined;
+    if (isUsual && this.#answer.write(answers.writer, opaque, wroteOffset, queueId, queueOffset, id, idStart, idEnd))
+      return;
+    const fields = this.#fieldsOf(topic, queueId, bufferOf(id).toString('utf8', idStart, idEnd));
+    answers.response(ResponseCode.SUCCESS, opaque, null, more === undefined ? fields : { ...fields, ...more });
   }
 
-  /** Writes a response that the fast path can't: with extra fields, a static topic's queue, or an escaped id. */
-  #answerInFull(
-    writer: FrameWriter,
-    opaque: number,
-    topic: SendTopic,
-    queueId: number,
-    transactionId: string,
-    more: Record<string, string> | undefined,
-  ): void {
-    const { config, storeHost } = this.#context;
+  /** The answer for a client in this process, or with extra fields, a static topic's queue or an escaped id. */
+  #fieldsOf(topic: SendTopic, queueId: number, transactionId: string): ExtFields {
+    const { config } = this.#context;
     const { queueOffset, wroteOffset } = this.#result;
     const logic = this.#logicOf(topic);
-    writer.response(ResponseCode.SUCCESS, opaque, null, {
+    return {
       MSG_REGION: config.regionId,
       TRACE_ON: config.traceOn,
-      msgId: createOffsetMessageId(storeHost, wroteOffset),
+      msgId: this.#answer.messageId(wroteOffset),
       queueId: logic?.globalId ?? queueId,
       queueOffset: logic === undefined ? queueOffset : looseLogicOffset(logic.leader!, queueOffset),
       transactionId,
-      ...more,
-    });
+    };
   }
 
   /** Counts a message that was redirected to another topic, and wakes the service that reads that topic. */
@@ -438,7 +431,7 @@ export class SendMessageProcessor {
     if (request.oneway) return;
     request.takeOver();
     const transactionId = this.#table.get(UNIQ_KEY);
-    const writer = this.#writerOf(request.channel);
+    const { writer } = this.#answersOf(request.channel);
     const logic = this.#logicOf(topic);
     if (logic === undefined) this.#batchAnswer.write(writer, request.opaque, queueId, result, transactionId);
     else {
@@ -554,7 +547,7 @@ export class SendMessageProcessor {
   }
 
   /** For the answer to the put at hand. */
-  #writerOf(channel: Channel): FrameWriter {
+  #answersOf(channel: Channel): Pick<ConnectionAnswers, 'response' | 'writer'> {
     const { wroteOffset, wroteBytes } = this.#result;
     const acks = this.#put.waitStoreMsgOK ? this.#waitingAcks : this.#acks;
     return acks.writerOf(channel, wroteOffset + wroteBytes);

@@ -46,6 +46,8 @@ export class SendTopics {
   readonly #topics = new ByteTable<SendTopic>();
   /** Buffers for the current topic's name, indexed by length. */
   readonly #names: Uint8Array[] = [];
+  /** The last name that came as a string. */
+  #lastText = { name: '', bytes: Buffer.alloc(0) };
 
   constructor(context: Context) {
     this.#context = context;
@@ -55,7 +57,9 @@ export class SendTopics {
   find(header: SendHeader): SendTopic {
     const start = header.topicStart;
     if (start < 0) {
-      const bytes = Buffer.from(header.topic, 'utf8');
+      const name = header.topic;
+      if (name !== this.#lastText.name) this.#lastText = { name, bytes: Buffer.from(name, 'utf8') };
+      const { bytes } = this.#lastText;
       return this.topicOf(bytes, 0, bytes.length);
     }
     return this.topicOf(header.buffer, start, header.topicEnd);
