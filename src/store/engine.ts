@@ -314,8 +314,8 @@ export class Engine {
   }
 
   async #closeFiles(): Promise<void> {
-    this.#parts.kinds.close();
     this.#parts.checkpoint.close();
+    await this.#parts.kinds.close();
     await this.lane?.close();
   }
 

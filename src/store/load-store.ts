@@ -14,7 +14,7 @@ import {
 import { type FileSystem, makeDirectoryDurably, nodeFileSystem, writeWhole } from '../io/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
-import { ConsumeQueue, ConsumeQueueStore, CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
+import { ConsumeQueueStore, CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
 import { parseDelayLevels } from './dispatch/delay-levels.ts';
 import { type ArrivalListener, type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
@@ -154,9 +154,9 @@ async function load(
   // The scan of the index files runs in a thread, beside the next steps.
   const indexScan = isIndexed ? scanAhead(indexOptions(clean)) : undefined;
   if (indexScan !== undefined) opened.push(() => indexScan.close());
-  const ends = findQueueEnds(around, kinds, bounds, clean);
+  const ends = findQueueEnds(around, kinds.files!, bounds, clean);
   const damageStarted = clock.monotonic();
-  const { plain: queues } = kinds;
+  const { queues } = kinds;
   const verify = verifyLevel(config);
   const damage = new DamageCheck({ ...around, parser, files, queues, checkpoint, durable, verify });
   if (files.length > 0) {
@@ -317,7 +317,7 @@ function indexOptionsOf(
 
 function findQueueEnds(
   { fs, logger, config, root }: Surroundings,
-  { plain: queues }: QueueKinds,
+  queues: ConsumeQueueStore,
   bounds: QueueBounds,
   clean: boolean,
 ): QueueEnds {
@@ -353,7 +353,7 @@ function cutDamagedQueues(
   clean: boolean,
   logMinimum: number,
 ): LostUnits[] {
-  const { plain: queues } = kinds;
+  const { queues } = kinds;
   const headless = headlessQueues(queues, bounds, logMinimum);
   for (const queue of headless) {
     logger.warn(`${queue.folder} has lost its first file: the queue is built again from the log`);
@@ -368,10 +368,9 @@ function cutDamagedQueues(
 function removeDeletedQueues(kinds: QueueKinds, deleted: DeletedTopics): void {
   for (const queue of [...kinds.all()]) {
     const deletedTo = deleted.endOf(queue.topic);
-    const isOld =
-      queue instanceof ConsumeQueue
-        ? isOfEarlierLife(kinds.plain, queue, deletedTo)
-        : queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deletedTo;
+    const isOld = !queue.isBatch
+      ? isOfEarlierLife(kinds.queues, queue, deletedTo)
+      : queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deletedTo;
     if (isOld) kinds.removeQueue(queue);
   }
 }

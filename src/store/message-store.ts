@@ -274,7 +274,7 @@ export class MessageStore {
 
   /** The plain queues of a topic by queueId, kept up to date. Once the topic is deleted, the array stays empty. */
   queuesOf(topic: string): readonly ConsumeQueue[] {
-    return this.#kinds.plain.topic(topic).queues;
+    return this.#kinds.queues.topic(topic).queues;
   }
 
   /**
@@ -478,7 +478,7 @@ export class MessageStore {
    */
   get closeState(): { moved: number; filesLeft: number } {
     const { committed, flushed, dispatched, indexed } = this.watermarks;
-    const { moved, left } = this.#kinds.plain.flushState;
+    const { moved, left } = this.#kinds.queues.flushState;
     return { moved: committed + flushed + dispatched + indexed + moved, filesLeft: left };
   }
 

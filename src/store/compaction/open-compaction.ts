@@ -3,7 +3,7 @@
 import { availableParallelism } from 'node:os';
 import { GantryError } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import { ConsumeQueue, canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
+import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
 import type { StoreParts } from '../load-store.ts';
 import type { MessageReader } from '../read/message-reader.ts';
 import type { DeletedTopics } from '../recovery/deleted-topics.ts';
@@ -31,10 +31,10 @@ export function openCompaction(parts: StoreParts, log: CommitLog, reader: Messag
     positions: new CompactionPositions(fs, `${root}/${COMPACTION_FOLDER}`),
     inMemoryBytes: (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100,
     isCompacted: isCompactionTopic,
-    queues: () => kinds.plain.all(),
+    queues: () => kinds.queues.all(),
     processors: availableParallelism(),
   });
-  kinds.plain.onCreated = (topic, queueId) => store.queueCreated(topic, queueId);
+  kinds.queues.onCreated = (topic, queueId) => store.queueCreated(topic, queueId);
   return store;
 }
 
@@ -60,7 +60,7 @@ export function dropCompactionLogs({ fs, logger, config }: StoreParts, topic: st
 
 function sourceOf(log: CommitLog, kinds: QueueKinds, reader: MessageReader, deleted: DeletedTopics): CompactionSource {
   return {
-    bounds: (topic, queueId) => kinds.plain.find(topic, queueId),
+    bounds: (topic, queueId) => kinds.queues.find(topic, queueId),
     units: (topic, queueId, offset, count, units, ready) => reader.units(topic, queueId, offset, count, units, ready),
     recordInMemory: (offset, out) => reader.recordInMemory(offset, out),
     recordAt: (offset) => reader.recordAt(offset),
@@ -71,8 +71,8 @@ function sourceOf(log: CommitLog, kinds: QueueKinds, reader: MessageReader, dele
     syncLog: (offset) => done((end) => log.syncTo(Math.min(offset, log.committed), end)),
     continueAt(topic, queueId, offset) {
       if (!canBeFolder(topic)) return;
-      const queue = kinds.plain.findOrCreate(topic, queueId);
-      if (queue instanceof ConsumeQueue && queue.isFresh) kinds.plain.beginAt(queue, offset);
+      const queue = kinds.queues.findOrCreate(topic, queueId);
+      if (queue.isFresh) kinds.queues.beginAt(queue, offset);
     },
   };
 }

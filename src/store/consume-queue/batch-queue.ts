@@ -17,6 +17,7 @@ export const BATCH_UNIT_BYTES = 46;
 const STEP_UNITS = 1424;
 
 export class BatchQueue {
+  readonly isBatch = true;
   readonly topic: string;
   readonly queueId: number;
   readonly stream: Stream;

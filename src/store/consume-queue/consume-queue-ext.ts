@@ -14,7 +14,7 @@
 import { type Clock, type Logger, peekI64, SeldomWarning, viewOf, writeI64 } from '../../common/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
-import type { ConsumeQueueStore } from './consume-queue-store.ts';
+import type { QueueStore } from './queue-store.ts';
 import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
 import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
@@ -78,7 +78,7 @@ export class ConsumeQueueExt {
   }
 
   /** Finds the ext files of all queues. @throws GantryError STORE_FILE_SIZE. */
-  load(queues: ConsumeQueueStore): void {
+  load(queues: QueueStore): void {
     for (const stream of this.#streams.load()) {
       const queue = queues.find(stream.topic, stream.queueId);
       if (queue === undefined) this.#orphans.push(stream);
@@ -183,10 +183,10 @@ export class ConsumeQueueExt {
     this.#streams.close();
   }
 
-  // --- Called by ConsumeQueueStore
+  // --- Called by QueueStore
 
   /** Removes the ext units of the units from `ordinal` on, before these are removed themselves. `durably`: on disk, too. */
-  beforeCut(queues: ConsumeQueueStore, queue: ConsumeQueue, ordinal: number, durably: boolean): void {
+  beforeCut(queues: QueueStore, queue: ConsumeQueue, ordinal: number, durably: boolean): void {
     const stream = queue.ext;
     if (stream === undefined) return;
     const position = ordinal >= queue.maxOffset ? stream.end : this.#endBefore(queues, queue, stream, ordinal);
@@ -196,10 +196,10 @@ export class ConsumeQueueExt {
   }
 
   /** End of the ext units that belong to units before `ordinal`; -1 if neither that unit nor the one before has an address. */
-  #endBefore(queues: ConsumeQueueStore, queue: ConsumeQueue, stream: Stream, ordinal: number): number {
+  #endBefore(queues: QueueStore, queue: ConsumeQueue, stream: Stream, ordinal: number): number {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(unit);
-    const hasFirst = ordinal > (queue.files[0]?.base ?? queue.tailStart * CQ_UNIT_BYTES) / CQ_UNIT_BYTES;
+    const hasFirst = ordinal > queue.firstKept;
     if (hasFirst && queues.readUnitsSync(queue, ordinal - 1, 1, unit) === 1 && isExtAddress(view, 0)) {
       return this.#unitEnd(stream, extPosition(view, 0));
     }
@@ -227,7 +227,7 @@ export class ConsumeQueueExt {
    * `logMinimum` count. If an ext unit is missing, the queue is cut at the unit that refers to it, and must be built again from
    * the log. Returns whether that happened.
    */
-  recover(queues: ConsumeQueueStore, queue: ConsumeQueue, logMinimum: number): boolean {
+  recover(queues: QueueStore, queue: ConsumeQueue, logMinimum: number): boolean {
     const last = this.#lastAddress(queues, queue);
     const stream = queue.ext;
     if (last < 0) {
@@ -264,7 +264,7 @@ export class ConsumeQueueExt {
   }
 
   /** Removes ext files that only hold units of messages below `queue.minOffset`. RocketMQ: truncateByMinAddress. */
-  dropBelowMinimum(queues: ConsumeQueueStore, queue: ConsumeQueue): void {
+  dropBelowMinimum(queues: QueueStore, queue: ConsumeQueue): void {
     const stream = queue.ext;
     if (stream === undefined || stream.files.length < 2 || queue.minOffset >= queue.maxOffset) return;
     const unit = new Uint8Array(CQ_UNIT_BYTES);
@@ -276,8 +276,8 @@ export class ConsumeQueueExt {
    * The highest position to which the newest units refer; -1 if none has an address. Addresses grow with the ordinals, but the
    * very newest unit may be torn, and then its address may be lower than the others.
    */
-  #lastAddress(queues: ConsumeQueueStore, queue: ConsumeQueue): number {
-    const first = (queue.files[0]?.base ?? queue.tailStart * CQ_UNIT_BYTES) / CQ_UNIT_BYTES;
+  #lastAddress(queues: QueueStore, queue: ConsumeQueue): number {
+    const first = queue.firstKept;
     // Nearly always one of the newest units has an address.
     let step = new Uint8Array(NEWEST_UNITS * CQ_UNIT_BYTES);
     let view = viewOf(step);
@@ -348,7 +348,7 @@ export class ConsumeQueueExt {
    * is none.
    */
   #firstLost(
-    queues: ConsumeQueueStore,
+    queues: QueueStore,
     queue: ConsumeQueue,
     stream: Stream | undefined,
     sound: number,
@@ -358,7 +358,7 @@ export class ConsumeQueueExt {
     const step = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
     const view = viewOf(step);
     const start = stream?.start ?? 0;
-    for (let at = (queue.files[0]?.base ?? 0) / CQ_UNIT_BYTES; at < queue.maxOffset; ) {
+    for (let at = queue.firstKept; at < queue.maxOffset; ) {
       const got = queues.readUnitsSync(queue, at, STEP_UNITS, step);
       if (got === 0) break;
       for (let i = 0; i < got; i++) {
@@ -373,15 +373,15 @@ export class ConsumeQueueExt {
     return -1;
   }
 
-  #addressAt(queues: ConsumeQueueStore, queue: ConsumeQueue, ordinal: number): number {
+  #addressAt(queues: QueueStore, queue: ConsumeQueue, ordinal: number): number {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     return queues.readUnitsSync(queue, ordinal, 1, unit) === 1 ? extPosition(viewOf(unit), 0) : 0;
   }
 
-  #physicalEndBefore(queues: ConsumeQueueStore, queue: ConsumeQueue, ordinal: number): number {
+  #physicalEndBefore(queues: QueueStore, queue: ConsumeQueue, ordinal: number): number {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(unit);
-    if (ordinal <= (queue.files[0]?.base ?? 0) / CQ_UNIT_BYTES) return -1;
+    if (ordinal <= queue.firstKept) return -1;
     if (queues.readUnitsSync(queue, ordinal - 1, 1, unit) === 0) return -1;
     const size = view.getInt32(8);
     return size === 0x7fffffff ? -1 : unitOffset(view, 0) + size;

@@ -1,4 +1,4 @@
-// All plain ConsumeQueues of a store: finds them, writes and syncs their units, reads them, and cuts them.
+// Plain ConsumeQueues in files: writes and syncs their units, reads them, and cuts them.
 //
 // Writing: `put` only changes memory. `sweep`, called once per turn of the event loop, writes a limited number of queues: those
 // with enough units for a write, and the oldest ones if the units of all queues together exceed a budget. Files are created at
@@ -7,13 +7,14 @@
 // Syncing: `flush` writes every queue, then syncs all changed files and their folders, in slices. Only after that may the caller
 // save a position (I5).
 
-import { assert, ByteTable, type Clock, copyBytes, Fifo, type GantryError, type Logger } from '../../common/index.ts';
+import { assert, type Clock, Fifo, type GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { cutSegments, type ReadCache, type Ready, SegmentFile, segmentAt } from '../segment/index.ts';
-import { ConsumeQueue, type SharedByQueues, type UnitPut } from './consume-queue.ts';
+import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
 import { QueueFolders } from './queue-folders.ts';
-import { TailBlocks } from './tail-blocks.ts';
+import type { QueueStore } from './queue-store.ts';
+import { QueueTable } from './queue-table.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE } from './unit.ts';
 import { UnsyncedFiles } from './unsynced-files.ts';
 
@@ -36,9 +37,6 @@ const MOST_BUDGET_UNITS = (96 * 1024 * 1024) / CQ_UNIT_BYTES;
 const BUDGET_UNITS_PER_QUEUE = 48;
 /** Number of files that stay open. */
 const MAX_OPEN = 256;
-/** Written units that each tail keeps for readers, as long as all tails together are not larger than KEEP_BYTES. */
-const KEEP_UNITS = 128;
-const KEEP_BYTES = 8 * 1024 * 1024;
 /** Most units of one write. */
 const WRITE_STEP_UNITS = 3200;
 /**
@@ -59,24 +57,7 @@ export interface ConsumeQueueStoreOptions {
   cache: ReadCache;
 }
 
-/** The queues of one topic. */
-export interface TopicQueues {
-  readonly topic: string;
-  /** By queueId, with holes. Emptied when the topic is removed. */
-  readonly queues: ConsumeQueue[];
-}
-
-/** Longest file name that every file system takes, in bytes, and a number of characters that certainly fits into it. */
-const MOST_NAME_BYTES = 255;
-const SHORT_NAME = 85;
-
-/** Whether a topic's name can name a folder. Torn records may hold names that cannot. */
-export function canBeFolder(topic: string): boolean {
-  if (topic.length > SHORT_NAME && Buffer.byteLength(topic) > MOST_NAME_BYTES) return false;
-  return topic !== '' && topic !== '.' && topic !== '..' && !topic.includes('/') && !topic.includes('\0');
-}
-
-export class ConsumeQueueStore {
+export class ConsumeQueueStore extends QueueTable implements QueueStore {
   /** Removes the extended units of queues together with the queues' own units. */
   ext: ConsumeQueueExt | undefined;
   readonly #options: ConsumeQueueStoreOptions;
@@ -85,11 +66,6 @@ export class ConsumeQueueStore {
   readonly fileSize: number;
   /** Number of syncs at the same time. It is low while the store runs, because others need the thread pool too. */
   syncLanes = 2;
-  readonly #topics = new Map<string, TopicQueues>();
-  /** Light queues that were looked up by the bytes of their names. */
-  #names = new ByteTable<ConsumeQueue>();
-  readonly #shared: SharedByQueues;
-  readonly #blocks = new TailBlocks();
   /** Queues with enough units for a write, oldest first. */
   readonly #full = new Fifo<ConsumeQueue>();
   /** Queues with any unit to write, oldest first. Removed queues may be among them, with no units. */
@@ -108,11 +84,12 @@ export class ConsumeQueueStore {
   #toWrite = 0;
 
   constructor(options: ConsumeQueueStoreOptions) {
+    const unitsPerFile = Math.ceil(options.fileSize / CQ_UNIT_BYTES);
+    super(options.root, unitsPerFile, true);
     this.#options = options;
     this.#fs = options.fs;
-    this.fileSize = Math.ceil(options.fileSize / CQ_UNIT_BYTES) * CQ_UNIT_BYTES;
-    this.unitsPerFile = this.fileSize / CQ_UNIT_BYTES;
-    this.#shared = { root: options.root, unitsPerFile: this.unitsPerFile, blocks: this.#blocks };
+    this.fileSize = unitsPerFile * CQ_UNIT_BYTES;
+    this.unitsPerFile = unitsPerFile;
     const setting = 'mappedFileSizeConsumeQueue';
     const { fileSize } = this;
     this.#folders = new QueueFolders({ ...options, fileSize, setting, unitBytes: CQ_UNIT_BYTES, mostOpen: MAX_OPEN });
@@ -121,67 +98,11 @@ export class ConsumeQueueStore {
       folders: this.#folders,
       onSynced: (queue, file, written) => {
         queue.synced = Math.max(queue.synced, Math.min(written, file.end / CQ_UNIT_BYTES));
-        // A queue without new units needs no memory: its readers use the files.
-        if (queue.synced === queue.maxOffset && this.#blocks.usedBytes > KEEP_BYTES) queue.freeTail();
+        this.trimSynced(queue);
       },
     });
   }
 
-  /** The queue, if it exists. */
-  find(topic: string, queueId: number): ConsumeQueue | undefined {
-    return this.#topics.get(topic)?.queues[queueId];
-  }
-
-  /** Called for each queue that is found or created. */
-  onCreated: ((topic: string, queueId: number) => void) | undefined;
-
-  /** The queue, created without any file if it does not exist. The topic must pass `canBeFolder`. */
-  findOrCreate(topic: string, queueId: number): ConsumeQueue {
-    let queue = this.find(topic, queueId);
-    if (queue === undefined) {
-      assert(canBeFolder(topic), 'a queue of a topic that cannot be a folder');
-      queue = new ConsumeQueue(topic, queueId, this.#shared);
-      // With very many topics, most have one queue. An array created with its one element takes no room for more.
-      if (queueId === 0 && !this.#topics.has(topic)) this.#addTopic(topic, [queue]);
-      else this.topic(topic).queues[queueId] = queue;
-      this.onCreated?.(topic, queueId);
-    }
-    return queue;
-  }
-
-  /** All queues of a topic; an empty entry is created if there are none. */
-  topic(topic: string): TopicQueues {
-    return this.#topics.get(topic) ?? this.#addTopic(topic, []);
-  }
-
-  #addTopic(topic: string, queues: ConsumeQueue[]): TopicQueues {
-    const entry = { topic, queues };
-    this.#topics.set(topic, entry);
-    return entry;
-  }
-
-  /** The light queue with the name `bytes[start, end)`, if it exists. Only the first lookup creates a string. */
-  light(bytes: Uint8Array, start: number, end: number): ConsumeQueue | undefined {
-    const known = this.#names.find(bytes, start, end);
-    if (known !== undefined) return known;
-    const own = copyBytes(bytes, start, end);
-    const queue = this.find(Buffer.from(own).toString('utf8'), 0);
-    // Bytes that are not valid UTF-8 are no topic's name.
-    if (queue === undefined || !Buffer.from(queue.topic, 'utf8').equals(own)) return undefined;
-    this.#names.add(queue, own);
-    return queue;
-  }
-
-  /** Whether a topic has a queue. */
-  has(topic: string): boolean {
-    return this.#topics.has(topic);
-  }
-
-  *all(): IterableIterator<ConsumeQueue> {
-    for (const entry of this.#topics.values()) for (const queue of entry.queues) if (queue !== undefined) yield queue;
-  }
-
-  /** Stores a unit (see ConsumeQueue.put). It is written later. */
   put(queue: ConsumeQueue, physicalOffset: number, size: number, tagsCode: number, ordinal: number): UnitPut {
     const before = queue.waiting;
     const outcome = queue.put(physicalOffset, size, tagsCode, ordinal);
@@ -196,10 +117,6 @@ export class ConsumeQueueStore {
     return outcome;
   }
 
-  /**
-   * Writes a limited number of tails. Call it once per turn of the event loop that dispatched something. Returns true if more
-   * units wait than the budget allows.
-   */
   sweep(): boolean {
     let writes = WRITES_PER_SWEEP;
     const full = this.#full;
@@ -282,10 +199,6 @@ export class ConsumeQueueStore {
     else this.#unsynced.sync(files, this.syncLanes, done);
   }
 
-  /**
-   * Copies up to `count` units from `ordinal` on to `target`. Returns their number, or -1 if a block must be fetched first
-   * (`ready` as in ReadCache.copy). One call reads from one block only, so that repeated calls always make progress.
-   */
   readUnits(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array, ready: Ready): number {
     const end = Math.min(queue.maxOffset, ordinal + count);
     if (queue.inTail(ordinal)) {
@@ -305,7 +218,6 @@ export class ConsumeQueueStore {
     return copied === length ? stop - ordinal : -1;
   }
 
-  /** As `readUnits`, without waiting; for the start. */
   readUnitsSync(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number {
     const end = Math.min(queue.maxOffset, ordinal + count);
     if (ordinal >= end) return 0;
@@ -321,7 +233,6 @@ export class ConsumeQueueStore {
     return this.#folders.handle(file).readSync(target, 0, length, byte - file.base) / CQ_UNIT_BYTES;
   }
 
-  /** As `readUnits`, but without the cache, for single lookups that nobody repeats. @throws GantryError IO. */
   readUnitsOnce(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): Promise<number> {
     const end = Math.min(queue.maxOffset, ordinal + count);
     const file = segmentAt(queue.files, ordinal * CQ_UNIT_BYTES);
@@ -345,17 +256,17 @@ export class ConsumeQueueStore {
    * Whether the oldest file of a queue holds only units that cannot be read any more. The last file always stays: it tells where
    * the queue ends.
    */
-  firstFileExpired(queue: ConsumeQueue): boolean {
+  hasExpired(queue: ConsumeQueue): boolean {
     return queue.files.length > 1 && queue.files[0]!.end <= queue.minOffset * CQ_UNIT_BYTES;
   }
 
   /** Removes the oldest file of a queue in a thread, durably. @throws GantryError IO: the queue still has the file. */
-  removeFirstFile(queue: ConsumeQueue): Promise<void> {
+  removeExpired(queue: ConsumeQueue): Promise<number> {
     const file = queue.files.shift()!;
     this.#forget(file);
     return new Promise((resolve, reject) => {
       this.#fs.removeLater(file.path, (error) => {
-        if (error === undefined) return resolve();
+        if (error === undefined) return resolve(1);
         if (queue.files[0]?.base === file.end) queue.files.unshift(file);
         reject(error);
       });
@@ -404,14 +315,12 @@ export class ConsumeQueueStore {
     this.#endAt(queue, ordinal, maxPhysicalEnd);
   }
 
-  /** Removes the units from `ordinal` on from memory. Their bytes stay in the files until they are overwritten or cut. */
   dropTail(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
     this.ext?.beforeCut(this, queue, ordinal, false);
     this.#oldEnds.set(queue, Math.max(queue.written, this.#oldEnds.get(queue) ?? 0));
     this.#endAt(queue, ordinal, maxPhysicalEnd);
   }
 
-  /** Whether `dropTail` left old units in the files that are still behind the queue's end. */
   hasOldUnits(queue: ConsumeQueue): boolean {
     return (this.#oldEnds.get(queue) ?? 0) > queue.maxOffset;
   }
@@ -462,23 +371,14 @@ export class ConsumeQueueStore {
     this.#namesInDoubt.delete(queue);
     this.ext?.removedQueue(queue);
     this.#folders.remove(queue);
-    const queues = this.#topics.get(queue.topic)?.queues;
-    if (queues === undefined) return;
-    delete queues[queue.queueId];
-    this.#names = new ByteTable();
-    if (queues.every((other) => other === undefined)) this.remove(queue.topic);
+    this.forgetQueue(queue);
   }
 
   /** Removes all queues of a topic, with their files. */
   remove(topic: string): void {
-    const entry = this.#topics.get(topic);
-    if (entry === undefined) return;
+    if (!this.has(topic)) return;
     this.ext?.removedTopic(topic);
-    this.#topics.delete(topic);
-    // There may be any number of light queues in the course of time, so removed ones are not kept here.
-    this.#names = new ByteTable();
-    for (const queue of entry.queues) {
-      if (queue === undefined) continue;
+    for (const queue of this.forgetTopic(topic)) {
       this.#waitingUnits -= queue.waiting;
       this.#namesInDoubt.delete(queue);
       this.#oldEnds.delete(queue);
@@ -487,16 +387,16 @@ export class ConsumeQueueStore {
       queue.written = queue.maxOffset;
       queue.freeTail();
     }
-    entry.queues.length = 0;
     this.#folders.removeTopic(topic);
   }
 
-  /** Removes all queues. RocketMQ does so, too, if the CommitLog has no file. */
-  removeAll(): void {
-    for (const topic of [...this.#topics.keys()]) this.remove(topic);
+  get storedBytes(): number {
+    let bytes = 0;
+    for (const queue of this.all()) for (const file of queue.files) bytes += file.size;
+    return bytes;
   }
 
-  close(): void {
+  close(): undefined {
     this.#folders.close();
   }
 
@@ -505,12 +405,10 @@ export class ConsumeQueueStore {
     return Math.max(this.#waiting.length, this.#unsynced.all().size);
   }
 
-  /** Progress of a flush: `moved` grows with each write and sync, `left` counts files and folders still to do. */
   get flushState(): { moved: number; left: number } {
     return { moved: this.#writes + this.#unsynced.synced, left: this.#toWrite + this.#unsynced.left };
   }
 
-  /** Whether nothing waits to be written or synced. */
   get isDurable(): boolean {
     return this.#waitingUnits === 0 && this.#unsynced.all().size === 0 && this.#folders.dirty.size === 0;
   }
@@ -537,7 +435,7 @@ export class ConsumeQueueStore {
       this.#writes++;
       this.#unsynced.add(file, queue);
     }
-    queue.trimTail(this.#blocks.usedBytes > KEEP_BYTES ? 0 : KEEP_UNITS);
+    this.trimWritten(queue);
   }
 
   #create(queue: ConsumeQueue, byte: number): SegmentFile {

@@ -5,7 +5,7 @@
 //   |---- files ---------|-----------|===== tail in memory =========|   (stored messages that are not dispatched yet)
 //                              tailStart ^ (written units stay in memory for a while, for readers near the end)
 //
-// An idle queue has no open file, no mapping and no timer. consume-queue-store.ts decides when the tail is written, and
+// An idle queue has no open file, no mapping and no timer. Its QueueStore decides when the tail is written, and
 // tail-blocks.ts holds its memory.
 //
 // Invariants: synced <= written <= maxOffset <= nextOffset; tailStart <= written; unit N lies at byte N * 20 (I2).
@@ -33,6 +33,8 @@ export interface SharedByQueues {
   /** `<root>/consumequeue`. */
   readonly root: string;
   readonly unitsPerFile: number;
+  /** False: the units are rows of a database. */
+  readonly inFiles: boolean;
   readonly blocks: TailBlocks;
 }
 
@@ -67,6 +69,10 @@ export class ConsumeQueue {
   readonly topic: string;
   readonly queueId: number;
   files: SegmentFile[] = [];
+  /** In RocksDB: the ordinal at which the queue's rows begin; -1 if the database does not know the queue. */
+  firstRow = -1;
+  /** With double writes: the same queue on the side that follows. */
+  twin: ConsumeQueue | undefined = undefined;
   /** First ordinal that can be read. */
   minOffset = 0;
   /** The queue's extended units; undefined if it never had any. */
@@ -80,6 +86,16 @@ export class ConsumeQueue {
     this.#shared = shared;
     this.topic = topic;
     this.queueId = queueId;
+  }
+
+  get isBatch(): false {
+    return false;
+  }
+
+  /** Ordinal of the first unit that is kept. It may be a filler, or expired. */
+  get firstKept(): number {
+    if (this.files.length > 0) return this.files[0]!.base / CQ_UNIT_BYTES;
+    return this.firstRow >= 0 ? this.firstRow : this.tailStart;
   }
 
   /** Number of units in one file. */
@@ -104,16 +120,19 @@ export class ConsumeQueue {
     this.maxPhysicalEnd = maxPhysicalEnd;
   }
 
-  /** True if the queue never had a unit and has no file. */
+  /** True if the queue never had a unit and has nothing on disk. */
   get isFresh(): boolean {
-    return this.maxPhysicalEnd === -1 && this.files.length === 0 && this.maxOffset === this.tailStart;
+    return (
+      this.maxPhysicalEnd === -1 && this.files.length === 0 && this.firstRow < 0 && this.maxOffset === this.tailStart
+    );
   }
 
   /**
    * Stores the unit of a dispatched record at its ordinal. RocketMQ: ConsumeQueue#putMessagePositionInfo. If units are missing,
    * it appends at the queue's end, which moves all later units; here fillers take the missing places (I2).
+   * Only queues in RocksDB keep `time`, the record's store time.
    */
-  put(physicalOffset: number, size: number, tagsCode: number, ordinal: number): UnitPut {
+  put(physicalOffset: number, size: number, tagsCode: number, ordinal: number, time = -1): UnitPut {
     if (physicalOffset + size <= this.maxPhysicalEnd) return UnitPut.REPEATED;
     let outcome: UnitPut = UnitPut.APPENDED;
     if (ordinal !== this.maxOffset) {
@@ -121,10 +140,10 @@ export class ConsumeQueue {
       if (this.isFresh) this.#startAt(ordinal);
       else {
         outcome = UnitPut.AFTER_GAP;
-        while (this.maxOffset < ordinal) this.#append(0, FILLER_SIZE, 0);
+        while (this.maxOffset < ordinal) this.#append(0, FILLER_SIZE, 0, time);
       }
     }
-    this.#append(physicalOffset, size, tagsCode);
+    this.#append(physicalOffset, size, tagsCode, time);
     this.maxPhysicalEnd = physicalOffset + size;
     if (this.nextOffset < this.maxOffset) this.nextOffset = this.maxOffset;
     return outcome;
@@ -149,6 +168,20 @@ export class ConsumeQueue {
       next += units;
     }
     return at;
+  }
+
+  /** Calls `visit` for the units [ordinal, end) of the tail. Each lies in `view` at `at`. */
+  visitTail(
+    ordinal: number,
+    end: number,
+    visit: (view: DataView, at: number, ordinal: number, time: number) => void,
+  ): void {
+    const blocks = this.#shared.blocks;
+    for (let next = ordinal, block = this.#blockOf(ordinal); next < end; next++) {
+      const place = (next - this.tailStart) & (BLOCK_UNITS - 1);
+      visit(blocks.viewOf(block), this.#unitIn(block, next), next, blocks.timeAt(block, place));
+      if (place === BLOCK_UNITS - 1) block = blocks.after(block);
+    }
   }
 
   /** Place in the log of the record of a unit in the tail; -1 for a filler. */
@@ -212,18 +245,17 @@ export class ConsumeQueue {
 
   /** RocketMQ: if the first ordinal of a new queue is not 0, fillers take the places before it in its first file. */
   #startAt(ordinal: number): void {
-    const unitsPerFile = this.unitsPerFile;
-    const first = ordinal - (ordinal % unitsPerFile);
+    const first = this.#shared.inFiles ? ordinal - (ordinal % this.unitsPerFile) : ordinal;
     this.maxOffset = first;
     this.tailStart = first;
     this.written = first;
     this.synced = first;
-    while (this.maxOffset < ordinal) this.#append(0, FILLER_SIZE, 0);
+    while (this.maxOffset < ordinal) this.#append(0, FILLER_SIZE, 0, -1);
     this.minOffset = ordinal;
     this.minPhysicalOffset = -1;
   }
 
-  #append(physicalOffset: number, size: number, tagsCode: number): void {
+  #append(physicalOffset: number, size: number, tagsCode: number, time: number): void {
     const blocks = this.#shared.blocks;
     const place = (this.maxOffset - this.tailStart) & (BLOCK_UNITS - 1);
     if (place === 0) {
@@ -235,6 +267,7 @@ export class ConsumeQueue {
     writeI64(view, at, physicalOffset);
     view.setInt32(at + 8, size);
     writeI64(view, at + 12, tagsCode);
+    if (time !== -1) blocks.setTime(this.#last, place, time);
     this.maxOffset++;
   }
 

@@ -14,7 +14,9 @@ export {
   extPosition,
   isExtAddress,
 } from './consume-queue-ext.ts';
-export { ConsumeQueueStore, canBeFolder, type TopicQueues } from './consume-queue-store.ts';
+export { ConsumeQueueStore } from './consume-queue-store.ts';
 export { type AnyQueue, isLightQueue, isOneLightName, QueueKinds } from './queue-kinds.ts';
 export * from './queue-rows.ts';
+export type { QueueStore, TopicQueues } from './queue-store.ts';
+export { canBeFolder } from './queue-table.ts';
 export { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize, unitTag } from './unit.ts';

@@ -5,9 +5,10 @@
 
 import { GantryError, sameBytes } from '../../common/index.ts';
 import type { BatchQueue, BatchQueueStore } from './batch-queue.ts';
-import { ConsumeQueue } from './consume-queue.ts';
+import type { ConsumeQueue } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
 import type { ConsumeQueueStore } from './consume-queue-store.ts';
+import type { QueueStore } from './queue-store.ts';
 
 export type AnyQueue = ConsumeQueue | BatchQueue;
 
@@ -31,19 +32,24 @@ export function isOneLightName(bytes: Uint8Array, start: number, end: number): b
 }
 
 export class QueueKinds {
-  readonly plain: ConsumeQueueStore;
+  /** The plain queues. */
+  readonly queues: QueueStore;
+  /** Their side in files, if they have one. */
+  readonly files: ConsumeQueueStore | undefined;
   readonly batch: BatchQueueStore;
   readonly ext: ConsumeQueueExt | undefined;
   readonly #isBatchTopic: (topic: string) => boolean | undefined;
 
   /** `isBatchTopic` tells what a topic's config says; undefined for a topic without a config. */
   constructor(
-    plain: ConsumeQueueStore,
+    queues: QueueStore,
+    files: ConsumeQueueStore | undefined,
     batch: BatchQueueStore,
     ext: ConsumeQueueExt | undefined,
     isBatchTopic: (topic: string) => boolean | undefined,
   ) {
-    this.plain = plain;
+    this.queues = queues;
+    this.files = files;
     this.batch = batch;
     this.ext = ext;
     this.#isBatchTopic = isBatchTopic;
@@ -55,35 +61,35 @@ export class QueueKinds {
     const told = this.#isBatchTopic(topic);
     if (told !== undefined) return told;
     if (this.batch.has(topic)) return true;
-    return this.plain.has(topic) && this.plain.topic(topic).queues.length > 0 ? false : undefined;
+    return this.queues.has(topic) && this.queues.topic(topic).queues.length > 0 ? false : undefined;
   }
 
   /** The queue, if it exists. */
   find(topic: string, queueId: number): AnyQueue | undefined {
-    return this.plain.find(topic, queueId) ?? this.batch.find(topic, queueId);
+    return this.queues.find(topic, queueId) ?? this.batch.find(topic, queueId);
   }
 
   /** The queue, created if it does not exist. The topic must pass `canBeFolder`. */
   findOrCreate(topic: string, queueId: number): AnyQueue {
     const found = this.find(topic, queueId);
     if (found !== undefined) return found;
-    const kind = this.isBatch(topic) === true ? this.batch : this.plain;
+    const kind = this.isBatch(topic) === true ? this.batch : this.queues;
     return kind.findOrCreate(topic, queueId);
   }
 
   has(topic: string): boolean {
-    return this.plain.has(topic) || this.batch.has(topic);
+    return this.queues.has(topic) || this.batch.has(topic);
   }
 
   *all(): IterableIterator<AnyQueue> {
-    yield* this.plain.all();
+    yield* this.queues.all();
     yield* this.batch.all();
   }
 
   /** The existing queues of a topic. */
   of(topic: string): AnyQueue[] {
     if (this.batch.has(topic)) return [...this.batch.of(topic)];
-    return this.plain.topic(topic).queues.filter((queue) => queue !== undefined);
+    return this.queues.topic(topic).queues.filter((queue) => queue !== undefined);
   }
 
   /**
@@ -94,14 +100,14 @@ export class QueueKinds {
    */
   checkKinds(mayBeLeft: (topic: string) => boolean, mayRebuild: boolean): void {
     for (const [kind, topics] of [
-      ['consumequeue', new Set([...this.plain.all()].map(({ topic }) => topic))],
+      ['consumequeue', new Set([...this.queues.all()].map(({ topic }) => topic))],
       ['batchconsumequeue', new Set([...this.batch.all()].map(({ topic }) => topic))],
     ] as const) {
       for (const topic of topics) {
         const told = isLightQueue(topic) ? false : this.#isBatchTopic(topic);
         if (told === undefined || told === (kind === 'batchconsumequeue') || mayBeLeft(topic)) continue;
         if (mayRebuild) {
-          (told ? this.plain : this.batch).remove(topic);
+          (told ? this.queues : this.batch).remove(topic);
           continue;
         }
         throw new GantryError(
@@ -116,7 +122,7 @@ export class QueueKinds {
   sweep(): boolean {
     const ext = this.ext?.sweep() ?? false;
     const batch = this.batch.sweep();
-    return this.plain.sweep() || batch || ext;
+    return this.queues.sweep() || batch || ext;
   }
 
   /** Makes everything durable that was put before the call. Extended units come first, because the plain units refer to them. */
@@ -127,53 +133,53 @@ export class QueueKinds {
     };
     const plain = (error: GantryError | undefined): void => {
       if (error !== undefined) done(error);
-      else this.plain.flush(batch);
+      else this.queues.flush(batch);
     };
     if (this.ext === undefined) plain(undefined);
     else this.ext.flush(plain);
   }
 
-  /** As ConsumeQueueStore.syncPages. Batch queues and extended units wait for `flush`. */
+  /** As QueueStore.syncPages. Batch queues and extended units wait for `flush`. */
   syncPages(leastPages: number, done: (error: GantryError | undefined) => void): void {
-    this.plain.syncPages(leastPages, done);
+    this.queues.syncPages(leastPages, done);
   }
 
-  /** As ConsumeQueueStore.toFlush. The few other queues don't count. */
+  /** As QueueStore.toFlush. The few other queues don't count. */
   get toFlush(): number {
-    return this.plain.toFlush;
+    return this.queues.toFlush;
   }
 
   /** Whether nothing waits to be written or synced. */
   get isDurable(): boolean {
-    return this.plain.isDurable && this.batch.isDurable && (this.ext?.isDurable ?? true);
+    return this.queues.isDurable && this.batch.isDurable && (this.ext?.isDurable ?? true);
   }
 
   /** Number of syncs at the same time. */
   set syncLanes(lanes: number) {
-    this.plain.syncLanes = lanes;
+    if (this.files !== undefined) this.files.syncLanes = lanes;
   }
 
   /** Removes one queue and its folder. */
   removeQueue(queue: AnyQueue): void {
-    if (queue instanceof ConsumeQueue) this.plain.removeQueue(queue);
+    if (!queue.isBatch) this.queues.removeQueue(queue);
     else this.batch.removeQueue(queue);
   }
 
   /** Removes all queues of a topic, with their files. */
   remove(topic: string): void {
-    this.plain.remove(topic);
+    this.queues.remove(topic);
     if (this.batch.has(topic)) this.batch.remove(topic);
   }
 
   /** Removes all queues, because the log is gone. */
   removeAll(): void {
-    this.plain.removeAll();
+    this.queues.removeAll();
     this.batch.removeAll();
   }
 
-  close(): void {
+  close(): Promise<void> | undefined {
     this.ext?.close();
-    this.plain.close();
     this.batch.close();
+    return this.queues.close();
   }
 }

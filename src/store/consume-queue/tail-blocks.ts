@@ -22,6 +22,8 @@ const NO_SLAB = -1;
 interface Slab {
   readonly bytes: Uint8Array;
   readonly view: DataView;
+  /** The store time of each unit, if times are kept. */
+  readonly times: Float64Array;
   /** For each block, the next one in its chain or in the list of free blocks. */
   readonly next: Int32Array;
   /**
@@ -42,6 +44,11 @@ export class TailBlocks {
   /** Numbers of other slabs that may have free blocks. */
   readonly #open: number[] = [];
   #empty = 0;
+  readonly #keepsTimes: boolean;
+
+  constructor(keepsTimes = false) {
+    this.#keepsTimes = keepsTimes;
+  }
 
   /** Takes a free block and chains it behind `last`, or begins a new chain. */
   take(last: number): number {
@@ -94,6 +101,13 @@ export class TailBlocks {
     return (block & SLAB_MASK) * BLOCK_BYTES;
   }
 
+  timeAt(block: number, place: number): number {
+    return this.#slabs[block >> SLAB_SHIFT]!.times[(block & SLAB_MASK) * BLOCK_UNITS + place]!;
+  }
+  setTime(block: number, place: number, time: number): void {
+    this.#slabs[block >> SLAB_SHIFT]!.times[(block & SLAB_MASK) * BLOCK_UNITS + place] = time;
+  }
+
   /** Chooses or creates the slab from which the next blocks come. */
   #choose(): Slab {
     for (let number = this.#open.pop(); number !== undefined; number = this.#open.pop()) {
@@ -106,6 +120,7 @@ export class TailBlocks {
     const slab: Slab = {
       bytes,
       view: new DataView(bytes.buffer),
+      times: new Float64Array(this.#keepsTimes ? SLAB_BLOCKS * BLOCK_UNITS : 0),
       next: new Int32Array(SLAB_BLOCKS),
       free: NO_BLOCK,
       fresh: 0,

@@ -34,11 +34,11 @@ import {
   type BatchQueue,
   type ConsumeQueue,
   type ConsumeQueueExt,
-  type ConsumeQueueStore,
   canBeFolder,
   isLightQueue,
   isOneLightName,
   type QueueKinds,
+  type QueueStore,
   UnitPut,
 } from '../consume-queue/index.ts';
 import { keyHash, topicSeeds } from '../index-file/index.ts';
@@ -140,7 +140,7 @@ export class LogDispatcher {
   readonly #window: LogWindow;
   readonly #indexWindow: LogWindow;
   readonly #options: DispatcherOptions;
-  readonly #queues: ConsumeQueueStore;
+  readonly #queues: QueueStore;
   readonly #ext: ConsumeQueueExt | undefined;
   readonly #seldom: SeldomWarning;
   #topics = new ByteTable<DispatchTopic>();
@@ -154,7 +154,7 @@ export class LogDispatcher {
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
-    this.#queues = options.kinds.plain;
+    this.#queues = options.kinds.queues;
     this.#ext = options.kinds.ext;
     this.#window = new LogWindow(options.clock, options.logger, () => this.onRead());
     this.#indexWindow = new LogWindow(options.clock, options.logger, () => this.onRead());
@@ -262,11 +262,11 @@ export class LogDispatcher {
     const { physicalOffset, totalSize } = record;
     if (ordinal - queue.maxOffset > SMALL_GAP && this.#isImpossible(queue, ordinal, physicalOffset)) return;
     this.onRecovered?.(queue, ordinal, physicalOffset);
-    let outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, ordinal);
+    let outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, ordinal, record.storeTimestamp);
     if (outcome === UnitPut.CONFLICT && ordinal === 0) {
       this.#beginsAgain(queue, physicalOffset);
       this.#queues.clear(queue);
-      outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, ordinal);
+      outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, ordinal, record.storeTimestamp);
     }
     if (outcome !== UnitPut.APPENDED && outcome !== UnitPut.REPEATED) this.#disorder(record, queue, ordinal, outcome);
     if (ext !== undefined && (outcome === UnitPut.APPENDED || outcome === UnitPut.AFTER_GAP)) {

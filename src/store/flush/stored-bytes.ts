@@ -7,8 +7,7 @@ import type { SegmentFile } from '../segment/index.ts';
 
 /** Bytes of log, queues and index. */
 export function storedBytes(log: CommitLog, kinds: QueueKinds, index: IndexService | undefined): number {
-  let bytes = log.files.length * log.fileSize + (index?.storedBytes ?? 0);
-  for (const queue of kinds.plain.all()) bytes += lengths(queue.files);
+  let bytes = log.files.length * log.fileSize + (index?.storedBytes ?? 0) + kinds.queues.storedBytes;
   for (const queue of kinds.batch.all()) bytes += lengths(queue.stream.files);
   return bytes;
 }

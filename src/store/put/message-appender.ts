@@ -20,13 +20,7 @@ import {
   writeRecord,
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import {
-  type AnyQueue,
-  type ConsumeQueueStore,
-  canBeFolder,
-  isLightQueue,
-  type QueueKinds,
-} from '../consume-queue/index.ts';
+import { type AnyQueue, canBeFolder, isLightQueue, type QueueKinds, type QueueStore } from '../consume-queue/index.ts';
 import { furtherPlaces } from '../dispatch/multi-dispatch.ts';
 import type { EntryWriter } from '../ledger/entry-writer.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -45,7 +39,7 @@ export class MessageAppender {
   entries: EntryWriter | undefined;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
-  readonly #queues: ConsumeQueueStore;
+  readonly #queues: QueueStore;
   readonly #special: SpecialPuts;
   readonly #config: MessageStoreConfig;
   readonly #clock: Clock;
@@ -54,7 +48,7 @@ export class MessageAppender {
   constructor(log: CommitLog, kinds: QueueKinds, config: MessageStoreConfig, clock: Clock, lastStoreTimestamp: number) {
     this.#log = log;
     this.#kinds = kinds;
-    this.#queues = kinds.plain;
+    this.#queues = kinds.queues;
     this.#special = new SpecialPuts(kinds, config);
     this.#config = config;
     this.#clock = clock;

@@ -29,7 +29,7 @@ export class ReservedOffsets {
     this.#properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
     const isBatch = this.#kinds.isBatch(topic) ?? (record.sysFlag & SysFlag.INNER_BATCH) !== 0;
     const lives = record.physicalOffset >= this.#livesFrom(topic);
-    if (!isBatch && lives) reserve(this.#kinds.plain.findOrCreate(topic, queueId), queueOffset + 1);
+    if (!isBatch && lives) reserve(this.#kinds.queues.findOrCreate(topic, queueId), queueOffset + 1);
     if (!isBatch && !this.#properties.hasInner) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     if (isBatch) {
@@ -39,7 +39,7 @@ export class ReservedOffsets {
       for (const { name, queueId: id, ordinal } of furtherPlaces(properties, queueId)?.places ?? []) {
         const hasPlace = ordinal >= 0 && isLightQueue(name) && canBeFolder(name);
         if (hasPlace && record.physicalOffset >= this.#livesFrom(name))
-          reserve(this.#kinds.plain.findOrCreate(name, id), ordinal + 1);
+          reserve(this.#kinds.queues.findOrCreate(name, id), ordinal + 1);
       }
     }
   }

@@ -136,7 +136,7 @@ export class SpecialPuts {
     const start = table.valueStart(index);
     const end = table.valueEnd(index);
     if (!isOneLightName(names, start, end) || !mayNameLightQueues(topic)) return false;
-    const queue = this.#kinds.plain.light(names, start, end);
+    const queue = this.#kinds.queues.light(names, start, end);
     if (queue === undefined) return false;
     this.#one = queue;
     this.isLight = true;
@@ -154,7 +154,7 @@ export class SpecialPuts {
     }
     for (const { name, queue, ordinal } of this.#light) {
       if (queue === undefined && !canBeFolder(name)) continue;
-      (queue ?? this.#kinds.plain.findOrCreate(name, 0)).nextOffset = ordinal + 1;
+      (queue ?? this.#kinds.queues.findOrCreate(name, 0)).nextOffset = ordinal + 1;
       this.#known?.add(name);
     }
   }
@@ -190,7 +190,7 @@ export class SpecialPuts {
       if (!isLightQueue(name)) continue;
       let place = names.length > 1 ? this.#light.find((other) => other.name === name) : undefined;
       if (place === undefined) {
-        const queue = this.#kinds.plain.find(name, 0);
+        const queue = this.#kinds.queues.find(name, 0);
         place = { name, queue, ordinal: queue?.nextOffset ?? 0 };
         this.#light.push(place);
       }
@@ -210,7 +210,7 @@ export class SpecialPuts {
   #overQuota(names: readonly string[]): string | undefined {
     const { enableLmqQuota, enableMultiDispatch, maxLmqConsumeQueueNum } = this.#config;
     if (!enableLmqQuota || !enableMultiDispatch || names.length === 0) return undefined;
-    this.#known ??= new Set([...this.#kinds.plain.all()].map(({ topic }) => topic).filter(isLightQueue));
+    this.#known ??= new Set([...this.#kinds.queues.all()].map(({ topic }) => topic).filter(isLightQueue));
     const known = this.#known;
     // RocketMQ: while one place is left, a message may create any number of light queues.
     if (known.size + names.length <= maxLmqConsumeQueueNum) return undefined;

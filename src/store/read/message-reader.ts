@@ -15,12 +15,12 @@ import {
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
-  ConsumeQueue,
-  type ConsumeQueueStore,
+  type ConsumeQueue,
   CQ_UNIT_BYTES,
   FILLER_SIZE,
   isExtAddress,
   type QueueKinds,
+  type QueueStore,
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
@@ -64,7 +64,7 @@ export class MessageReader {
   keyStrangers = 0;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
-  readonly #queues: ConsumeQueueStore;
+  readonly #queues: QueueStore;
   readonly #scan: QueueScan;
   readonly #batch: BatchReader;
   readonly #copy: RecordCopy;
@@ -78,7 +78,7 @@ export class MessageReader {
   constructor({ logger, log, kinds, index, config, memoryBytes }: MessageReaderOptions) {
     this.#log = log;
     this.#kinds = kinds;
-    this.#queues = kinds.plain;
+    this.#queues = kinds.queues;
     this.#index = index;
     this.#config = config;
     this.#memoryBytes = memoryBytes;
@@ -105,7 +105,7 @@ export class MessageReader {
     if (offset < min) return answer(result, GetMessageStatus.OFFSET_TOO_SMALL, min);
     if (offset === max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
     if (offset > max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_BADLY, max);
-    const isPlain = queue instanceof ConsumeQueue;
+    const isPlain = !queue.isBatch;
     result.topic = isPlain ? topic : undefined;
     result.queueId = queueId;
     if (!isPlain) return this.#batch.scan(queue, request, result, ready);
@@ -116,7 +116,7 @@ export class MessageReader {
   units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
     units.count = 0;
     const queue = this.#kinds.find(topic, queueId);
-    if (!(queue instanceof ConsumeQueue) || offset < queue.minOffset) return true;
+    if (queue === undefined || queue.isBatch || offset < queue.minOffset) return true;
     const end = Math.min(queue.maxOffset, offset + Math.min(count, units.positions.length));
     const view = this.#unitView;
     while (offset + units.count < end) {
@@ -197,7 +197,7 @@ export class MessageReader {
   async storeTimestamp(topic: string, queueId: number, ordinal: number): Promise<number> {
     const queue = this.#kinds.find(topic, queueId);
     if (queue === undefined || ordinal < queue.minOffset || ordinal >= queue.maxOffset) return -1;
-    return queue instanceof ConsumeQueue ? this.#unitTime(queue, ordinal) : this.#batch.storeTimestamp(queue, ordinal);
+    return queue.isBatch ? this.#batch.storeTimestamp(queue, ordinal) : this.#unitTime(queue, ordinal);
   }
 
   async #unitTime(queue: ConsumeQueue, ordinal: number): Promise<number> {
@@ -221,7 +221,7 @@ export class MessageReader {
   ): Promise<QueueOffset> {
     const queue = this.#kinds.find(topic, queueId);
     if (queue === undefined) return queueOffset(0);
-    if (!(queue instanceof ConsumeQueue)) {
+    if (queue.isBatch) {
       return queueOffset(await this.#batch.offsetByTime(queue, timestamp, boundary));
     }
     const min = queue.minOffset;

@@ -5,13 +5,13 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
   type ConsumeQueue,
   type ConsumeQueueExt,
-  type ConsumeQueueStore,
   CQ_UNIT_BYTES,
   ExtRead,
   extPosition,
   FILLER_SIZE,
   isExtAddress,
   type QueueKinds,
+  type QueueStore,
   unitOffset,
   unitSize,
   unitTag,
@@ -49,7 +49,7 @@ export interface QueueScanOptions {
 
 export class QueueScan {
   readonly #log: CommitLog;
-  readonly #queues: ConsumeQueueStore;
+  readonly #queues: QueueStore;
   readonly #ext: ConsumeQueueExt | undefined;
   readonly #config: MessageStoreConfig;
   readonly #recordLook: RecordLook;
@@ -75,7 +75,7 @@ export class QueueScan {
 
   constructor(options: QueueScanOptions) {
     this.#log = options.log;
-    this.#queues = options.kinds.plain;
+    this.#queues = options.kinds.queues;
     this.#ext = options.kinds.ext;
     this.#config = options.config;
     this.#recordLook = options.recordLook;

@@ -4,12 +4,12 @@ import type { Logger } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
 import {
   type AnyQueue,
-  ConsumeQueue,
-  type ConsumeQueueStore,
+  type ConsumeQueue,
   CQ_UNIT_BYTES,
   FILLER_SIZE,
   isUnit,
   type QueueKinds,
+  type QueueStore,
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
@@ -26,7 +26,7 @@ export function cutToLog(
   logger: Logger,
   dispatchFrom: number = Number.POSITIVE_INFINITY,
 ): void {
-  if (queue instanceof ConsumeQueue) cutPlainToLog(kinds.plain, queue, logEnd, logger, dispatchFrom);
+  if (!queue.isBatch) cutPlainToLog(kinds.queues, queue, logEnd, logger, dispatchFrom);
   else kinds.batch.cutToLog(queue, logEnd);
 }
 
@@ -41,7 +41,7 @@ export function rebuildFrom(
   physicalOffset: number,
   dispatchFrom: number = physicalOffset,
 ): void {
-  if (queue instanceof ConsumeQueue) rebuildPlainFrom(kinds.plain, queue, ordinal, physicalOffset, dispatchFrom);
+  if (!queue.isBatch) rebuildPlainFrom(kinds.queues, queue, ordinal, physicalOffset, dispatchFrom);
   else kinds.batch.rebuildFrom(queue, physicalOffset);
 }
 
@@ -57,8 +57,8 @@ export function dropUnitOf(
   const view = new DataView(unit.buffer);
   for (const queue of kinds.all()) {
     if (queue.queueId !== queueId) continue;
-    if (queue instanceof ConsumeQueue) {
-      const isThere = kinds.plain.readUnitsSync(queue, queueOffset, 1, unit) > 0;
+    if (!queue.isBatch) {
+      const isThere = kinds.queues.readUnitsSync(queue, queueOffset, 1, unit) > 0;
       if (!isThere || unitOffset(view, 0) !== physicalOffset) continue;
     }
     rebuilt.add(queue);
@@ -67,7 +67,7 @@ export function dropUnitOf(
 }
 
 export function cutPlainToLog(
-  store: ConsumeQueueStore,
+  store: QueueStore,
   queue: ConsumeQueue,
   logEnd: number,
   logger: Logger,
@@ -93,7 +93,7 @@ export function cutPlainToLog(
  * again; the scan will reach that record.
  */
 export function rebuildPlainFrom(
-  store: ConsumeQueueStore,
+  store: QueueStore,
   queue: ConsumeQueue,
   ordinal: number,
   physicalOffset: number,
@@ -101,10 +101,7 @@ export function rebuildPlainFrom(
 ): void {
   let end = Math.min(ordinal, queue.maxOffset);
   let before = end < queue.maxOffset ? lastPhysicalEnd(store, queue, end) : queue.maxPhysicalEnd;
-  const file = queue.files[0];
-  // Without a file, all units are in memory. An earlier scan, which began further on, has put them there.
-  const first = file === undefined ? queue.tailStart : file.base / CQ_UNIT_BYTES;
-  if (before > physicalOffset || ordinal < first) return store.clear(queue);
+  if (before > physicalOffset || ordinal < queue.firstKept) return store.clear(queue);
   if (before > dispatchFrom) {
     end = provenEnd(store, queue, end, Number.POSITIVE_INFINITY, dispatchFrom);
     before = lastPhysicalEnd(store, queue, end);
@@ -116,7 +113,7 @@ export function rebuildPlainFrom(
  * End of a queue, at most `limit`: behind its last unit whose record begins before `dispatchFrom` and ends at or below `logEnd`.
  */
 function provenEnd(
-  store: ConsumeQueueStore,
+  store: QueueStore,
   queue: ConsumeQueue,
   limit: number,
   logEnd: number,
@@ -124,7 +121,7 @@ function provenEnd(
 ): number {
   const unit = new Uint8Array(CQ_UNIT_BYTES);
   const view = new DataView(unit.buffer);
-  const first = (queue.files[0]?.base ?? 0) / CQ_UNIT_BYTES;
+  const first = queue.firstKept;
   let end = limit;
   let at = end;
   while (at > first && store.readUnitsSync(queue, at - 1, 1, unit) > 0) {
@@ -139,10 +136,10 @@ function provenEnd(
 }
 
 /** End of the record of the last unit before `end` that is no filler; -1 if there is none. */
-export function lastPhysicalEnd(store: ConsumeQueueStore, queue: ConsumeQueue, end: number): number {
+export function lastPhysicalEnd(store: QueueStore, queue: ConsumeQueue, end: number): number {
   const unit = new Uint8Array(CQ_UNIT_BYTES);
   const view = new DataView(unit.buffer);
-  const first = (queue.files[0]?.base ?? 0) / CQ_UNIT_BYTES;
+  const first = queue.firstKept;
   for (let ordinal = end - 1; ordinal >= first; ordinal--) {
     if (store.readUnitsSync(queue, ordinal, 1, unit) === 0) return -1;
     if (isUnit(view, 0) && unitSize(view, 0) !== FILLER_SIZE) return unitOffset(view, 0) + unitSize(view, 0);

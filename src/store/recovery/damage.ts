@@ -13,7 +13,7 @@ import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { RecordView, Verify } from '../../message/index.ts';
 import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
-import type { ConsumeQueueStore } from '../consume-queue/index.ts';
+import type { QueueStore } from '../consume-queue/index.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { type Placeholder, placeholdersFor } from './placeholders.ts';
@@ -36,7 +36,7 @@ export interface DamageInput {
   config: MessageStoreConfig;
   root: string;
   files: SegmentFile[];
-  queues: ConsumeQueueStore;
+  queues: QueueStore;
   checkpoint: StoreCheckpoint;
   /** How far Gantry had synced the log; undefined if another broker wrote it last. Then Java's checkpoint decides. */
   durable: Durable | undefined;

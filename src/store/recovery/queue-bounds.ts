@@ -10,7 +10,7 @@
 import { type Clock, crc32, crc32On, errorText, GantryError, type Logger } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
-import { type AnyQueue, ConsumeQueue } from '../consume-queue/index.ts';
+import type { AnyQueue } from '../consume-queue/index.ts';
 import type { IndexProgress } from '../index-file/index.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import type { SavedSum } from './queue-sums.ts';
@@ -107,12 +107,12 @@ function* pieces({ logicsPhysicalOffset, queues, index, deleted, logMinimum, sum
 
 function physicalEndOf(queue: AnyQueue): number {
   if (queue.synced === queue.maxOffset) return queue.maxPhysicalEnd;
-  if (!(queue instanceof ConsumeQueue)) return -1;
+  if (queue.isBatch) return -1;
   return queue.synced <= queue.tailStart ? -1 : queue.physicalEndAt(queue.synced - 1);
 }
 
 function minPhysicalOffsetOf(queue: AnyQueue): number {
-  if (!(queue instanceof ConsumeQueue)) return -1;
+  if (queue.isBatch) return -1;
   const { minOffset, minPhysicalOffset } = queue;
   if (minPhysicalOffset >= 0 || minOffset >= queue.maxOffset || !queue.inTail(minOffset)) return minPhysicalOffset;
   return queue.physicalOffsetAt(minOffset);

@@ -50,7 +50,7 @@ export function queueSums(
   kinds: QueueKinds,
   mostLookedAt: number,
 ): Record<string, Record<string, SavedSum>> | undefined {
-  const store = kinds.plain;
+  const store = kinds.queues;
   const queues = [...store.all()];
   if (queues.length > mostLookedAt) return undefined;
   const look = unitsLookedAt(queues.length);

@@ -6,9 +6,9 @@ import { viewOf } from '../../common/index.ts';
 import { isCounted, type RecordView } from '../../message/index.ts';
 import {
   type ConsumeQueue,
-  type ConsumeQueueStore,
   CQ_UNIT_BYTES,
   FILLER_SIZE,
+  type QueueStore,
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
@@ -45,14 +45,14 @@ interface Trail {
 
 export class QueueTrails {
   readonly gaps: QueueGap[] = [];
-  readonly #queues: ConsumeQueueStore;
+  readonly #queues: QueueStore;
   readonly #from: number;
   /** Whether reading begins with the first record that the log ever had. */
   readonly #whole: boolean;
   readonly #trails = new Map<string, Trail>();
 
   /** `from` is the physical offset at which reading begins. */
-  constructor(queues: ConsumeQueueStore, from: number) {
+  constructor(queues: QueueStore, from: number) {
     this.#queues = queues;
     this.#from = from;
     this.#whole = from === 0;
@@ -172,7 +172,7 @@ export class QueueTrails {
   #firstAt(queue: ConsumeQueue, position: number): number {
     const bytes = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(bytes);
-    let low = (queue.files[0]?.base ?? queue.tailStart * CQ_UNIT_BYTES) / CQ_UNIT_BYTES;
+    let low = queue.firstKept;
     let high = queue.maxOffset;
     while (low < high) {
       const middle = Math.floor((low + high) / 2);

@@ -7,9 +7,10 @@ import {
   BATCH_UNIT_BYTES,
   BatchQueueStore,
   ConsumeQueueExt,
-  type ConsumeQueueStore,
+  ConsumeQueueStore,
   EXT_FILE_MIN_BYTES,
   QueueKinds,
+  type QueueStore,
 } from '../consume-queue/index.ts';
 import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -21,7 +22,7 @@ import { batchSum, lastFileOf } from './queue-sums.ts';
  * @throws GantryError STORE_FILE_SIZE, and CONFIG_VALUE for a file length that is no multiple of the unit's.
  */
 export function openQueueKinds(
-  queues: ConsumeQueueStore,
+  queues: QueueStore,
   config: MessageStoreConfig,
   common: { fs: FileSystem; clock: Clock; logger: Logger; cache: ReadCache },
   isBatchTopic: (topic: string) => boolean | undefined = () => undefined,
@@ -40,9 +41,10 @@ export function openQueueKinds(
     setting: 'mapperFileSizeBatchConsumeQueue',
   });
   batch.load();
-  const kinds = new QueueKinds(queues, batch, openExt(config, common), isBatchTopic);
+  const files = queues instanceof ConsumeQueueStore ? queues : undefined;
+  const kinds = new QueueKinds(queues, files, batch, openExt(config, common), isBatchTopic);
   kinds.ext?.load(queues);
-  queues.ext = kinds.ext;
+  if (files !== undefined) files.ext = kinds.ext;
   return kinds;
 }
 
@@ -94,11 +96,11 @@ export function recoverQueueKinds(
     kinds.batch.endAt(queue, sum.from);
     lost.push({ queue, position: queue.maxPhysicalEnd });
   }
-  const { ext, plain } = kinds;
+  const { ext, queues } = kinds;
   if (ext === undefined) return lost;
   ext.removeOrphans();
-  for (const queue of plain.all()) {
-    if (ext.recover(plain, queue, logMinimum)) lost.push({ queue, position: queue.maxPhysicalEnd });
+  for (const queue of queues.all()) {
+    if (ext.recover(queues, queue, logMinimum)) lost.push({ queue, position: queue.maxPhysicalEnd });
   }
   return lost;
 }

@@ -10,6 +10,7 @@ import {
   FILLER_SIZE,
   isUnit,
   type QueueKinds,
+  type QueueStore,
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
@@ -185,10 +186,10 @@ export class QueueEnds {
  * Queues that have lost their first files, although the log still has the messages. Retention also removes first files, but only
  * if all their messages are gone from the log.
  */
-export function headlessQueues(store: ConsumeQueueStore, bounds: QueueBounds, logMinimum: number): ConsumeQueue[] {
+export function headlessQueues(store: QueueStore, bounds: QueueBounds, logMinimum: number): ConsumeQueue[] {
   const headless: ConsumeQueue[] = [];
   for (const queue of store.all()) {
-    const first = (queue.files[0]?.base ?? 0) / CQ_UNIT_BYTES;
+    const first = queue.firstKept;
     if (first === 0) continue;
     const saved = bounds.queues.get(queue.topic)?.get(queue.queueId);
     // For a queue without a saved bound: if the log still has its first file, no queue may have lost one. If all bounds are lost,
@@ -213,13 +214,13 @@ function placeOf(view: DataView): number {
  * Whether the files of a queue belong to a topic that was deleted at `livesFrom`, and are there only because their removal was
  * not durable. The newest unit alone can't tell: after a cut of the log, old units may point to newer records.
  */
-export function isOfEarlierLife(store: ConsumeQueueStore, queue: ConsumeQueue, livesFrom: number): boolean {
+export function isOfEarlierLife(store: QueueStore, queue: ConsumeQueue, livesFrom: number): boolean {
   // A queue with fillers only tells where it continues: a cut has emptied it after its older messages were gone.
   if (livesFrom === 0 || queue.maxPhysicalEnd < 0) return false;
   if (queue.maxPhysicalEnd <= livesFrom) return true;
   const unit = new Uint8Array(CQ_UNIT_BYTES);
   const view = new DataView(unit.buffer);
-  const first = (queue.files[0]?.base ?? 0) / CQ_UNIT_BYTES;
+  const first = queue.firstKept;
   if (store.readUnitsSync(queue, first, 1, unit) === 0 || unitSize(view, 0) === FILLER_SIZE) return false;
   return unitOffset(view, 0) < livesFrom;
 }
@@ -229,7 +230,7 @@ export function isOfEarlierLife(store: ConsumeQueueStore, queue: ConsumeQueue, l
  * there is none. `isAsSaved`: the queue was taken as saved, together with its present minimum.
  */
 export function recoverQueueStart(
-  store: ConsumeQueueStore,
+  store: QueueStore,
   queue: ConsumeQueue,
   logMinimum: number,
   isAsSaved: boolean,
@@ -253,7 +254,7 @@ export function recoverQueueStart(
     }
     return -1;
   };
-  let low = (queue.files[0]?.base ?? queue.tailStart * CQ_UNIT_BYTES) / CQ_UNIT_BYTES;
+  let low = queue.firstKept;
   let high = queue.maxOffset;
   const placeIsKnown = queue.minPhysicalOffset >= logMinimum || (isAsSaved && logMinimum === 0);
   if (placeIsKnown && high > queue.minOffset && queue.minOffset >= low) return;
@@ -279,7 +280,7 @@ export function continueExpiredQueues(
   logMinimum: number,
   logger: Logger,
 ): void {
-  const store = kinds.plain;
+  const store = kinds.queues;
   for (const [topic, ofTopic] of bounds.queues) {
     if (!canBeFolder(topic) || kinds.isBatch(topic) === true) continue;
     for (const [queueId, { bound, physicalEnd }] of ofTopic) {

@@ -12,7 +12,13 @@ import { type Clock, type Logger, peekI64, viewOf } from '../../common/index.ts'
 import type { FileSystem } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT, Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
-import { type AnyQueue, type BatchQueue, ConsumeQueue, isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
+import {
+  type AnyQueue,
+  type BatchQueue,
+  type ConsumeQueue,
+  isLightQueue,
+  type QueueKinds,
+} from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import { cutSegments, type SegmentFile, segmentAt } from '../segment/index.ts';
@@ -166,7 +172,7 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
   const minimum = files[0]?.base ?? scan.end;
   for (const queue of kinds.all()) {
     if (input.rebuilt.has(queue)) report.queuesRebuilt++;
-    if (queue instanceof ConsumeQueue) finishPlainQueue(input, queue, scan, start.dispatchFrom, minimum);
+    if (!queue.isBatch) finishPlainQueue(input, queue, scan, start.dispatchFrom, minimum);
     else finishBatchQueue(input, queue, scan.end, minimum);
   }
   if ((files[0]?.base ?? 0) > 0) continueExpiredQueues(kinds, input.bounds, minimum, logger);
@@ -189,12 +195,12 @@ function finishPlainQueue(
 ): void {
   const isAsSaved = ends.isAsSaved(queue);
   // The queue's files were not read. They may hold units of records that the cut has removed.
-  if (isAsSaved && scan.damage !== undefined) kinds.plain.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
+  if (isAsSaved && scan.damage !== undefined) kinds.queues.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
   // While enableMultiDispatch is off, light queues get no new units and keep their old ones.
   const isScanned = !clean && !rebuilt.has(queue) && (config.enableMultiDispatch || !isLightQueue(queue.topic));
   cutToLog(kinds, queue, scan.end, logger, isScanned ? dispatchFrom : undefined);
-  recoverQueueStart(kinds.plain, queue, logMinimum, isAsSaved);
-  kinds.ext?.dropBelowMinimum(kinds.plain, queue);
+  recoverQueueStart(kinds.queues, queue, logMinimum, isAsSaved);
+  kinds.ext?.dropBelowMinimum(kinds.queues, queue);
 }
 
 /** As `finishPlainQueue`. If the queue turns out to belong to a deleted topic, it is removed. */
@@ -451,7 +457,7 @@ export function chooseStart(
   for (const [topic, ofTopic] of bounds.queues) {
     for (const [queueId, { bound }] of ofTopic) {
       const queue = kinds.find(topic, queueId);
-      if (input.lost === undefined && queue !== undefined && !(queue instanceof ConsumeQueue)) continue;
+      if (input.lost === undefined && queue?.isBatch) continue;
       const found = queue?.maxOffset ?? 0;
       if (found >= bound) continue;
       logger.warn(

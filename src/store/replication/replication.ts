@@ -86,11 +86,11 @@ export class Replication {
   }
 
   #lastInQueues(): number {
-    const { plain } = this.#parts.kinds;
+    const { queues } = this.#parts.kinds;
     let last: ConsumeQueue | undefined;
-    for (const queue of plain.all()) if (queue.maxPhysicalEnd > (last?.maxPhysicalEnd ?? 0)) last = queue;
+    for (const queue of queues.all()) if (queue.maxPhysicalEnd > (last?.maxPhysicalEnd ?? 0)) last = queue;
     const unit = new Uint8Array(CQ_UNIT_BYTES);
-    if (last !== undefined) plain.readUnitsSync(last, last.maxOffset - 1, 1, unit);
+    if (last !== undefined) queues.readUnitsSync(last, last.maxOffset - 1, 1, unit);
     return unitOffset(viewOf(unit), 0);
   }
 
@@ -123,13 +123,13 @@ export class Replication {
    */
   correctQueueKinds(): void {
     const { kinds, dispatcher } = this.#parts;
-    const wrong = [...kinds.plain.all()].filter(({ topic }) => kinds.isBatch(topic));
+    const wrong = [...kinds.queues.all()].filter(({ topic }) => kinds.isBatch(topic));
     if (wrong.length === 0) return;
     const { lastPhysicalOffset, lastStoreTimestamp } = dispatcher;
     dispatcher.livesChanged();
     try {
       for (const queue of wrong) this.#dispatchAgain(queue);
-      for (const { topic } of wrong) kinds.plain.remove(topic);
+      for (const { topic } of wrong) kinds.queues.remove(topic);
     } catch (error) {
       // Half a batch queue must take no newer records. The next start builds it from the log.
       if (error instanceof GantryError) this.#engine.log.fail(error);
@@ -144,7 +144,7 @@ export class Replication {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const [view, record] = [viewOf(unit), new RecordView()];
     for (let ordinal = queue.minOffset; ordinal < queue.maxOffset; ordinal++) {
-      if (kinds.plain.readUnitsSync(queue, ordinal, 1, unit) === 0 || !isUnit(view, 0)) continue;
+      if (kinds.queues.readUnitsSync(queue, ordinal, 1, unit) === 0 || !isUnit(view, 0)) continue;
       const [offset, size] = [unitOffset(view, 0), unitSize(view, 0)];
       const file = segmentAt(this.#engine.log.files, offset);
       if (size === FILLER_SIZE || file === undefined) continue;

@@ -4,9 +4,9 @@
 import { viewOf } from '../../common/index.ts';
 import {
   type ConsumeQueue,
-  type ConsumeQueueStore,
   CQ_UNIT_BYTES,
   FILLER_SIZE,
+  type QueueStore,
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
@@ -31,7 +31,7 @@ export function beginsBelow(queue: ConsumeQueue, logMinimum: number): boolean {
  * Reads single units, without blocking. @throws GantryError IO.
  */
 export async function findQueueStart(
-  store: ConsumeQueueStore,
+  store: QueueStore,
   queue: ConsumeQueue,
   logMinimum: number,
 ): Promise<QueueStart | undefined> {
@@ -63,12 +63,7 @@ export async function findQueueStart(
 /**
  * The first unit from `ordinal` on that is no filler. If there is none before `end`, the result is `end`, with -1 as its place.
  */
-async function messageFrom(
-  store: ConsumeQueueStore,
-  queue: ConsumeQueue,
-  ordinal: number,
-  end: number,
-): Promise<QueueStart> {
+async function messageFrom(store: QueueStore, queue: ConsumeQueue, ordinal: number, end: number): Promise<QueueStart> {
   let units = new Uint8Array(CQ_UNIT_BYTES);
   for (let at = ordinal; at < end; ) {
     const got = await store.readUnitsOnce(queue, at, Math.min(units.length / CQ_UNIT_BYTES, end - at), units);

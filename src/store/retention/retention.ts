@@ -241,7 +241,7 @@ export class Retention {
     const { kinds } = this.#options;
     try {
       for (const queue of kinds.batch.all()) kinds.batch.correctMinimum(queue, minimum);
-      for (const { queue } of starts) kinds.ext?.dropBelowMinimum(kinds.plain, queue);
+      for (const { queue } of starts) kinds.ext?.dropBelowMinimum(kinds.queues, queue);
     } catch (error) {
       this.#warnOfKinds(error);
     }
@@ -261,7 +261,7 @@ export class Retention {
 
   /** The queues that will begin later if the log begins at `logMinimum`, and where. */
   async #queueStarts(logMinimum: number): Promise<Move[]> {
-    const queues = this.#options.kinds.plain;
+    const queues = this.#options.kinds.queues;
     const starts: Move[] = [];
     let seen = 0;
     for (const queue of queues.all()) {
@@ -350,7 +350,7 @@ export class Retention {
   /** As `cleanDerived`, for a log that begins at `minimum`. Returns false if something is left to do. */
   async #cleanDerivedTo(minimum: number): Promise<boolean> {
     const { index, config } = this.#options;
-    const queues = this.#options.kinds.plain;
+    const queues = this.#options.kinds.queues;
     let whole = true;
     let seen = 0;
     for (const queue of queues.all()) {
@@ -367,10 +367,10 @@ export class Retention {
 
   /** Removes the expired files of a queue. Returns their number, or -1 if one could not be removed. */
   async #cleanQueue(queue: ConsumeQueue): Promise<number> {
-    const queues = this.#options.kinds.plain;
+    const queues = this.#options.kinds.queues;
     let removed = 0;
     try {
-      for (; this.#mayFollow && queues.firstFileExpired(queue); removed++) await queues.removeFirstFile(queue);
+      while (this.#mayFollow && queues.hasExpired(queue)) removed += await queues.removeExpired(queue);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       // The topic was deleted meanwhile.

@@ -1,0 +1,111 @@
+// The part of a QueueStore that is in memory: its queues by name, and their tails.
+
+import { assert, ByteTable, copyBytes } from '../../common/index.ts';
+import { ConsumeQueue, type SharedByQueues } from './consume-queue.ts';
+import type { TopicQueues } from './queue-store.ts';
+import { TailBlocks } from './tail-blocks.ts';
+
+/** Written units that each tail keeps for readers, as long as all tails together are not larger than KEEP_BYTES. */
+const KEEP_UNITS = 128;
+const KEEP_BYTES = 8 * 1024 * 1024;
+/** Longest file name that every file system takes, in bytes, and a number of characters that certainly fits into it. */
+const MOST_NAME_BYTES = 255;
+const SHORT_NAME = 85;
+
+/** Whether a topic's name can name a folder. Torn records may hold names that cannot. */
+export function canBeFolder(topic: string): boolean {
+  if (topic.length > SHORT_NAME && Buffer.byteLength(topic) > MOST_NAME_BYTES) return false;
+  return topic !== '' && topic !== '.' && topic !== '..' && !topic.includes('/') && !topic.includes('\0');
+}
+
+export abstract class QueueTable {
+  readonly #topics = new Map<string, TopicQueues>();
+  /** Light queues that were looked up by the bytes of their names. */
+  #names = new ByteTable<ConsumeQueue>();
+  readonly #shared: SharedByQueues;
+
+  constructor(root: string, unitsPerFile: number, inFiles: boolean) {
+    this.#shared = { root, unitsPerFile, inFiles, blocks: new TailBlocks(!inFiles) };
+  }
+
+  find(topic: string, queueId: number): ConsumeQueue | undefined {
+    return this.#topics.get(topic)?.queues[queueId];
+  }
+
+  onCreated: ((topic: string, queueId: number) => void) | undefined;
+
+  findOrCreate(topic: string, queueId: number): ConsumeQueue {
+    let queue = this.find(topic, queueId);
+    if (queue === undefined) {
+      assert(canBeFolder(topic), 'a queue of a topic that cannot be a folder');
+      queue = new ConsumeQueue(topic, queueId, this.#shared);
+      // With very many topics, most have one queue. An array created with its one element takes no room for more.
+      if (queueId === 0 && !this.#topics.has(topic)) this.#addTopic(topic, [queue]);
+      else this.topic(topic).queues[queueId] = queue;
+      this.onCreated?.(topic, queueId);
+    }
+    return queue;
+  }
+
+  topic(topic: string): TopicQueues {
+    return this.#topics.get(topic) ?? this.#addTopic(topic, []);
+  }
+
+  #addTopic(topic: string, queues: ConsumeQueue[]): TopicQueues {
+    const entry = { topic, queues };
+    this.#topics.set(topic, entry);
+    return entry;
+  }
+
+  light(bytes: Uint8Array, start: number, end: number): ConsumeQueue | undefined {
+    const known = this.#names.find(bytes, start, end);
+    if (known !== undefined) return known;
+    const own = copyBytes(bytes, start, end);
+    const queue = this.find(Buffer.from(own).toString('utf8'), 0);
+    // Bytes that are not valid UTF-8 are no topic's name.
+    if (queue === undefined || !Buffer.from(queue.topic, 'utf8').equals(own)) return undefined;
+    this.#names.add(queue, own);
+    return queue;
+  }
+
+  has(topic: string): boolean {
+    return this.#topics.has(topic);
+  }
+
+  *all(): IterableIterator<ConsumeQueue> {
+    for (const entry of this.#topics.values()) for (const queue of entry.queues) if (queue !== undefined) yield queue;
+  }
+
+  abstract remove(topic: string): void;
+
+  removeAll(): void {
+    for (const topic of [...this.#topics.keys()]) this.remove(topic);
+  }
+
+  /** The topic is removed with its last queue. */
+  protected forgetQueue(queue: ConsumeQueue): void {
+    const queues = this.#topics.get(queue.topic)?.queues;
+    if (queues === undefined) return;
+    delete queues[queue.queueId];
+    this.#names = new ByteTable();
+    if (queues.every((other) => other === undefined)) this.remove(queue.topic);
+  }
+
+  /** Returns the queues that the topic had. */
+  protected forgetTopic(topic: string): ConsumeQueue[] {
+    const queues = this.#topics.get(topic)?.queues.splice(0) ?? [];
+    this.#topics.delete(topic);
+    // There may be any number of light queues in the course of time, so removed ones are not kept here.
+    this.#names = new ByteTable();
+    return queues.filter((queue) => queue !== undefined);
+  }
+
+  protected trimWritten(queue: ConsumeQueue): void {
+    queue.trimTail(this.#shared.blocks.usedBytes > KEEP_BYTES ? 0 : KEEP_UNITS);
+  }
+
+  /** A queue without new units needs no memory: its readers use the disk. */
+  protected trimSynced(queue: ConsumeQueue): void {
+    if (queue.synced === queue.maxOffset && this.#shared.blocks.usedBytes > KEEP_BYTES) queue.freeTail();
+  }
+}
