@@ -99,7 +99,7 @@ export async function buildDerived(
     return { records, notes: logger.texts('warn').slice(0, 20) };
   } finally {
     index?.release();
-    kinds.close();
+    await kinds.close();
   }
 }
 
@@ -165,6 +165,7 @@ async function dispatchAll(input: BuildInput, dispatcher: LogDispatcher, kinds: 
     for (let count = -1; count !== 0; records += count) {
       count = dispatchSlice(cursor, dispatcher);
       while (kinds.sweep());
+      await kinds.queues.backlog?.();
       await new Promise<void>((resolve) => clock.soon(resolve));
     }
     for (const damage of (await thread?.result())?.damage ?? []) refuseDamage(log, damage);
@@ -190,6 +191,6 @@ function keepExpiredQueues(fs: FileSystem, root: string, kinds: QueueKinds, logS
     const { physicalOffset, size, queueOffset, count } = last;
     if (old.isBatch)
       kinds.batch.put(kinds.batch.findOrCreate(topic, queueId), physicalOffset, size, 0, 0, queueOffset, count);
-    else kinds.plain.beginAt(kinds.plain.findOrCreate(topic, queueId), queueOffset + 1);
+    else kinds.queues.beginAt(kinds.queues.findOrCreate(topic, queueId), queueOffset + 1);
   }
 }
