@@ -4,8 +4,9 @@
 //
 // `common.cjs` has client and test broker once more as CommonJS, for Jest's usual set-up. Node's own `require` takes the modules.
 
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type BuildOptions, build } from 'esbuild';
+import { inConstantScope } from './constant-scope.ts';
 
 const SRC = 'dist/src';
 const DOORS = ['client', 'testing', 'store', 'remoting', 'namesrv', 'broker', 'proxy'];
@@ -41,6 +42,9 @@ await build({
     ...THREADS.map(named),
   ]),
 });
+for (const name of readdirSync('dist/lib').filter((file) => file.startsWith('part-'))) {
+  writeFileSync(`dist/lib/${name}`, inConstantScope(readFileSync(`dist/lib/${name}`, 'utf8')));
+}
 
 const roots = { index: './index.js', client: './client/index.js', testing: './testing/index.js' };
 await build({
