@@ -1,0 +1,20 @@
+export { readCopy, writeTable } from './copies.ts';
+export {
+  BROADCAST_SUFFIX,
+  type DamagedRow,
+  groupAt,
+  layoutOf,
+  layoutsIn,
+  TABLE_LAYOUTS,
+  TABLE_NAMES,
+  type TableCopy,
+  type TableEnvironment,
+  type TableLayout,
+  type TableName,
+  type TableSettings,
+  tableFileName,
+  tablePaths,
+} from './layouts.ts';
+export { type FoundTable, moveTables, readTable } from './move.ts';
+export { type OpenTable, OpenTables } from './open-tables.ts';
+export type { TableRows } from './table-rows.ts';
