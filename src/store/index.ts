@@ -33,6 +33,7 @@ export {
   type FlushDiskType,
   type MessageStoreConfig,
 } from './store-config.ts';
+export * from './tables/index.ts';
 export {
   checkTimerFiles,
   type IdleTimer,
