@@ -24,6 +24,8 @@ export interface SendOptions {
   mixQueues: boolean;
   /** Requests a second over all connections; undefined: as fast as answers come. */
   rate?: number;
+  /** Ends the load early, once so many messages are accepted. */
+  count?: number;
   seconds: number;
   warmup: number;
   /** The broker's process, for its CPU time. */
@@ -126,7 +128,7 @@ class Sender {
 
   chunk(): void {
     this.#chunkTime = 0;
-    if (this.#run.stopping) {
+    if (this.#run.stopping || this.#run.accepted >= (this.#options.count ?? Number.POSITIVE_INFINITY)) {
       this.checkDrained();
       return;
     }

@@ -59,7 +59,7 @@ export function sendOptions(target: Target, effort: Effort, changes: Partial<Sen
 }
 
 function pullOptions(target: Target, effort: Effort): PullOptions {
-  const shape = { topic: 'BenchPull', queues: 8, conns: 8, batch: 32 };
+  const shape = { topic: 'BenchPull', queues: 8, conns: 4, batch: 32 };
   return { ...shape, addr: target.addr, pid: target.pid, seconds: effort.seconds, warmup: effort.warmup };
 }
 
@@ -149,12 +149,14 @@ export const workloads: readonly Workload[] = [
   sending('batch', 'async flush, batches of 32, 8 × 8 in flight', { topic: 'BenchBatch', batch: 32, window: 8 }),
   {
     name: 'pull',
-    title: 'pull of 32 × 128 B, 8 queues',
+    title: 'pull of 32 × 128 B, 8 queues over 4 connections',
     syncFlush: false,
     async prepare(target, effort) {
       await createTopic(target.addr, 'BenchPull', 8);
-      const fill = { topic: 'BenchPull', mixQueues: true, warmup: 0, seconds: Math.min(effort.seconds, 3) };
-      await drive('send', sendOptions(target, effort, fill), undefined);
+      // By count, not by time: the broker that sends slower would get a log that fits into the CPU's cache.
+      const fill = { topic: 'BenchPull', mixQueues: true, warmup: 0, seconds: 30 * effort.seconds, count: 500_000 };
+      const { accepted } = await drive('send', sendOptions(target, effort, fill), undefined);
+      await untilDispatched(target.addr, fill.topic, 8, accepted);
     },
     async run(target, effort) {
       const driven = await drive('pull', pullOptions(target, effort), effort.loadgen);
