@@ -45,6 +45,13 @@ export function copyBytes(bytes: Uint8Array, start: number, end: number): Uint8A
   return Uint8Array.prototype.slice.call(bytes, start, end);
 }
 
+const { set } = Uint8Array.prototype;
+
+/** `target.set(source, at)` for hot paths. On a Buffer, V8 looks that method up again at each call. */
+export function setBytes(target: Uint8Array, source: Uint8Array, at: number): void {
+  set.call(target, source, at);
+}
+
 /** Writes a non-negative safe integer as decimal digits. Returns the position after them. */
 export function writeDigits(value: number, target: Uint8Array, at: number): number {
   let count = 1;
@@ -52,7 +59,8 @@ export function writeDigits(value: number, target: Uint8Array, at: number): numb
   const end = at + count;
   let rest = value;
   for (let i = end - 1; i >= at; i--) {
-    const next = Math.floor(rest / 10);
+    // Division of 32-bit integers is several times faster.
+    const next = rest <= 0x7fff_ffff ? ((rest | 0) / 10) | 0 : Math.floor(rest / 10);
     target[i] = ZERO + (rest - next * 10);
     rest = next;
   }

@@ -7,6 +7,7 @@ export {
   peekI64,
   readI64,
   sameBytes,
+  setBytes,
   toHex,
   viewOf,
   writeDigits,

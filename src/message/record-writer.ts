@@ -1,7 +1,7 @@
 // Writes one record. The only encoder there is: single sends, batch members, and what the broker itself stores all pass here.
 // RocketMQ: MessageExtEncoder#encode and CommitLog's append callback, which patches offsets and time into the encoded bytes.
 
-import { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, viewOf, writeI64 } from '../common/index.ts';
+import { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, setBytes, viewOf, writeI64 } from '../common/index.ts';
 import {
   BORN_HOST_AT,
   CRC_PROPERTY_BYTES,
@@ -217,7 +217,7 @@ export function copy(source: Uint8Array, start: number, end: number, target: Uin
     }
     for (; from < end; from++, to++) target[to] = source[from]!;
   } else {
-    target.set(whole ? source : source.subarray(start, end), at);
+    setBytes(target, whole ? source : source.subarray(start, end), at);
   }
   return at + length;
 }

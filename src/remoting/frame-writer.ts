@@ -1,7 +1,7 @@
 // Writes outgoing frames into one growing buffer, so a loop turn's responses need one write (docs/formats/remoting.md).
 // Headers are always JSON, as from Java's server. Field values are strings, which the C++ client requires.
 
-import { assert, writeDigits } from '../common/index.ts';
+import { assert, setBytes, writeDigits } from '../common/index.ts';
 import { FLAG_RESPONSE, MQ_VERSION } from './codes.ts';
 import { SlabPool } from './slab-pool.ts';
 import type { ExtFields } from './types.ts';
@@ -264,7 +264,7 @@ export class FrameWriter {
     const { bytes } = this;
     const at = this.length;
     if (piece.length <= SHORT_PIECE) for (let i = 0; i < piece.length; i++) bytes[at + i] = piece[i]!;
-    else bytes.set(piece, at);
+    else setBytes(bytes, piece, at);
     this.length = at + piece.length;
   }
 

@@ -8,6 +8,7 @@
 // fields keep their positions, and the scanner would give the same result (a test compares them).
 
 import type { HeaderView } from './header-view.ts';
+import { TextMask } from './text-mask.ts';
 
 /** One slot for each header length, up to this many lengths. */
 const SLOTS = 128;
@@ -20,18 +21,14 @@ const LETTER_U = 0x75;
 const ZERO = 0x30;
 const MAX_OPAQUE_DIGITS = 10;
 
-const BACKSLASHES = 0x5c5c5c5c;
-/** Bytes below are control characters, the blank, the exclamation mark and the quote. */
-const LEAST_PLAIN = 0x23232323;
-const LOW_BITS = 0x01010101;
-const HIGH_BITS = 0x80808080 | 0;
-
 /** The text of one header, and which of its bytes may differ. */
 export class HeaderLayout {
   /** Data that the request handler caches for this layout. Cleared when another byte becomes free. */
   notes: object | undefined = undefined;
   /** Decoded values by field, filled on demand. null: the value varies. */
   texts: Array<string | null | undefined> = [];
+  /** Numbers of the fields that handlers have asked for, by name. */
+  readonly indexes: Map<string, number> = new Map();
   readonly length: number;
   readonly #code: number;
   readonly #flag: number;
@@ -47,9 +44,7 @@ export class HeaderLayout {
   readonly #values: Uint8Array;
   readonly #bytes: Uint8Array;
   readonly #freeBytes: Uint8Array;
-  /** Text and free bytes in words; the last word is that of the last four bytes. */
-  readonly #text: Int32Array;
-  readonly #free: Int32Array;
+  #mask: TextMask;
 
   /** Builds the layout of the header `buffer[start, end)`, which was just scanned into `view`. */
   constructor(buffer: Uint8Array, start: number, end: number, view: HeaderView) {
@@ -67,12 +62,10 @@ export class HeaderLayout {
     this.#bytes = Uint8Array.prototype.slice.call(buffer, start, end);
     this.#values = new Uint8Array(length);
     this.#freeBytes = new Uint8Array(length);
-    this.#text = new Int32Array((length + 3) >> 2);
-    this.#free = new Int32Array(this.#text.length);
     for (let i = 0; i < this.#count; i++) this.#markValue(this.#ranges[4 * i + 2]!, this.#ranges[4 * i + 3]!);
     this.#values.fill(1, this.#opaqueStart, this.#opaqueEnd);
     this.#freeBytes.fill(0xff, this.#opaqueStart, this.#opaqueEnd);
-    this.#toWords();
+    this.#mask = new TextMask(this.#bytes, this.#freeBytes);
   }
 
   /** Text can change if it is in quotes, and not part of an escape. */
@@ -82,17 +75,6 @@ export class HeaderLayout {
     for (let i = start; i < end; i++) {
       if (bytes[i] !== BACKSLASH) this.#values[i] = 1;
       else i += bytes[i + 1] === LETTER_U ? 5 : 1;
-    }
-  }
-
-  #toWords(): void {
-    const text = new DataView(this.#bytes.buffer);
-    const free = new DataView(this.#freeBytes.buffer);
-    const last = this.#text.length - 1;
-    for (let k = 0; k <= last; k++) {
-      const at = k === last ? this.length - 4 : 4 * k;
-      this.#text[k] = text.getInt32(at, true);
-      this.#free[k] = free.getInt32(at, true);
     }
   }
 
@@ -108,7 +90,7 @@ export class HeaderLayout {
 
   /** Fills `view` if the header at `start`, which has the same length, differs in free bytes alone. */
   read(buffer: Buffer, words: DataView, start: number, view: HeaderView): boolean {
-    if (!isSame(words, start, start + this.length - 4, this.#text, this.#free)) return false;
+    if (!this.#mask.matches(words, start)) return false;
     let opaque = 0;
     for (let at = start + this.#opaqueStart, end = start + this.#opaqueEnd; at < end; at++) {
       const digit = buffer[at]! - ZERO;
@@ -141,7 +123,7 @@ export class HeaderLayout {
       if (byte !== bytes[i] && (this.#values[i] === 0 || byte < 0x23 || byte === BACKSLASH)) return false;
     }
     for (let i = 0; i < this.length; i++) if (buffer[start + i] !== bytes[i]) this.#freeBytes[i] = 0xff;
-    this.#toWords();
+    this.#mask = new TextMask(this.#bytes, this.#freeBytes);
     this.notes = undefined;
     this.texts = [];
     return true;
@@ -171,38 +153,4 @@ export class HeaderLayouts {
     const isPlain = view.opaque > 0 && digits <= MAX_OPAQUE_DIGITS && view.count > 0 && view.remarkStart < 0;
     if (isPlain && end - start <= LONGEST) this.#layouts[slot] = new HeaderLayout(buffer, start, end, view);
   }
-}
-
-/** Whether the words from `start` to `last` equal `text`, apart from free bytes that hold plain characters. */
-function isSame(words: DataView, start: number, last: number, text: Int32Array, free: Int32Array): boolean {
-  const end = text.length - 1;
-  let k = 0;
-  let at = start;
-  // Four words a round, since most do not differ.
-  for (; k + 4 <= end; k += 4, at += 16) {
-    const a = words.getInt32(at, true) ^ text[k]!;
-    const b = words.getInt32(at + 4, true) ^ text[k + 1]!;
-    const c = words.getInt32(at + 8, true) ^ text[k + 2]!;
-    const d = words.getInt32(at + 12, true) ^ text[k + 3]!;
-    if ((a | b | c | d) === 0) continue;
-    if (a !== 0 && !isFree(a, text[k]!, free[k]!)) return false;
-    if (b !== 0 && !isFree(b, text[k + 1]!, free[k + 1]!)) return false;
-    if (c !== 0 && !isFree(c, text[k + 2]!, free[k + 2]!)) return false;
-    if (d !== 0 && !isFree(d, text[k + 3]!, free[k + 3]!)) return false;
-  }
-  for (; k < end; k++, at += 4) {
-    const a = words.getInt32(at, true) ^ text[k]!;
-    if (a !== 0 && !isFree(a, text[k]!, free[k]!)) return false;
-  }
-  const a = words.getInt32(last, true) ^ text[end]!;
-  return a === 0 || isFree(a, text[end]!, free[end]!);
-}
-
-/** Whether a word's `difference` from `text` lies only in free bytes, and those are still plain. */
-function isFree(difference: number, text: number, free: number): boolean {
-  if ((difference & ~free) !== 0) return false;
-  const four = difference ^ text;
-  const b = four ^ BACKSLASHES;
-  // Sets the high bit of each byte that is too low or a backslash. Any set bit sends the header to the scanner.
-  return ((((four - LEAST_PLAIN) & ~four) | ((b - LOW_BITS) & ~b)) & HIGH_BITS & free) === 0;
 }

@@ -103,6 +103,16 @@ export class HeaderView {
 
   /** Number of the field's range, -1 if absent or in `parsed`. The last of duplicate keys wins. `name` is ASCII. */
   indexOf(name: string): number {
+    const indexes = this.layout?.indexes;
+    let index = indexes?.get(name);
+    if (index === undefined) {
+      index = this.#search(name);
+      indexes?.set(name, index);
+    }
+    return index;
+  }
+
+  #search(name: string): number {
     const { base, buffer, ranges } = this;
     const length = name.length;
     for (let i = this.count - 1; i >= 0; i--) {

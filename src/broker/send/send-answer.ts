@@ -4,7 +4,7 @@
 //   length | header length | {"code":0,"extFields":{"MSG_REGION":..,"TRACE_ON":..,"msgId":"HOST PORT offset as 16 hex digits","queueId":"n",
 //   "queueOffset":"n","transactionId":"UNIQ_KEY"},"flag":1,"language":"JAVA","opaque":n,"serializeTypeCurrentRPC":"JSON","version":513}
 
-import { toHex, viewOf } from '../../common/index.ts';
+import { setBytes, toHex, viewOf } from '../../common/index.ts';
 import { copy, createOffsetMessageId, writeHexWord } from '../../message/index.ts';
 import { type FrameWriter, MQ_VERSION } from '../../remoting/index.ts';
 
@@ -43,6 +43,9 @@ export class SendAnswer {
   #room = new Uint8Array(0);
   #frame: Uint8Array = this.#room;
   #view: DataView = viewOf(this.#room);
+  /** The array that held the last UNIQ_KEY. The next one mostly lies there too. */
+  #ids: Uint8Array = this.#room;
+  #idsView: DataView = this.#view;
   /** The upper half of the physical offset in the frame; -1: none is there yet. */
   #high = -1;
   #queueIdAt = 0;
@@ -90,13 +93,17 @@ export class SendAnswer {
       fillDecimal(this.#view, this.#opaqueAt, this.#opaqueEnd, opaque);
     if (!fits) this.#layOut(opaque, queueId, queueOffset, idEnd - idStart);
     const frame = this.#frame;
-    if (!copyPlain(id, idStart, idEnd, frame, this.#idAt)) return false;
+    if (id !== this.#ids) {
+      this.#ids = id;
+      this.#idsView = viewOf(id);
+    }
+    if (!copyPlain(this.#idsView, idStart, idEnd, this.#view, this.#idAt)) return false;
     const high = Math.floor(physicalOffset / 0x1_0000_0000);
     if (high !== this.#high) writeHexWord(this.#view, this.#offsetAt, high);
     this.#high = high;
     writeHexWord(this.#view, this.#offsetAt + 8, physicalOffset - high * 0x1_0000_0000);
     const at = writer.reserve(frame.length);
-    writer.bytes.set(frame, at);
+    setBytes(writer.bytes, frame, at);
     return true;
   }
 
@@ -182,12 +189,20 @@ function writeInt32(target: Uint8Array, at: number, value: number): void {
 }
 
 /** Copies bytes into a JSON string. Returns false if any of them needs escaping. */
-function copyPlain(source: Uint8Array, start: number, end: number, target: Uint8Array, at: number): boolean {
+function copyPlain(source: DataView, start: number, end: number, target: DataView, at: number): boolean {
+  let from = start;
+  let to = at;
+  // Four at a time while they are between '0' and 'Z', as hex digits are.
+  for (; from + 4 <= end; from += 4, to += 4) {
+    const four = source.getInt32(from, true);
+    if ((((four - 0x30303030) | (0x5a5a5a5a - four) | four) & 0x80808080) !== 0) break;
+    target.setInt32(to, four, true);
+  }
   let strange = 0;
-  for (let from = start, to = at; from < end; from++, to++) {
-    const byte = source[from]!;
+  for (; from < end; from++, to++) {
+    const byte = source.getUint8(from);
     strange |= NOT_PLAIN[byte]!;
-    target[to] = byte;
+    target.setUint8(to, byte);
   }
   return strange === 0;
 }

@@ -33,7 +33,7 @@ export class SendPattern {
   readonly idEnd: number;
   readonly #ids: UniqueIds | undefined;
   /**
-   * Three numbers for each changing value: its offset in the header's value, its offset in the text, and its length.
+   * Three numbers for the changing part of each value: its offset in the header's value, its offset in the text, and its length.
    */
   readonly #holes: readonly number[];
 
@@ -88,7 +88,8 @@ export class SendPattern {
       if (count === 0) continue;
       // The value contains an escape, or the response depends on it.
       if (part.length !== length || table.nameAt(i) === PropertyName.WAIT) return null;
-      holes.push(from, table.placeOf(i), length);
+      const first = part.indexOf(0xff);
+      holes.push(from + first, table.placeOf(i) + first, part.lastIndexOf(0xff) + 1 - first);
       left -= count;
     }
     if (left > 0) return null;

@@ -112,8 +112,8 @@ export class CommitLog {
   readonly #unpaced: ReadLane;
   #ownFrom: number;
   /** The block of the read cache that was copied from last, and its offset in the log. */
-  #lastBlock: Block | undefined;
-  #lastStart = 0;
+  lastBlock: Block | undefined;
+  lastStart = 0;
 
   constructor(options: CommitLogOptions) {
     this.#options = options;
@@ -268,19 +268,10 @@ export class CommitLog {
     const { cache } = this.#options;
     const copied = cache.copy(file, offset - file.base, length, limit, target, at, ready);
     if (copied === length) {
-      this.#lastBlock = cache.lastBlock;
-      this.#lastStart = file.base + cache.lastStart;
+      this.lastBlock = cache.lastBlock;
+      this.lastStart = file.base + cache.lastStart;
     }
     return copied;
-  }
-
-  /** Copies bytes from the block that `copyStored` used last. False if they don't lie there. */
-  copyBeside(offset: number, length: number, target: Uint8Array, at: number): boolean {
-    const block = this.#lastBlock;
-    const from = offset - this.#lastStart;
-    if (block === undefined || from < 0 || from + length > block.valid) return false;
-    target.set(new Uint8Array(block.buffer, from, length), at);
-    return true;
   }
 
   /** Reads [offset, offset + length), which must be below `committed`, without the cache: for single look-ups. */

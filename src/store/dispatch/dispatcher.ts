@@ -190,7 +190,8 @@ export class LogDispatcher {
         this.#advance(chunk.damagedTo);
         continue;
       }
-      let at = this.dispatched - chunk.start;
+      // Without `| 0`, V8 would keep this and all places derived from it as doubles.
+      let at = (this.dispatched - chunk.start) | 0;
       const end = Math.min(chunk.used, stopAt - chunk.start);
       while (at < end) {
         const outcome = readFrame(chunk.bytes, chunk.view, at, chunk.used, Verify.STRUCTURE, this.#record);

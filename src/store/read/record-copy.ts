@@ -2,7 +2,7 @@
 //
 // Recent records come from the log's memory. Older ones come from disk and are checked first.
 
-import { peekI64, viewOf } from '../../common/index.ts';
+import { peekI64, setBytes, viewOf } from '../../common/index.ts';
 import {
   PHYSICAL_OFFSET_AT,
   PropertyName,
@@ -46,15 +46,16 @@ export class RecordCopy {
     for (let i = result.copied; i < result.count; ) {
       const position = positions[i]!;
       const size = sizes[i]!;
-      const isBeside = this.#log.copyBeside(position, size, target, to);
-      const chunk = isBeside ? undefined : this.#log.chunkAt(position);
-      if (chunk !== undefined) {
-        const next = this.#copyRun(result, i, chunk, target, to);
-        if (next > i) to += positions[next - 1]! + sizes[next - 1]! - position;
-        i = next;
+      const chunk = this.#log.chunkAt(position);
+      const next =
+        chunk === undefined
+          ? this.#copyCached(result, i, hotFrom, target, to)
+          : this.#copyRun(result, i, chunk, target, to);
+      if (chunk !== undefined || next > i) {
+        while (i < next) to += sizes[i++]!;
         continue;
       }
-      const fetched = isBeside ? Look.PASSES : this.#fetch(result, i, target, to, ready);
+      const fetched = this.#fetch(result, i, target, to, ready);
       if (fetched === Look.WAIT) return false;
       if (fetched === Look.FAILS) continue;
       result.copiedPart = 0;
@@ -71,6 +72,35 @@ export class RecordCopy {
     }
     if (result.count === 0) result.status = GetMessageStatus.MESSAGE_WAS_REMOVING;
     return true;
+  }
+
+  /**
+   * Copies records from `index` on, as long as they are hot, sound and in the cache block that was used last. Returns the
+   * index behind them. All are checked before one is copied, so that their misses of the CPU cache overlap.
+   */
+  #copyCached(result: GetResult, index: number, hotFrom: number, target: Uint8Array, at: number): number {
+    const { lastBlock: block, lastStart } = this.#log;
+    if (block === undefined) return index;
+    const { positions, sizes, count, queueId } = result;
+    const { view, buffer } = block;
+    const least = Math.max(hotFrom, lastStart);
+    const limit = lastStart + block.valid;
+    let end = index;
+    for (; end < count; end++) {
+      const position = positions[end]!;
+      const size = sizes[end]!;
+      if (position < least || position + size > limit) break;
+      if (!isRecordOf(view, (position - lastStart) | 0, size, position, queueId)) break;
+    }
+    for (let i = index, to = at; i < end; ) {
+      const position = positions[i]!;
+      let length = sizes[i++]!;
+      while (i < end && positions[i] === position + length) length += sizes[i++]!;
+      setBytes(target, new Uint8Array(buffer, (position - lastStart) | 0, length), to);
+      to += length;
+      result.copiedPart = 0;
+    }
+    return end;
   }
 
   /** Copies a record from memory, with those that follow it directly in the log. Returns the index behind them. */
@@ -92,7 +122,7 @@ export class RecordCopy {
     ) {
       length += sizes[next++]!;
     }
-    target.set(chunk.bytes.subarray(from, from + length), to);
+    setBytes(target, chunk.bytes.subarray(from, from + length), to);
     result.copiedPart = 0;
     return next;
   }

@@ -2,21 +2,24 @@
 // consumer to reach a block waits for it, so the others catch up and share it. For that reason blocks are read ahead
 // only on slow disks.
 //
-//   block key = file number * 2^24 + block index        least recently used blocks go first
+//   block key = file number * 2^24 + block index
 //
+// The oldest block goes first. If it was used since its last turn, it goes to the back of the line instead.
 // Invariant: bytes below a block's `valid` never change in the file. Call `forget` when a file is cut.
 
-import { assert, type GantryError } from '../../common/index.ts';
+import { assert, type GantryError, setBytes, viewOf } from '../../common/index.ts';
 import type { ReadLane } from './read-lane.ts';
 import { type SegmentFile, shortRead } from './segment-directory.ts';
 
 export interface Block {
   readonly bytes: Uint8Array;
+  readonly view: DataView;
   /** The buffer behind `bytes`, from offset 0. `new Uint8Array(buffer, ...)` costs half as much as `subarray`. */
   readonly buffer: ArrayBufferLike;
   /** Number of usable bytes: those committed when the block was read, or 0 once it is dropped. */
   valid: number;
   loading: boolean;
+  isUsed: boolean;
   waiters: Waiter[];
 }
 
@@ -78,7 +81,7 @@ export class ReadCache {
     if (last !== undefined && file === this.#lastFile) {
       const from = position - this.#lastStart;
       if (from >= 0 && from + length <= last.valid) {
-        target.set(new Uint8Array(last.buffer, from, length), at);
+        setBytes(target, new Uint8Array(last.buffer, from, length), at);
         return length;
       }
     }
@@ -90,7 +93,7 @@ export class ReadCache {
       const take = Math.min(length - copied, this.blockBytes - inBlock);
       const block = this.#block(file, index, inBlock + take, limit, ready);
       if (block === undefined) break;
-      target.set(new Uint8Array(block.buffer, inBlock, take), at + copied);
+      setBytes(target, new Uint8Array(block.buffer, inBlock, take), at + copied);
       copied += take;
     }
     return copied;
@@ -129,8 +132,7 @@ export class ReadCache {
     if (block !== undefined && !block.loading) {
       if (block.valid >= needed) {
         if (key !== this.#lastKey) {
-          this.#blocks.delete(key);
-          this.#blocks.set(key, block);
+          block.isUsed = true;
           this.#lastKey = key;
           this.#lastBlock = block;
           this.#lastFile = file;
@@ -161,7 +163,15 @@ export class ReadCache {
     const start = index * this.blockBytes;
     const valid = Math.min(this.blockBytes, limit - start);
     const bytes = this.#free.pop() ?? new Uint8Array(this.blockBytes);
-    const block: Block = { bytes, buffer: bytes.buffer, valid, loading: true, waiters: [] };
+    const block: Block = {
+      bytes,
+      view: viewOf(bytes),
+      buffer: bytes.buffer,
+      valid,
+      loading: true,
+      isUsed: true,
+      waiters: [],
+    };
     this.#blocks.set(key, block);
     this.#lane.read(file, bytes, valid, start, (error, got) => {
       block.loading = false;
@@ -181,6 +191,11 @@ export class ReadCache {
     for (const [key, block] of this.#blocks) {
       if (block.loading) continue;
       this.#blocks.delete(key);
+      if (block.isUsed) {
+        block.isUsed = false;
+        this.#blocks.set(key, block);
+        continue;
+      }
       block.valid = 0;
       if (key === this.#lastKey) {
         this.#lastKey = -1;

@@ -1,0 +1,69 @@
+// Compares bytes with a JSON text of which some bytes are free: they may be any plain character of a string.
+
+import { viewOf } from '../common/index.ts';
+
+const BACKSLASHES = 0x5c5c5c5c;
+/** Bytes below are control characters, the blank, the exclamation mark and the quote. */
+const LEAST_PLAIN = 0x23232323;
+const LOW_BITS = 0x01010101;
+const HIGH_BITS = 0x80808080 | 0;
+const RUN_BYTES = 16;
+
+export class TextMask {
+  /** Where runs of 16 fixed bytes begin, and each run as two doubles, which are the widest values that V8 reads. */
+  readonly #runStarts: Int32Array;
+  readonly #runs: Float64Array;
+  /** Three numbers for each word of the rest: its place, its text, and its free bytes. */
+  readonly #words: Int32Array;
+
+  /** `free` has 0xff for each free byte of `text`, which has at least four. */
+  constructor(text: Uint8Array, free: Uint8Array) {
+    const [textView, freeView] = [viewOf(text), viewOf(free)];
+    const runAt = (at: number): number[] => [textView.getFloat64(at, true), textView.getFloat64(at + 8, true)];
+    // Doubles are equal exactly if their bytes are, except for zeros and NaN.
+    const isRun = (at: number): boolean =>
+      at >= 0 && !free.subarray(at, at + RUN_BYTES).includes(0xff) && runAt(at).every(Boolean);
+    const runStarts: number[] = [];
+    const words: number[] = [];
+    for (let at = 0; at < text.length; ) {
+      const nextFree = free.indexOf(0xff, at);
+      // The last run before a free byte overlaps the one before it.
+      const run = Math.min(at, (nextFree < 0 ? text.length : nextFree) - RUN_BYTES);
+      if (nextFree !== at && isRun(run)) {
+        runStarts.push(run);
+        at = run + RUN_BYTES;
+      } else {
+        const word = Math.min(at, text.length - 4);
+        words.push(word, textView.getInt32(word, true), freeView.getInt32(word, true));
+        at += 4;
+      }
+    }
+    this.#runStarts = Int32Array.from(runStarts);
+    this.#runs = Float64Array.from(runStarts.flatMap(runAt));
+    this.#words = Int32Array.from(words);
+  }
+
+  matches(bytes: DataView, start: number): boolean {
+    const runStarts = this.#runStarts;
+    const runs = this.#runs;
+    for (let i = 0; i < runStarts.length; i++) {
+      const at = start + runStarts[i]!;
+      if (bytes.getFloat64(at, true) !== runs[2 * i] || bytes.getFloat64(at + 8, true) !== runs[2 * i + 1])
+        return false;
+    }
+    const words = this.#words;
+    for (let i = 0; i < words.length; i += 3) {
+      const four = bytes.getInt32(start + words[i]!, true);
+      const difference = four ^ words[i + 1]!;
+      const free = words[i + 2]!;
+      if (difference !== 0 && ((difference & ~free) | (notPlain(four) & free)) !== 0) return false;
+    }
+    return true;
+  }
+}
+
+/** Sets the high bit of each byte that is too low or a backslash. A byte behind it may get one by mistake. */
+function notPlain(four: number): number {
+  const b = four ^ BACKSLASHES;
+  return (((four - LEAST_PLAIN) & ~four) | ((b - LOW_BITS) & ~b)) & HIGH_BITS;
+}
