@@ -2,7 +2,8 @@ import { decodeMessages, PHYSICAL_OFFSET_AT, PropertyName } from '../message/ind
 import type { MessageStore } from '../store/index.ts';
 
 /** Where messages wait. Only there is REAL_TOPIC set by the broker, and not by a producer. */
-const WAITING = /^(SCHEDULE_TOPIC_XXXX|rmq_sys_wheel_timer|RMQ_SYS_TRANS_HALF_TOPIC|TRANS_CHECK_MAX_TIME_TOPIC)$/;
+const WAITING =
+  /^(SCHEDULE_TOPIC_XXXX|rmq_sys_wheel_timer|RMQ_SYS_(ROCKSDB_)?TRANS_HALF_TOPIC|TRANS_CHECK_MAX_TIME_TOPIC)$/;
 /** The first bytes of the magic number, in both versions of a record. */
 const MAGIC = Buffer.from('daa320', 'hex');
 const MAGIC_AT = 4;

@@ -40,7 +40,7 @@ async function quiet(broker: Broker): Promise<void> {
   for (let turns = 0; turns < QUIET_TURNS; turns++) {
     await new Promise<void>((resolve) => systemClock.soon(resolve));
     const now = position(broker);
-    if (now !== last) turns = 0;
+    if (now !== last || broker.context.timer.readsRows || broker.context.transactions.rows?.isChecking) turns = 0;
     last = now;
   }
 }

@@ -12,6 +12,8 @@ import { CommandFailure, ExitCode } from './exit.ts';
 const GROUP = 'CID_RMQ_SYS_TRANS';
 const HALF_TOPIC = 'RMQ_SYS_TRANS_HALF_TOPIC';
 const OP_TOPIC = 'RMQ_SYS_TRANS_OP_HALF_TOPIC';
+const ROW_HALF_TOPIC = 'RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC';
+const ROW_OP_TOPIC = 'RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC';
 const PARKED_TOPIC = 'TRANS_CHECK_MAX_TIME_TOPIC';
 /** The subscription comes along with a pull. */
 const FLAG_SUBSCRIPTION = 4;
@@ -113,13 +115,14 @@ function print({ broker, message, parked }: Found, json: boolean): void {
     topic: properties.get(PropertyName.REAL_TOPIC) ?? null,
     queueId: Number(properties.get(PropertyName.REAL_QID) ?? -1),
     group: properties.get(PropertyName.PGROUP) ?? null,
-    checks: Number(properties.get(PropertyName.TRANSACTION_CHECK_TIMES) ?? 0),
+    // The count in a row of RocksDB can't be asked for.
+    checks: message.topic === ROW_HALF_TOPIC ? null : Number(properties.get(PropertyName.TRANSACTION_CHECK_TIMES) ?? 0),
     born: new Date(message.bornTimestamp).toISOString(),
     bornHost: message.bornHost,
     bytes: message.body.length,
     parked,
   };
-  const text = `${row.id}\t${row.topic}\t${row.group}\t${row.checks} checks\t${row.born}\t${row.bornHost}\t${broker}`;
+  const text = `${row.id}\t${row.topic}\t${row.group}\t${row.checks ?? '?'} checks\t${row.born}\t${row.bornHost}\t${broker}`;
   process.stdout.write(`${json ? JSON.stringify(row) : text}${json || !parked ? '' : '\tparked'}\n`);
 }
 
@@ -145,7 +148,19 @@ class Asker {
     return halves
       .filter(({ queueOffset }) => !ended.has(queueOffset))
       .filter(({ properties }) => !ended.has(Number(properties.get(PropertyName.TRAN_PREPARED_QUEUE_OFFSET) ?? -1)))
+      .concat(await this.#openInRows())
       .map((message) => ({ broker: this.#broker, message, parked: false }));
+  }
+
+  /** The same for transactions in RocksDB, whose ends name physical offsets. */
+  async #openInRows(): Promise<StoredMessage[]> {
+    const halves = await this.#all(ROW_HALF_TOPIC, await this.#position(ROW_HALF_TOPIC));
+    if (halves[0] === undefined) return [];
+    const since = { topic: ROW_OP_TOPIC, queueId: 0, timestamp: halves[0].storeTimestamp };
+    const { ext } = await this.ask(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, since);
+    const ends = await this.#all(ROW_OP_TOPIC, Number(ext['offset']));
+    const ended = new Set(ends.map(({ properties }) => Number(properties.get(PropertyName.TRANS_OFFSET))));
+    return halves.filter(({ physicalOffset }) => !ended.has(physicalOffset));
   }
 
   async parked(): Promise<Found[]> {

@@ -4,7 +4,9 @@ import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
-type Context = Pick<BrokerContext, 'store'>;
+type Context = Pick<BrokerContext, 'clock' | 'store'>;
+
+const DAY_MS = 86_400_000;
 
 export function registerQueryMessage(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.QUERY_MESSAGE, (request) => queryMessage(context, request));
@@ -16,13 +18,18 @@ function queryMessage(context: Context, request: Request): void {
   // RocketMQ: finds nothing without them.
   const topic = header.get('topic') ?? '';
   const key = header.get('key') ?? '';
-  const begin = header.long('beginTimestamp');
+  const asked = header.long('beginTimestamp');
   const end = header.long('endTimestamp');
+  const { rows, config } = context.store;
+  // RocketMQ: finds nothing in a longer range.
+  const earliest = Math.min(end, context.clock.now()) - config.maxRocksDBIndexQueryDays * DAY_MS;
+  const begin = rows?.answersQueries ? Math.max(asked, earliest) : asked;
+  const lastKey = header.get('lastKey');
   const unique = header.bool('_UNIQUE_KEY_QUERY', false);
   const maxMessages = unique ? context.store.config.defaultQueryMaxNum : header.int('maxNum');
   const indexType = unique ? 'U' : header.get('indexType') || 'K';
   answerLater(request, async (responder) => {
-    const found = await context.store.queryMessage(topic, key, maxMessages, begin, end, indexType);
+    const found = await context.store.queryMessage(topic, key, maxMessages, begin, end, indexType, lastKey);
     if (found.records.length === 0) {
       // RocketMQ: the header is there, with zeros whatever the index holds.
       const ext = { indexLastUpdateTimestamp: 0, indexLastUpdatePhyoffset: 0 };

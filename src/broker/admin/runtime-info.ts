@@ -64,6 +64,7 @@ export function runtimeTable(context: Context, broker: BrokerSnapshot): Lines {
     ...storeInfo(context, broker),
     ...diskInfo(broker),
     ...poolInfo(context),
+    ...(context.store.rows && { gantryRocksDbRowsBehindBytes: String(context.store.rows.behind) }),
     ...context.timer.runtime(),
     brokerActive: String(context.role.isActive),
     // RocketMQ: 5.x leaves it out, and rocketmq-exporter then drops the whole table.

@@ -4,9 +4,9 @@ import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts
 import type { BrokerContext } from '../broker-context.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'timer'>;
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'settings' | 'store' | 'timer'>;
 
-/** RocketMQ: the field of SWITCH_TIMER_ENGINE, and the value for Gantry's engine, the file-based wheel. */
+/** RocketMQ: the field of SWITCH_TIMER_ENGINE, and its values. */
 const ENGINE_FIELD = 'E_T';
 const FILE_ENGINE = 'F';
 const ROCKSDB_ENGINE = 'R';
@@ -26,12 +26,17 @@ export function registerTimerAdmin(registry: HandlerRegistry, context: Context):
 
 function switchEngine(context: Context, request: Request): void {
   const engine = request.header.get(ENGINE_FIELD);
+  const toRows = engine === ROCKSDB_ENGINE;
+  const { timerRocksDBEnable } = context.store.config;
   const refuse = (remark: string): void => request.respond(ResponseCode.INVALID_PARAMETER, remark);
   if (!context.config.timerWheelEnable) refuse('broker timerWheelEnable is false');
   else if (engine !== FILE_ENGINE && engine !== ROCKSDB_ENGINE) refuse('param error');
-  else if (engine === ROCKSDB_ENGINE) refuse('timerRocksDBEnable must be configured true when broker start');
+  else if (toRows && !timerRocksDBEnable) refuse('timerRocksDBEnable must be configured true when broker start');
   else {
-    context.config.timerStopEnqueue = false;
+    if (timerRocksDBEnable || context.config.timerStopEnqueue) {
+      const lines = `timerStopEnqueue=${toRows}\ntimerRocksDBStopScan=${!toRows}\n`;
+      context.settings.update(Buffer.from(lines), 'switchTimerEngine', context.clock.now());
+    }
     context.timer.noted();
     request.respond(ResponseCode.SUCCESS, 'switch timer engine success');
   }

@@ -46,7 +46,7 @@ import type { BrokerStats } from '../broker-stats.ts';
 import type { ConfigEnvironment } from '../config-manager.ts';
 import { copyOf, parseJavaInt, toPutRequest } from '../internal-put.ts';
 import { OwnLog } from '../own-log.ts';
-import { SCHEDULE_TOPIC, TRANS_HALF_TOPIC, topicNameFault } from '../topic/topic-names.ts';
+import { isHalfTopic, SCHEDULE_TOPIC, topicNameFault } from '../topic/topic-names.ts';
 import type { TrafficStats } from '../traffic-stats.ts';
 import { DelayOffsets } from './delay-offsets.ts';
 
@@ -538,7 +538,7 @@ export class ScheduleMessageService implements RetentionFloor {
     const topic = message.properties.get(PropertyName.REAL_TOPIC) ?? '';
     const queueId = parseJavaInt(message.properties.get(PropertyName.REAL_QID) ?? '') ?? -1;
     const name = `delay level ${level.level}: message ${message.messageId} at ${offset}`;
-    if (topic === TRANS_HALF_TOPIC || queueId < 0 || topicNameFault(topic) !== undefined) {
+    if (isHalfTopic(topic) || queueId < 0 || topicNameFault(topic) !== undefined) {
       const place = `topic "${topic}", queue ${message.properties.get(PropertyName.REAL_QID)}`;
       this.#setAside++;
       this.#environment.logger.error(`${name} is set aside: it belongs into ${place}`);

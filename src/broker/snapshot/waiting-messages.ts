@@ -77,11 +77,19 @@ export async function transactionState(context: WaitingSource): Promise<Transact
       .catch(() => []);
     if (message !== undefined) oldest ??= openTransaction(context, message);
   }
-  return { open, parked: transactions.counts.parked, oldest };
+  const inRows = await transactions.rows?.open(1);
+  for (const half of inRows?.halves ?? []) {
+    const other = openTransaction(context, half);
+    if (oldest === undefined || other.ageMs > oldest.ageMs) oldest = other;
+  }
+  return { open: open + (inRows?.count ?? 0), parked: transactions.counts.parked, oldest };
 }
 
 /** Each check stores the message again, so its age counts from its birth. */
-function openTransaction({ clock, config, producers }: WaitingSource, half: StoredMessage): TransactionState['oldest'] {
+function openTransaction(
+  { clock, config, producers }: WaitingSource,
+  half: StoredMessage,
+): NonNullable<TransactionState['oldest']> {
   const ageMs = Math.max(0, clock.now() - half.bornTimestamp);
   const group = half.properties.get(PropertyName.PGROUP) ?? '';
   const firstCheckMs = immunityOf(half, config.transactionTimeOut) ?? config.transactionTimeOut;

@@ -1,11 +1,13 @@
 // The units (entries) of one slot of the timer wheel, oldest first, in typed arrays, because there may be a million.
 
-import { type TimerLog, TimerSlot, TimerUnit, type TimerWheel } from '../../store/index.ts';
+import { type TimerLog, TimerMagic, TimerSlot, TimerUnit, type TimerWheel } from '../../store/index.ts';
 
 const FIRST_CAPACITY = 64;
 
 export class DueUnits {
   count = 0;
+  /** So many units at the front stand for rows in RocksDB. */
+  rows = 0;
   positions: Float64Array = new Float64Array(FIRST_CAPACITY);
   offsets: Float64Array = new Float64Array(FIRST_CAPACITY);
   writeTimes: Float64Array = new Float64Array(FIRST_CAPACITY);
@@ -20,6 +22,22 @@ export class DueUnits {
     this.writeTimes[i] = unit.writeTime;
     this.sizes[i] = unit.size;
     this.magics[i] = unit.magic;
+  }
+
+  pushRow(offset: number, size: number): void {
+    if (this.count === this.positions.length) this.#grow();
+    this.positions[this.count] = -1;
+    this.offsets[this.count] = offset;
+    this.sizes[this.count] = size;
+    this.magics[this.count] = TimerMagic.DEFAULT;
+    this.rows = ++this.count;
+  }
+
+  append(other: DueUnits): void {
+    while (this.count + other.count > this.positions.length) this.#grow();
+    const sources = other.#columns();
+    for (const [i, column] of this.#columns().entries()) column.set(sources[i]!.subarray(0, other.count), this.count);
+    this.count += other.count;
   }
 
   reverse(): void {

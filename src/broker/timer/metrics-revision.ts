@@ -2,6 +2,7 @@
 
 import { errorText, javaStringHash } from '../../common/index.ts';
 import { TimerMagic, type TimerUnit } from '../../store/index.ts';
+import { messagesOfRows } from './row-rolling.ts';
 import type { TimerState } from './timer-state.ts';
 
 export class MetricsRevision {
@@ -27,8 +28,9 @@ export class MetricsRevision {
 
   /** Recounts topics with fewer messages than `timerMetricSmallThreshold`, between other work. @throws GantryError IO. */
   async revise(): Promise<void> {
-    const { log, readMs, metrics, config } = this.#state;
+    const { log, readMs, metrics, config, timeline } = this.#state;
     const { end } = log;
+    const [rowsMs, logEnd] = [timeline?.doneMs ?? 0, this.#state.store.watermarks.wrote];
     const before = new Map([...metrics.topics].map((topic) => [topic, metrics.count(topic)]));
     const counts = new Map<number, number>();
     const visit = (position: number, unit: TimerUnit): boolean => {
@@ -43,6 +45,9 @@ export class MetricsRevision {
       await this.#state.turn();
       return this.#state.running;
     });
+    for await (const { realTopic } of timeline ? messagesOfRows(this.#state, timeline, rowsMs, logEnd) : []) {
+      counts.set(realTopic.hash, (counts.get(realTopic.hash) ?? 0) + 1);
+    }
     if (!this.#state.running) return;
     for (const topic of [...metrics.topics]) {
       if (metrics.count(topic) >= config.timerMetricSmallThreshold) continue;

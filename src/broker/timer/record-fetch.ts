@@ -79,12 +79,12 @@ export class RecordFetch {
   }
 
   /** Reads the messages of the units from `from` on, in order, as many as fit into one read. */
-  async read(due: DueUnits, from: number): Promise<Fetched> {
+  async read(due: DueUnits, from: number, most: number = MOST): Promise<Fetched> {
     const { minimum, committed } = this.#store.watermarks;
     const fetched = new Fetched(due, from);
     const wanted: number[] = [];
     let bytes = 0;
-    for (let i = from; i < due.count && fetched.length < MOST; i++) {
+    for (let i = from; i < due.count && fetched.length < Math.min(most, MOST); i++) {
       const offset = due.offsets[i]!;
       const size = due.sizes[i]!;
       if (wanted.length > 0 && bytes + size > MOST_BYTES) break;

@@ -4,6 +4,7 @@ import { errorText } from '../../common/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TimerMagic, TimerSlot } from '../../store/index.ts';
 import { type DueUnits, dueUnits } from './due-units.ts';
+import { Pace } from './pace.ts';
 import { isOrder, type RecallOrders } from './recall-orders.ts';
 import type { Fetched, Missing, RecordFetch } from './record-fetch.ts';
 import { DROPPED, RETRY, type TimerDelivery } from './timer-delivery.ts';
@@ -16,6 +17,7 @@ import { RETRY_MS, type TimerState } from './timer-state.ts';
 /** Ms that a stop waits for the slot in progress. */
 const STOP_MS = 1500;
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
+const REAL_QID = nameBytes(PropertyName.REAL_QID);
 
 export interface SlotParts {
   readonly state: TimerState;
@@ -30,10 +32,14 @@ export class SlotDelivery {
   readonly #parts: SlotParts;
   readonly #record = new TimerRecord();
   /** A slot that was interrupted by a stop, and where its rest begins. */
-  #partial: { slotMs: number; position: number; count: number } | undefined;
+  #partial: { slotMs: number; due: DueUnits; done: number } | undefined;
+  readonly #pace: Pace;
+  /** The messages of the rows of a slot that also has units in the wheel. */
+  readonly #ofRows = new Set<string>();
 
   constructor(parts: SlotParts) {
     this.#parts = parts;
+    this.#pace = new Pace(parts.state, parts.state.store.config.timerRocksDBTimeExpiredMaxTps);
   }
 
   /**
@@ -42,17 +48,19 @@ export class SlotDelivery {
   async deliver(slotMs: number): Promise<boolean> {
     const { state, delivery, orders, fetch } = this.#parts;
     const { logger, clock } = state;
-    const due = dueUnits(state.wheel, state.log, slotMs, (position) => {
+    const units = dueUnits(state.wheel, state.log, slotMs, (position) => {
       logger.error(
         `timer: the chain of ${slotMs} is broken at ${position} of the timer log, which is looked through instead`,
       );
     });
+    const due = state.timeline === undefined ? units : await state.timeline.withRows(slotMs, units);
+    this.#ofRows.clear();
     const deletes = await orders.keysOf(due);
     const cancelled = orders.cancelledIn(slotMs);
     const lateFrom = slotMs + state.precisionMs;
     let stopAt = Number.POSITIVE_INFINITY;
     for (let from = 0; from < due.count; ) {
-      const batch = await fetch.read(due, from);
+      const batch = await fetch.read(due, from, from < due.rows ? this.#pace.burst : undefined);
       const ends: number[] = new Array(batch.length).fill(0);
       for (let k = 0; k < batch.length; ) {
         if (!state.running) {
@@ -71,6 +79,7 @@ export class SlotDelivery {
         if (!state.running) return this.#leaveRest(deletes, slotMs, due, from + k);
         await state.pause(RETRY_MS);
       }
+      if (from < due.rows && state.running) await this.#pace.after(batch.length);
       from += batch.length;
       await state.turn();
     }
@@ -119,7 +128,9 @@ export class SlotDelivery {
         return DROPPED;
       }
     }
-    const end = delivery.deliver(message, String(due.writeTimes[i]), roll);
+    const isRow = i < due.rows;
+    const isRepeat = due.rows > 0 && due.rows < due.count && this.#isRepeat(isRow);
+    const end = isRepeat ? DROPPED : delivery.deliver(message, isRow ? undefined : String(due.writeTimes[i]), roll);
     if (end === RETRY) return RETRY;
     metrics.add(topic, -1);
     if (end === DROPPED) return DROPPED;
@@ -128,12 +139,21 @@ export class SlotDelivery {
     return end;
   }
 
+  /** Whether a row has delivered the open message. After a loss of files, rows and wheel can both have it. */
+  #isRepeat(isRow: boolean): boolean {
+    const { properties, realTopic, record } = this.#record;
+    const place = `${realTopic.name} ${properties.get(REAL_QID)}`;
+    const identity = `${properties.get(UNIQ_KEY)} ${place} ${record.bornTimestamp} ${record.bodyCrc}`;
+    if (isRow) this.#ofRows.add(identity);
+    return !isRow && this.#ofRows.has(identity);
+  }
+
   /**
    * Remembers where a stop has interrupted the slot. A slot with delete orders starts again from the beginning, since they apply
    * to all of it.
    */
   #leaveRest(deletes: ReadonlySet<string> | undefined, slotMs: number, due: DueUnits, count: number): boolean {
-    if (count > 0 && deletes === undefined) this.#partial = { slotMs, position: due.positions[count]!, count };
+    if (count > 0 && deletes === undefined) this.#partial = { slotMs, due, done: count };
     return false;
   }
 
@@ -143,19 +163,21 @@ export class SlotDelivery {
   }
 
   /** Removes delivered messages from the chain of an interrupted slot, so that the next start continues after them. */
-  shortenSlot(): void {
+  async shortenSlot(): Promise<void> {
     if (this.#partial === undefined) return;
-    const { wheel, log, logger } = this.#parts.state;
-    const { slotMs, position, count } = this.#partial;
+    const { wheel, log, logger, timeline } = this.#parts.state;
+    const { slotMs, due, done } = this.#partial;
+    const [position, count] = [due.positions[done]!, done - due.rows];
     const slot = new TimerSlot();
-    if (!wheel.read(slotMs, slot)) return;
     try {
+      if (due.rows > 0) await timeline?.shorten(slotMs, count < 0 ? due.offsets[done]! : Number.POSITIVE_INFINITY);
+      if (count <= 0 || !wheel.read(slotMs, slot)) return;
       log.endChain(position);
       slot.firstPos = position;
       slot.num -= count;
       wheel.write(slotMs, slot);
     } catch (error) {
-      logger.error(`timer: ${count} messages due at ${slotMs} come again after the start (${errorText(error)})`);
+      logger.error(`timer: ${done} messages due at ${slotMs} come again after the start (${errorText(error)})`);
     }
   }
 }

@@ -16,6 +16,9 @@ const QUEUE_DIGITS = 9;
 const TIME_DIGITS = 20;
 const CRC32 = nameBytes(PropertyName.CRC32);
 const REAL_QID = nameBytes(PropertyName.REAL_QID);
+const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
+const TIMER_ROLL_LABEL = nameBytes(PropertyName.TIMER_ROLL_LABEL);
+const ROLLED = Buffer.from('R');
 const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
 
 /** A property that every delivery sets. */
@@ -55,8 +58,9 @@ export class TimerDelivery {
 
   /**
    * Delivers a message. Returns where its record ends in the CommitLog, DROPPED, or RETRY. Changes the properties of `message`.
+   * `enqueueMs` is undefined for a message that has waited in RocksDB.
    */
-  deliver(message: TimerRecord, enqueueMs: string, roll: boolean): number {
+  deliver(message: TimerRecord, enqueueMs: string | undefined, roll: boolean): number {
     const state = this.#state;
     const request = this.#request;
     const result = this.#result;
@@ -70,7 +74,6 @@ export class TimerDelivery {
         state.setAside(message, `its real topic is ${realTopic.name}, queue ${queue}`);
         return DROPPED;
       }
-      // The properties REAL_TOPIC and REAL_QID stay, as in RocketMQ.
       request.topic = realTopic.name;
       request.topicBytes = realTopic.bytes;
       request.queueId = message.number(REAL_QID);
@@ -110,24 +113,31 @@ export class TimerDelivery {
   }
 
   /** Writes the properties, including those of this delivery, into the request. */
-  #stamp(message: TimerRecord, enqueueMs: string, roll: boolean): void {
+  #stamp(message: TimerRecord, enqueueMs: string | undefined, roll: boolean): void {
     const request = this.#request;
+    const { properties } = message;
+    // The checksum is valid only for the original record.
+    drop(message, CRC32);
+    if (enqueueMs !== undefined) this.#stampTimes(message, enqueueMs, roll);
+    else if (roll) properties.put(TIMER_ROLL_LABEL, ROLLED);
+    else for (const name of [REAL_TOPIC, REAL_QID, TIMER_ROLL_LABEL]) drop(message, name);
+    const bytes = properties.bytes();
+    if (bytes > this.#text.length) this.#text = new Uint8Array(2 * bytes);
+    request.properties = this.#text;
+    request.propertiesEnd = properties.write(this.#text, 0);
+  }
+
+  /** After the wheel, the properties REAL_TOPIC and REAL_QID stay, as in RocketMQ. */
+  #stampTimes(message: TimerRecord, enqueueMs: string, roll: boolean): void {
     const enqueued = this.#enqueued;
     const dequeued = this.#dequeued;
     const { properties } = message;
-    // The checksum is valid only for the original record.
-    const crc = properties.find(CRC32);
-    if (crc >= 0) properties.remove(crc);
     properties.putPair(enqueued.name, enqueued.pair, enqueued.set(enqueueMs));
     if (roll) {
       const times = message.number(TIMER_ROLL_TIMES);
       properties.put(TIMER_ROLL_TIMES, Buffer.from(String((Number.isNaN(times) ? 0 : times) + 1)));
     }
     properties.putPair(dequeued.name, dequeued.pair, dequeued.set(String(this.#state.clock.now())));
-    const bytes = properties.bytes();
-    if (bytes > this.#text.length) this.#text = new Uint8Array(2 * bytes);
-    request.properties = this.#text;
-    request.propertiesEnd = properties.write(this.#text, 0);
   }
 
   /** Waits until deliveries are written, given their ends in the CommitLog. Returns the index of the first lost one, or -1. */
@@ -143,6 +153,11 @@ export class TimerDelivery {
     const { committed } = sink.watermarks;
     return ends.findIndex((one) => one > committed);
   }
+}
+
+function drop({ properties }: TimerRecord, name: NameBytes): void {
+  const index = properties.find(name);
+  if (index >= 0) properties.remove(index);
 }
 
 /** Whether REAL_QID is a valid queue id. RocketMQ: Integer#parseInt, which also accepts a sign. */

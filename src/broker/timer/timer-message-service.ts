@@ -7,6 +7,8 @@
 //   slot-delivery  slot is over ─► its units, oldest first ─► real topic, or another round if it is due beyond the wheel's range
 //   timer-saving   once a second, after changes: sync log ─► sync wheel ─► checkpoint, which never describes more than is synced
 //
+// With RocksDB, a message can wait in a row instead of the wheel (timeline.ts).
+//
 // A slot is one tick long and is delivered when its tick is over. So messages are never early, and at most one tick late. The
 // service sleeps until the next slot that has messages.
 //
@@ -23,7 +25,9 @@ import { MetricsRevision } from './metrics-revision.ts';
 import { decodeProgress, encodeProgress } from './peer-progress.ts';
 import { RecallOrders } from './recall-orders.ts';
 import { RecordFetch } from './record-fetch.ts';
+import { RowRolling } from './row-rolling.ts';
 import { SlotDelivery, type SlotParts } from './slot-delivery.ts';
+import { Timeline } from './timeline.ts';
 import { TimerDelivery } from './timer-delivery.ts';
 import { TimerFigures } from './timer-figures.ts';
 import { TimerMetrics } from './timer-metrics.ts';
@@ -42,6 +46,7 @@ interface Work extends SlotParts {
   readonly slotDelivery: SlotDelivery;
   readonly saving: TimerSaving;
   readonly revision: MetricsRevision;
+  readonly rolling: RowRolling;
 }
 
 /** Where the CommitLog and the timer's queue ended right after a cut. */
@@ -105,6 +110,11 @@ export class TimerMessageService implements RetentionFloor {
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
 
+  /** Whether a delivery waits for RocksDB. */
+  get readsRows(): boolean {
+    return this.#work?.state.timeline?.isReading === true;
+  }
+
   /** Number of messages that are due in the tick starting at `timeMs`. */
   pendingAt(timeMs: number): number {
     return this.#work?.slots.pendingAt(timeMs) ?? 0;
@@ -118,7 +128,7 @@ export class TimerMessageService implements RetentionFloor {
     return timesMs.map((timeMs) => {
       const to = state.tick(timeMs);
       let count = 0;
-      for (let at = state.wheel.next(from, to); at >= 0; at = state.wheel.next(at + this.precisionMs, to)) {
+      for (let at = state.next(from, to); at >= 0; at = state.next(at + this.precisionMs, to)) {
         count += Math.max(0, this.pendingAt(at));
       }
       from = Math.max(from, to);
@@ -146,9 +156,12 @@ export class TimerMessageService implements RetentionFloor {
     return {
       timerReadBehind: String(Math.floor((state.clock.now() - state.readMs) / 1000)),
       timerOffsetBehind: String(state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.queueOffset),
-      timerCongestNum: String(state.wheel.countFrom(state.readMs)),
+      timerCongestNum: String(
+        state.wheel.countFrom(state.readMs) + (state.timeline?.slots.countFrom(state.readMs) ?? 0),
+      ),
       ...rates,
       ...this.figures.own(),
+      ...(state.timeline && { gantryTimerEngine: state.timeline.isChosen ? 'ROCKSDB_TIMELINE' : 'FILE_TIME_WHEEL' }),
     };
   }
 
@@ -170,7 +183,9 @@ export class TimerMessageService implements RetentionFloor {
     }
     const root = store.config.storePathRootDir;
     const options = { fs, logger, root, precisionMs: this.precisionMs, logFileBytes: config.mappedFileSizeTimerLog };
-    const recovered = await recoverTimer(options, {
+    const { rows } = store;
+    if (cut !== undefined) await rows?.timer.load(cut.logEnd, cut.queueMax);
+    const files = await recoverTimer(options, {
       logEnd: store.watermarks.wrote,
       queueMin: store.minOffsetInQueue(TIMER_TOPIC, 0),
       queueMax: store.maxOffsetInQueue(TIMER_TOPIC, 0),
@@ -178,11 +193,13 @@ export class TimerMessageService implements RetentionFloor {
       nowMs: clock.now(),
       ordinalOf: (offset, size) => this.#ordinalOf(offset, size),
     });
+    const recovered = { ...files, knownOffset: Math.max(files.knownOffset, rows?.timer.knownOffset ?? 0) };
     const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
     const state = new TimerState(this.#environment, this.#parts, this, recovered, queueMax);
     const slots = new TimerSlots(state, (timeMs) => {
       if (timeMs < this.#wakeMs) this.#sleepUntil(state, timeMs);
     });
+    state.timeline = await Timeline.open(state, slots, recovered, cut !== undefined);
     const delivery = new TimerDelivery(state);
     const queue = new TimerQueue(state, slots, delivery, recovered, () => this.#wake());
     const fetch = new RecordFetch(store);
@@ -194,7 +211,13 @@ export class TimerMessageService implements RetentionFloor {
       revision.reviseIfDue();
     });
     this.#retention = new TimerRetention(saving, clock, state.seldom);
-    this.#work = { ...parts, slotDelivery: new SlotDelivery(parts), saving, revision };
+    this.#work = {
+      ...parts,
+      slotDelivery: new SlotDelivery(parts),
+      saving,
+      revision,
+      rolling: new RowRolling(state, delivery),
+    };
     this.figures.sample(clock.now());
   }
 
@@ -257,6 +280,7 @@ export class TimerMessageService implements RetentionFloor {
     this.metrics.replace(metrics);
     Object.assign(state.checkpoint, progress.version);
     state.readMs = readMs;
+    state.timeline?.adopt(readMs);
     state.changed = true;
     queue.adopt(Math.min(progress.queueOffset, state.store.maxOffsetInQueue(TIMER_TOPIC, 0)), readMs);
     queue.noted(0);
@@ -277,7 +301,7 @@ export class TimerMessageService implements RetentionFloor {
     if (this.#work === undefined) return;
     const { state, saving } = this.#work;
     await this.stop();
-    await saving.close(() => {});
+    await saving.close();
     this.release();
     await this.load(cut);
     if (state.follows) this.follow();
@@ -313,11 +337,13 @@ export class TimerMessageService implements RetentionFloor {
     await this.metrics.persistLast();
     state.log.close();
     this.#work = undefined;
+    await state.timeline?.rows.release();
   }
 
   /** Closes the timer's files unchanged, after a failed start. */
   release(): void {
     this.#work?.state.log.close();
+    void this.#work?.state.timeline?.rows.release();
     this.#work = undefined;
   }
 
@@ -384,7 +410,7 @@ export class TimerMessageService implements RetentionFloor {
       return;
     }
     const horizonMs = state.readMs + HORIZON_TICKS * this.precisionMs;
-    const next = state.wheel.next(state.readMs, horizonMs);
+    const next = state.next(state.readMs, horizonMs);
     this.#sleepUntil(state, next >= 0 ? next + this.precisionMs : horizonMs);
   }
 
@@ -397,7 +423,7 @@ export class TimerMessageService implements RetentionFloor {
       this.#drainFor = state.readMs;
       this.#drainTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
     }
-    if (state.queueOffset >= this.#drainTo || queue.blocked || state.config.timerStopEnqueue) return true;
+    if (state.queueOffset >= this.#drainTo || queue.blocked || state.takesNothing) return true;
     queue.noted(0);
     return false;
   }
@@ -418,6 +444,7 @@ export class TimerMessageService implements RetentionFloor {
     state.changed = true;
     if (done) {
       state.readMs = slotMs + this.precisionMs;
+      state.timeline?.pass(state.readMs);
       orders.forget(slotMs);
       this.#wake();
     } else if (state.running) {
@@ -428,11 +455,12 @@ export class TimerMessageService implements RetentionFloor {
   /** Runs every `timerFlushIntervalMs`. */
   #beat(): void {
     if (this.#work === undefined) return;
-    const { state, queue, saving } = this.#work;
+    const { state, queue, saving, rolling } = this.#work;
     if (state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset) queue.noted();
     // The clock may have been set ahead, which the timer doesn't notice.
     if (state.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.#wake();
     saving.begin();
+    rolling.rollIfDue();
     this.#tellProgress(state);
   }
 

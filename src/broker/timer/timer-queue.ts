@@ -106,7 +106,7 @@ export class TimerQueue {
   #look(): void {
     const state = this.#state;
     if (!state.running || this.#looking) return;
-    if (state.config.timerStopEnqueue) {
+    if (state.takesNothing) {
       state.catchUpTo = 0;
       return this.#wake();
     }
@@ -135,6 +135,7 @@ export class TimerQueue {
       this.#looking = false;
       this.#look();
     };
+    if (state.timeline?.isFull) return void state.timeline.rows.timer.write().then(() => again(), again);
     const request = {
       topic: TIMER_TOPIC,
       queueId: 0,
@@ -222,6 +223,13 @@ export class TimerQueue {
     const slotMs = state.tick(dueMs);
     const known = message.queueOffset < this.#knownOffset;
     if (known && slotMs < this.#handledMs) return true;
+    try {
+      if (slotMs >= state.openFrom && state.timeline?.take(message, dueMs)) return true;
+    } catch (error) {
+      state.timeline?.rows.report(error);
+      state.catchUpTo = 0;
+      return false;
+    }
     if (this.#held !== undefined && !this.#holds(this.#held, message, slotMs)) return true;
     if (slotMs < state.openFrom) {
       if (message.isOrder) return true;

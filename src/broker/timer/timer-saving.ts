@@ -14,6 +14,8 @@ interface Mark {
   readonly end: number;
   /** End of the timer log. */
   readonly logEnd: number;
+  /** The rows in RocksDB before this time are delivered. */
+  readonly rowsMs: number;
 }
 
 export class TimerSaving implements TimerProgress {
@@ -41,7 +43,7 @@ export class TimerSaving implements TimerProgress {
     this.#checkpointWaits = recovered.checkpointWaits;
     const { readMs, queueOffset, knownOffset, log } = recovered;
     this.#snapshotEnd = log.end;
-    this.#safe = { readMs, queueOffset: Math.max(queueOffset, knownOffset), end: 0, logEnd: log.end };
+    this.#safe = { ...this.#mark(0), readMs, queueOffset: Math.max(queueOffset, knownOffset) };
   }
 
   /** All slots before this time are done, with their deliveries on disk. */
@@ -71,7 +73,7 @@ export class TimerSaving implements TimerProgress {
   }
 
   /** Saves the exact progress, after all deliveries are on disk. `leave` first cleans up an interrupted slot. */
-  async close(leave: () => void): Promise<void> {
+  async close(leave?: () => Promise<void>): Promise<void> {
     const state = this.#state;
     await this.#flushing;
     this.#settlePending();
@@ -79,7 +81,7 @@ export class TimerSaving implements TimerProgress {
     const { flushed, wrote } = state.store.watermarks;
     // If the last sync failed, or the queue is still being read after a loss, the last safe positions are saved.
     if (flushed >= wrote && !this.#queue.isHolding) {
-      leave();
+      await leave?.();
       state.advance();
       this.#safe = this.#mark(0);
     }
@@ -115,13 +117,15 @@ export class TimerSaving implements TimerProgress {
 
   /** The current positions. */
   #mark(end: number): Mark {
-    const { slotMs, readMs, queueOffset, log } = this.#state;
-    return { readMs: slotMs >= 0 ? slotMs : readMs, queueOffset, end, logEnd: log.end };
+    const { slotMs, readMs, queueOffset, log, timeline } = this.#state;
+    return { readMs: slotMs >= 0 ? slotMs : readMs, queueOffset, end, logEnd: log.end, rowsMs: timeline?.doneMs ?? 0 };
   }
 
   async #write(isLast = false): Promise<void> {
-    const { checkpoint, clock, config } = this.#state;
+    const { checkpoint, clock, config, queueOffset, timeline } = this.#state;
     const safe = this.#safe;
+    const rowsOffset = this.#queue.isHolding ? undefined : Math.min(safe.queueOffset, queueOffset);
+    if (timeline !== undefined) await timeline.save(safe.rowsMs);
     try {
       if (this.#checkpointWaits) await checkpoint.flush();
       this.#checkpointWaits = false;
@@ -144,6 +148,8 @@ export class TimerSaving implements TimerProgress {
     checkpoint.lastTimerQueueOffset = safe.queueOffset;
     checkpoint.masterTimerQueueOffset = safe.queueOffset;
     await checkpoint.flush();
+    // A start skips the messages before this offset, so the wheel's share of them had to be saved first.
+    await timeline?.save(safe.rowsMs, rowsOffset);
   }
 
   async #writeInPlace(): Promise<void> {

@@ -26,7 +26,13 @@ export class TimerSlots {
 
   /** Number of messages that are due in the tick starting at `timeMs`. */
   pendingAt(timeMs: number): number {
-    return this.#state.wheel.read(timeMs, this.#slot) ? this.#slot.num : 0;
+    const { wheel, timeline } = this.#state;
+    return (wheel.read(timeMs, this.#slot) ? this.#slot.num : 0) + (timeline?.slots.find(timeMs)?.count ?? 0);
+  }
+
+  /** Whether the wheel has units in a slot. */
+  has(slotMs: number): boolean {
+    return this.#state.wheel.read(slotMs, this.#slot);
   }
 
   /** Range of the wheel in ms. Messages due later need another round. */
@@ -55,12 +61,17 @@ export class TimerSlots {
 
   /** Puts a message into its slot. */
   link({ isOrder, physicalOffset, realTopic, storeSize }: SlotMessage, dueMs: number): void {
-    const { metrics, figures, precisionMs } = this.#state;
     const slotMs = this.#slotOf(dueMs);
     const magic = TimerMagic.DEFAULT | (this.#rolls ? TimerMagic.ROLL : 0) | (isOrder ? TimerMagic.DELETE : 0);
     const count = isOrder ? -1 : 1;
     this.#append(slotMs, magic, physicalOffset, storeSize, realTopic.hash, count);
-    if (!this.#state.follows) metrics.add(realTopic.name, count);
+    this.count(realTopic.name, slotMs, count);
+  }
+
+  /** Counts a message that has come into a slot, and makes sure that the timer wakes for it. */
+  count(topic: string, slotMs: number, count: number): void {
+    const { metrics, figures, precisionMs } = this.#state;
+    if (!this.#state.follows) metrics.add(topic, count);
     figures.enqueued++;
     this.#wakeBy(slotMs + precisionMs);
   }

@@ -5,7 +5,8 @@ import type { StoredMessage } from '../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConfigEnvironment } from '../config-manager.ts';
-import type { MessageSink } from '../own-log.ts';
+import type { OwnLog } from '../own-log.ts';
+import type { Timeline } from './timeline.ts';
 import type { TimerFigures } from './timer-figures.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
 
@@ -31,7 +32,9 @@ export class TimerState {
   readonly log: TimerLog;
   readonly checkpoint: RecoveredTimer['checkpoint'];
   /** Where due messages are stored. */
-  readonly sink: MessageSink;
+  readonly sink: OwnLog;
+  /** Undefined unless messages can wait in RocksDB. */
+  timeline: Timeline | undefined;
   /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
   /** Messages of the slot `fromMs` and later ones were moved to other slots, the last of which is `toMs`. */
@@ -54,7 +57,7 @@ export class TimerState {
   constructor(
     { clock, logger }: ConfigEnvironment,
     { config, store, storeHost }: TimerParts,
-    { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: MessageSink },
+    { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
     recovered: RecoveredTimer,
     queueMax: number,
   ) {
@@ -90,6 +93,20 @@ export class TimerState {
     return this.slotMs >= 0 ? this.slotMs + this.precisionMs : this.readMs;
   }
 
+  /** Whether the queue is not read. `timerStopEnqueue` concerns only the wheel. */
+  get takesNothing(): boolean {
+    return this.config.timerStopEnqueue && this.timeline?.isChosen !== true;
+  }
+
+  /** The first slot in [fromMs, toMs) that has messages, or -1. Overdue rows count for the slot `readMs`. */
+  next(fromMs: number, toMs: number): number {
+    const { timeline } = this;
+    if (timeline === undefined) return this.wheel.next(fromMs, toMs);
+    const rowsMs = fromMs === this.readMs ? Math.max(fromMs, timeline.nextMs) : timeline.slots.next(fromMs);
+    const wheelMs = this.wheel.next(fromMs, Math.min(toMs, rowsMs));
+    return wheelMs < 0 && rowsMs < toMs ? rowsMs : wheelMs;
+  }
+
   tick(timeMs: number): number {
     return Math.floor(timeMs / this.precisionMs) * this.precisionMs;
   }
@@ -106,7 +123,7 @@ export class TimerState {
     if (lastReadTimeMs <= this.#moved.toMs) return Math.min(lastReadTimeMs || this.#moved.fromMs, this.#moved.fromMs);
     // An idle timer saves nothing. A Java slave would go through every tick since the last save, or since 1970.
     this.advance();
-    const next = lastReadTimeMs === 0 ? -1 : this.wheel.next(lastReadTimeMs, this.readMs);
+    const next = lastReadTimeMs === 0 ? -1 : this.next(lastReadTimeMs, this.readMs);
     return next < 0 ? this.readMs : next;
   }
 
@@ -114,7 +131,7 @@ export class TimerState {
   advance(): void {
     this.writeMs = Math.max(this.writeMs, this.tick(this.clock.now()));
     if (this.slotMs >= 0 || this.catchingUp || this.follows) return;
-    const next = this.wheel.next(this.readMs, this.writeMs);
+    const next = this.next(this.readMs, this.writeMs);
     this.readMs = next < 0 ? Math.max(this.readMs, this.writeMs) : next;
   }
 

@@ -156,3 +156,7 @@ export function isSystemGroup(group: string): boolean {
 export function lightQueueOf(parentTopic: string, liteTopic: string): string {
   return `%LMQ%$${parentTopic}$${liteTopic}`;
 }
+
+export function isHalfTopic(topic: string): boolean {
+  return topic === TRANS_HALF_TOPIC || topic === ROCKSDB_TRANS_HALF_TOPIC;
+}

@@ -7,6 +7,8 @@ import { repeated } from '../store-reads.ts';
 import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 
 interface Place {
+  /** Default: RMQ_SYS_TRANS_HALF_TOPIC. */
+  readonly topic?: string;
   readonly queueId: number;
   readonly queueOffset: number;
   readonly physicalOffset: number;
@@ -19,7 +21,7 @@ const ignore = (): void => {};
 
 /** Undefined if the queue must be read from disk first; `ready` runs after that. */
 export function isListed(store: MessageStore, half: Place, ready: () => void = ignore): boolean | undefined {
-  if (!store.unitsOf(TRANS_HALF_TOPIC, half.queueId, half.queueOffset, 1, units, ready)) return undefined;
+  if (!store.unitsOf(half.topic ?? TRANS_HALF_TOPIC, half.queueId, half.queueOffset, 1, units, ready)) return undefined;
   return units.count === 1 && units.positions[0] === half.physicalOffset;
 }
 

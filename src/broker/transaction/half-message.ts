@@ -5,7 +5,7 @@
 
 import { PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
 import { applyDelayLevel, copyOf, type InternalMessage } from '../internal-put.ts';
-import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
+import { isHalfTopic, TRANS_CHECK_MAX_TIME_TOPIC } from '../topic/topic-names.ts';
 
 /** The group whose consumer offsets hold the progress in the half queues and op queues. */
 export const TRANS_GROUP = 'CID_RMQ_SYS_TRANS';
@@ -22,7 +22,7 @@ export function originOf(message: StoredMessage): HalfOrigin | undefined {
   const topic = message.properties.get(PropertyName.REAL_TOPIC);
   const queueId = message.properties.get(PropertyName.REAL_QID) ?? '';
   const group = message.properties.get(PropertyName.PGROUP);
-  if (topic === undefined || topic === TRANS_HALF_TOPIC || group === undefined || !/^\d{1,9}$/.test(queueId)) {
+  if (topic === undefined || isHalfTopic(topic) || group === undefined || !/^\d{1,9}$/.test(queueId)) {
     return undefined;
   }
   return { topic, queueId: Number(queueId), group };

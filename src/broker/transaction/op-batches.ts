@@ -9,7 +9,7 @@ import type { Clock, Logger, Timer } from '../../common/index.ts';
 import { PropertyName, propertiesTextInJavaOrder } from '../../message/index.ts';
 import { type MessageStore, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { toPutRequest } from '../internal-put.ts';
+import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 import { TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
 
 export const REMOVE_TAG = 'd';
@@ -128,22 +128,8 @@ export class OpBatches {
     while (count < gathered.offsets.length && body.length < config.transactionOpMsgMaxSize) {
       body += `${gathered.offsets[count++]}${SEPARATOR}`;
     }
-    const request = toPutRequest(
-      {
-        topic: TRANS_OP_HALF_TOPIC,
-        queueId: gathered.queueId,
-        flag: 0,
-        sysFlag: 0,
-        bornTimestamp: clock.now(),
-        bornHost: storeHost,
-        reconsumeTimes: 0,
-        preparedTransactionOffset: 0,
-        body: Buffer.from(body),
-        properties: new Map(),
-        waitStoreMsgOK: false,
-      },
-      storeHost,
-    );
+    const message = opMessage(this.#parts, TRANS_OP_HALF_TOPIC, gathered.queueId, Buffer.from(body));
+    const request = toPutRequest(message, storeHost);
     request.properties = this.#properties;
     request.propertiesEnd = this.#properties.length;
     store.put(request, this.#result);
@@ -164,6 +150,28 @@ export class OpBatches {
     gathered.lastWriteMs = clock.now();
     return true;
   }
+}
+
+/** A record of ends, still without properties. */
+export function opMessage(
+  { clock, storeHost }: OpParts,
+  topic: string,
+  queueId: number,
+  body: Uint8Array,
+): InternalMessage {
+  return {
+    topic,
+    queueId,
+    flag: 0,
+    sysFlag: 0,
+    bornTimestamp: clock.now(),
+    bornHost: storeHost,
+    reconsumeTimes: 0,
+    preparedTransactionOffset: 0,
+    body,
+    properties: new Map(),
+    waitStoreMsgOK: false,
+  };
 }
 
 function digitsOf(value: number): number {

@@ -8,10 +8,11 @@ import type { BrokerContext } from '../broker-context.ts';
 import { putInternal } from '../internal-put.ts';
 import { answerLater, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
-import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { refusalOf } from './end-outcome.ts';
 import { isListedLater } from './half-listing.ts';
 import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';
+import type { RowTransactions } from './row-transactions.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -57,16 +58,23 @@ export class SlowEnds {
     answerLater(request, async (responder) => {
       const { clock, store } = this.#context;
       const found = await messageAt(store, end.commitLogOffset);
-      const half = found?.topic === TRANS_HALF_TOPIC && (await isListedLater(store, clock, found)) ? found : undefined;
+      const isHalf =
+        found && (found.topic === TRANS_HALF_TOPIC || (await this.#rowsOf(found)?.knows(found.physicalOffset)));
+      const half = isHalf && (await isListedLater(store, clock, found)) ? found : undefined;
       const refusal = this.#refusalOf(half, end);
       if (refusal !== undefined) {
         this.#refuse(responder, refusal.code, refusal.remark, end);
         return;
       }
-      const doubtful = end.commit && this.#isDoubtful(half!);
+      const doubtful = end.commit && (this.#isDoubtful(half!) || (end.fromCheck && this.#rowsOf(half!) !== undefined));
       const isInIndex = doubtful && (await this.#isInIndex(half!));
       this.#settle(responder, half!, end, doubtful, isInIndex);
     });
+  }
+
+  /** Undefined unless the transaction is kept in RocksDB. */
+  #rowsOf(half: StoredMessage): RowTransactions | undefined {
+    return half.topic === ROCKSDB_TRANS_HALF_TOPIC ? this.#context.transactions.rows : undefined;
   }
 
   /** Whether an unknown earlier commit may have stored the message: before the restart, or through an earlier copy. */
@@ -116,14 +124,16 @@ export class SlowEnds {
 
   #settle(responder: Responder, half: StoredMessage, end: End, doubtful: boolean, isInIndex: boolean): void {
     const { transactions } = this.#context;
+    const rows = this.#rowsOf(half);
     // RocketMQ: stores the message again for every commit, for example the producer's late one and its answer to a check.
-    if (transactions.queue(half.queueId).hasEnded(half.queueOffset)) {
+    if (rows?.hasEnded(half.physicalOffset) ?? transactions.queue(half.queueId).hasEnded(half.queueOffset)) {
       responder.respond(ResponseCode.SUCCESS, end.commit ? null : NO_REMARK_SET);
       return;
     }
     if (isInIndex || (doubtful && this.#known.has(identityOf(half)))) {
       // Prevents checks of this copy.
-      transactions.passOver(half.queueId, half.queueOffset);
+      if (rows !== undefined) rows.end(half);
+      else transactions.passOver(half.queueId, half.queueOffset);
       responder.respond(ResponseCode.SUCCESS);
       return;
     }
@@ -140,7 +150,7 @@ export class SlowEnds {
       if (this.#commit(responder, half, origin) && doubtful) this.#know(half);
       return;
     }
-    transactions.ended(half.queueId, half.queueOffset, origin.topic);
+    if (!this.#endInRows(half, origin)) transactions.ended(half.queueId, half.queueOffset, origin.topic);
     this.#context.stats.events?.rolledBack(origin.topic);
     responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
   }
@@ -163,7 +173,17 @@ export class SlowEnds {
     stats.stored(traffic.puts.of(origin.topic), result);
     stats.events?.committed(origin.topic, half.bornTimestamp);
     const end = result.wroteOffset + result.wroteBytes;
-    transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, end);
+    if (!this.#endInRows(half, origin))
+      transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, end);
+    return true;
+  }
+
+  /** Returns false if the transaction is not kept in RocksDB. */
+  #endInRows(half: StoredMessage, origin: HalfOrigin): boolean {
+    const rows = this.#rowsOf(half);
+    if (rows === undefined) return false;
+    rows.end(half);
+    this.#context.transactions.metrics.add(origin.topic, -1);
     return true;
   }
 

@@ -23,7 +23,7 @@ import { messagesOf, selectLater } from '../store-reads.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
 import { checkBody } from './check-body.ts';
 import { checkTimesOf, immunityOf, nameOf, originOf, parked, renewed } from './half-message.ts';
-import type { HalfQueue, Kept } from './half-queue.ts';
+import type { HalfQueue } from './half-queue.ts';
 import { type OpBatches, type OpParts, offsetsIn, REMOVE_TAG } from './op-batches.ts';
 import type { TransactionMetrics } from './transaction-metrics.ts';
 
@@ -55,6 +55,13 @@ export interface CheckCounts {
   /** Half messages that were unreadable or had no owner. */
   setAside: number;
 }
+
+/** What to do with an open half message. `wait`: it is too young. `keep`: it is immune, or no producer is there. */
+export type Verdict =
+  | { action: 'park'; why: string }
+  | { action: 'wait' }
+  | { action: 'ask'; group: string }
+  | { action: 'keep'; group: string; immune: boolean; dueMs: number; endMs: number };
 
 /** Ends a round because the store accepts nothing at the moment. */
 class NotNow extends Error {}
@@ -160,38 +167,40 @@ export class TransactionCheck {
 
   /** Decides about an open half message and acts on it. Returns false if it is too young; so are all that follow. */
   #decide(queue: HalfQueue, half: StoredMessage, away: boolean): boolean {
+    if (this.#endedBefore(queue, half)) return true;
+    const offset = half.queueOffset;
+    const verdict = this.verdictOn(half, checkTimesOf(half));
+    if (verdict.action === 'wait') return false;
+    if (verdict.action === 'park') {
+      this.park(half, verdict.why);
+      queue.forget(offset);
+      this.#parts.ops.add(queue.queueId, offset);
+    } else if (verdict.action === 'ask') this.#check(queue, half, verdict.group);
+    else if (away) this.#renew(queue, half, verdict.immune ? preparedOffset(half) : {});
+    else queue.kept.set(offset, { offset, dueMs: verdict.dueMs, endMs: verdict.endMs, group: verdict.group });
+    return true;
+  }
+
+  verdictOn(half: StoredMessage, checks: number): Verdict {
     const { clock, config, store } = this.#parts;
     const now = clock.now();
-    if (this.#endedBefore(queue, half)) return true;
-    const origin = originOf(half);
-    if (origin === undefined) {
+    const group = originOf(half)?.group;
+    if (group === undefined) {
       this.counts.setAside++;
-      this.#park(queue, half, 'it does not tell whose it is');
-      return true;
+      return { action: 'park', why: 'it does not tell whose it is' };
     }
-    const reservedMs = store.config.fileReservedTime * HOUR_MS;
-    const endMs = half.bornTimestamp + reservedMs + 1;
-    if (checkTimesOf(half) >= config.transactionCheckMax) {
-      this.#park(queue, half, `it was asked about ${config.transactionCheckMax} times`);
-      return true;
+    if (checks >= config.transactionCheckMax) {
+      return { action: 'park', why: `it was asked about ${config.transactionCheckMax} times` };
     }
-    if (now >= endMs) {
-      this.#park(queue, half, `it is older than ${store.config.fileReservedTime} hours`);
-      return true;
-    }
+    const endMs = half.bornTimestamp + store.config.fileReservedTime * HOUR_MS + 1;
+    if (now >= endMs) return { action: 'park', why: `it is older than ${store.config.fileReservedTime} hours` };
     // The producer's clock may be ahead.
     const since = Math.min(half.bornTimestamp, half.storeTimestamp);
     const immunity = immunityOf(half, config.transactionTimeOut);
-    const { group } = origin;
     const immune = immunity !== undefined && now - since <= immunity;
-    if (immunity === undefined && now - since <= config.transactionTimeOut) return false;
-    if (!immune && this.#channelOf(group) !== undefined) this.#check(queue, half, group);
-    else if (away) this.#renew(queue, half, immune ? preparedOffset(half) : {});
-    else {
-      const dueMs = immune ? since + immunity + 1 : now;
-      queue.kept.set(half.queueOffset, { offset: half.queueOffset, dueMs, endMs, group } satisfies Kept);
-    }
-    return true;
+    if (immunity === undefined && now - since <= config.transactionTimeOut) return { action: 'wait' };
+    if (!immune && this.#channelOf(group) !== undefined) return { action: 'ask', group };
+    return { action: 'keep', group, immune, dueMs: immune ? since + immunity + 1 : now, endMs };
   }
 
   /** Whether the transaction was already ended, under the offset by which the producer knows it. */
@@ -214,12 +223,12 @@ export class TransactionCheck {
     this.counts.checks++;
     store.whenDurable(wroteOffset + wroteBytes, false, (status) => {
       if (status === PutMessageStatus.PUT_OK) {
-        this.#ask(half, message, group, { wroteOffset, queueOffset, storeTimestamp });
+        this.ask(half, message, group, { wroteOffset, queueOffset, storeTimestamp });
       }
     });
   }
 
-  #ask(
+  ask(
     half: StoredMessage,
     copy: InternalMessage,
     group: string,
@@ -233,7 +242,7 @@ export class TransactionCheck {
       commitLogOffset: place.wroteOffset,
       msgId: uniqKey,
       offsetMsgId: createOffsetMessageId(storeHost, place.wroteOffset),
-      topic: TRANS_HALF_TOPIC,
+      topic: half.topic,
       tranStateTableOffset: place.queueOffset,
       transactionId: uniqKey,
     };
@@ -261,16 +270,14 @@ export class TransactionCheck {
   }
 
   /** Moves a half message to the topic of those that are no longer checked. @throws NotNow */
-  #park(queue: HalfQueue, half: StoredMessage, why: string): void {
-    const { logger, metrics, ops, createParkTopic } = this.#parts;
+  park(half: StoredMessage, why: string): void {
+    const { logger, metrics, createParkTopic } = this.#parts;
     if (!createParkTopic()) throw new NotNow(`${TRANS_CHECK_MAX_TIME_TOPIC} cannot be saved`);
     this.#put(parked(half), half);
     logger.error(`${nameOf(half)} is given up: ${why}. It lies in ${TRANS_CHECK_MAX_TIME_TOPIC} now`);
     this.counts.parked++;
     const topic = half.properties.get(PropertyName.REAL_TOPIC);
     if (topic !== undefined) metrics.add(topic, -1);
-    queue.forget(half.queueOffset);
-    ops.add(queue.queueId, half.queueOffset);
   }
 
   #put(message: InternalMessage, half: StoredMessage): PutResult {

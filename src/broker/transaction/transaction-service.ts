@@ -5,7 +5,7 @@
 // Without open transactions there is no timer: a half message or an end starts one, and after the last round none is left.
 // RocketMQ: TransactionalMessageServiceImpl, TransactionalMessageCheckService.
 
-import type { Timer } from '../../common/index.ts';
+import { errorText, type Timer } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { type MessageStore, PutMessageStatus, type Removal, type RetentionFloor } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -15,11 +15,17 @@ import { putInternal } from '../internal-put.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { Perm } from '../topic/topic-config.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
-import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
+import {
+  ROCKSDB_TRANS_HALF_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+  TRANS_HALF_TOPIC,
+  TRANS_OP_HALF_TOPIC,
+} from '../topic/topic-names.ts';
 import { originOf, renewed, TRANS_GROUP } from './half-message.ts';
 import { HalfQueue } from './half-queue.ts';
 import { OpBatches } from './op-batches.ts';
 import { type EndedTransactions, PendingEnds } from './pending-ends.ts';
+import { RowTransactions } from './row-transactions.ts';
 import { type CheckCounts, TransactionCheck } from './transaction-check.ts';
 import { TransactionMetrics } from './transaction-metrics.ts';
 
@@ -49,6 +55,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   readonly metrics: TransactionMetrics;
   readonly ops: OpBatches;
   readonly pending: PendingEnds;
+  /** Undefined unless the store keeps rows in RocksDB. */
+  readonly rows: RowTransactions | undefined;
   readonly #environment: ConfigEnvironment;
   readonly #parts: TransactionParts;
   readonly #check: TransactionCheck;
@@ -85,6 +93,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
       },
       stopped: () => !this.#running,
     });
+    this.rows =
+      store.rows && new RowTransactions({ config, store, clock, logger, storeHost }, store.rows.trans, this.#check);
   }
 
   get counts(): Readonly<CheckCounts> {
@@ -98,7 +108,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
       if (queue.open || queue.scanned < store.maxOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId)) return true;
       if (queue.opRead < store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queue.queueId)) return true;
     }
-    return this.ops.waiting;
+    return this.ops.waiting || this.rows?.hasWork === true;
   }
 
   /** Starts at the saved offsets. */
@@ -107,6 +117,16 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.#queues.clear();
     this.ops.start();
     this.metrics.start();
+    this.rows?.start();
+    const { store } = this.#parts;
+    if (
+      !this.rows &&
+      store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0) > store.minOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0)
+    ) {
+      this.#environment.logger.error(
+        `transactions in ${ROCKSDB_TRANS_HALF_TOPIC} wait for a start with transRocksDBEnable=true`,
+      );
+    }
     const queues = this.#parts.topics.select(TRANS_HALF_TOPIC)?.readQueueNums ?? 1;
     for (let queueId = 0; queueId < Math.max(1, queues); queueId++) this.queue(queueId);
     this.wake();
@@ -182,6 +202,11 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     await this.#dispatched();
     for (const queue of this.#queues.values()) await this.#check.round(queue);
     this.#save();
+    if (this.rows?.hasWork !== true) return;
+    await this.rows.round(() => !this.#running);
+    // Only tools read this offset.
+    const { offsets, brokerAddress } = this.#parts;
+    if (this.#running) offsets.commit(brokerAddress, TRANS_GROUP, ROCKSDB_TRANS_HALF_TOPIC, 0, this.rows.position);
   }
 
   /** Resolves when the written records are in their queues, or can't get there at the moment. */
@@ -302,6 +327,13 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
    * Returns false if it isn't a half message or has already ended.
    */
   resume(half: StoredMessage, done: (status: PutMessageStatus, reason: string) => void): boolean {
+    if (half.topic === ROCKSDB_TRANS_HALF_TOPIC && this.rows?.hasEnded(half.physicalOffset) === false) {
+      this.rows.resume(half.physicalOffset).then(
+        () => done(PutMessageStatus.PUT_OK, ''),
+        (error: unknown) => done(PutMessageStatus.UNKNOWN_ERROR, errorText(error)),
+      );
+      return true;
+    }
     const origin = originOf(half);
     const isHalf = half.topic === TRANS_HALF_TOPIC;
     // In any other topic, a producer may have set REAL_TOPIC.

@@ -65,6 +65,10 @@ export interface QueryOptions {
   begin?: number;
   /** Latest store time. Default: no limit. */
   end?: number;
+  /** `T` searches by tag. Default `K`: by key. */
+  indexType?: 'K' | 'T';
+  /** With an index in RocksDB: continues behind `hour@topic@type@key@msgId@commitLogOffset`. */
+  lastKey?: string;
 }
 
 /** Long.MAX_VALUE, like mqadmin. */
@@ -302,6 +306,8 @@ export class AdminClient {
   /** Finds messages by one of their keys, the newest of each broker first. @throws as `topicQueues` */
   async queryMessage(topic: string, key: string, options: QueryOptions = {}): Promise<ReceivedMessage[]> {
     const messages = await this.#query(topic, key, options, false);
+    if (options.indexType === 'T')
+      return messages.filter(({ properties }) => properties.get(PropertyName.TAGS) === key);
     return messages.filter((message) => message.keys.includes(key) || message.msgId === key);
   }
 
@@ -326,7 +332,8 @@ export class AdminClient {
       maxNum: options.maxNum ?? 64,
       beginTimestamp: options.begin ?? 0,
       endTimestamp: options.end ?? NO_END,
-      indexType: unique ? 'U' : 'K',
+      indexType: unique ? 'U' : (options.indexType ?? 'K'),
+      ...(options.lastKey === undefined ? {} : { lastKey: options.lastKey }),
       _UNIQUE_KEY_QUERY: unique,
     };
     const route = await this.#route(topic);

@@ -10,7 +10,13 @@ import { Refusal } from './input.ts';
 const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
 const SEE: Action[] = ['Get'];
 const READ: Action[] = ['Sub', 'Get'];
-const WAITING_TOPICS = new Set([SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC]);
+const WAITING_TOPICS = new Set([
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  TRANS_HALF_TOPIC,
+  topicNames.ROCKSDB_TRANS_HALF_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+]);
 
 export class Visitor {
   /** Undefined before a login. */

@@ -22,6 +22,7 @@ export async function waiting(call: Call): Promise<Waiting> {
   const born = (message: StoredMessage): number => message.bornTimestamp;
   const due = (message: StoredMessage): number => message.storeTimestamp + schedule.delayOf(message.queueId + 1);
   const timed = timer === undefined ? 0 : timer.waiting + timer.unread;
+  const inRows = await context.transactions.rows?.open(MAX_ROWS);
   const parked = TRANS_CHECK_MAX_TIME_TOPIC;
   return {
     now: atMs,
@@ -30,7 +31,7 @@ export async function waiting(call: Call): Promise<Waiting> {
       rows: await rowsAt(call, nextOfLevels(call), due),
     },
     timed: { count: timed, rows: timed === 0 ? [] : await timedRows(call) },
-    half: { count: transactions.open, rows: await rowsAt(call, openHalves(call), born) },
+    half: { count: transactions.open, rows: await rowsAt(call, openHalves(call), born, inRows?.halves) },
     parked: {
       count: store.maxOffsetInQueue(parked, 0) - store.minOffsetInQueue(parked, 0),
       rows: await rowsAt(call, newestFirst(store, parked, MAX_ROWS), born),
@@ -43,8 +44,9 @@ async function rowsAt(
   { context, visitor }: Call,
   places: Iterable<Place>,
   timeOf: (message: StoredMessage) => number | undefined,
+  further: readonly StoredMessage[] = [],
 ): Promise<WaitingMessage[]> {
-  const found: Array<{ message: StoredMessage; time: number }> = [];
+  const found = further.filter((one) => visitor.reads(one)).map((message) => ({ message, time: timeOf(message) ?? 0 }));
   let bytes = 0;
   for (const place of places) {
     const message = (await readFrom(context.store, place))?.message;

@@ -8,6 +8,7 @@ import { MS, type Reading } from './reading.ts';
 const RETRY_OR_DEAD = /^%(RETRY|DLQ)%/;
 const TYPE_BY_TOPIC = new Map([
   [topicNames.TRANS_HALF_TOPIC, 'transaction'],
+  [topicNames.ROCKSDB_TRANS_HALF_TOPIC, 'transaction'],
   [topicNames.SCHEDULE_TOPIC, 'delay'],
   [topicNames.TIMER_TOPIC, 'delay'],
 ]);

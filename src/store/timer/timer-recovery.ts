@@ -48,6 +48,8 @@ export interface RecoveredTimer {
   readonly knownOffset: number;
   /** Ms: first slot that is not done. */
   readonly readMs: number;
+  /** Whether the timer log has all units that the checkpoint relies on. */
+  readonly isWhole: boolean;
   /** The disk was full: the checkpoint has to be written before anything is appended to the log on the disk. */
   readonly checkpointWaits: boolean;
 }
@@ -120,6 +122,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     }
   }
   log.cut(end);
+  const isWhole = known && end >= checkpoint.lastTimerLogFlushPos;
 
   const saved = checkpoint.lastTimerQueueOffset;
   if (saved > truth.queueMax) {
@@ -146,7 +149,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     checkpoint.lastTimerLogFlushPos = end;
     checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
   }
-  return { wheel, log, checkpoint, queueOffset, knownOffset, readMs, checkpointWaits };
+  return { wheel, log, checkpoint, queueOffset, knownOffset, readMs, isWhole, checkpointWaits };
 }
 
 /** Saves the repairs. Returns false if the disk is full, which doesn't prevent startup. @throws GantryError IO. */

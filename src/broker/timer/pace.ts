@@ -1,0 +1,29 @@
+// Keeps work to a number of messages a second.
+
+import type { TimerState } from './timer-state.ts';
+
+/** Work may run so far ahead of its rate. */
+const BURST_MS = 100;
+
+export class Pace {
+  readonly #state: TimerState;
+  readonly #stepMs: number;
+  #dueMs = 0;
+
+  constructor(state: TimerState, perSecond: number) {
+    this.#state = state;
+    this.#stepMs = 1000 / perSecond;
+  }
+
+  /** How many messages may be handled at once. */
+  get burst(): number {
+    return Math.ceil(BURST_MS / this.#stepMs);
+  }
+
+  /** Counts handled messages, and waits if they were too many. */
+  async after(count: number): Promise<void> {
+    const now = this.#state.clock.monotonic();
+    this.#dueMs = Math.max(this.#dueMs, now) + count * this.#stepMs;
+    if (this.#dueMs - now >= BURST_MS) await this.#state.pause(this.#dueMs - now);
+  }
+}

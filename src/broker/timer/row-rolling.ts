@@ -1,0 +1,81 @@
+// Stores messages with a long delay again, so that retention can remove the files that they lay in. The reader of the
+// queue then points each row at the copy. RocketMQ: TimelineRollService.
+
+import { DueUnits } from './due-units.ts';
+import { Pace } from './pace.ts';
+import { RecordFetch } from './record-fetch.ts';
+import type { Timeline } from './timeline.ts';
+import { RETRY, type TimerDelivery } from './timer-delivery.ts';
+import { TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+const HOUR_MS = 3_600_000;
+const PAGE_ROWS = 1024;
+
+export class RowRolling {
+  readonly #state: TimerState;
+  readonly #delivery: TimerDelivery;
+  /** End of the last round; Infinity during one. */
+  #lastMs: number;
+
+  constructor(state: TimerState, delivery: TimerDelivery) {
+    this.#state = state;
+    this.#delivery = delivery;
+    this.#lastMs = state.clock.monotonic();
+  }
+
+  rollIfDue(): void {
+    const { clock, store, timeline } = this.#state;
+    const intervalMs = store.config.timerRocksDBRollIntervalHours * HOUR_MS;
+    if (timeline === undefined || !this.#mayRoll || clock.monotonic() - this.#lastMs < intervalMs) return;
+    this.#lastMs = Number.POSITIVE_INFINITY;
+    void this.#roll(timeline)
+      .catch((error: unknown) => timeline.rows.report(error))
+      .finally(() => {
+        this.#lastMs = clock.monotonic();
+      });
+  }
+
+  /** A slave that acts as master would send the copies to other brokers, and keep its rows. */
+  get #mayRoll(): boolean {
+    const { running, follows, catchingUp, config, store, sink, timeline } = this.#state;
+    const isMaster = running && !follows && sink.sink === store;
+    return isMaster && !catchingUp && !config.timerStopDequeue && timeline?.isChosen === true;
+  }
+
+  async #roll(timeline: Timeline): Promise<void> {
+    const state = this.#state;
+    const { config, watermarks } = state.store;
+    const newestFile = watermarks.wrote - (watermarks.wrote % config.mappedFileSizeCommitLog);
+    const fromMs = state.clock.now() + config.timerRocksDBRollRangeHours * HOUR_MS;
+    const pace = new Pace(state, config.timerRocksDBRollMaxTps);
+    for await (const message of messagesOfRows(state, timeline, fromMs, newestFile)) {
+      if (!this.#mayRoll || this.#delivery.deliver(message, undefined, true) === RETRY) return;
+      await pace.after(1);
+    }
+  }
+}
+
+/** The readable messages of the rows from a time on, if they lie before `offset`. Each is valid until the next. */
+export async function* messagesOfRows(
+  state: TimerState,
+  { rows }: Timeline,
+  fromMs: number,
+  offset: number = Number.POSITIVE_INFINITY,
+): AsyncGenerator<TimerRecord> {
+  const [fetch, message] = [new RecordFetch(state.store), new TimerRecord()];
+  await rows.timer.write();
+  for (let next: number | Buffer | undefined = fromMs; next !== undefined && state.running; ) {
+    const [page, from] = [new DueUnits(), next];
+    next = undefined;
+    await rows.timer.scan(from, undefined, (_timeMs, place, size, key) => {
+      if (page.count === PAGE_ROWS) next = Buffer.from(key);
+      else if (place < offset) page.pushRow(place, size);
+      return next === undefined;
+    });
+    for (let i = 0; i < page.count && state.running; ) {
+      const batch = await fetch.read(page, i);
+      for (let k = 0; k < batch.length; k++, i++) if (batch.open(k, message) === undefined) yield message;
+    }
+  }
+}

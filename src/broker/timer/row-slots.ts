@@ -1,0 +1,54 @@
+// Which slots have rows in RocksDB, and how many. It lets the timer sleep until the next one without asking the database.
+
+export interface RowSlot {
+  count: number;
+  /** Ids of recalled messages. A copy that was made before the recall must not bring them back. */
+  recalled: Set<string> | undefined;
+}
+
+export class RowSlots {
+  readonly #slots = new Map<number, RowSlot>();
+  /** The keys of `#slots`, rising. */
+  readonly #times: number[] = [];
+
+  find(slotMs: number): RowSlot | undefined {
+    return this.#slots.get(slotMs);
+  }
+
+  /** Creates the slot if it is missing. */
+  at(slotMs: number): RowSlot {
+    let slot = this.#slots.get(slotMs);
+    if (slot === undefined) {
+      slot = { count: 0, recalled: undefined };
+      this.#slots.set(slotMs, slot);
+      this.#times.splice(firstFrom(this.#times, slotMs), 0, slotMs);
+    }
+    return slot;
+  }
+
+  /** The first slot from `fromMs` on, or Infinity. */
+  next(fromMs: number): number {
+    return this.#times[firstFrom(this.#times, fromMs)] ?? Number.POSITIVE_INFINITY;
+  }
+
+  countFrom(fromMs: number): number {
+    let total = 0;
+    for (const [slotMs, { count }] of this.#slots) if (slotMs >= fromMs) total += count;
+    return total;
+  }
+
+  forgetBefore(timeMs: number): void {
+    for (const slotMs of this.#times.splice(0, firstFrom(this.#times, timeMs))) this.#slots.delete(slotMs);
+  }
+}
+
+/** Index of the first of the rising numbers that is at least `value`. */
+export function firstFrom(numbers: readonly number[], value: number): number {
+  let low = 0;
+  for (let high = numbers.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (numbers[middle]! < value) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

@@ -1,0 +1,165 @@
+// Transactions whose half messages lie in RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC. The store's rows say which are open. Each end
+// is a record of its own. A check raises the count in the row, and stores no copy of the message.
+// RocketMQ: TransactionalMessageRocksDBService.
+
+import { errorText, SeldomWarning } from '../../common/index.ts';
+import { PropertyName, type StoredMessage, UniqueIds } from '../../message/index.ts';
+import { PutMessageStatus, PutResult, type TransRows } from '../../store/index.ts';
+import { copyOf, toPutRequest } from '../internal-put.ts';
+import { messageAt } from '../store-reads.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
+import { type OpParts, opMessage, REMOVE_TAG } from './op-batches.ts';
+import type { TransactionCheck } from './transaction-check.ts';
+
+const OP_BODY = Uint8Array.of(0);
+const HALVES_PER_TURN = 32;
+const MOST_LISTED_BYTES = 4 * 1024 * 1024;
+
+export class RowTransactions {
+  /** No half message before this queue offset is open. */
+  position = 0;
+  isChecking = false;
+  readonly #parts: OpParts;
+  readonly #rows: TransRows;
+  readonly #check: TransactionCheck;
+  readonly #ids: UniqueIds;
+  /** Ends that the rows don't know yet: from the half message's offset to the end of the log behind their records. */
+  readonly #ended = new Map<number, number>();
+  /** Those of them whose record the store has refused. The next round stores it. */
+  readonly #unnoted = new Set<number>();
+  readonly #seldom: SeldomWarning;
+  /** The end of the log when this broker became master. Ends before it are known only through the rows. */
+  #since = 0;
+
+  constructor(parts: OpParts, rows: TransRows, check: TransactionCheck) {
+    this.#parts = parts;
+    this.#rows = rows;
+    this.#check = check;
+    this.#seldom = new SeldomWarning(parts.clock, parts.logger);
+    this.#ids = new UniqueIds({ ip: parts.storeHost.subarray(0, -4), pid: 0, salt: parts.clock.now() });
+    rows.onEnd = (offset) => this.#ended.delete(offset);
+    parts.store.watchLog({
+      cut: (offset) => {
+        for (const [half, end] of this.#ended) if (end > offset) this.#ended.delete(half);
+      },
+    });
+  }
+
+  start(): void {
+    this.#since = this.#parts.store.watermarks.wrote;
+    this.position = 0;
+  }
+
+  /** Whether a round has something to do, now or later. */
+  get hasWork(): boolean {
+    return this.position < this.#parts.store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0, false);
+  }
+
+  /** The number of open transactions, and the oldest half messages with their counts of checks. */
+  async open(most: number): Promise<{ count: number; halves: StoredMessage[] }> {
+    const { store } = this.#parts;
+    const open = [...this.#rows.open].filter(([offset]) => !this.#ended.has(offset));
+    const halves: StoredMessage[] = [];
+    let bytes = 0;
+    for (const [offset, { checks, size }] of open.slice(0, most)) {
+      const half = await messageAt(store, offset).catch(() => undefined);
+      if (half !== undefined) halves.push(withChecks(half, checks));
+      bytes += size;
+      if (bytes >= MOST_LISTED_BYTES) break;
+    }
+    return { count: open.length, halves };
+  }
+
+  /** Whether `hasEnded` can be trusted for a half message. It can't while the rows are built from the log. */
+  async knows(offset: number): Promise<boolean> {
+    const { follower } = this.#rows;
+    if (offset >= this.#since) return true;
+    if (follower.position < this.#since) await this.#parts.store.rows?.caughtUp(follower);
+    return follower.position >= this.#since;
+  }
+
+  hasEnded(offset: number): boolean {
+    return this.#ended.has(offset) || (offset < this.#rows.follower.position && !this.#rows.open.has(offset));
+  }
+
+  /** Stores the record of an end. It follows the committed message in the log, so it can't outlive that message. */
+  end(half: StoredMessage): void {
+    const { store, storeHost, clock } = this.#parts;
+    const message = opMessage(this.#parts, ROCKSDB_TRANS_OP_HALF_TOPIC, 0, OP_BODY);
+    message.properties
+      .set(PropertyName.TAGS, REMOVE_TAG)
+      .set(PropertyName.WAIT, 'false')
+      .set(PropertyName.UNIQ_KEY, this.#ids.next(clock.now()))
+      .set(PropertyName.TRANSACTION_ID, half.messageId)
+      .set(PropertyName.TRANS_OFFSET, String(half.physicalOffset))
+      .set(PropertyName.REAL_TOPIC, half.properties.get(PropertyName.REAL_TOPIC) ?? '');
+    const result = new PutResult();
+    store.put(toPutRequest(message, storeHost), result);
+    this.#ended.set(half.physicalOffset, store.watermarks.wrote);
+    if (result.status === PutMessageStatus.PUT_OK) this.#unnoted.delete(half.physicalOffset);
+    else this.#unnoted.add(half.physicalOffset);
+  }
+
+  /** Starts the count of checks again. */
+  resume(offset: number): Promise<void> {
+    return this.#rows.setChecks(offset, 0);
+  }
+
+  async round(stopped: () => boolean): Promise<void> {
+    this.isChecking = true;
+    await this.#round(stopped);
+    this.isChecking = false;
+  }
+
+  async #round(stopped: () => boolean): Promise<void> {
+    const { store, clock } = this.#parts;
+    let position: number = store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0);
+    if (!(await store.rows?.caughtUp(this.#rows.follower))) return;
+    for (const [i, offset] of [...this.#rows.open.keys()].entries()) {
+      if (i % HALVES_PER_TURN === 0) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (stopped()) return;
+      try {
+        const half = await messageAt(store, offset);
+        if (half?.topic !== ROCKSDB_TRANS_HALF_TOPIC) await this.#setAside(offset);
+        else {
+          position = Math.min(position, half.queueOffset);
+          await this.#decide(half);
+        }
+      } catch (error) {
+        position = Math.min(position, this.position);
+        this.#seldom.warn('round', `the half message at ${offset} waits for the next round: ${errorText(error)}`);
+      }
+    }
+    this.position = position;
+  }
+
+  async #decide(half: StoredMessage): Promise<void> {
+    const { physicalOffset, queueOffset, storeTimestamp } = half;
+    const row = this.#rows.open.get(physicalOffset);
+    if (row === undefined) return;
+    if (this.#ended.has(physicalOffset)) {
+      if (this.#unnoted.has(physicalOffset)) this.end(half);
+      return;
+    }
+    const verdict = this.#check.verdictOn(half, row.checks);
+    if (verdict.action === 'park') {
+      this.#check.park(withChecks(half, row.checks), verdict.why);
+      this.end(half);
+    } else if (verdict.action === 'ask') {
+      const shown = copyOf(withChecks(half, row.checks + 1));
+      this.#check.counts.checks++;
+      this.#check.ask(half, shown, verdict.group, { wroteOffset: physicalOffset, queueOffset, storeTimestamp });
+      await this.#rows.setChecks(physicalOffset, row.checks + 1);
+    }
+  }
+
+  #setAside(offset: number): Promise<void> {
+    this.#check.counts.setAside++;
+    this.#parts.logger.error(`the half message at ${offset} of the log cannot be read: set aside`);
+    return this.#rows.drop(offset);
+  }
+}
+
+function withChecks(half: StoredMessage, checks: number): StoredMessage {
+  return { ...half, properties: new Map(half.properties).set(PropertyName.TRANSACTION_CHECK_TIMES, String(checks)) };
+}

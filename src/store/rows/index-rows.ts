@@ -1,0 +1,188 @@
+// The index of keys in the family `default` (docs/formats/index-file.md). RocketMQ: IndexRocksDBStore.
+
+import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
+import { copy, decodeMessages, type RecordView, SysFlag } from '../../message/index.ts';
+import { type Family, WriteBatch } from '../../rocksdb/index.ts';
+import { RecordProperties } from '../dispatch/record-properties.ts';
+import type { IndexType } from '../index-file/index.ts';
+import { LogFollower, type RowMaker, type RowParts, timeOfFile } from './log-follower.ts';
+import { badRow, END_OF_ROWS, HOUR_MS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';
+
+const LAST_TIME = Buffer.from('lastStoreTimeStamp');
+const [AT, BLANK, KEY, TAG, UNIQUE] = [0x40, 0x20, 0x4b, 0x54, 0x55];
+/** Topic and properties are at most 32 KiB each. */
+const MOST_KEY_BYTES = 66 * 1024;
+const ROWS_PER_SCAN = 64;
+
+export interface KeyQuery {
+  readonly topic: string;
+  readonly key: string;
+  readonly type: IndexType;
+  readonly begin: number;
+  readonly end: number;
+  /** The last row of the page before: `hour@topic@type@key@uniqKey@offset`. */
+  readonly lastKey: string | undefined;
+}
+
+export class IndexRows implements RowMaker {
+  readonly lastEnd: number = Number.POSITIVE_INFINITY;
+  readonly follower: LogFollower;
+  /** Start of the last record that has rows, or -1, and the newest store time. */
+  lastOffset = -1;
+  lastTime = 0;
+  readonly #parts: RowParts;
+  readonly #family: Family;
+  readonly #properties = new RecordProperties();
+  readonly #key = new Uint8Array(MOST_KEY_BYTES);
+  readonly #keyView = viewOf(this.#key);
+  readonly #value = new Uint8Array(8);
+  readonly #valueView = viewOf(this.#value);
+  #cleanedTo = 0;
+
+  constructor(parts: RowParts) {
+    this.#parts = parts;
+    this.#family = parts.db.family('default');
+    this.follower = new LogFollower(parts, this);
+  }
+
+  /** Continues behind the last record that has rows, if the log still has that record. */
+  async load(): Promise<void> {
+    const { db, log, logger, recordAt } = this.#parts;
+    this.lastOffset = readPosition(db, this.#family, LAST_OFFSET) ?? -1;
+    this.lastTime = readPosition(db, this.#family, LAST_TIME) ?? 0;
+    if (this.lastOffset < log.minimum) return;
+    const [last] = decodeMessages((await recordAt(this.lastOffset)) ?? new Uint8Array());
+    if (last !== undefined && last.storeTimestamp <= this.lastTime) {
+      this.follower.position = this.lastOffset + last.storeSize;
+      return;
+    }
+    logger.warn(`${db.path}: the log has lost the last indexed record, at ${this.lastOffset}; the index is mended`);
+    await this.cut(this.lastOffset >= log.committed ? log.committed : log.minimum);
+  }
+
+  take(bytes: Uint8Array, record: RecordView, batch: WriteBatch): void {
+    const p = this.#properties;
+    const time = record.storeTimestamp;
+    if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
+    p.scan(bytes, record.propertiesStart, record.propertiesEnd);
+    if (p.uniqKeyEnd === p.uniqKeyStart || time < HOUR_MS || !Number.isSafeInteger(time)) return;
+    this.lastOffset = record.physicalOffset;
+    this.lastTime = Math.max(this.lastTime, time);
+    writeI64(this.#valueView, 0, time);
+    writeI64(this.#keyView, 0, hourOf(time));
+    this.#key[8] = AT;
+    const typeAt = this.#append(bytes, record.topicStart, record.topicEnd, 9);
+    for (let start = p.keysStart, end = start; start < p.keysEnd; start = ++end) {
+      while (end < p.keysEnd && bytes[end] !== BLANK) end++;
+      if (end > start) this.#put(batch, typeAt, KEY, bytes, start, end);
+    }
+    if (p.tagsEnd > p.tagsStart) this.#put(batch, typeAt, TAG, bytes, p.tagsStart, p.tagsEnd);
+    this.#put(batch, typeAt, UNIQUE, bytes, 0, 0);
+  }
+
+  #put(batch: WriteBatch, typeAt: number, type: number, bytes: Uint8Array, start: number, end: number): void {
+    this.#key[typeAt] = type;
+    this.#key[typeAt + 1] = AT;
+    const idAt = end > start ? this.#append(bytes, start, end, typeAt + 2) : typeAt + 2;
+    const offsetAt = this.#append(bytes, this.#properties.uniqKeyStart, this.#properties.uniqKeyEnd, idAt);
+    writeI64(this.#keyView, offsetAt, this.lastOffset);
+    batch.put(this.#family, this.#key.subarray(0, offsetAt + 8), this.#value);
+  }
+
+  #append(bytes: Uint8Array, start: number, end: number, at: number): number {
+    const next = copy(bytes, start, end, this.#key, at);
+    this.#key[next] = AT;
+    return next + 1;
+  }
+
+  seal(batch: WriteBatch): void {
+    if (this.lastOffset < 0) batch.delete(this.#family, LAST_OFFSET);
+    else batch.put(this.#family, LAST_OFFSET, keyOf(this.lastOffset));
+    batch.put(this.#family, LAST_TIME, keyOf(this.lastTime));
+  }
+
+  /** Offsets of the records that may have a key, in the order of the rows. @throws GantryError */
+  async *candidates({ topic, key, type, begin, end, lastKey }: KeyQuery): AsyncGenerator<number> {
+    const middle = `@${topic}@${type}@${key}@`;
+    let from = lastKey ? rowAfter(lastKey) : undefined;
+    let hour = from === undefined ? hourOf(Math.max(0, begin)) : numberAt(from);
+    while (hour <= Math.min(end, this.lastTime)) {
+      const prefix = keyOf(hour, middle);
+      const range = { from: from?.compare(prefix) === 1 ? from : prefix, to: END_OF_ROWS };
+      const offsets: number[] = [];
+      [from, hour] = [undefined, Number.POSITIVE_INFINITY];
+      await this.#parts.db.scan(this.#family, range, (row, value) => {
+        this.#check(row, value);
+        // The first other row tells which hours are empty.
+        if (!prefix.equals(row.subarray(0, prefix.length))) hour = Math.max(numberAt(prefix) + HOUR_MS, numberAt(row));
+        else if (offsets.length === ROWS_PER_SCAN) [from, hour] = [Buffer.from(row), numberAt(row)];
+        else if (numberAt(value) >= begin && numberAt(value) <= end) offsets.push(numberAt(row, row.length - 8));
+        return hour === Number.POSITIVE_INFINITY;
+      });
+      yield* offsets;
+    }
+  }
+
+  /** Durably removes the rows of all records from `offset` on. The follower must stand still. */
+  async cut(offset: number): Promise<void> {
+    const { db, log } = this.#parts;
+    this.follower.position = Math.min(this.follower.position, offset);
+    if (this.lastOffset < offset) return;
+    const batch = new WriteBatch();
+    let last = -1;
+    if (offset <= log.minimum) batch.deleteRange(this.#family, keyOf(0), END_OF_ROWS);
+    else {
+      const from = await this.#firstRowOf(Math.floor((offset - 1) / log.fileSize) * log.fileSize);
+      await db.scan(this.#family, { from, to: END_OF_ROWS }, (row, value) => {
+        this.#check(row, value);
+        const place = numberAt(row, row.length - 8);
+        if (place >= offset) batch.delete(this.#family, row);
+        else last = Math.max(last, place);
+        return true;
+      });
+    }
+    this.lastOffset = last;
+    this.seal(batch);
+    await db.write(batch, 'synced');
+    this.follower.position = offset;
+  }
+
+  /** Removes the hours that retention has taken from the log. */
+  async clean(): Promise<void> {
+    const { db, log } = this.#parts;
+    const { minimum } = log;
+    if (minimum <= this.#cleanedTo || this.lastOffset < 0) return;
+    const range = { from: keyOf(0), to: await this.#firstRowOf(minimum) };
+    let hasRows = false;
+    await db.scan(this.#family, range, () => {
+      hasRows = true;
+      return false;
+    });
+    if (hasRows) {
+      await db.write(new WriteBatch().deleteRange(this.#family, range.from, range.to), 'wal');
+      await db.compact(this.#family, range);
+    }
+    this.#cleanedTo = minimum;
+  }
+
+  /** The rows of a file and of later ones lie behind this key, even if the clock was set back by an hour. */
+  async #firstRowOf(base: number): Promise<Buffer> {
+    return keyOf(Math.max(0, hourOf(await timeOfFile(this.#parts, base)) - HOUR_MS));
+  }
+
+  #check(row: Buffer, value: Buffer): void {
+    if (row.length < 16 || value.length !== 8) throw badRow(this.#parts.db, this.#family, row);
+  }
+}
+
+function hourOf(timeMs: number): number {
+  return timeMs - (timeMs % HOUR_MS);
+}
+
+function rowAfter(lastKey: string): Buffer {
+  const [, hour, middle, offset] = /^(\d{1,15})(@.+@)(\d{1,15})$/s.exec(lastKey) ?? [];
+  if (Number(hour) % HOUR_MS !== 0) {
+    throw new GantryError('HEADER', 'lastKey must have the form hour@topic@type@key@uniqKey@offset');
+  }
+  return Buffer.concat([keyOf(Number(hour), middle), keyOf(Number(offset) + 1)]);
+}

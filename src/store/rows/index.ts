@@ -1,0 +1,4 @@
+export type { MessageRows } from './message-rows.ts';
+export { holdsRows, ROWS_FOLDER } from './row-database.ts';
+export type { TimerRows } from './timer-rows.ts';
+export type { TransRows } from './trans-rows.ts';

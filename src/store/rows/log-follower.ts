@@ -1,0 +1,153 @@
+// Turns the records of the log into rows, behind dispatch. It takes only records that are synced. So a power cut leaves
+// no row without its record, and rows that it has taken are made again from the position that was written with them.
+
+import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { RecordOutcome, RecordView, readFrame, Verify } from '../../message/index.ts';
+import { type Database, WriteBatch } from '../../rocksdb/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import { LogWindow, type Records } from '../dispatch/log-window.ts';
+
+/** What index and transactions need of the store. */
+export interface RowParts {
+  readonly db: Database;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly log: CommitLog;
+  readonly dispatched: () => number;
+  readonly recordAt: (offset: number) => Promise<Uint8Array | undefined>;
+}
+
+export interface RowMaker {
+  /** No dispatched record behind this offset makes a row. */
+  readonly lastEnd: number;
+  take(bytes: Uint8Array, record: RecordView, batch: WriteBatch): void;
+  /** Adds the positions to a batch that has rows. */
+  seal(batch: WriteBatch): void;
+}
+
+export class LogFollower {
+  /** All records before this offset are taken. */
+  position = 0;
+  readonly #parts: RowParts;
+  readonly #maker: RowMaker;
+  readonly #walk: LogWalk;
+  /** Keeps its rows until they are written. */
+  readonly #batch = new WriteBatch();
+  #step: Promise<void> | undefined;
+  #isPaused = false;
+
+  constructor(parts: RowParts, maker: RowMaker) {
+    this.#parts = parts;
+    this.#maker = maker;
+    this.#walk = new LogWalk(parts);
+  }
+
+  /** Writes the rows of all that is dispatched now. False if the time ran out first. @throws GantryError */
+  async catchUp(mostMs: number = Number.POSITIVE_INFINITY): Promise<boolean> {
+    const { clock, dispatched } = this.#parts;
+    const [end, deadline] = [dispatched(), clock.monotonic() + mostMs];
+    await this.#step;
+    for (let written = this.#batch.count > 0 ? -1 : this.position; written < Math.min(end, dispatched()); ) {
+      if (this.#isPaused || clock.monotonic() > deadline) return false;
+      this.#step ??= this.#advance().finally(() => {
+        this.#step = undefined;
+      });
+      await this.#step;
+      written = this.position;
+    }
+    return true;
+  }
+
+  async pause(): Promise<void> {
+    this.#isPaused = true;
+    // Those who asked for the step get its error.
+    await this.#step?.catch(() => {});
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+  }
+
+  /** Writes the rows of a batch that has failed before. */
+  async write(): Promise<void> {
+    if (this.#batch.count > 0) await this.#parts.db.write(this.#batch, 'wal');
+    this.#batch.clear();
+  }
+
+  async #advance(): Promise<void> {
+    const { log, dispatched } = this.#parts;
+    await this.write();
+    const [from, end] = [Math.max(this.position, log.minimum), dispatched()];
+    if (from >= Math.min(end, this.#maker.lastEnd)) {
+      this.position = Math.max(from, end);
+      return;
+    }
+    if (log.flushed <= from) await syncLog(log, end);
+    this.position = await this.#walk.some(from, Math.min(end, log.flushed), (bytes, record) =>
+      this.#maker.take(bytes, record, this.#batch),
+    );
+    if (this.#batch.count > 0) this.#maker.seal(this.#batch);
+    await this.write();
+    // A replica's sync can end inside a record.
+    if (this.position === from) await syncLog(log, end);
+  }
+}
+
+export function syncLog(log: CommitLog, offset: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    if (log.flushed >= offset) resolve();
+    else if (log.isClosed) reject(new GantryError('IO', `the CommitLog was closed before ${offset} was synced`));
+    else log.syncTo(offset, (error) => (error === undefined ? resolve() : reject(error)));
+  });
+}
+
+/** Store time of the first record in the file that begins at `base`; 0 if it has none. */
+export async function timeOfFile(parts: RowParts, base: number): Promise<number> {
+  let time = 0;
+  if (base < parts.log.minimum || base >= parts.log.committed) return time;
+  await new LogWalk(parts).some(base, parts.log.committed, (_bytes, record) => {
+    time ||= record.storeTimestamp;
+  });
+  return time;
+}
+
+type Visit = (bytes: Uint8Array, record: RecordView) => void;
+
+class LogWalk {
+  readonly #log: CommitLog;
+  readonly #window: LogWindow;
+  readonly #record = new RecordView();
+  #onRead: () => void = () => {};
+
+  constructor({ log, clock, logger }: RowParts) {
+    this.#log = log;
+    this.#window = new LogWindow(clock, logger, () => this.#onRead());
+  }
+
+  /** Visits as many records of [from, end) as one read brings. Returns where they end. */
+  async some(from: number, end: number, visit: Visit): Promise<number> {
+    for (;;) {
+      if (from < this.#log.minimum) return this.#log.minimum;
+      const read = new Promise<void>((resolve) => {
+        this.#onRead = resolve;
+      });
+      const records = this.#window.at(this.#log, from);
+      if (records !== undefined) return records.damagedTo ?? this.#visit(records, from, end, visit);
+      await read;
+      if (this.#window.hasFailed) throw new GantryError('IO', `the CommitLog cannot be read at ${from}`);
+    }
+  }
+
+  #visit({ start, used, bytes, view }: Records, from: number, end: number, visit: Visit): number {
+    const record = this.#record;
+    let at = from - start;
+    for (; at < used && start + at < end; at += record.frameSize) {
+      const outcome = readFrame(bytes, view, at, used, Verify.STRUCTURE, record);
+      if (outcome === RecordOutcome.BLANK) return start + at + record.frameSize;
+      if (outcome !== RecordOutcome.RECORD) throw new GantryError('IO', `no record begins at ${start + at} of the log`);
+      if (start + at + record.frameSize > end) break;
+      visit(bytes, record);
+    }
+    return start + at;
+  }
+}

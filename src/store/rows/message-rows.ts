@@ -1,0 +1,156 @@
+// Index, timed messages and open transactions in `rocksdbstore/` (`MessageStore.rows`). All rows derive from the log.
+
+import { errorText, SeldomWarning, type Timer } from '../../common/index.ts';
+import { writeWhole } from '../../io/index.ts';
+import type { StoreParts } from '../load-store.ts';
+import { hasKey, type QueryResult } from '../read/message-reader.ts';
+import { IndexRows, type KeyQuery } from './index-rows.ts';
+import type { LogFollower, RowParts } from './log-follower.ts';
+import { isDamage } from './row-database.ts';
+import { TimerRows } from './timer-rows.ts';
+import { TransRows } from './trans-rows.ts';
+
+/** A start that finds this file builds the database again. */
+export const DAMAGE_NOTE = 'gantry/rocksdbstore-damaged';
+/** Most ms that a search, and a stop, wait for rows that are behind the log. */
+const PATIENCE_MS = 2000;
+
+export class MessageRows {
+  readonly index: IndexRows;
+  readonly trans: TransRows;
+  readonly timer: TimerRows;
+  /** Whether this start has replaced a damaged database. */
+  wasLost = false;
+  readonly #store: StoreParts;
+  readonly #parts: RowParts;
+  readonly #seldom: SeldomWarning;
+  readonly #followers: LogFollower[];
+  readonly #jobs = new Map<object, Promise<unknown>>();
+  #beat: Timer | undefined;
+  #users = 1;
+
+  constructor(store: StoreParts, parts: RowParts) {
+    const { config, kinds, clock, logger } = store;
+    this.#store = store;
+    this.#parts = parts;
+    this.#seldom = new SeldomWarning(clock, logger);
+    this.index = new IndexRows(parts);
+    this.trans = new TransRows(parts, (topic) => kinds.find(topic, 0)?.maxPhysicalEnd ?? 0);
+    this.timer = new TimerRows(parts);
+    this.#followers = [this.trans.follower];
+    if (config.messageIndexEnable && config.indexRocksDBEnable) this.#followers.push(this.index.follower);
+  }
+
+  /** Whether searches by key read the rows, and not the index files. */
+  get answersQueries(): boolean {
+    const { indexFileReadEnable, indexFileWriteEnable } = this.#store.config;
+    return this.#followers.includes(this.index.follower) && !(indexFileReadEnable && indexFileWriteEnable);
+  }
+
+  /** Bytes of the log that have no rows yet. */
+  get behind(): number {
+    const { dispatched, log } = this.#parts;
+    return Math.max(0, ...this.#followers.map(({ position }) => dispatched() - Math.max(position, log.minimum)));
+  }
+
+  start(): void {
+    this.#beat = this.#parts.clock.every(this.#store.config.flushIntervalCommitLog, () => {
+      for (const follower of this.#followers) this.#run(follower, () => follower.catchUp());
+      this.#run(this.index, () => this.index.clean());
+    });
+  }
+
+  #run(owner: object, job: () => Promise<unknown>): void {
+    if (this.#jobs.has(owner)) return;
+    const done = job().catch((error: unknown) => this.report(error));
+    this.#jobs.set(
+      owner,
+      done.then(() => this.#jobs.delete(owner)),
+    );
+  }
+
+  /** Waits a short time for the rows of all dispatched records. Returns whether they are there. */
+  async caughtUp(follower: LogFollower = this.index.follower): Promise<boolean> {
+    return (await follower.catchUp(PATIENCE_MS).catch((error: unknown) => this.report(error))) === true;
+  }
+
+  /** As in the index files, a search for a key also finds a unique key. @throws GantryError */
+  async query(query: KeyQuery, maxMessages: number): Promise<QueryResult> {
+    await this.caughtUp();
+    const most = Math.min(maxMessages, this.#store.config.maxMsgsNumBatch);
+    let records = await this.#find(query, most);
+    if (records.length === 0 && query.type === 'K' && !query.lastKey) {
+      records = await this.#find({ ...query, type: 'U' }, most);
+    }
+    const { lastOffset, lastTime } = this.index;
+    return { records, indexLastUpdateTimestamp: lastTime, indexLastUpdatePhyoffset: Math.max(0, lastOffset) };
+  }
+
+  /** RocketMQ: sorts a page by offset. Its last message then isn't its last row, and the next page repeats some. */
+  async #find(query: KeyQuery, most: number): Promise<Uint8Array[]> {
+    const records: Uint8Array[] = [];
+    try {
+      for await (const offset of this.index.candidates(query)) {
+        if (records.length >= most) break;
+        const record = offset < this.#parts.dispatched() ? await this.#parts.recordAt(offset) : undefined;
+        if (record !== undefined && hasKey(record, query.topic, query.key, query.type)) records.push(record);
+      }
+    } catch (error) {
+      if (isDamage(error)) this.report(error);
+      throw error;
+    }
+    return records;
+  }
+
+  /** Logs a failure of the database. Damage is noted for the next start. */
+  report(error: unknown): void {
+    const { fs, config } = this.#store;
+    let advice = 'it is tried again';
+    try {
+      if (isDamage(error)) {
+        writeWhole(fs, `${config.storePathRootDir}/${DAMAGE_NOTE}`, error.message, false);
+        advice = 'start the broker again, and the database is built from the log';
+      }
+    } catch {
+      advice = 'stop the broker and remove the folder, and the database is built from the log';
+    }
+    this.#seldom.warn(advice, `${this.#parts.db.path} does not work (${errorText(error)}); ${advice}`);
+  }
+
+  /** Removes what came from the log behind `offset`. No new rows are made until `cut`. @throws GantryError */
+  async beforeCut(offset: number): Promise<void> {
+    for (const rows of [this.index, this.trans]) {
+      await rows.follower.pause();
+      await rows.follower.write();
+      await rows.cut(offset);
+    }
+  }
+
+  cut(): void {
+    if (this.#beat !== undefined) for (const follower of this.#followers) follower.resume();
+  }
+
+  /** Called while the log is still open. */
+  async close(): Promise<void> {
+    this.#beat?.cancel();
+    this.#beat = undefined;
+    for (const follower of this.#followers) {
+      await this.caughtUp(follower);
+      await follower.pause();
+    }
+    await Promise.all(this.#jobs.values());
+    await this.release();
+  }
+
+  /** Keeps the database open until `release`. The timer saves its progress after the store has closed. */
+  retain(): void {
+    this.#users++;
+  }
+
+  async release(): Promise<void> {
+    if (--this.#users > 0) return;
+    const { db } = this.#parts;
+    await db.flush().catch((error: unknown) => this.report(error));
+    await db.close();
+  }
+}

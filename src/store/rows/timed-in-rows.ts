@@ -1,0 +1,24 @@
+// For offline tools: which messages of the timer's topic wait in RocksDB, and so have no place in the wheel.
+
+import type { Clock } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import { holdsRows, openRowDatabase } from './row-database.ts';
+import { offsetInRow } from './timer-rows.ts';
+
+export interface TimedInRows {
+  /** Whether a row names the message, or a later copy of it. */
+  has(message: StoredMessage): boolean;
+  close(): Promise<void>;
+}
+
+/** Changes nothing. Undefined if the store has no rows. @throws GantryError CONFIG_UNSUPPORTED, STORE_DAMAGED, IO. */
+export function openTimedInRows(env: { fs: FileSystem; clock: Clock }, root: string): TimedInRows | undefined {
+  if (!holdsRows(env.fs, root)) return undefined;
+  const db = openRowDatabase(env, root, 'the folder rocksdbstore', true);
+  return {
+    has: ({ properties, messageId, physicalOffset }) =>
+      offsetInRow(db, Number(properties.get(PropertyName.TIMER_OUT_MS)), messageId) >= physicalOffset,
+    close: () => db.close(),
+  };
+}

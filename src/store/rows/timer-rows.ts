@@ -1,0 +1,185 @@
+// Timed messages in the family `timer` (docs/formats/timer.md). Changes wait in memory until the log has synced their
+// records: a recall or a newer copy that a power cut takes away must not have taken the row with it.
+
+import { viewOf, writeI64 } from '../../common/index.ts';
+import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
+import type { Removal, RetentionFloor } from '../retention/index.ts';
+import { type RowParts, syncLog } from './log-follower.ts';
+import { badRow, END_OF_ROWS, keyOf, numberAt, readPosition } from './row-database.ts';
+
+const QUEUE_OFFSET = Buffer.from('sys_topic_scan_offset_checkpoint');
+const DONE_MS = Buffer.from('timeline_checkpoint');
+export const TIMER_TOPIC = 'rmq_sys_wheel_timer';
+const VALUE_BYTES = 12;
+/** Delivered rows stay so long, as in RocketMQ. A slave's timer may be set back by a new master. */
+const KEPT_MS = 1_800_000;
+/** Ms for which a file that is needed is not counted again. */
+const COUNT_MS = 60_000;
+
+export interface RecordPlace {
+  readonly physicalOffset: number;
+  readonly storeSize: number;
+}
+
+/** The key is valid only during the call. Returns false to end the scan. */
+export type TimerRowVisitor = (timeMs: number, offset: number, size: number, key: Buffer) => boolean;
+
+interface Change {
+  readonly key: Buffer;
+  /** -1 removes the row. */
+  readonly offset: number;
+  readonly size: number;
+}
+
+export class TimerRows implements RetentionFloor {
+  readonly name = 'timer messages';
+  /** As saved: the messages of the timer's queue before this offset are in the rows or in the wheel. */
+  queueOffset: number | undefined;
+  /** How far the last run has read the queue, even if it must be read again. */
+  knownOffset = 0;
+  /** As saved: the rows before this time are delivered. */
+  doneMs: number | undefined;
+  /** Number of waiting rows for each time, when they were loaded. */
+  counts: Map<number, number> = new Map();
+  readonly #parts: RowParts;
+  readonly #family: Family;
+  readonly #changes = new Map<string, Change>();
+  /** The changes come from records that end before this offset. */
+  #logEnd = 0;
+  #writing: Promise<unknown> = Promise.resolve();
+  #cleanedMs = 0;
+  #needed = { start: -1, atMs: 0, rows: 0, queueOffset: 0 };
+
+  constructor(parts: RowParts) {
+    this.#parts = parts;
+    this.#family = parts.db.family('timer');
+  }
+
+  /** Whether a timer has ever used the family. */
+  get isUsed(): boolean {
+    return this.queueOffset !== undefined || this.doneMs !== undefined;
+  }
+
+  get unwritten(): number {
+    return this.#changes.size;
+  }
+
+  /** Removes the rows of records that the log has lost. They may have replaced others, so the queue is read again. */
+  async load(logEnd: number, queueMax: number): Promise<void> {
+    const { db } = this.#parts;
+    this.queueOffset = readPosition(db, this.#family, QUEUE_OFFSET);
+    this.doneMs = readPosition(db, this.#family, DONE_MS);
+    this.knownOffset = Math.min(this.queueOffset ?? 0, queueMax);
+    this.counts = new Map();
+    const lost = new WriteBatch();
+    await this.scan(this.doneMs ?? 0, undefined, (timeMs, offset, size, key) => {
+      if (offset + size > logEnd) lost.delete(this.#family, key);
+      else this.counts.set(timeMs, (this.counts.get(timeMs) ?? 0) + 1);
+      return true;
+    });
+    if (lost.count === 0 && (this.queueOffset ?? 0) <= queueMax) return;
+    this.queueOffset = 0;
+    await db.write(lost.put(this.#family, QUEUE_OFFSET, keyOf(0)), 'synced');
+  }
+
+  /** The physical offset in a row; -1 if there is none. It may wait for the disk. */
+  find(timeMs: number, id: string): number {
+    const change = this.#changes.get(`${timeMs} ${id}`);
+    return change?.offset ?? offsetInRow(this.#parts.db, timeMs, id);
+  }
+
+  put(timeMs: number, id: string, message: RecordPlace): void {
+    this.#change(timeMs, id, message.physicalOffset, message);
+  }
+
+  remove(timeMs: number, id: string, order: RecordPlace): void {
+    this.#change(timeMs, id, -1, order);
+  }
+
+  #change(timeMs: number, id: string, offset: number, { physicalOffset, storeSize }: RecordPlace): void {
+    this.#changes.set(`${timeMs} ${id}`, { key: keyOf(timeMs, id), offset, size: storeSize });
+    this.#logEnd = Math.max(this.#logEnd, physicalOffset + storeSize);
+  }
+
+  /** Writes the changes, so that scans see them. After a failure they still wait. */
+  write(): Promise<void> {
+    const written = this.#writing.then(() => this.#write());
+    this.#writing = written.catch(() => {});
+    return written;
+  }
+
+  async #write(): Promise<void> {
+    const { db, log } = this.#parts;
+    const changes = [...this.#changes];
+    if (changes.length === 0) return;
+    await syncLog(log, Math.min(this.#logEnd, log.committed));
+    const [batch, value] = [new WriteBatch(), new Uint8Array(VALUE_BYTES)];
+    const view = viewOf(value);
+    for (const [, { key, offset, size }] of changes) {
+      view.setInt32(0, size);
+      writeI64(view, 4, offset);
+      if (offset < 0) batch.delete(this.#family, key);
+      else batch.put(this.#family, key, value);
+    }
+    await db.write(batch, 'wal');
+    for (const [name, change] of changes) if (this.#changes.get(name) === change) this.#changes.delete(name);
+  }
+
+  /** Visits the written rows from a time or a key on, and before `toMs`. */
+  scan(from: number | Buffer, toMs: number | undefined, visit: TimerRowVisitor): Promise<void> {
+    const { db } = this.#parts;
+    const to = toMs === undefined ? END_OF_ROWS : keyOf(toMs);
+    return db.scan(this.#family, { from: typeof from === 'number' ? keyOf(from) : from, to }, (key, value) => {
+      if (key.length < 8 || value.length !== VALUE_BYTES || value.readInt32BE(0) <= 0)
+        throw badRow(db, this.#family, key);
+      return visit(numberAt(key), numberAt(value, 4), value.readInt32BE(0), key);
+    });
+  }
+
+  /** Makes all changes durable, and both positions with them. */
+  async save(queueOffset: number, doneMs: number): Promise<void> {
+    await this.write();
+    if (queueOffset === this.queueOffset && doneMs === this.doneMs) return;
+    const batch = new WriteBatch().put(this.#family, QUEUE_OFFSET, keyOf(queueOffset));
+    if (doneMs - this.#cleanedMs > KEPT_MS) {
+      batch.deleteRange(this.#family, keyOf(0), keyOf(doneMs - KEPT_MS));
+      this.#cleanedMs = doneMs;
+    }
+    await this.#parts.db.write(batch.put(this.#family, DONE_MS, keyOf(doneMs)), 'synced');
+    this.queueOffset = queueOffset;
+    this.doneMs = doneMs;
+  }
+
+  /** Durably removes the rows of [fromMs, toMs) whose records lie before `offset`. */
+  async removeBefore(fromMs: number, toMs: number, offset: number): Promise<void> {
+    const batch = new WriteBatch();
+    await this.scan(fromMs, toMs, (_timeMs, place, _size, key) => {
+      if (place < offset) batch.delete(this.#family, key);
+      return true;
+    });
+    await this.#parts.db.write(batch, 'synced');
+  }
+
+  async prepare({ start, end }: Pick<Removal, 'start' | 'end'>): Promise<void> {
+    const atMs = this.#parts.clock.monotonic();
+    const last = this.#needed;
+    if (!this.isUsed || (last.start === start && last.rows > 0 && atMs - last.atMs < COUNT_MS)) return;
+    const needed = { start, atMs, rows: 0, queueOffset: this.queueOffset ?? 0 };
+    await this.scan(this.doneMs ?? 0, undefined, (_timeMs, offset) => {
+      if (offset >= start && offset < end) needed.rows++;
+      return true;
+    }).catch(() => needed.rows++);
+    this.#needed = needed;
+  }
+
+  needed({ moves }: Removal): number {
+    const move = moves.find(({ topic }) => topic === TIMER_TOPIC);
+    if (!this.isUsed || move === undefined) return 0;
+    return this.#needed.rows + Math.max(0, move.to - Math.max(move.from, this.#needed.queueOffset));
+  }
+}
+
+export function offsetInRow(db: Database, timeMs: number, id: string): number {
+  const value = db.getSync(db.family('timer'), keyOf(timeMs, id));
+  return value?.length === VALUE_BYTES ? numberAt(value, 4) : -1;
+}
