@@ -18,6 +18,8 @@ import { markBoot } from './recovery/boot.ts';
 import type { TruncationOptions } from './recovery/truncation.ts';
 import { ReplicaState } from './replication/replica-state.ts';
 import { Retention, TopicDeletion } from './retention/index.ts';
+import type { MessageRows } from './rows/index.ts';
+import { openRows } from './rows/open-rows.ts';
 import { segmentMemory, warmFiles } from './segment/index.ts';
 import { isConfirmedByOthers } from './store-config.ts';
 import { Turns } from './turns.ts';
@@ -63,6 +65,7 @@ export class Engine {
   readonly deletion: TopicDeletion;
   readonly truncation: TruncationOptions;
   readonly watchers: LogWatcher[] = [];
+  rows: MessageRows | undefined;
   readonly #parts: StoreParts;
 
   constructor(parts: StoreParts) {
@@ -244,7 +247,7 @@ export class Engine {
       log,
       kinds,
       index,
-      cutIdleIndex,
+      cutIdleIndex: (offset) => cutIdleIndex(offset).then(() => this.rows?.beforeCut(offset)),
       checkpoint,
       derived,
       deleted,
@@ -264,6 +267,7 @@ export class Engine {
       this.watchers.push(compaction);
     }
     markBoot(this.#parts.fs, this.#parts.config.storePathRootDir);
+    this.rows = await openRows(this.#parts, this);
     compaction?.start();
     this.turns.start();
     this.pool?.start();
@@ -293,6 +297,7 @@ export class Engine {
     this.disk.stop();
     await this.retention.stop();
     await this.turns.quiet(true);
+    await this.rows?.close();
     const compacted = (await this.compaction?.close()) ?? true;
     const failure = await this.#closeLog();
     this.turns.progress();

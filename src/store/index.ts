@@ -25,6 +25,7 @@ export type { RawRead } from './read/raw-reader.ts';
 export type { RecoveryReport } from './recovery/report.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';
 export { isTimeToDelete } from './retention/index.ts';
+export * from './rows/index.ts';
 export { type Ready, segmentName } from './segment/index.ts';
 export {
   type BrokerRole,

@@ -32,6 +32,7 @@ import { scanSince } from './recovery/scan-since.ts';
 import { truncate } from './recovery/truncation.ts';
 import { Replication } from './replication/replication.ts';
 import type { Retention } from './retention/index.ts';
+import type { MessageRows } from './rows/index.ts';
 import type { Ready } from './segment/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
 import type { Turns } from './turns.ts';
@@ -178,6 +179,11 @@ export class MessageStore {
     for (const [cause, count] of Object.entries({ timedOut, unsynced, abandoned, unreplicated }))
       if (count > 0) counts.set(cause, count);
     return counts;
+  }
+
+  /** Index, timed messages and open transactions in RocksDB; undefined if the store has none. */
+  get rows(): MessageRows | undefined {
+    return this.#engine.rows;
   }
 
   get figures(): StoreFigures {
@@ -431,7 +437,12 @@ export class MessageStore {
     begin: number,
     end: number,
     indexType: string,
+    lastKey?: string,
   ): Promise<QueryResult> {
+    if (this.rows?.answersQueries) {
+      const type = indexType === 'T' || indexType === 'U' ? indexType : 'K';
+      return this.rows.query({ topic, key, type, begin, end, lastKey }, maxMessages);
+    }
     return this.#reader.query(topic, key, maxMessages, begin, end, indexType);
   }
 

@@ -1,6 +1,8 @@
 // The settings that the store reads, with RocketMQ's names, defaults and units (MessageStoreConfig). src/common/config has the
 // table of all keys that a broker.conf may hold, from which parsing, help and checks are made.
 
+import { DEFAULT_ROWS_CONFIG, type RowsConfig } from './rows/rows-config.ts';
+
 /** RocketMQ: FlushDiskType. */
 export type FlushDiskType = 'ASYNC_FLUSH' | 'SYNC_FLUSH';
 /** RocketMQ: BrokerRole. */
@@ -10,7 +12,7 @@ export type DamagedRecordPolicy = 'refuse' | 'cut' | 'skip';
 /** How the log is written: from buffers with write calls, or through mapped pages of its files. `auto` means `buffered`. */
 export type SegmentKind = 'auto' | 'buffered' | 'mapped';
 
-export interface MessageStoreConfig {
+export interface MessageStoreConfig extends RowsConfig {
   /** Root of the store. */
   storePathRootDir: string;
   /** CommitLog folder; null means `<root>/commitlog`. */
@@ -281,6 +283,7 @@ export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig
     messageIndexEnable: true,
     indexFileWriteEnable: true,
     indexFileReadEnable: true,
+    ...DEFAULT_ROWS_CONFIG,
     maxHashSlotNum: 5_000_000,
     maxIndexNum: 20_000_000,
     maxMsgsNumBatch: 64,

@@ -6,7 +6,7 @@ import { ResponseCode } from '../../remoting/index.ts';
 import type { PutRequest } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { parseDelayLevel } from '../internal-put.ts';
-import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import type { Refusal } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'store'>;
@@ -36,6 +36,7 @@ export class HalfSends {
   /** By queue id. */
   readonly #queuePairs: Uint8Array[] = [];
   readonly #halfTopic: Uint8Array = Buffer.from(TRANS_HALF_TOPIC);
+  readonly #rowTopic: Uint8Array = Buffer.from(ROCKSDB_TRANS_HALF_TOPIC);
 
   constructor(context: Context) {
     this.#context = context;
@@ -85,9 +86,11 @@ export class HalfSends {
     table.putPair(REAL_TOPIC, this.#topicPair, copy(topic, 0, topic.length, this.#topicPair, topicAt));
     this.#queuePairs[queueId] ??= Buffer.from(`${PropertyName.REAL_QID}\u0001${queueId}`);
     table.putPair(REAL_QID, this.#queuePairs[queueId]);
-    put.topic = TRANS_HALF_TOPIC;
-    put.topicBytes = this.#halfTopic;
-    put.queues = this.#context.store.queuesOf(TRANS_HALF_TOPIC);
+    const { store } = this.#context;
+    const toRows = store.config.transRocksDBEnable && !store.config.transWriteOriginTransHalfEnable;
+    put.topic = toRows ? ROCKSDB_TRANS_HALF_TOPIC : TRANS_HALF_TOPIC;
+    put.topicBytes = toRows ? this.#rowTopic : this.#halfTopic;
+    put.queues = store.queuesOf(put.topic);
     put.queueId = 0;
     put.sysFlag &= ~SysFlag.TRANSACTION_MASK;
   }

@@ -121,8 +121,9 @@ async function fateOf(
   slotMs: number,
 ): Promise<'there' | 'cancelled' | 'unknown'> {
   const { store, clock } = context;
-  if (!store.config.messageIndexEnable || !store.config.indexFileWriteEnable || !store.config.indexFileReadEnable)
-    return 'there';
+  const { messageIndexEnable, indexFileWriteEnable, indexFileReadEnable } = store.config;
+  const hasFiles = messageIndexEnable && indexFileWriteEnable && indexFileReadEnable;
+  if (!(store.rows?.answersQueries ? await store.rows.caughtUp() : hasFiles)) return 'there';
   const end = store.watermarks.wrote;
   for (let i = 0; store.watermarks.indexed < end && i < INDEX_TRIES; i++) {
     await new Promise<void>((resolve) => clock.after(INDEX_WAIT_MS, resolve));

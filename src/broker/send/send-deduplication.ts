@@ -33,7 +33,12 @@ import { type FirstSend, SendWindow } from './send-window.ts';
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'random' | 'role' | 'stats' | 'store' | 'storeHost'>;
 
 /** System topics whose messages wait to be stored in another topic. */
-const WAITING_TOPICS: readonly string[] = [names.SCHEDULE_TOPIC, names.TIMER_TOPIC, names.TRANS_HALF_TOPIC];
+const WAITING_TOPICS: readonly string[] = [
+  names.SCHEDULE_TOPIC,
+  names.TIMER_TOPIC,
+  names.TRANS_HALF_TOPIC,
+  names.ROCKSDB_TRANS_HALF_TOPIC,
+];
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS];
 /** This bit is set for both commits and rollbacks. */
 const TRANSACTION_ENDED = SysFlag.TRANSACTION_COMMIT & SysFlag.TRANSACTION_ROLLBACK;

@@ -41,7 +41,7 @@ import { type LogicQueue, logicQueueOf, notLeaderText } from '../statictopic/map
 import { looseLogicOffset } from '../statictopic/topic-queue-mapping.ts';
 import { messageTypeIn } from '../topic/message-type.ts';
 import { isWriteable } from '../topic/topic-config.ts';
-import { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
+import { isHalfTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../topic/topic-names.ts';
 import { BatchAnswer } from './batch-answer.ts';
 import { withBatchProperties } from './batch-properties.ts';
 import { HeldSends } from './held-sends.ts';
@@ -273,7 +273,7 @@ export class SendMessageProcessor {
     const { queueId, topic } = this.#put;
     const result = this.#result;
     stats.stored(traffic.puts.of(topic), result);
-    if (topic === TRANS_HALF_TOPIC) {
+    if (isHalfTopic(topic)) {
       transactions.metrics.add(this.#rules.topic, 1);
       transactions.wake();
     } else if (topic === SCHEDULE_TOPIC) traffic.delayed(queueId, result.wroteBytes);

@@ -103,9 +103,6 @@ test('a setting that decides who may write, who may connect, what is durable or 
   const refused = [
     'storeType=defaultRocksDB',
     'duplicationEnable=true',
-    'timerRocksDBEnable=true',
-    'transRocksDBEnable=true',
-    'indexRocksDBEnable=true',
     'rocksdbCQDoubleWriteEnable=true',
     'popConsumerKVServiceEnable=true',
     'popConsumerKVServiceInit=true',
@@ -137,10 +134,10 @@ test('settings of a group that contradict each other are named', () => {
 
 test('known settings without effect are named once, and only where they differ from the default', () => {
   const settings = read(
-    'maxSlaveResendLength=268435456\nmaxRocksDBIndexQueryDays=6000\nsearchBcqByCacheEnable=true\nsendMessageThreadPoolNums=16',
+    'maxSlaveResendLength=268435456\nsplitRegistrationSize=6000\nsearchBcqByCacheEnable=true\nsendMessageThreadPoolNums=16',
   );
   assert.deepEqual(settings.warnings, [
-    'broker.conf: not supported yet, ignored: maxRocksDBIndexQueryDays (line 2)',
+    'broker.conf: not supported yet, ignored: splitRegistrationSize (line 2)',
     'broker.conf: only RocketMQ needs them, ignored: sendMessageThreadPoolNums (line 4)',
   ]);
 });
@@ -259,8 +256,8 @@ test('a file of another product is one short warning, not a list of all its sett
 
 test('a refusal says why, what to do, and which other settings are refused', () => {
   assert.match(
-    refusal('timerRocksDBEnable=true\ntransRocksDBEnable=true', 'CONFIG_UNSUPPORTED'),
-    /^timerRocksDBEnable=true \(broker.conf line 1\) is not supported: .+; .+; the same goes for transRocksDBEnable \(/,
+    refusal('duplicationEnable=true\nmessageStorePlugIn=x', 'CONFIG_UNSUPPORTED'),
+    /^duplicationEnable=true \(broker.conf line 1\) is not supported: .+; .+; the same goes for messageStorePlugIn \(/,
   );
 });
 

@@ -7,6 +7,7 @@ import { STORE_PUTS_AND_READS } from './store-access-settings.ts';
 import { COMPACTION } from './store-compaction-settings.ts';
 import { STORE_FILES } from './store-file-settings.ts';
 import { RECOVERY_AND_RETENTION } from './store-retention-settings.ts';
+import { MESSAGE_ROWS } from './store-row-settings.ts';
 import { DELAY_AND_TIMER } from './store-timer-settings.ts';
 
 export const STORE_SETTINGS: SettingTable = {
@@ -321,88 +322,7 @@ export const STORE_SETTINGS: SettingTable = {
       'How many more CommitLog files a start searches to make consume queues equal that are stored twice.',
     ),
     later('combineCQUseRocksdbForLmq', 'bool', false, '', 'Whether light queues are stored in RocksDB only.'),
-    later(
-      'indexRocksDBEnable',
-      'bool',
-      false,
-      '',
-      'Whether the index for searches by key is stored in RocksDB.',
-      mustBeOff(NO_ROCKSDB, IF_NEW_STORE),
-    ),
-    later(
-      'maxRocksDBIndexQueryDays',
-      'int',
-      7,
-      'days',
-      'How many days back a search by key looks if the index is in RocksDB.',
-    ),
-    later(
-      'transRocksDBEnable',
-      'bool',
-      false,
-      '',
-      'Whether open transactions are stored in RocksDB.',
-      mustBeOff(NO_ROCKSDB, IF_NEW_STORE),
-    ),
-    later(
-      'transWriteOriginTransHalfEnable',
-      'bool',
-      true,
-      '',
-      'Whether open transactions are also stored in their topic if they are in RocksDB.',
-    ),
-    later(
-      'timerRocksDBEnable',
-      'bool',
-      false,
-      '',
-      'Whether timer messages are stored in RocksDB.',
-      mustBeOff(NO_ROCKSDB, IF_NEW_STORE),
-    ),
-    later('timerRocksDBStopScan', 'bool', false, '', 'Whether timer messages in RocksDB are not delivered for now.'),
-    later('timerRocksDBPrecisionMs', 'long', 1000, 'ms', 'How exactly timer messages in RocksDB are delivered.'),
-    later(
-      'timerRocksDBRollMaxTps',
-      'double',
-      8000,
-      'a second',
-      'How many timer messages with a long delay RocksDB stores anew in a second.',
-    ),
-    later(
-      'timerRocksDBTimeExpiredMaxTps',
-      'double',
-      200_000,
-      'a second',
-      'How many timer messages from RocksDB are delivered in a second.',
-    ),
-    later(
-      'timerRocksDBRollIntervalHours',
-      'int',
-      1,
-      'h',
-      'Time between two rounds in which timer messages with a long delay are stored anew in RocksDB.',
-    ),
-    later(
-      'timerRocksDBRollRangeHours',
-      'int',
-      2,
-      'h',
-      'How far ahead each round stores timer messages with a long delay anew in RocksDB.',
-    ),
-    later(
-      'timerRecallToTimeWheelEnable',
-      'bool',
-      true,
-      '',
-      'Whether a cancelled timer message is removed from the timer files.',
-    ),
-    later(
-      'timerRecallToTimelineEnable',
-      'bool',
-      true,
-      '',
-      'Whether a cancelled timer message is removed from RocksDB.',
-    ),
+    ...MESSAGE_ROWS,
     moot(
       'timerReputServiceCorePoolSize',
       'int',

@@ -72,7 +72,6 @@ const REFUSED: Readonly<Record<string, string>> = {
   '550-combine': 'rocksdbCQDoubleWriteEnable',
   '550-rdbv2-popkv': 'configManagerVersion',
   '550-rocksdb': 'storeType',
-  '550-rocksmessage': 'indexRocksDBEnable',
 };
 
 for (const [name, difference] of Object.entries(golden.differences)) {

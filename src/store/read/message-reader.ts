@@ -272,7 +272,7 @@ export class MessageReader {
 }
 
 /** Whether the record really has the key. RocketMQ: compares only hashes. */
-function hasKey(bytes: Uint8Array, topic: string, key: string, type: IndexType): boolean {
+export function hasKey(bytes: Uint8Array, topic: string, key: string, type: IndexType): boolean {
   const record = new RecordView();
   readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record);
   if (Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8') !== topic) return false;

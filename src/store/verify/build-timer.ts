@@ -4,6 +4,7 @@
 import { javaStringHash } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
 import { PropertyName, type StoredMessage, toMessage } from '../../message/index.ts';
+import { openTimedInRows } from '../rows/timed-in-rows.ts';
 import { TimerCheckpoint } from '../timer/timer-checkpoint.ts';
 import { TimerMagic, TimerUnit } from '../timer/timer-format.ts';
 import { TimerLog } from '../timer/timer-log.ts';
@@ -39,13 +40,14 @@ export async function buildTimer(input: BuildInput, settings: TimerSettings, sav
   const log = new TimerLog(fs, target, settings.mappedFileSizeTimerLog);
   const wheel = new TimerWheel(fs, target, precision);
   let waiting = 0;
+  const inRows = openTimedInRows(input, input.config.storePathRootDir);
   try {
     log.load(0);
     wheel.clear();
     for (const message of timedMessages(input)) {
       if (message.topic !== TIMER_TOPIC || message.queueOffset >= taken) continue;
       const dueMs = dueOf(message);
-      if (dueMs >= readMs && roundOf(message) >= (rounds.get(identityOf(message)) ?? 0)) {
+      if (dueMs >= readMs && !inRows?.has(message) && roundOf(message) >= (rounds.get(identityOf(message)) ?? 0)) {
         const onTheWay = rollSlot(dueMs, readMs, windowMs, precision);
         link(log, wheel, unitOf(message, readMs, onTheWay < 0 ? dueMs : onTheWay));
         if (++waiting % FLUSH_UNITS === 0) await log.flush();
@@ -68,6 +70,7 @@ export async function buildTimer(input: BuildInput, settings: TimerSettings, sav
     }).flush();
   } finally {
     log.close();
+    await inRows?.close();
   }
   return waiting;
 }

@@ -14,6 +14,7 @@ import {
   Verify,
 } from '../../message/index.ts';
 import { CQ_UNIT_BYTES, isUnit, unitOffset, unitSize } from '../consume-queue/index.ts';
+import { holdsRows } from '../rows/index.ts';
 import { FILLER_BYTES, isFiller, TimerMagic, TimerUnit, UNIT_BYTES } from '../timer/timer-format.ts';
 import { TimerLog } from '../timer/timer-log.ts';
 import { TimerSlot, TimerWheel } from '../timer/timer-wheel.ts';
@@ -119,7 +120,10 @@ export class TimerCheck {
       log.end = end;
       const last = this.#scan(log, records, walked);
       log.end = log.last;
-      this.#checkQueueOffset(last, walked);
+      // The saved position and the waiting messages may then be in RocksDB.
+      const hasRows = holdsRows(this.#fs, this.#root);
+      if (hasRows) this.notes.push('timed messages without a unit were not looked for: they may wait in RocksDB');
+      else this.#checkQueueOffset(last, walked);
       if (this.#strays.size > 0 || this.faults.some(({ file }) => file === this.#checkpointPath))
         this.notes.push(
           'the timer wheel was not compared: the timer log or the checkpoint that it follows from is damaged',
@@ -129,7 +133,7 @@ export class TimerCheck {
         for (const { file, byte, reason } of compared.faults) this.#fault(file, byte, reason);
         this.slots = compared.slots;
       }
-      if (this.faults.length === 0) this.#checkWaiting(last, records, walked);
+      if (this.faults.length === 0 && !hasRows) this.#checkWaiting(last, records, walked);
     } finally {
       log.close();
     }
