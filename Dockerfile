@@ -5,14 +5,16 @@
 #
 # GANTRY_ADVERTISE is the address, or address:port, under which clients reach the broker.
 
-FROM node:22-slim AS build
+FROM node:22-bookworm-slim AS build
 WORKDIR /gantry
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
 COPY . .
 RUN npm run build && npm prune --omit=dev --ignore-scripts
 
-FROM node:22-slim
+FROM node:22-bookworm-slim
+# Loaded only if a setting asks for RocksDB.
+RUN apt-get update && apt-get install -y --no-install-recommends librocksdb7.8 && rm -rf /var/lib/apt/lists/*
 WORKDIR /gantry
 COPY --from=build /gantry/package.json ./
 COPY --from=build /gantry/node_modules node_modules

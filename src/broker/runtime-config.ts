@@ -84,6 +84,10 @@ export class RuntimeConfig {
         typed.set(key, settings.change(key, value, from));
         undo.push({ key, value: before, origin });
       }
+      if (typed.get('popConsumerKVServiceEnable') === true && settings.value('popConsumerKVServiceInit') !== true) {
+        const text = 'popConsumerKVServiceEnable=true needs a start with popConsumerKVServiceInit=true';
+        throw new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: 16 });
+      }
     } catch (error) {
       for (const { key, value, origin } of undo.reverse()) settings.change(key, value, origin);
       throw error;

@@ -1,5 +1,7 @@
 // What Gantry asks of a RocksDB database. Keys are ordered as unsigned bytes.
-// Failures are GantryError: DISK_FULL, STORE_DAMAGED for bad bytes, IO for all else. Each names the database's folder.
+// Failures are GantryError: DISK_FULL, STORE_DAMAGED for bad bytes, STORE_LOCKED, STORE_CLOSED, and IO for all else.
+// Each names the database's folder. A read is sure to see a write only once that has resolved. A failed write also
+// fails those that wait behind it.
 
 import type { WriteBatch } from './write-batch.ts';
 

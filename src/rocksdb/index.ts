@@ -2,4 +2,4 @@ export type * from './database.ts';
 export { Cursor, checksum, readRecords, recordFile, sized, varint } from './encoding.ts';
 export { hasRocksDbLibrary, requireRocksDbLibrary } from './native/library.ts';
 export { isDatabase, openDatabase } from './open-database.ts';
-export { WriteBatch } from './write-batch.ts';
+export { changesOf, WriteBatch } from './write-batch.ts';

@@ -1,10 +1,12 @@
-// Checks directory permissions and ports before anything is opened or changed. Each failure is one line with the
+// Checks directory permissions, libraries and ports before anything is opened or changed. Each failure is one line with the
 // setting, the directory or port, and the fix.
 
 import * as fs from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname } from 'node:path';
+import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
+import { requireRocksDbLibrary } from '../rocksdb/index.ts';
 
 /** Checks that the store directory can be made or written; nothing is made. @throws GantryError STORE_UNWRITABLE */
 export function checkStoreDirectory(path: string, from: string): void {
@@ -56,6 +58,26 @@ function look(path: string, fail: (why: string) => never): fs.Stats | undefined 
 
 function user(): string {
   return process.getuid === undefined ? 'this user' : `user ${process.getuid()}`;
+}
+
+/** The values with which a broker opens a RocksDB database. */
+const NEEDS_ROCKSDB: Record<string, RegExp> = {
+  storeType: /^defaultRocksDB$/i,
+  configManagerVersion: /^v2$/,
+  rocksdbCQDoubleWriteEnable: /true/,
+  indexRocksDBEnable: /true/,
+  timerRocksDBEnable: /true/,
+  transRocksDBEnable: /true/,
+  popConsumerKVServiceInit: /true/,
+  popConsumerKVServiceEnable: /true/,
+};
+
+/** Loads the RocksDB library if a setting needs it. @throws GantryError CONFIG_UNSUPPORTED */
+export function checkRocksDb(settings: Settings): void {
+  for (const [key, needs] of Object.entries(NEEDS_ROCKSDB)) {
+    const value = String(settings.value(key));
+    if (needs.test(value)) requireRocksDbLibrary(`${key}=${value} (${settings.origin(key)})`);
+  }
 }
 
 /** A port that is about to be listened on. */

@@ -101,6 +101,8 @@ class History {
   #isDeleting = false;
 
   constructor(seed: number, trace: (line: string) => void) {
+    // Seeds 100 to 199, 300 to 399 and so on.
+    const usesKvStore = Math.floor(seed / 100) % 2 === 1;
     this.#random = new SeededRandom(seed);
     this.#syncFlush = this.#random.int(4) > 0;
     this.#isMerged = this.#random.int(3) === 0;
@@ -114,6 +116,9 @@ class History {
         useSeparateRetryQueue: this.#random.int(4) === 0,
         popFromRetryProbability: 50,
         enablePopBufferMerge: this.#isMerged,
+        popConsumerKVServiceInit: usesKvStore,
+        popConsumerKVServiceEnable: usesKvStore,
+        popReviveMaxReturnSizePerRead: 5,
         mappedFileSizeTimerLog: 52 * 40 + 20,
       },
       { flushDiskType, mappedFileSizeCommitLog: 128 * 1024, mappedFileSizeConsumeQueue: 2000 },
@@ -218,6 +223,11 @@ class History {
   // --- Steps
 
   async #step(): Promise<void> {
+    const { config } = this.#world.context;
+    if (config.popConsumerKVServiceInit && this.#random.int(20) === 0) {
+      config.popConsumerKVServiceEnable = !config.popConsumerKVServiceEnable;
+      this.#trace(`pops go to kvStore: ${config.popConsumerKVServiceEnable}`);
+    }
     const choice = this.#random.int(20);
     if (choice < 4) await this.#send();
     else if (choice < 9) await this.#pop(GROUPS[this.#random.int(2)]!, TOPICS[this.#random.int(2)]![0]);

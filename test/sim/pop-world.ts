@@ -42,6 +42,7 @@ export class PopSimWorld extends PopWorld {
       () => store.close(),
       () => timer.close(),
       () => revive.close(),
+      () => pop.close(),
       ...[topics, groups, offsets].map((table) => () => table.persistLast()),
     ];
     for (const step of steps) if (!(await this.unlessDown(async () => step()))) return false;

@@ -5,7 +5,8 @@ import { test } from 'node:test';
 import { type PopReport, runPopHistory } from './pop-history.ts';
 import { PopSimWorld } from './pop-world.ts';
 
-const SEEDS = 100;
+/** From 100 on, pops go to kvStore, and switch between it and the log. */
+const SEEDS = 150;
 const CHUNK = 25;
 const total: Partial<Record<keyof PopReport, number>> = {};
 

@@ -1,6 +1,15 @@
 // The three kinds of files in a RocksDB folder, as far as RocketMQ's users and ACLs need them. All else is an error.
 
-import { Cursor, checksum, readRecords, recordFile, sized, varint } from '../../rocksdb/index.ts';
+import {
+  Cursor,
+  changesOf,
+  checksum,
+  readRecords,
+  recordFile,
+  sized,
+  varint,
+  WriteBatch,
+} from '../../rocksdb/index.ts';
 
 /** Of all changes of a key, the one with the highest sequence number counts. No value means that it was deleted. */
 export interface Change {
@@ -72,21 +81,21 @@ export function manifestFile(logNumber: number, lastSequence: number): Buffer {
 export function readLog(file: Buffer): Change[] {
   const changes: Change[] = [];
   for (const record of readRecords(file)) {
-    const batch = new Cursor(record);
-    for (let sequence = batch.take(12).readUIntLE(0, 6); batch.hasMore; sequence++) {
-      const hasValue = isPut(batch.varint());
-      changes.push({ sequence, key: batch.sized().toString(), value: hasValue ? batch.sized().toString() : undefined });
+    let sequence = record.readUIntLE(0, 6);
+    for (const { familyId, key, value, end } of changesOf(record)) {
+      if (familyId !== 0 || end !== undefined) throw new Error('it has column families, or deletes ranges of keys');
+      changes.push({ sequence: sequence++, key: key.toString(), value: value?.toString() });
     }
   }
   return changes;
 }
 
 export function logFile(entries: ReadonlyMap<string, string>, firstSequence: number): Buffer {
-  const head = Buffer.alloc(12);
-  head.writeUIntLE(firstSequence, 0, 6);
-  head.writeUInt32LE(entries.size, 8);
-  const puts = [...entries].flatMap(([key, value]) => [Buffer.of(PUT), sized(key), sized(value)]);
-  return recordFile(Buffer.concat([head, ...puts]));
+  const batch = new WriteBatch();
+  for (const [key, value] of entries) batch.put({ name: 'default', id: 0 }, Buffer.from(key), Buffer.from(value));
+  const record = batch.bytes();
+  record.writeUIntLE(firstSequence, 0, 6);
+  return recordFile(record);
 }
 
 function isPut(type: number | undefined): boolean {

@@ -13,7 +13,7 @@ import { allocateForPop, compareQueues, STRATEGIES } from './allocate.ts';
 import { type RequestModeSetting, readRequestMode } from './message-request-mode-manager.ts';
 import type { TopicRoutes } from './topic-routes.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'requestModes' | 'topics'>;
+type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'requestModes' | 'revive' | 'topics'>;
 
 /** RocketMQ: QueryAssignmentRequestBody. */
 interface AssignmentRequest {
@@ -31,8 +31,13 @@ export function registerQueryAssignment(registry: HandlerRegistry, context: Cont
   registry.register(RequestCode.GET_ALL_MESSAGE_REQUEST_MODE, (request) => {
     request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(requestModes.toJson()));
   });
-  // mqadmin exportPopRecord moves pop records from RocksDB to the revive topic. Ours are there already.
-  registry.register(RequestCode.POP_ROLLBACK, (request) => request.respond(ResponseCode.SUCCESS, NO_REMARK_SET));
+  // mqadmin exportPopRecord moves pop records from RocksDB to the revive topic.
+  registry.register(RequestCode.POP_ROLLBACK, (request) =>
+    answerLater(request, async (responder) => {
+      await context.revive.kv?.export();
+      responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
+    }),
+  );
 }
 
 function queryAssignment(context: Context, routes: TopicRoutes, request: Request): void {

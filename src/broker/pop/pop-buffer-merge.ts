@@ -131,8 +131,7 @@ export class PopBufferMerge {
   #done(entry: Entry): void {
     if (this.#parts.config.enablePopLog) this.#log(entry.key, 'over, and never stored');
     this.#entries.delete(entry.key);
-    entry.range.logEnd = 0;
-    entry.queue.advance();
+    this.#parts.revive.commit(entry.queue, entry.range, 0);
   }
 
   #leaveAt(timeMs: number, entry: Entry): void {
@@ -172,8 +171,7 @@ export class PopBufferMerge {
     if (!entry.isStored) {
       if (!revive.checkPoint(ck, reviveQueueId)) return false;
       entry.isStored = true;
-      range.logEnd = revive.logEnd;
-      queue.advance();
+      revive.commit(queue, range);
       if (config.enablePopLog) this.#log(entry.key, 'its check point is stored');
     }
     if (!this.#storeAcks(entry)) return false;
@@ -206,6 +204,8 @@ export class PopBufferMerge {
 
 /** Returns why an acknowledgement must be stored, or '' if it can stay in memory. RocketMQ: addAk. */
 function refusalAt(ck: PopCheckPoint, config: BrokerConfig, now: number): string {
+  // kvStore can't take an acknowledgement before its pop.
+  if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) return '';
   if (reviveTimeOf(ck) - now < config.popCkStayBufferTimeOut + MARGIN_MS) return 'its time is nearly over';
   if (now - ck.popTime > config.popCkStayBufferTime - MARGIN_MS) return 'it is about to leave the memory';
   return '';

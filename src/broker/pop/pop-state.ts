@@ -1,15 +1,18 @@
 // Everything the broker knows about current pops, in one object for all services and processors that need it.
 
 import type { Logger } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
+import { type KvPut, openKvStore } from './kv/kv-put.ts';
 import { PopBufferMerge } from './pop-buffer-merge.ts';
 import { NO_ORDER, NO_WAITING, type PopOrder, type PopWaiting } from './pop-parts.ts';
 import { PopQueues } from './pop-queues.ts';
 import { RevivePut, type RevivePutParts } from './revive-put.ts';
 
 export interface PopStateParts extends RevivePutParts {
+  readonly fs: FileSystem;
   readonly logger: Logger;
   readonly offsets: ConsumerOffsetManager;
   readonly topics: TopicConfigManager;
@@ -27,11 +30,13 @@ export class PopState {
   wakeIfAny: (topic: string, group: string, queueId: number) => void = () => {};
 
   readonly #parts: PopStateParts;
+  readonly #kv: KvPut | undefined;
 
   constructor(parts: PopStateParts) {
     this.#parts = parts;
     const { clock, groups, offsets, store, topics } = parts;
-    this.revive = new RevivePut(parts);
+    this.#kv = openKvStore(parts);
+    this.revive = this.#kv ?? new RevivePut(parts);
     this.queues = new PopQueues({
       clock,
       store,
@@ -63,6 +68,7 @@ export class PopState {
   }
 
   start(): void {
+    this.#kv?.start();
     this.queues.start();
     this.buffer.start();
   }
@@ -71,5 +77,9 @@ export class PopState {
   stop(): void {
     this.buffer.stop();
     this.queues.stop();
+  }
+
+  async close(): Promise<void> {
+    await this.#kv?.rows.close();
   }
 }

@@ -314,12 +314,12 @@ export class QueueVisit {
       suspend: false,
     };
     if (!pops.buffer.add(ck, pop.reviveQueueId, queue, nextBeginOffset)) {
-      if (!pops.revive.checkPoint(ck, pop.reviveQueueId)) {
+      if (!pops.revive.checkPoint(ck, pop.reviveQueueId, pop.wants)) {
         pop.refused = pops.revive.reason;
         return false;
       }
       pop.logEnd = pops.revive.logEnd;
-      pops.queues.add(queue, offset, nextBeginOffset, pop.logEnd);
+      pops.revive.commit(queue, pops.queues.add(queue, offset, nextBeginOffset, -1));
     }
     queue.lastStart = offset;
     queue.lastPopTime = pop.popTime;

@@ -28,6 +28,8 @@ import { OwnLog } from '../own-log.ts';
 import type { TimerMessageService } from '../timer/timer-message-service.ts';
 import { timerSlotOf } from '../timer/timer-put.ts';
 import { TIMER_TOPIC } from '../topic/topic-names.ts';
+import type { PopWants } from './pop.ts';
+import type { PoppedRange, PopQueue } from './pop-queue.ts';
 
 export interface RevivePutParts {
   readonly config: BrokerConfig;
@@ -37,6 +39,12 @@ export interface RevivePutParts {
   readonly timer: TimerMessageService;
   readonly storeHost: Uint8Array;
 }
+
+/** What the client asked for in a pop. */
+export type PopOrigin = Pick<PopWants, 'topic' | 'attemptId'>;
+
+/** Rapid changes may push the pop time this far ahead of the clock. A larger lead means the clock was set back. */
+export const MOST_AHEAD_MS = 1000;
 
 /** Separators between properties. */
 const NAME_END = '\u0001';
@@ -56,9 +64,9 @@ export class RevivePut {
   readonly #timerTopicBytes: Uint8Array = Buffer.from(TIMER_TOPIC);
   #scratch: Buffer = Buffer.alloc(16 * 1024);
 
-  constructor(parts: RevivePutParts) {
+  constructor(parts: RevivePutParts, log: OwnLog = new OwnLog(parts.store)) {
     this.#parts = parts;
-    this.log = new OwnLog(parts.store);
+    this.log = log;
     this.topic = reviveTopic(parts.config.brokerClusterName);
     this.#topicBytes = Buffer.from(this.topic, 'utf8');
     const request = this.#request;
@@ -69,15 +77,26 @@ export class RevivePut {
     request.isOwn = true;
   }
 
+  /** Records a pop, or a change of its invisible time. Returns false if that fails; see `reason`. */
+  checkPoint(ck: PopCheckPoint, reviveQueueId: number, _origin?: PopOrigin): boolean {
+    return this.checkPointInLog(ck, reviveQueueId);
+  }
+
+  /** Lets the group's offset move over the pop that was just recorded. `logEnd` is 0 for one that needs no record. */
+  commit(queue: PopQueue, range: PoppedRange, logEnd: number = this.recordEnd): void {
+    range.logEnd = logEnd;
+    queue.advance();
+  }
+
   /** Appends a check point. Returns true if it is in the log (see `result`); it counts once committed. Otherwise see `reason`. */
-  checkPoint(ck: PopCheckPoint, reviveQueueId: number): boolean {
+  checkPointInLog(ck: PopCheckPoint, reviveQueueId: number): boolean {
     const due = reviveTimeOf(ck) - ACK_TIME_INTERVAL_MS;
     const isStored = this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due);
     this.events?.reviveWritten(ck, 'CK', this.result.status);
     return isStored;
   }
 
-  /** Appends an acknowledgement, as `checkPoint` does. `reviveTime` is that of its check point. */
+  /** Appends an acknowledgement, as `checkPointInLog` does. `reviveTime` is that of its check point. */
   ack(ack: AckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeAckMsg(ack), ackUniqueId(ack), ACK_TAG, reviveQueueId, reviveTime);
     this.events?.reviveWritten(ack, 'ACK', this.result.status);
@@ -98,8 +117,13 @@ export class RevivePut {
     return isStored;
   }
 
-  /** End of the last stored record in the log. */
+  /** Where in `log` the answer to the last request must wait. */
   get logEnd(): number {
+    return this.recordEnd;
+  }
+
+  /** End of the last stored record in the log. */
+  get recordEnd(): number {
     return this.result.wroteOffset + this.result.wroteBytes;
   }
 

@@ -58,8 +58,8 @@ export class Duties {
   }
 
   async close(): Promise<void> {
-    const { revive, schedule, timer, transactions } = this.#parts;
-    for (const service of [schedule, transactions, timer, revive]) await service.close();
+    const { pop, revive, schedule, timer, transactions } = this.#parts;
+    for (const service of [schedule, transactions, timer, revive, pop]) await service.close();
   }
 
   /** A master that comes back takes a slave's progress only if its version is newer than the master's own. */

@@ -1,14 +1,16 @@
-// Calls off the loop run in libuv's small pool, which the CommitLog needs too. So all databases share a few places
-// there. Slow calls have their own, and never hold up reads and writes.
+// Calls off the loop run in libuv's small pool, which the CommitLog needs too. So all databases share three of its
+// four threads. Flushes and compactions are slow, and get only one each.
 
 import { Fifo } from '../../common/index.ts';
 import type { CFunction } from './c-api.ts';
 
 export class Lane {
   readonly #waiting = new Fifo<() => void>();
+  readonly #within: Lane | undefined;
   #free: number;
 
-  constructor(places: number) {
+  constructor(places: number, within?: Lane) {
+    this.#within = within;
     this.#free = places;
   }
 
@@ -17,7 +19,7 @@ export class Lane {
     if (this.#free > 0) this.#free--;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
-      return await work();
+      return await (this.#within?.run(work) ?? work());
     } finally {
       const next = this.#waiting.shift();
       if (next === undefined) this.#free++;
@@ -30,11 +32,12 @@ export class Lane {
   }
 }
 
+const all = new Lane(3);
 export const lanes: Record<'reads' | 'writes' | 'flushes' | 'compactions', Lane> = {
-  reads: new Lane(2),
-  writes: new Lane(2),
-  flushes: new Lane(1),
-  compactions: new Lane(1),
+  reads: new Lane(2, all),
+  writes: new Lane(2, all),
+  flushes: new Lane(1, all),
+  compactions: new Lane(1, all),
 };
 
 /** Keeps buffers from the garbage collector while the library uses them. */

@@ -85,7 +85,10 @@ function load(): Library | string {
       library.tryCompression('zstd');
       return library;
     } catch (error) {
-      problem ??= `${path} can't be used (${errorText(error).split('\n')[0]})`;
+      const reason = errorText(error).split('\n')[0]!;
+      // Node has loaded the system's C++ library already, and conda's build needs its own.
+      const hint = /GLIBCXX|CXXABI/.test(reason) ? '; put its folder into LD_LIBRARY_PATH' : '';
+      problem ??= `${path} can't be used (${reason}${hint})`;
     }
   }
   return `the RocksDB library with LZ4 and ZSTD, but ${problem ?? 'none was found'}; ${INSTALL}`;

@@ -24,6 +24,7 @@ import { mixedCluster } from './mixed-cluster.ts';
 import { mqadmin } from './mqadmin.ts';
 import { packed, packedGit, packedJava } from './package.ts';
 import { pop } from './pop.ts';
+import { popKv, popKvLong } from './pop-kv.ts';
 import { python } from './python.ts';
 import { queueKinds } from './queue-kinds.ts';
 import { replication, replicationLong } from './replication.ts';
@@ -74,6 +75,8 @@ export const suites: readonly Suite[] = [
   delayRetry,
   timers,
   pop,
+  popKv,
+  popKvLong,
   configFiles,
   storeTools,
   storeDamage,

@@ -67,7 +67,7 @@ export class Hand {
 }
 
 /** Sends to a topic of `queues` queues; it is made if there is none. */
-async function send(
+export async function send(
   env: Env,
   broker: RunningBroker,
   topic: string,
@@ -80,7 +80,7 @@ async function send(
   assert.equal(rows.length, count);
 }
 
-const all = (count: number, outcome = 'OK'): string[] => new Array<string>(count).fill(outcome);
+export const all = (count: number, outcome = 'OK'): string[] => new Array<string>(count).fill(outcome);
 
 /** The deliveries of the message that the push consumer refuses. */
 function refused(rows: readonly Row[]): Row[] {

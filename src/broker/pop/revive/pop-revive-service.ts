@@ -18,6 +18,8 @@ import { type PopCheckPoint, REVIVE_GROUP, reviveTopic } from '../../../message/
 import type { Removal, RetentionFloor } from '../../../store/index.ts';
 import type { BrokerEvents } from '../../broker-events.ts';
 import { TIMER_TOPIC } from '../../topic/topic-names.ts';
+import { KvPut } from '../kv/kv-put.ts';
+import { KvRevive } from '../kv/kv-revive.ts';
 import { EarlierCopies } from './earlier-copies.ts';
 import { RetryPut } from './retry-put.ts';
 import { ReviveFrontier } from './revive-frontier.ts';
@@ -27,6 +29,8 @@ import { ReviveState } from './revive-state.ts';
 
 export class PopReviveService implements RetentionFloor {
   readonly name = 'pops under way';
+  /** Present if kvStore is open. */
+  readonly kv: KvRevive | undefined;
   readonly #state: ReviveState;
   readonly #put: RetryPut;
   readonly #frontier: ReviveFrontier;
@@ -43,6 +47,7 @@ export class PopReviveService implements RetentionFloor {
   constructor(parts: ReviveParts) {
     this.#state = new ReviveState(parts, reviveTopic(parts.config.brokerClusterName));
     this.#put = new RetryPut(this.#state);
+    if (parts.checkPoints instanceof KvPut) this.kv = new KvRevive(this.#state, this.#put, parts.checkPoints);
     this.#frontier = new ReviveFrontier({
       clock: parts.clock,
       timer: parts.timer,
@@ -79,6 +84,7 @@ export class PopReviveService implements RetentionFloor {
     this.#state.earlier = new EarlierCopies(parts);
     this.#quiet = 0;
     this.#sleep();
+    this.kv?.start();
   }
 
   /**
@@ -94,7 +100,7 @@ export class PopReviveService implements RetentionFloor {
   async stop(): Promise<void> {
     this.#state.running = false;
     this.#timer?.cancel();
-    await this.#round;
+    await Promise.all([this.#round, this.kv?.stop()]);
   }
 
   /**

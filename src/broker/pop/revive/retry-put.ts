@@ -139,7 +139,7 @@ export class RetryPut {
       reviveOffset: 0,
     };
     const { checkPoints } = this.#state.parts;
-    if (checkPoints.checkPoint(again, reviveQueueId)) return checkPoints.logEnd;
+    if (checkPoints.checkPointInLog(again, reviveQueueId)) return checkPoints.recordEnd;
     const { status } = checkPoints.result;
     const isLater = status !== PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL && status !== PutMessageStatus.MESSAGE_ILLEGAL;
     if (isLater) this.#state.seldom.warn('later', `revive waits: ${putStatusName(status)} ${checkPoints.reason}`);

@@ -2,7 +2,7 @@
 // and determines how far the position may move. One bad record doesn't stop the others: invalid ones are set aside and logged,
 // and what can't be done now is stored again for later.
 
-import { errorText, viewOf } from '../../../common/index.ts';
+import { viewOf } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
 import {
   ACK_TAG,
@@ -14,7 +14,6 @@ import {
   decodeCheckPoint,
   mergeKey,
   nameBytes,
-  normalTopicOf,
   type PopCheckPoint,
   PropertyName,
   PropertyTable,
@@ -25,9 +24,8 @@ import {
 } from '../../../message/index.ts';
 import { GetMessageStatus, GetResult, getStatusName, PutMessageStatus } from '../../../store/index.ts';
 import { repeated } from '../../store-reads.ts';
-import { MessageAt } from './message-at.ts';
+import { GONE, MessageReviver, nameOf } from './message-reviver.ts';
 import { OpenCheckPoints, type OpenEntry, type OpenPoint } from './open-check-points.ts';
-import { remoteMessage } from './remote-message.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
@@ -55,7 +53,7 @@ export class ReviveQueue {
   readonly open: OpenCheckPoints;
   readonly #state: ReviveState;
   readonly #put: RetryPut;
-  readonly #at: MessageAt;
+  readonly #reviver: MessageReviver;
   /** All acknowledgements that were due by this time are read; ms since 1970. */
   #knownMs = 0;
   /** The value that `#knownMs` gets when `end` is reached. */
@@ -74,7 +72,7 @@ export class ReviveQueue {
   constructor(state: ReviveState, put: RetryPut, queueId: number, position: number, mostOpen?: number) {
     this.#state = state;
     this.#put = put;
-    this.#at = new MessageAt(state.parts.store);
+    this.#reviver = new MessageReviver(state, put);
     this.queueId = queueId;
     this.scanned = position + 1;
     this.open = new OpenCheckPoints(mostOpen);
@@ -272,29 +270,12 @@ export class ReviveQueue {
         if (point.reviveMs <= farMs || !this.#putLater(point, [...point.pending], false, puts)) return false;
         continue;
       }
-      const dropped = this.#isDropped(point);
+      const dropped = this.#reviver.whyDropped(point.ck, point.physicalOffset);
       if (dropped !== undefined) this.#drop(point, dropped);
       else if (!(await this.#revivePoint(point, puts))) return false;
       if (++this.#pops % TURN_POPS === 0) await new Promise<void>((resolve) => clock.soon(resolve));
     }
     return true;
-  }
-
-  /** Without enableSlaveActingMaster, another name is an earlier name of this broker. */
-  #isForeign(ck: PopCheckPoint): boolean {
-    const { config } = this.#state.parts;
-    return config.enableSlaveActingMaster && ck.brokerName !== config.brokerName;
-  }
-
-  /** Returns why a check point is no longer valid, or undefined. */
-  #isDropped({ ck, physicalOffset }: OpenPoint): string | undefined {
-    const { config, groups, store, topics } = this.#state.parts;
-    if (this.#isForeign(ck)) return undefined;
-    const normal = normalTopicOf(ck.topic, ck.group);
-    if (!topics.has(normal)) return `topic ${normal} is deleted`;
-    if (config.popReviveSkipIfGroupAbsent && !groups.has(ck.group)) return 'the group is deleted';
-    if (physicalOffset < store.deletedBelow(ck.topic)) return 'its topic was deleted and made again since';
-    return undefined;
   }
 
   #drop(point: OpenPoint, reason: string): void {
@@ -318,7 +299,7 @@ export class ReviveQueue {
     const failed: number[] = [];
     let taken = true;
     for (const offset of [...point.pending]) {
-      const end = await this.#reviveMessage(ck, offset);
+      const end = await this.#reviver.revive(ck, offset);
       if (end === LATER) {
         taken = false;
         break;
@@ -335,33 +316,6 @@ export class ReviveQueue {
     }
     if (failed.length > 0 && taken) taken = this.#putLater(point, failed, true, puts);
     return taken;
-  }
-
-  /** Returns where the copy ends in the log, or GONE, DONE, LATER or NEVER. */
-  async #reviveMessage(ck: PopCheckPoint, offset: number): Promise<number> {
-    const { seldom, parts } = this.#state;
-    let message: Awaited<ReturnType<MessageAt['read']>>;
-    let isDone = false;
-    try {
-      message = await (this.#isForeign(ck)
-        ? remoteMessage(parts.reach, ck, offset)
-        : this.#at.read(ck.topic, ck.queueId, offset));
-      isDone = message !== undefined && (await this.#put.isDone(ck, message));
-    } catch (error) {
-      seldom.warn('read', `revive: ${nameOf(ck, [offset])} cannot be read (${errorText(error)}); it is tried again`);
-      return NEVER;
-    }
-    if (message === undefined) return GONE;
-    if (!isDone && !this.#put.isReady(ck) && !(await this.#put.makeReady(ck))) return LATER;
-    // If a topic is deleted and created again, its offsets restart at 0. A message stored after the pop is a different one.
-    if (parts.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
-    if (isDone) {
-      this.#state.counts.done++;
-      return DONE;
-    }
-    const end = this.#put.revive(ck, message);
-    if (end > 0 && parts.config.enablePopLog) parts.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
-    return end;
   }
 
   /** Stores a check point again for its unfinished messages. Returns false if the store accepts nothing at the moment. */
@@ -418,10 +372,6 @@ export class ReviveQueue {
   }
 }
 
-/** Results in place of the record's end: the message no longer exists, or it was already stored. */
-const GONE = 0;
-const DONE = -3;
-
 interface Put {
   readonly point: OpenPoint;
   readonly messages: number[];
@@ -437,8 +387,4 @@ function remove(list: number[], value: number): void {
 function makesSense(ck: PopCheckPoint): boolean {
   if (ck.num > MOST_MESSAGES || ck.queueId < 0 || ck.startOffset < 0) return false;
   return ck.offsetDiffs.every((diff) => diff >= 0 && Number.isSafeInteger(ck.startOffset + diff));
-}
-
-function nameOf(ck: PopCheckPoint, offsets: readonly number[]): string {
-  return `${offsets.length} messages of ${ck.topic} queue ${ck.queueId} (${offsets.slice(0, 4).join()}${offsets.length > 4 ? ',...' : ''}) popped by ${ck.group}`;
 }

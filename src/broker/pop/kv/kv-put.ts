@@ -1,0 +1,180 @@
+// With popConsumerKVServiceEnable, a pop stores a row for each message in kvStore, and an acknowledgement deletes it.
+//
+// A receipt handle doesn't tell where its pop was stored. So after a switch, an acknowledgement goes to every place that
+// may have it. RocketMQ: follows only the current setting, and so delivers the messages of earlier pops again.
+
+import { errorText } from '../../../common/index.ts';
+import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../message/index.ts';
+import { isDatabase } from '../../../rocksdb/index.ts';
+import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../store/index.ts';
+import { OwnLog } from '../../own-log.ts';
+import type { PoppedRange, PopQueue } from '../pop-queue.ts';
+import type { PopStateParts } from '../pop-state.ts';
+import { messagesOf } from '../revive/open-check-points.ts';
+import { type PopOrigin, RevivePut } from '../revive-put.ts';
+import { keysOf, rowOf } from './pop-row.ts';
+import { PopRows } from './pop-rows.ts';
+
+/** As `logEnd`: the answer waits only for rows. No record ends here. */
+const ONLY_ROWS = 1;
+/** Longest group and attempt id. Clients choose them, and each row repeats them. */
+const LONGEST_TEXT = 1024;
+
+/** Returns undefined unless a setting asks for kvStore. */
+export function openKvStore(parts: PopStateParts): KvPut | undefined {
+  const { config, fs, logger, store } = parts;
+  const path = `${store.config.storePathRootDir}/kvStore`;
+  if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable)
+    return new KvPut(parts, new PopRows(parts, path));
+  if (isDatabase(fs, path)) {
+    logger.warn(
+      `${path} is not read, so unacknowledged messages in it don't come back; ` +
+        'set popConsumerKVServiceInit=true, or remove the folder if "mqadmin exportPopRecord" has emptied it',
+    );
+  }
+  return undefined;
+}
+
+/** Lets answers wait for the rows as well. */
+class LogAndRows extends OwnLog {
+  readonly #rows: PopRows;
+
+  constructor(store: MessageStore, rows: PopRows) {
+    super(store);
+    this.#rows = rows;
+  }
+
+  override park(offset: number, wait: boolean, target: AckTarget): void {
+    const settle: AckTarget['settle'] = (status, reason) =>
+      this.#rows.whenTried((failure) => {
+        if (failure === undefined) target.settle(status, reason);
+        else target.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, failure);
+      });
+    if (offset === ONLY_ROWS) settle(PutMessageStatus.PUT_OK, '');
+    else super.park(offset, wait, { settle, count: target.count ?? 1 });
+  }
+}
+
+export class KvPut extends RevivePut {
+  readonly rows: PopRows;
+  /** Rows of pops up to this time may have been moved to the log. */
+  exportedMs = -1;
+  readonly #parts: PopStateParts;
+  /** Pops up to this time may have their check point in the log. */
+  #loggedMs = 0;
+  #recordEnd = 0;
+
+  constructor(parts: PopStateParts, rows: PopRows) {
+    super(parts, new LogAndRows(parts.store, rows));
+    this.rows = rows;
+    this.#parts = parts;
+  }
+
+  /** False on a slave that acts as master. It sends its records to other brokers, and leaves its rows alone. */
+  get isMaster(): boolean {
+    return this.log.sink === this.#parts.store;
+  }
+
+  get #usesRows(): boolean {
+    return this.#parts.config.popConsumerKVServiceEnable && this.isMaster;
+  }
+
+  start(): void {
+    const { clock, logger, store } = this.#parts;
+    this.#loggedMs = clock.now();
+    try {
+      // A power cut may have taken a message from the log. Its row must not bring back the next one with that offset.
+      this.rows.survey((row) => row.offset >= store.maxOffsetInQueue(row.topicId, row.queueId, false));
+    } catch (error) {
+      this.rows.latestMs = Number.POSITIVE_INFINITY;
+      logger.error(`some popped messages may not come back: ${errorText(error)}`);
+    }
+  }
+
+  override get logEnd(): number {
+    if (!this.#usesRows) return this.recordEnd;
+    const { flushed, wrote } = this.#parts.store.watermarks;
+    return this.#recordEnd > flushed ? Math.min(this.#recordEnd, wrote) : ONLY_ROWS;
+  }
+
+  override checkPoint(ck: PopCheckPoint, reviveQueueId: number, origin?: PopOrigin): boolean {
+    if (!this.#accepts(ck.group)) return false;
+    if (!this.#usesRows) {
+      this.#loggedMs = Math.max(this.#loggedMs, ck.popTime);
+      return this.checkPointInLog(ck, reviveQueueId);
+    }
+    const retryFlag = origin === undefined || origin.topic === ck.topic ? 0 : Number(retryFlagOf(ck.topic));
+    const offsets = messagesOf(ck);
+    this.rows.put(rowOf(ck, retryFlag, origin?.attemptId?.slice(0, LONGEST_TEXT)), offsets);
+    this.#tell('popped', ck, offsets);
+    return true;
+  }
+
+  override commit(queue: PopQueue, range: PoppedRange, logEnd?: number): void {
+    if (!this.#usesRows) return super.commit(queue, range, logEnd);
+    const { life } = queue;
+    const { committed } = this.#parts.store.watermarks;
+    this.rows.whenSynced(() => {
+      // The offset is saved only when the popped messages are durable, too.
+      range.logEnd = committed;
+      if (queue.life === life) queue.advance();
+    });
+  }
+
+  override ack(ack: AckMsg, reviveQueueId: number, dueMs: number): boolean {
+    return this.#ack(ack, [ack.ackOffset], dueMs, () => super.ack(ack, reviveQueueId, dueMs));
+  }
+
+  override batchAck(ack: BatchAckMsg, reviveQueueId: number, dueMs: number): boolean {
+    return this.#ack(ack, ack.ackOffsets, dueMs, () => super.batchAck(ack, reviveQueueId, dueMs));
+  }
+
+  override bufferedAck(ack: BatchAckMsg, reviveQueueId: number, dueMs: number): boolean {
+    return this.#ack(ack, ack.ackOffsets, dueMs, () => super.bufferedAck(ack, reviveQueueId, dueMs));
+  }
+
+  /** The revive queue for the check point that replaces a row. */
+  exportQueueOf(offset: number): number {
+    return offset % this.#parts.config.reviveQueueNum;
+  }
+
+  #ack(ack: AckMsg, offsets: readonly number[], dueMs: number, ackInLog: () => boolean): boolean {
+    if (!this.#accepts(ack.group)) return false;
+    if (dueMs <= this.rows.latestMs) {
+      const keyOf = keysOf(dueMs, ack.group, ack.topic, ack.queueId);
+      for (const offset of offsets) this.rows.delete(keyOf(offset));
+      this.#tell('acknowledged', ack, offsets);
+      if (ack.popTime <= this.exportedMs && !offsets.every((offset) => this.#ackExported(ack, offset, dueMs)))
+        return false;
+    }
+    if (!this.#usesRows) return ackInLog();
+    return ack.popTime > this.#loggedMs || this.#noted(ackInLog());
+  }
+
+  #ackExported(ack: AckMsg, offset: number, dueMs: number): boolean {
+    return this.#noted(
+      super.ack({ ...ack, startOffset: offset, ackOffset: offset }, this.exportQueueOf(offset), dueMs),
+    );
+  }
+
+  /** Takes the result of an acknowledgement in the log. A deadline beyond the timer's reach can only be that of a row. */
+  #noted(isStored: boolean): boolean {
+    if (isStored) this.#recordEnd = this.recordEnd;
+    return isStored || this.result.status === PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL;
+  }
+
+  #accepts(group: string): boolean {
+    const isTooLong = group.length > LONGEST_TEXT;
+    const refusal = isTooLong ? `the group's name has more than ${LONGEST_TEXT} characters` : this.rows.refusal;
+    if (refusal === undefined) return true;
+    this.result.status = isTooLong ? PutMessageStatus.MESSAGE_ILLEGAL : PutMessageStatus.SERVICE_NOT_AVAILABLE;
+    this.result.reason = refusal;
+    return false;
+  }
+
+  #tell(what: string, { group, queueId, topic }: AckMsg | PopCheckPoint, offsets: readonly number[]): void {
+    const { config, logger } = this.#parts;
+    if (config.popConsumerKVServiceLog)
+      logger.info(`kvStore: ${group} ${what} ${topic} queue ${queueId} at ${offsets}`);
+  }
+}

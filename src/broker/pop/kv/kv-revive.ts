@@ -1,0 +1,180 @@
+// Moves rows of kvStore into the log: as a copy of the message when its time is up, or as a check point on request.
+// A row is deleted only when that record is synced. RocketMQ: PopConsumerService, which doesn't wait for the sync.
+
+import { errorText, type Timer } from '../../../common/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
+import { DONE, GONE, MessageReviver, nameOf } from '../revive/message-reviver.ts';
+import { LATER, NEVER, type RetryPut } from '../revive/retry-put.ts';
+import type { ReviveState } from '../revive/revive-state.ts';
+import { MOST_AHEAD_MS } from '../revive-put.ts';
+import type { KvPut } from './kv-put.ts';
+import { checkPointOf, dueOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
+import type { FoundRow } from './pop-rows.ts';
+
+/** RocketMQ: the pause between two rounds, how late a row must be, and the waits after failed tries. */
+const ROUND_MS = 500;
+const GRACE_MS = 50;
+const BACK_OFF_S = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
+/** Number of rows after which other work of the event loop gets a turn. */
+const TURN_ROWS = 128;
+
+export class KvRevive {
+  readonly #state: ReviveState;
+  readonly #put: KvPut;
+  readonly #retries: RetryPut;
+  readonly #reviver: MessageReviver;
+  /** Rows to delete once the log is synced up to `end`. */
+  #moved: Array<{ key: Buffer; end: number }> = [];
+  #timer: Timer | undefined;
+  /** Rounds and exports take turns. */
+  #work: Promise<unknown> = Promise.resolve();
+
+  constructor(state: ReviveState, retries: RetryPut, put: KvPut) {
+    this.#state = state;
+    this.#put = put;
+    this.#retries = retries;
+    this.#reviver = new MessageReviver(state, retries);
+    state.parts.store.watchLog({
+      cut: (offset) => {
+        this.#moved = this.#moved.filter(({ end }) => end <= offset);
+      },
+    });
+  }
+
+  start(): void {
+    if (this.#put.isMaster) this.#sleep(Math.max(ROUND_MS, this.#state.parts.config.disappearTimeAfterStart));
+  }
+
+  async stop(): Promise<void> {
+    this.#timer?.cancel();
+    await this.#work;
+  }
+
+  /** Replaces the rows of all pops so far by check points in the log. @throws if some rows stay. */
+  async export(): Promise<void> {
+    const put = this.#put;
+    const { clock, config, logger } = this.#state.parts;
+    const to = Buffer.concat([timeKey(put.rows.latestMs), Buffer.of(0xff)]);
+    let count = 0;
+    for (let isDone = false; !isDone; ) {
+      await this.#inTurn(async () => {
+        // From here on, acknowledgements also go to the log. Pops until the rows are read must count too.
+        put.exportedMs = Number.POSITIVE_INFINITY;
+        const found = await put.rows.find({ to }, config.popReviveMaxReturnSizePerRead);
+        put.exportedMs = clock.now() + MOST_AHEAD_MS;
+        if (!(await this.#move(found, (row) => this.#export(row)))) {
+          const isRunning = this.#state.running && put.isMaster;
+          throw new Error(`some pops stay in kvStore: ${isRunning ? put.reason : 'this broker is no running master'}`);
+        }
+        count += found.length;
+        isDone = found.length < config.popReviveMaxReturnSizePerRead;
+        logger.info(`kvStore: ${count} popped messages are moved to the log${isDone ? '' : ' so far'}`);
+      });
+    }
+  }
+
+  #export(row: PopRow): number {
+    const ck = checkPointOf(row, this.#state.parts.config.brokerName);
+    if (this.#reviver.whyDropped(ck) !== undefined) return GONE;
+    return this.#put.checkPointInLog(ck, this.#put.exportQueueOf(row.offset)) ? this.#put.recordEnd : LATER;
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#work.then(work);
+    this.#work = done.catch(() => {});
+    return done;
+  }
+
+  #sleep(ms: number): void {
+    if (this.#state.running)
+      this.#timer = this.#state.parts.clock.after(ms, () => void this.#inTurn(() => this.#round()));
+  }
+
+  async #round(): Promise<void> {
+    const { rows } = this.#put;
+    const { clock, config } = this.#state.parts;
+    const [fromMs, toMs] = [rows.earliestMs, clock.now() - GRACE_MS];
+    let [leftFromMs, pauseMs] = [fromMs, ROUND_MS];
+    // Pops during the round may lower it again.
+    rows.earliestMs = toMs;
+    try {
+      const found = await rows.find({ from: timeKey(fromMs), to: timeKey(toMs) }, config.popReviveMaxReturnSizePerRead);
+      if (await this.#move(found, (row) => this.#revive(row))) {
+        const hasMore = found.length >= config.popReviveMaxReturnSizePerRead;
+        [leftFromMs, pauseMs] = hasMore ? [timeOfKey(found.at(-1)!.key), 0] : [toMs, ROUND_MS];
+      }
+    } catch (error) {
+      this.#state.seldom.warn('kvStore', `revive: kvStore is tried again: ${errorText(error)}`);
+    }
+    rows.earliestMs = Math.min(rows.earliestMs, leftFromMs);
+    this.#sleep(pauseMs);
+  }
+
+  /** `replace` returns the end of its record, GONE if it needs none, or LATER. Returns whether all rows are deleted. */
+  async #move(found: readonly FoundRow[], replace: (row: PopRow) => number | Promise<number>): Promise<boolean> {
+    const { clock } = this.#state.parts;
+    this.#moved = [];
+    for (const [i, { key, row }] of found.entries()) {
+      if (i % TURN_ROWS === TURN_ROWS - 1) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (!this.#state.running || !this.#put.isMaster) break;
+      const end = await (row === undefined ? this.#setAside(key) : replace(row));
+      if (end === LATER || end > this.#state.parts.store.watermarks.wrote) break;
+      this.#moved.push({ key, end });
+    }
+    if (this.#moved.length > 0) await this.#syncLog();
+    for (const { key } of this.#moved) this.#put.rows.delete(key);
+    const isAll = this.#moved.splice(0).length === found.length;
+    await this.#put.rows.written();
+    return isAll;
+  }
+
+  async #syncLog(): Promise<void> {
+    const { store } = this.#state.parts;
+    await new Promise<void>((resolve, reject) =>
+      store.whenDurable(store.watermarks.wrote, false, (status, reason) =>
+        status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(reason)),
+      ),
+    );
+    await store.flushLog();
+  }
+
+  #setAside(key: Buffer): number {
+    this.#state.counts.setAside++;
+    this.#state.tell(`the row ${key.toString('hex', 0, 500)} of kvStore is set aside, it describes no popped message`);
+    return GONE;
+  }
+
+  async #revive(row: PopRow): Promise<number> {
+    const { counts, events, parts } = this.#state;
+    const ck = checkPointOf(row, parts.config.brokerName);
+    const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
+      counts[count]++;
+      this.#state.onLanded(ck);
+      this.#state.tell(`${nameOf(ck, [row.offset])} come back no more: ${reason}`);
+      return GONE;
+    };
+    const dropped = this.#reviver.whyDropped(ck);
+    if (dropped !== undefined) return giveUp('dropped', dropped);
+    const end = await this.#reviver.revive(ck, row.offset);
+    if (end === GONE) return giveUp('gone', 'they are gone');
+    if (end === NEVER && row.attemptTimes >= parts.config.popReviveMaxAttemptTimes)
+      return giveUp('dropped', 'no try has succeeded');
+    // A retry topic that can't be made must not hold up the rows of others.
+    if (end === NEVER || (end === LATER && !this.#retries.isReady(ck))) return this.#backOff(row);
+    if (end > 0) {
+      counts.revived++;
+      events?.revived(ck, 1);
+    }
+    return end === DONE ? GONE : end;
+  }
+
+  /** Stores the row again with a later deadline. */
+  #backOff(row: PopRow): number {
+    const { clock } = this.#state.parts;
+    const waitMs = 1000 * BACK_OFF_S[Math.min(row.attemptTimes, BACK_OFF_S.length - 1)]!;
+    const invisibleTime = Math.max(clock.now(), dueOf(row)) + waitMs - row.popTime;
+    this.#put.rows.put({ ...row, invisibleTime, attemptTimes: row.attemptTimes + 1 }, [row.offset]);
+    this.#state.counts.rePut++;
+    return GONE;
+  }
+}

@@ -1,0 +1,155 @@
+// The database kvStore. Changes are collected, and written with one sync for all. RocketMQ: PopConsumerRocksdbStore,
+// which syncs for each request.
+
+import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '../../../common/index.ts';
+import type { FileSystem } from '../../../io/index.ts';
+import { type Database, type Family, type KeyRange, openDatabase, WriteBatch } from '../../../rocksdb/index.ts';
+import { decodeRow, dueOf, keysOf, type PopRow } from './pop-row.ts';
+
+const RETRY_MS = 1000;
+const MOST_WAITING_BYTES = 64 << 20;
+
+/** `row` is undefined if the value is damaged. */
+export interface FoundRow {
+  readonly key: Buffer;
+  readonly row: PopRow | undefined;
+}
+
+class Changes {
+  readonly batch = new WriteBatch();
+  /** Hear how the first try ended. */
+  readonly onTried: Array<(failure: string | undefined) => void> = [];
+  readonly onSynced: Array<() => void> = [];
+}
+
+export class PopRows {
+  /** No row is due earlier, apart from those that are being revived. Starting a scan here skips the deleted rows. */
+  earliestMs = 0;
+  /** No row is due later. */
+  latestMs: number = Number.NEGATIVE_INFINITY;
+  readonly #clock: Clock;
+  readonly #seldom: SeldomWarning;
+  readonly #database: Database;
+  readonly #family: Family;
+  #collected: Changes | undefined;
+  #writing: Changes | undefined;
+  #failure: string | undefined;
+  #retry: Timer | undefined;
+  #isClosed = false;
+
+  constructor(env: { fs: FileSystem; clock: Clock; logger: Logger }, path: string) {
+    const families = { default: { compactionStyle: 'universal' }, popState: { compactionStyle: 'universal' } } as const;
+    this.#clock = env.clock;
+    this.#seldom = new SeldomWarning(env.clock, env.logger);
+    this.#database = openDatabase(env, path, { families, neededBy: 'popConsumerKVServiceInit=true' });
+    this.#family = this.#database.family('popState');
+  }
+
+  /** Why no change should be made now; undefined if all is well. */
+  get refusal(): string | undefined {
+    if ((this.#collected?.batch.byteLength ?? 0) > MOST_WAITING_BYTES) return 'too many changes wait for kvStore';
+    return this.#failure;
+  }
+
+  /** Stores a row like `row` for each of the offsets. */
+  put(row: PopRow, offsets: readonly number[]): void {
+    const dueMs = dueOf(row);
+    const keyOf = keysOf(dueMs, row.groupId, row.topicId, row.queueId);
+    for (const offset of offsets) {
+      row.offset = offset;
+      this.#batch().put(this.#family, keyOf(offset), Buffer.from(JSON.stringify(row)));
+    }
+    this.earliestMs = Math.min(this.earliestMs, dueMs);
+    this.latestMs = Math.max(this.latestMs, dueMs);
+  }
+
+  delete(key: Buffer): void {
+    this.#batch().delete(this.#family, key);
+  }
+
+  /** Reads all rows at a start, and deletes those that `isStale` picks. */
+  survey(isStale: (row: PopRow) => boolean): void {
+    const stale = new WriteBatch();
+    this.#database.scanSync(this.#family, {}, (key, value) => {
+      const row = decodeRow(value);
+      if (row === undefined) return true;
+      if (isStale(row)) stale.delete(this.#family, key);
+      this.latestMs = Math.max(this.latestMs, dueOf(row));
+      return true;
+    });
+    if (stale.count > 0) this.#database.writeSync(stale, 'synced');
+  }
+
+  /** The first rows of a range, after all earlier changes. */
+  async find(range: KeyRange, most: number): Promise<FoundRow[]> {
+    await this.written();
+    const found: FoundRow[] = [];
+    await this.#database.scan(
+      this.#family,
+      range,
+      (key, value) => found.push({ key: Buffer.from(key), row: decodeRow(value) }) < most,
+    );
+    return found;
+  }
+
+  /** Calls `done` when the changes so far are durable, or have failed. */
+  whenTried(done: (failure: string | undefined) => void): void {
+    const last = this.#collected ?? this.#writing;
+    if (last === undefined || this.#failure !== undefined) done(this.#failure);
+    else last.onTried.push(done);
+  }
+
+  written(): Promise<void> {
+    return new Promise((resolve, reject) =>
+      this.whenTried((failure) => (failure === undefined ? resolve() : reject(new Error(failure)))),
+    );
+  }
+
+  /** Calls `done` when the changes so far are durable, however many tries that takes. */
+  whenSynced(done: () => void): void {
+    const last = this.#collected ?? this.#writing;
+    if (last === undefined) done();
+    else last.onSynced.push(done);
+  }
+
+  async close(): Promise<void> {
+    await new Promise((resolve) => this.whenTried(resolve));
+    this.#isClosed = true;
+    this.#retry?.cancel();
+    await this.#database.close();
+  }
+
+  #batch(): WriteBatch {
+    if (this.#collected === undefined) {
+      this.#collected = new Changes();
+      if (this.#writing === undefined) this.#clock.soon(() => this.#writeNext());
+    }
+    return this.#collected.batch;
+  }
+
+  #writeNext(): void {
+    this.#writing = this.#collected;
+    this.#collected = undefined;
+    if (this.#writing !== undefined) void this.#write(this.#writing);
+  }
+
+  async #write(changes: Changes): Promise<void> {
+    try {
+      await this.#database.write(changes.batch, 'synced');
+    } catch (error) {
+      return this.#failed(changes, errorText(error));
+    }
+    this.#failure = undefined;
+    this.#writeNext();
+    for (const done of changes.onSynced) done();
+    for (const done of changes.onTried) done(undefined);
+  }
+
+  /** The changes are kept: their pops were refused, and only their rows bring these messages back before a restart. */
+  #failed(changes: Changes, failure: string): void {
+    this.#failure = failure;
+    this.#seldom.warn('write', `pops are refused until kvStore can be written: ${failure}`);
+    if (!this.#isClosed) this.#retry = this.#clock.after(RETRY_MS, () => void this.#write(changes));
+    for (const each of [changes, this.#collected]) for (const done of each?.onTried.splice(0) ?? []) done(failure);
+  }
+}

@@ -1,0 +1,72 @@
+// Decides whether a message that was not acknowledged in time comes back, and stores its copy. One message at a time.
+
+import { errorText } from '../../../common/index.ts';
+import { normalTopicOf, type PopCheckPoint } from '../../../message/index.ts';
+import { MessageAt } from './message-at.ts';
+import { remoteMessage } from './remote-message.ts';
+import { LATER, NEVER, type RetryPut } from './retry-put.ts';
+import type { ReviveState } from './revive-state.ts';
+
+/** Results in place of the record's end: the message no longer exists, or it was already stored. */
+export const GONE = 0;
+export const DONE = -3;
+
+export class MessageReviver {
+  readonly #state: ReviveState;
+  readonly #put: RetryPut;
+  readonly #at: MessageAt;
+
+  constructor(state: ReviveState, put: RetryPut) {
+    this.#state = state;
+    this.#put = put;
+    this.#at = new MessageAt(state.parts.store);
+  }
+
+  /** Returns why a check point is no longer valid, or undefined. `physicalOffset`: its place, if it is in the log. */
+  whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
+    const { config, groups, store, topics } = this.#state.parts;
+    if (this.#isForeign(ck)) return undefined;
+    const normal = normalTopicOf(ck.topic, ck.group);
+    if (!topics.has(normal)) return `topic ${normal} is deleted`;
+    if (config.popReviveSkipIfGroupAbsent && !groups.has(ck.group)) return 'the group is deleted';
+    if (physicalOffset < store.deletedBelow(ck.topic)) return 'its topic was deleted and made again since';
+    return undefined;
+  }
+
+  /** Returns where the copy ends in the log, or GONE, DONE, LATER or NEVER. */
+  async revive(ck: PopCheckPoint, offset: number): Promise<number> {
+    const { seldom, parts } = this.#state;
+    let message: Awaited<ReturnType<MessageAt['read']>>;
+    let isDone = false;
+    try {
+      message = await (this.#isForeign(ck)
+        ? remoteMessage(parts.reach, ck, offset)
+        : this.#at.read(ck.topic, ck.queueId, offset));
+      isDone = message !== undefined && (await this.#put.isDone(ck, message));
+    } catch (error) {
+      seldom.warn('read', `revive: ${nameOf(ck, [offset])} cannot be read (${errorText(error)}); it is tried again`);
+      return NEVER;
+    }
+    if (message === undefined) return GONE;
+    if (!isDone && !this.#put.isReady(ck) && !(await this.#put.makeReady(ck))) return LATER;
+    // If a topic is deleted and created again, its offsets restart at 0. A message stored after the pop is a different one.
+    if (parts.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
+    if (isDone) {
+      this.#state.counts.done++;
+      return DONE;
+    }
+    const end = this.#put.revive(ck, message);
+    if (end > 0 && parts.config.enablePopLog) parts.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
+    return end;
+  }
+
+  /** Without enableSlaveActingMaster, another name is an earlier name of this broker. */
+  #isForeign(ck: PopCheckPoint): boolean {
+    const { config } = this.#state.parts;
+    return config.enableSlaveActingMaster && ck.brokerName !== config.brokerName;
+  }
+}
+
+export function nameOf(ck: PopCheckPoint, offsets: readonly number[]): string {
+  return `${offsets.length} messages of ${ck.topic} queue ${ck.queueId} (${offsets.slice(0, 4).join()}${offsets.length > 4 ? ',...' : ''}) popped by ${ck.group}`;
+}
