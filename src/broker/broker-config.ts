@@ -142,6 +142,13 @@ export interface BrokerConfig extends LiteSettings, RoleSettings {
   /** Whether pops of deleted groups are dropped, and pops whose messages could not be revived in 17 tries. */
   popReviveSkipIfGroupAbsent: boolean;
   skipWhenCKRePutReachMaxTimes: boolean;
+  /** Whether the database kvStore is opened, takes new pops, and logs them. */
+  popConsumerKVServiceInit: boolean;
+  popConsumerKVServiceEnable: boolean;
+  popConsumerKVServiceLog: boolean;
+  /** Rows of kvStore in one round, and further tries for a row that can't be revived. */
+  popReviveMaxReturnSizePerRead: number;
+  popReviveMaxAttemptTimes: number;
   /** Whether the retry topics of pops have as many queues as the original topic. */
   useSeparateRetryQueue: boolean;
   enablePopLog: boolean;
@@ -318,6 +325,11 @@ export function defaultBrokerConfig(): BrokerConfig {
     reviveScanTime: 10_000,
     popReviveSkipIfGroupAbsent: true,
     skipWhenCKRePutReachMaxTimes: false,
+    popConsumerKVServiceInit: false,
+    popConsumerKVServiceEnable: false,
+    popConsumerKVServiceLog: false,
+    popReviveMaxReturnSizePerRead: 16_384,
+    popReviveMaxAttemptTimes: 16,
     useSeparateRetryQueue: false,
     enablePopLog: false,
     disappearTimeAfterStart: -1,

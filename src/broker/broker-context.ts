@@ -158,7 +158,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const unread = new UnreadRemoved(offsets, clock, logger);
   store.retention.onRemoval((removal) => unread.note(removal));
   const timer = new TimerMessageService(environment, { config, store, storeHost });
-  const pop = new PopState({ config, clock, logger, random, store, timer, storeHost, offsets, topics, groups });
+  const pop = new PopState({ config, fs, clock, logger, random, store, timer, storeHost, offsets, topics, groups });
   const checkPoints = pop.revive;
   const revive = new PopReviveService({
     config,

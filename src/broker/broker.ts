@@ -231,6 +231,7 @@ export class Broker {
           if (context.config.gantrySpreadNewTopics) spread?.add(topic);
         },
       });
+      undo.push(() => context.pop.close());
       loadTables(context);
       undo.push(async () => context.timer.release());
       await context.timer.load();

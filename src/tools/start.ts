@@ -23,7 +23,7 @@ import { ExitCode } from './exit.ts';
 import { npmGone } from './npm-parent.ts';
 import { packageVersion } from './package-version.ts';
 import { openLogger, type ProcessLogger } from './pino-logger.ts';
-import { checkPort, checkStoreDirectory } from './preflight.ts';
+import { checkPort, checkRocksDb, checkStoreDirectory } from './preflight.ts';
 import {
   type BrokerOptions,
   brokerSettings,
@@ -208,6 +208,7 @@ async function planBroker(settings: Settings, host: string, options: BrokerOptio
   const from = settings.isGiven('storePathRootDir')
     ? `storePathRootDir, ${settings.origin('storePathRootDir')}`
     : 'the default';
+  checkRocksDb(settings);
   checkStoreDirectory(store, options.store === undefined ? from : '--store');
   const address = await chooseAdvertisedAddress({
     listen: host,

@@ -11,6 +11,7 @@ import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registr
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { noReviveQueue } from './ack-message.ts';
 import { illegalQueue } from './pop-checks.ts';
+import { MOST_AHEAD_MS } from './revive-put.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -19,9 +20,6 @@ type Context = Pick<
 
 /** RocketMQ: the fields of ChangeInvisibleTimeResponseHeader are there even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0 };
-
-/** Rapid changes may push the pop time this far ahead of the clock. A larger lead means the clock was set back. */
-const MOST_AHEAD_MS = 1000;
 
 /** Whose time is to change. */
 interface Change {
@@ -108,7 +106,10 @@ export class ChangeInvisibleTimeProcessor {
     const now = clock.now();
     // The new check point needs another pop time than the old one, or one acknowledgement would end both.
     const aheadMs = handle.popTime - now;
-    const popTime = aheadMs >= 0 && aheadMs < MOST_AHEAD_MS ? handle.popTime + 1 : now;
+    let popTime = aheadMs >= 0 && aheadMs < MOST_AHEAD_MS ? handle.popTime + 1 : now;
+    // In kvStore the same holds for the deadline, which is part of a row's key. RocketMQ: loses the message then.
+    if (config.popConsumerKVServiceEnable && popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs)
+      popTime++;
     const ck = {
       startOffset: offset,
       popTime,

@@ -1,7 +1,6 @@
 // RocketMQ: BrokerConfig, consumption whose state the broker keeps.
 
-import { IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
-import { honoured, later, moot, must, mustBeOff, type Setting } from './setting.ts';
+import { honoured, later, moot, type Setting } from './setting.ts';
 
 export const POP: readonly Setting[] = [
   // Pop.
@@ -192,48 +191,33 @@ export const POP: readonly Setting[] = [
     'bool',
     true,
     '',
-    'Keep the notes of fetched pop messages in a topic of the store.',
-    {
-      ...must(
-        (value) => value !== false,
-        'without these notes no unacknowledged message is delivered again',
-        'remove this setting',
-      ),
-    },
+    'Keep the notes of fetched pop messages in a topic of the store. false needs popConsumerKVServiceEnable; notes that are in the topic are read all the same.',
   ),
-  later(
+  honoured(
     'popConsumerKVServiceInit',
     'bool',
     false,
     '',
-    'Whether the RocksDB database for fetched pop messages is opened.',
-    {
-      ...mustBeOff(NO_ROCKSDB, IF_NEW_STORE),
-    },
+    'Open the RocksDB database kvStore, and deliver the unacknowledged pop messages in it again.',
   ),
-  later(
-    'popConsumerKVServiceLog',
-    'bool',
-    false,
-    '',
-    'Whether log lines are written for the RocksDB database for fetched pop messages.',
-  ),
-  later(
+  honoured('popConsumerKVServiceLog', 'bool', false, '', 'Log each pop and acknowledgement that goes to kvStore.', {
+    live: true,
+  }),
+  honoured(
     'popConsumerKVServiceEnable',
     'bool',
     false,
     '',
-    'Whether the notes of fetched pop messages are kept in RocksDB.',
-    {
-      ...mustBeOff(NO_ROCKSDB, IF_NEW_STORE),
-    },
+    'Keep the notes of new pops in kvStore instead of a topic. Replicas do not get them. Turning it on at run time needs popConsumerKVServiceInit.',
+    { live: true },
   ),
-  moot(
+  honoured(
     'popReviveMaxReturnSizePerRead',
     'int',
     16_384,
-    'pops',
-    'How many notes of fetched pop messages RocketMQ reads from RocksDB at once.',
+    'messages',
+    'How many notes of fetched pop messages are read from kvStore at once.',
+    { live: true, min: 1 },
   ),
   moot(
     'popReviveConcurrency',
@@ -242,12 +226,13 @@ export const POP: readonly Setting[] = [
     'pops',
     'How many pop messages RocketMQ delivers again side by side if their notes are in RocksDB.',
   ),
-  moot(
+  honoured(
     'popReviveMaxAttemptTimes',
     'int',
     16,
     'tries',
-    'How often RocketMQ tries to deliver a pop message again if its note is in RocksDB.',
+    'How often a message of kvStore is tried again if it cannot be read or copied to its retry topic. Then it is dropped.',
+    { live: true },
   ),
   honoured(
     'popReviveSkipIfGroupAbsent',

@@ -43,6 +43,7 @@ export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settin
   checkReplication(settings);
   checkDLedger(settings);
   checkStore(settings);
+  checkPop(settings);
   checkAddresses(settings, 'controllerAddr');
   checkAddresses(settings, 'haMasterAddress');
   checkAddresses(settings, 'namesrvAddr');
@@ -69,6 +70,13 @@ function checkIdentity(settings: Settings): void {
   for (const key of ['brokerName', 'brokerClusterName']) {
     if (settings.isGiven(key) && settings.text(key) === undefined) refuse(settings, key, 'must not be empty');
   }
+}
+
+function checkPop(settings: Settings): void {
+  const key = 'popConsumerFSServiceInit';
+  if (settings.value(key) !== false || settings.value('popConsumerKVServiceEnable') === true) return;
+  const why = 'without popConsumerKVServiceEnable no unacknowledged message is delivered again; remove this setting';
+  throw new GantryError('CONFIG_UNSUPPORTED', `${key}=false (${settings.origin(key)}) is not supported: ${why}`);
 }
 
 const INDEX_FILE_HEAD = 40;

@@ -104,8 +104,6 @@ test('a setting that decides who may write, who may connect, what is durable or 
     'storeType=defaultRocksDB',
     'duplicationEnable=true',
     'rocksdbCQDoubleWriteEnable=true',
-    'popConsumerKVServiceEnable=true',
-    'popConsumerKVServiceInit=true',
     'configManagerVersion=v2',
     'messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore',
     'readOnlyCommitLogStorePaths=/a',
