@@ -84,7 +84,7 @@ export class KvPut extends RevivePut {
     this.#loggedMs = clock.now();
     try {
       // A power cut may have taken a message from the log. Its row must not bring back the next one with that offset.
-      this.rows.survey((row) => row.offset >= store.maxOffsetInQueue(row.topicId, row.queueId, false));
+      this.rows.survey((row) => this.isMaster && row.offset >= store.maxOffsetInQueue(row.topicId, row.queueId, false));
     } catch (error) {
       this.rows.latestMs = Number.POSITIVE_INFINITY;
       logger.error(`some popped messages may not come back: ${errorText(error)}`);

@@ -155,6 +155,7 @@ export class KvRevive {
     };
     const dropped = this.#reviver.whyDropped(ck);
     if (dropped !== undefined) return giveUp('dropped', dropped);
+    if (this.#awaitsDispatch(row)) return LATER;
     const end = await this.#reviver.revive(ck, row.offset);
     if (end === GONE) return giveUp('gone', 'they are gone');
     if (end === NEVER && row.attemptTimes >= parts.config.popReviveMaxAttemptTimes)
@@ -166,6 +167,14 @@ export class KvRevive {
       events?.revived(ck, 1);
     }
     return end === DONE ? GONE : end;
+  }
+
+  /** After a start, a message that was popped before may be in the log, and not readable yet. */
+  #awaitsDispatch({ offset, queueId, topicId }: PopRow): boolean {
+    const { store } = this.#state.parts;
+    return (
+      offset >= store.maxOffsetInQueue(topicId, queueId) && offset < store.maxOffsetInQueue(topicId, queueId, false)
+    );
   }
 
   /** Stores the row again with a later deadline. */

@@ -153,3 +153,17 @@ test('damaged rows are set aside, and hold up no other', async () => {
   assert.equal(w.context.revive.counts.setAside, 2);
   assert.deepEqual(await rows(w), []);
 });
+
+test('a row waits while its message is in the log but not readable', async (t) => {
+  const w = await opened(1);
+  await pop(w);
+  const behind = t.mock.method(
+    w.context.store,
+    'maxOffsetInQueue',
+    (topic: string, _queueId: number, readable = true) => (topic === 'T' && !readable ? 1 : 0),
+  );
+  await w.pass(7000, 100);
+  assert.equal((await rows(w)).length, 1);
+  behind.mock.restore();
+  assert.deepEqual(await revivedAfter(w, 1000), ['m0']);
+});
