@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { readBrokerSettings } from '../common/config/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { RemotingServer, ResponseCode } from '../remoting/index.ts';
@@ -7,7 +7,12 @@ import type { Broker } from './broker.ts';
 import { Group, HOUR_MS, stored } from './role/group.test.support.ts';
 import { replicationState } from './snapshot/replication.ts';
 
-test('the next leader has the topic, and delivers the delayed and timed messages of the last', async (t) => {
+test('the next leader has the topic, and delivers the delayed and timed messages of the last', (t) =>
+  failOver(t, false));
+test('the same with timer and index in RocksDB', (t) => failOver(t, true));
+
+async function failOver(t: TestContext, inRows: boolean): Promise<void> {
+  const rows = { timerRocksDBEnable: inRows, indexRocksDBEnable: inRows, indexFileReadEnable: !inRows };
   const group = new Group(t);
   // Each port stays taken until its broker needs it.
   const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
@@ -18,12 +23,15 @@ test('the next leader has the topic, and delivers the delayed and timed messages
   for (const [i, holder] of holders.entries()) {
     await holder.close(0);
     brokers.push(
-      await group.start({}, { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` }),
+      await group.start(
+        {},
+        { ...rows, enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` },
+      ),
     );
   }
   const master = () => brokers.find(({ context }) => !context.role.isSlave) ?? brokers[0]!;
   const send = (properties = {}) => group.until(async () => (await group.send(master(), properties)) === 0);
-  for (const properties of [{}, { DELAY: '1' }, { TIMER_DELAY_SEC: '3600' }]) await send(properties);
+  for (const properties of [{}, { DELAY: '1' }, { TIMER_DELAY_SEC: '3600', KEYS: 'k' }]) await send(properties);
   await group.until(() => brokers.every(({ context }) => !context.role.isSlave || context.role.hasMaster));
   await Promise.all(brokers.map(({ context }) => context.role.synchronized()));
 
@@ -41,7 +49,9 @@ test('the next leader has the topic, and delivers the delayed and timed messages
         .replicas.map((one) => one.behindBytes)
         .join() === '0',
   );
-});
+  const { records } = await master().context.store.queryMessage('T', 'k', 1, 0, Number.MAX_SAFE_INTEGER, 'K');
+  assert.equal(records.length, 1);
+}
 
 test('settings of a DLedger group that cannot work refuse the start', () => {
   const sound = 'enableDLegerCommitLog=true\ndLegerGroup=g\ndLegerSelfId=n0\ndLegerPeers= n0-a-1.svc:1 ; n1-[::1]:2;\n';

@@ -12,8 +12,11 @@ import { startBroker } from '../testing/index.ts';
 const program = new URL('../bin/gantry.js', import.meta.url).pathname;
 const run = promisify(execFile);
 
-test('open transactions are listed, committed, rolled back and asked about anew', async () => {
-  const server = await startBroker();
+test('open transactions are listed, committed, rolled back and asked about anew', () => operate(false));
+test('the same with transactions in RocksDB', () => operate(true));
+
+async function operate(transRocksDBEnable: boolean): Promise<void> {
+  const server = await startBroker({ storeConfig: { transRocksDBEnable, transWriteOriginTransHalfEnable: false } });
   const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
   try {
     const send = (id: string) =>
@@ -53,7 +56,7 @@ test('open transactions are listed, committed, rolled back and asked about anew'
     };
     assert.deepEqual(await listed(), ['u1', 'u2', 'u3']);
     const [line] = (await gantry('list')).split('\n');
-    assert.match(line!, /^u1\tT\tPG\t0 checks\t/);
+    assert.match(line!, transRocksDBEnable ? /^u1\tT\tPG\t\? checks\t/ : /^u1\tT\tPG\t0 checks\t/);
     assert.match(await gantry('commit', 'u1'), /^commit: u1 on /);
     await gantry('rollback', 'u2', '--json');
     await gantry('recheck', 'u3');
@@ -67,4 +70,4 @@ test('open transactions are listed, committed, rolled back and asked about anew'
     await client.close();
     await server.stop();
   }
-});
+}

@@ -60,17 +60,18 @@ export class World {
   producer: FakeChannel = new FakeChannel();
   #endTurn: () => void = () => {};
   readonly #config: Partial<BrokerConfig>;
-  readonly #store: Partial<MessageStoreConfig>;
+  /** Settings for the next start. */
+  readonly store: Partial<MessageStoreConfig>;
 
   constructor(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}) {
     this.#config = { transactionCheckInterval: NEVER_MS, ...config };
-    this.#store = { mappedFileSizeCommitLog: 4 * 1024 * 1024, ...store };
+    this.store = { mappedFileSizeCommitLog: 4 * 1024 * 1024, ...store };
     this.fs = new MemoryFileSystem({ clock: this.clock, directories: ['/store/config'] });
   }
 
   async start(): Promise<this> {
     const { fs, clock } = this;
-    this.broker = await BrokerFixture.open({ fs, clock, store: this.#store, broker: this.#config });
+    this.broker = await BrokerFixture.open({ fs, clock, store: this.store, broker: this.#config });
     const { context } = this.broker;
     registerProcessors(this.broker, context);
     const ids = new UniqueIds({ ip: context.storeHost.subarray(0, 4), pid: 1, salt: 1 }, 1);

@@ -54,10 +54,12 @@ export class MessageRows {
   }
 
   start(): void {
-    this.#beat = this.#parts.clock.every(this.#store.config.flushIntervalCommitLog, () => {
+    const beat = (): void => {
       for (const follower of this.#followers) this.#run(follower, () => follower.catchUp());
       this.#run(this.index, () => this.index.clean());
-    });
+    };
+    this.#beat = this.#parts.clock.every(this.#store.config.flushIntervalCommitLog, beat);
+    beat();
   }
 
   #run(owner: object, job: () => Promise<unknown>): void {

@@ -1,0 +1,51 @@
+// A store whose index and timed messages a Java broker has kept in RocksDB.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { TimerWorld } from '../../src/broker/timer/timer-world.test.support.ts';
+import { FakeClock } from '../../src/common/index.ts';
+import { type HexRows, loadRows, readRows } from '../../src/rocksdb/rows.test.support.ts';
+import { type GoldenManifest, goldenFiles, goldenManifest, unpack } from './golden.ts';
+
+const NAME = '550-rocksmessage';
+const DB = '/store/rocksdbstore';
+const manifest = goldenManifest(NAME) as GoldenManifest & { rocksdbAfterJavaShutdown: { rocksdbstore: HexRows } };
+const java = manifest.rocksdbAfterJavaShutdown.rocksdbstore;
+const isRow = ([key]: readonly string[]): boolean => key!.startsWith('00');
+
+function worldAt(nowMs: number): TimerWorld {
+  const sizes = Object.entries(manifest.brokerConf).filter(([key]) => /^(mappedFileSize|maxHash|maxIndex)/.test(key));
+  const conf = Object.fromEntries(sizes.map(([key, value]) => [key, Number(value)]));
+  const w = new TimerWorld(conf, { ...conf, indexRocksDBEnable: true, timerRocksDBEnable: true });
+  w.clock = new FakeClock(nowMs);
+  unpack(w.fs, '/store', goldenFiles(NAME));
+  return w;
+}
+
+test("the rows built from the log are Java's", async () => {
+  const w = worldAt(manifest.messages[0]!.storeTimestamp);
+  w.fs.removeTree(DB);
+  await w.start();
+  await w.pass(1500);
+  await w.stop();
+  const ours = await readRows(w.fs, DB);
+  assert.deepEqual(ours['default'], java['default']);
+  // Java delivers what is due within a second at once, without a row.
+  const hasWaited = ([key]: readonly string[]): boolean => {
+    const id = Buffer.from(key!.slice(16), 'hex').toString();
+    const [sent, delivered] = manifest.messages.filter(({ uniqKey }) => uniqKey === id);
+    return delivered?.topic !== 'GoldenTimer' || delivered.storeTimestamp - sent!.storeTimestamp >= 1000;
+  };
+  assert.deepEqual(ours['timer']!.filter(isRow).filter(hasWaited), java['timer']!.filter(isRow));
+});
+
+test('the timed messages that Java has left are delivered, and no others', async () => {
+  const w = worldAt(manifest.messages.at(-1)!.storeTimestamp + 30 * 86_400_000);
+  await loadRows(w.fs, DB, java);
+  await w.start();
+  await w.pass(5000);
+  const doneMs = java['timer']!.at(-1)![1]!;
+  const waiting = java['timer']!.filter((row) => isRow(row) && row[0]! >= doneMs);
+  assert.ok(waiting.length > 0);
+  assert.equal(w.broker.context.timer.figures.delivered, waiting.length);
+});
