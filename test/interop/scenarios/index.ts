@@ -18,6 +18,7 @@ import { javaConsumer } from './java-consumer.ts';
 import { javaProducer } from './java-producer.ts';
 import { javaRest } from './java-rest.ts';
 import { liteTopics } from './lite-topics.ts';
+import { messageRows, messageRowsLong } from './message-rows.ts';
 import { metrics } from './metrics.ts';
 import { migration } from './migration.ts';
 import { mixedCluster } from './mixed-cluster.ts';
@@ -74,6 +75,8 @@ export const suites: readonly Suite[] = [
   transactions,
   delayRetry,
   timers,
+  messageRows,
+  messageRowsLong,
   pop,
   popKv,
   popKvLong,
