@@ -85,10 +85,10 @@ export async function measureBrokerQueues(
   return result;
 }
 
-async function createTopics(addr: string, count: number): Promise<void> {
+export async function createTopics(addr: string, count: number, queues: number = QUEUES): Promise<void> {
   for (let first = 0; first < count; first += AT_ONCE) {
     const names = Array.from({ length: Math.min(AT_ONCE, count - first) }, (_, i) => first + i);
-    await Promise.all(names.map((i) => createTopic(addr, `BenchQueues${String(i).padStart(4, '0')}`, QUEUES)));
+    await Promise.all(names.map((i) => createTopic(addr, `BenchQueues${String(i).padStart(4, '0')}`, queues)));
   }
 }
 

@@ -41,17 +41,18 @@ export async function firstAcceptedSend(addr: string): Promise<number> {
   }
 }
 
-/** Starts a broker on a store as it comes, with no settings; and the ms from exec to the first message that it has accepted. */
+/** Starts a broker on a store as it comes, with no settings but `conf`; and the ms from exec to the first message that it has accepted. */
 export async function startTimed(
   system: System,
   storeDir: string,
+  conf: Record<string, string> = {},
 ): Promise<{ broker: RunningBroker; firstSendMs: number }> {
   let first: Promise<number> | undefined;
   const spawned = (addr: string): void => {
     first = firstAcceptedSend(addr);
     first.catch(() => {});
   };
-  const broker = await system.startBroker({ storeDir, plain: true, spawned });
+  const broker = await system.startBroker({ storeDir, plain: true, conf, spawned });
   return { broker, firstSendMs: await first! };
 }
 
