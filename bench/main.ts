@@ -21,6 +21,7 @@ import { measureGrpc } from './grpc.ts';
 import { measureKeyLookups } from './key-lookups.ts';
 import { measureLight } from './light-queues.ts';
 import { memory } from './process-figures.ts';
+import { measureQueueStores } from './queue-stores.ts';
 import { measureReplication } from './replication.ts';
 import { linesOf, table, type WorkloadResult } from './report.ts';
 import { startTimed } from './requests.ts';
@@ -36,7 +37,7 @@ const USAGE = `usage: npm run bench -- [options] [WORKLOAD…]
   --java-options S   options of the broker's JVM, with blanks (default: none, so the JVM's own heap size)
   --loadgen PATH     another load generator with the same flags, to check this one
   --json             JSON instead of the table
-workloads: start restart queues light-queues broker-queues cold-reads keys replication dledger failover filter grpc ${workloads.map((workload) => workload.name).join(' ')}`;
+workloads: start restart queues light-queues broker-queues queue-stores cold-reads keys replication dledger failover filter grpc ${workloads.map((workload) => workload.name).join(' ')}`;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -121,6 +122,8 @@ async function measure(all: readonly System[], base: string): Promise<WorkloadRe
   if (wanted('broker-queues')) {
     results.push(await measureBrokerQueues(own, base, values.quick ? 101 : 2501, effort, say));
   }
+  if (wanted('queue-stores'))
+    results.push(...(await measureQueueStores(all, base, { ...effort, jvmWarmSeconds: JVM_WARM_SECONDS }, say)));
   if (wanted('cold-reads')) results.push(...(await measureColdReads(all, base, effort, say)));
   if (wanted('keys')) {
     results.push(await measureKeyLookups(own, base, values.quick ? 1000 : 100_000, { ...effort, rounds: 1 }, say));

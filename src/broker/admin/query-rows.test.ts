@@ -141,3 +141,12 @@ test('after cuts and power cuts the rows are those that the log alone gives', as
     assert.deepEqual(kept, await (await w.start()).stop(), `seed ${seed}`);
   }
 });
+
+test('a very long id is not repeated in the row of each key', async () => {
+  const w = await new World().start();
+  const id = 'x'.repeat(16_000);
+  await w.put(id, numbered(1000).join(' '));
+  for (const key of ['m999', id]) assert.equal(await w.ids({ key }), id);
+  const bytes = (await w.stop()).reduce((sum, [key]) => sum + key!.length / 2, 0);
+  assert.ok(bytes < 200_000, `${bytes} bytes of keys`);
+});

@@ -12,6 +12,8 @@ const LAST_TIME = Buffer.from('lastStoreTimeStamp');
 const [AT, BLANK, KEY, TAG, UNIQUE] = [0x40, 0x20, 0x4b, 0x54, 0x55];
 /** Topic and properties are at most 32 KiB each. */
 const MOST_KEY_BYTES = 66 * 1024;
+/** Of the id in the row of a key or tag. Without a limit, one message with many keys could make 100 MB of rows. */
+const MOST_ID_BYTES = 128;
 const ROWS_PER_SCAN = 64;
 
 export interface KeyQuery {
@@ -84,7 +86,9 @@ export class IndexRows implements RowMaker {
     this.#key[typeAt] = type;
     this.#key[typeAt + 1] = AT;
     const idAt = end > start ? this.#append(bytes, start, end, typeAt + 2) : typeAt + 2;
-    const offsetAt = this.#append(bytes, this.#properties.uniqKeyStart, this.#properties.uniqKeyEnd, idAt);
+    const { uniqKeyStart, uniqKeyEnd } = this.#properties;
+    const idEnd = type === UNIQUE ? uniqKeyEnd : Math.min(uniqKeyEnd, uniqKeyStart + MOST_ID_BYTES);
+    const offsetAt = this.#append(bytes, uniqKeyStart, idEnd, idAt);
     writeI64(this.#keyView, offsetAt, this.lastOffset);
     batch.put(this.#family, this.#key.subarray(0, offsetAt + 8), this.#value);
   }
