@@ -1,9 +1,11 @@
+export type { DoubleWriteReport } from './admin/double-write-admin.ts';
 export { runtimeTable } from './admin/runtime-info.ts';
 export { Broker, type BrokerDependencies, type BrokerOptions } from './broker.ts';
 export { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
 export { type BrokerContext, type BrokerContextOptions, createBrokerContext } from './broker-context.ts';
 export type { BrokerEvents } from './broker-events.ts';
 export { ConfigManager } from './config-manager.ts';
+export { CheckStatus } from './doublewrite/double-write-check.ts';
 export { copyOf, putInternal } from './internal-put.ts';
 export type { HandlerRegistry } from './requests/handler-registry.ts';
 export { registerProcessors } from './simple-processors.ts';

@@ -1,16 +1,10 @@
 // The whole check of a store: `verifyStore` compares log and derived files, and this adds the files around them.
 
-import {
-  type Fault,
-  FileBytes,
-  hasRocksDbQueues,
-  listIndexFiles,
-  type StoreReport,
-  verifyStore,
-} from '../store/index.ts';
+import { type Fault, FileBytes, listIndexFiles, type StoreReport, verifyStore } from '../store/index.ts';
 import { readConfigFiles } from './config-files.ts';
 import { limitedOffsets, offsetsPath } from './consumer-offsets.ts';
 import { unfinishedJournal } from './journal.ts';
+import { checkOtherDatabases } from './other-databases.ts';
 import { knownSettings, settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 
@@ -29,14 +23,18 @@ export async function checkStore(
     hasTopic: (topic) => store.hasTopic(topic),
     isBatchTopic: (topic) => store.isBatchTopic(topic),
   });
-  const faults = distinct([...report.faults, ...fileFaults(store, report.end)]);
+  const others = await checkOtherDatabases(store);
+  const faults = distinct([...report.faults, ...others.faults, ...fileFaults(store, report.end)]);
   const notes = [...report.notes, ...store.foreignFiles().map((path) => `${path} does not belong there`)];
   if (!store.looksLikeStore) notes.push(`${store.root} has no files of a store`);
   const journal = unfinishedJournal(store);
   if (journal !== undefined)
     notes.push(`a tool was interrupted (${journal}); gantry store undo takes its changes back`);
   if (report.indexLag > 0) notes.push(`the keys of ${report.indexLag} messages are not in the index`);
-  if (report.lag === 0 && !hasRocksDbQueues(store.fs, store.root)) {
+  const { lacksLibrary } = store.tables;
+  if (lacksLibrary !== undefined) notes.push(`topics, groups and offsets were not read: ${lacksLibrary}`);
+  notes.push(...store.tables.notes, ...others.notes);
+  if (report.lag === 0 && store.savedQueues.isReadable) {
     for (const { group, topic, queueId, offset } of limitedOffsets(store).beyond)
       notes.push(`${offsetsPath(store)}: offset ${offset} of ${group} is beyond the end of ${topic} queue ${queueId}`);
   }
@@ -46,7 +44,7 @@ export async function checkStore(
 /** The faults that names, lengths and small files show. */
 export function fileFaults(store: StoreDirectory, logEnd: number): Fault[] {
   const { fs, root, log, marks } = store;
-  const faults = [...log.faults, ...derivedFaults(store, logEnd)];
+  const faults = [...log.faults, ...derivedFaults(store, logEnd), ...store.tables.faults];
   const fault = (path: string, reason: string): unknown => faults.push(store.fault(path, reason));
   for (const file of readConfigFiles(fs, root)) {
     // While a broker saves a file, there is a moment with only its .bak.
@@ -69,7 +67,7 @@ function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
   const settings = knownSettings(store);
   const faults: Fault[] = [];
   const fault = (path: string, reason: string): unknown => faults.push(store.fault(path, reason));
-  const checkSizes = ({ files, odd }: FileBytes, wanted: number | undefined): void => {
+  const checkSizes = ({ files, odd }: Pick<FileBytes, 'files' | 'odd'>, wanted: number | undefined): void => {
     for (const { path, size } of files)
       if (size !== (wanted ?? size)) fault(path, `it has ${size} bytes, not ${wanted}`);
     for (const { file, reason } of odd) fault(file, reason);
@@ -97,5 +95,5 @@ function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
 /** The first fault of each place. */
 function distinct(faults: readonly Fault[]): Fault[] {
   const seen = new Set<string>();
-  return faults.filter(({ file, byte }) => seen.size < seen.add(`${byte} ${file}`).size);
+  return faults.filter(({ file, byte, row }) => seen.size < seen.add(`${row ?? byte} ${file}`).size);
 }

@@ -91,26 +91,25 @@ function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
 }
 
 /** The entries of a file's table that are objects. */
-export function savedTable(fs: FileSystem, path: string, name: string): Map<string, JsonObject> {
-  const table = readConfigFile(fs, path).json?.[name];
+export function entriesOf(json: JsonObject | undefined, name: string): Map<string, JsonObject> {
+  const table = json?.[name];
   const entries = isObject(table) ? Object.entries(table) : [];
   return new Map(entries.filter((entry): entry is [string, JsonObject] => isObject(entry[1])));
 }
 
 /** The text of a file with another table. Its other fields stay. */
-export function withTable(fs: FileSystem, path: string, name: string, table: ReadonlyMap<string, unknown>): string {
+export function withTable(json: JsonObject | undefined, name: string, table: ReadonlyMap<string, unknown>): string {
   const dataVersion = { counter: 0, stateVersion: 0, timestamp: 0 };
-  return prettyJson({ dataVersion, ...readConfigFile(fs, path).json, [name]: table } as PrettyValue);
+  return prettyJson({ dataVersion, ...json, [name]: table } as PrettyValue);
 }
 
 /** The text of `topics.json` with entries for all these queues. `models` has settings for topics that are new. */
 export function topicsWith(
-  fs: FileSystem,
-  path: string,
+  json: JsonObject | undefined,
   queues: Iterable<{ topic: string; queueId: number; isBatch: boolean }>,
   models?: ReadonlyMap<string, JsonObject>,
 ): string {
-  const table = savedTable(fs, path, 'topicConfigTable');
+  const table = entriesOf(json, 'topicConfigTable');
   for (const { topic, queueId, isBatch } of queues) {
     const plain = {
       attributes: {},
@@ -125,5 +124,5 @@ export function topicsWith(
     if (isBatch) entry['attributes'] = { ...(entry['attributes'] as JsonObject), 'queue.type': 'BatchCQ' };
     table.set(topic, entry);
   }
-  return withTable(fs, path, 'topicConfigTable', table);
+  return withTable(json, 'topicConfigTable', table);
 }

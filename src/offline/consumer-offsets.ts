@@ -3,7 +3,7 @@
 import { GantryError } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, REVIVE_GROUP, toMessage } from '../message/index.ts';
 import { isLightQueue, LogCursor, type QueueFiles } from '../store/index.ts';
-import { savedTable, withTable } from './config-files.ts';
+import { withTable } from './config-files.ts';
 import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
 
 export interface GroupOffset {
@@ -22,13 +22,12 @@ export interface OffsetWishes {
 
 const RETRY = '%RETRY%';
 
-export function offsetsPath({ fs, root }: StoreDirectory): string {
-  const light = `${root}/config/lmqConsumerOffset.json`;
-  return (fs.stat(light) ?? fs.stat(`${light}.bak`)) ? light : `${root}/config/consumerOffset.json`;
+export function offsetsPath({ tables }: StoreDirectory): string {
+  return tables.pathOf('consumerOffsets');
 }
 
 export function savedOffsets(store: StoreDirectory): GroupOffset[] {
-  return [...savedTable(store.fs, offsetsPath(store), 'offsetTable')].flatMap(([key, queues]) =>
+  return [...store.tables.entries('consumerOffsets')].flatMap(([key, queues]) =>
     Object.entries(queues).map(([id, offset]) => ({
       ...splitReader(key),
       queueId: Number(id),
@@ -70,7 +69,7 @@ export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset
     const key = `${topic}@${group}`;
     table.set(key, (table.get(key) ?? new Map()).set(queueId, offset));
   }
-  return withTable(store.fs, offsetsPath(store), 'offsetTable', table);
+  return withTable(store.tables.json('consumerOffsets'), 'offsetTable', table);
 }
 
 /**

@@ -9,8 +9,9 @@ import { buildDerived, buildTimer, isLightQueue } from '../store/index.ts';
 import { checkStore } from './check.ts';
 import { compareLogs, copyLog } from './convert-log.ts';
 import { changeFile } from './file-changes.ts';
+import { copyTimerRows, requireNoRowTransactions } from './other-databases.ts';
 import { checkCanBuild, requireLogFiles } from './rebuild.ts';
-import { settingsOf } from './settings.ts';
+import { queueKindsOf, settingsOf } from './settings.ts';
 import { type Progress, StoreDirectory } from './store-directory.ts';
 
 export interface ConvertOptions {
@@ -29,7 +30,9 @@ export async function convertStore(store: StoreDirectory, target: string, option
   }
   try {
     const records = await build(store, staging, options);
-    await check(store, openCopy(store, staging), options.progress);
+    const copy = openCopy(store, staging);
+    await copyTimerRows(store, staging, (onRecord) => compareLogs(store, copy, options.progress, onRecord));
+    await check(store, copy, options.progress);
     fs.rename(staging, target);
     fs.syncDirectory(dirname(target));
     return records;
@@ -42,6 +45,7 @@ function checkCanConvert(store: StoreDirectory): void {
   const { fs, root, marks } = store;
   requireLogFiles(store);
   checkCanBuild(store, hasTimer(store) ? ['queues', 'index', 'timer'] : ['queues', 'index']);
+  requireNoRowTransactions(store);
   if (!marks.isClean)
     throw new GantryError('STORE_DAMAGED', `${root} was not closed in order; start and stop its broker`);
   if (fs.list(`${root}/compaction/compactionLog`).length > 0) {
@@ -67,6 +71,7 @@ async function build(
   const folder = dLegerSelfId === undefined ? 'commitlog' : `dledger-${dLegerSelfId}/data`;
   const records = copyLog(store, `${target}/${folder}`, dLegerSelfId !== undefined, progress);
   copyTree(store, 'config', target);
+  copyTree(store, 'kvStore', target);
   copyTree(store, 'gantry/kvConfig.json', target);
   const config = settingsOf(store);
   const input = {
@@ -79,6 +84,7 @@ async function build(
   };
   await buildDerived(input, {
     queues: true,
+    kinds: queueKindsOf(store),
     index: true,
     hasTopic: (topic) => isLightQueue(topic) || store.hasTopic(topic),
     isBatchTopic: (topic) => store.isBatchTopic(topic),
@@ -102,7 +108,6 @@ function copyTree(store: StoreDirectory, name: string, target: string): void {
 }
 
 async function check(store: StoreDirectory, copy: StoreDirectory, progress: Progress | undefined): Promise<void> {
-  compareLogs(store, copy, progress);
   // A read that failed on the way has looked like the log's end.
   requireLogFiles(store);
   const ends = new Map(copy.queues.map(({ topic, queueId, maxOffset }) => [`${topic} queue ${queueId}`, maxOffset]));

@@ -43,7 +43,7 @@ export async function importMessages(
   write: boolean,
   progress: Progress = () => {},
 ): Promise<Imported> {
-  const { fs, root, log } = store;
+  const { root, log, tables } = store;
   const settings = { ...settingsOf(store), mappedFileSizeCommitLog: log.fileBytes };
   const parts: Part[] = settings.messageIndexEnable ? ['queues', 'index'] : ['queues'];
   if (store.isReplicated)
@@ -70,9 +70,8 @@ export async function importMessages(
     const encoder = new Encoder(store, settings);
     source.each((message) => writer.add(encoder.encode(message, (size) => writer.placeFor(size))));
     writer.flush();
-    const path = `${root}/config/topics.json`;
     const listed = result.queues.filter(({ topic }) => !isLightQueue(topic) && !isInternalTopic(topic));
-    changes.replace(path, topicsWith(fs, path, listed, source.topics));
+    await tables.replace(changes, { topics: topicsWith(tables.json('topics'), listed, source.topics) });
     const enableMultiDispatch = settings.enableMultiDispatch || result.queues.some(({ topic }) => isLightQueue(topic));
     await rebuild(store.reread({ ...settings, enableMultiDispatch }), changes, { parts, progress });
     dropOwnMarks(store, changes);

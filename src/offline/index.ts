@@ -8,6 +8,7 @@ export { type Inspection, inspectStore } from './inspect.ts';
 export { journaled, undoLast } from './journal.ts';
 export { messageToJson } from './message-json.ts';
 export { exportedMessages, linesSource, type MessageSource, storeSource } from './message-sources.ts';
+export { type Migration, migrateStore } from './migrate.ts';
 export { buildInto, checkCanBuild, PARTS, type Part, rebuild, requireLogFiles } from './rebuild.ts';
 export { applyRepair, moveDerivedAside, planRepair, type RepairPlan } from './repair.ts';
 export { MessageFinder, type Selection } from './select.ts';

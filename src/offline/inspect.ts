@@ -1,8 +1,18 @@
 // What a store holds, from the ends of its files. The time it takes does not grow with the length of the log.
 
-import { type Fault, FileBytes, hasRocksDbQueues, LogCursor, listIndexFiles, type QueueFiles } from '../store/index.ts';
+import type { FileStat } from '../io/index.ts';
+import {
+  type Fault,
+  FileBytes,
+  LogCursor,
+  listIndexFiles,
+  type QueueFiles,
+  type QueueKind,
+  type TableLayout,
+} from '../store/index.ts';
 import { fileFaults } from './check.ts';
 import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
+import { otherDatabases } from './other-databases.ts';
 import { defaultSettings } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
@@ -24,6 +34,12 @@ export interface Inspection {
   readonly isClean: boolean;
   readonly isDLedger: boolean;
   readonly hasRocksDbQueues: boolean;
+  /** Where queues lie. Those of the first kind are shown. */
+  readonly queueKinds: readonly QueueKind[];
+  /** Where topics, groups and offsets lie. */
+  readonly tableLayout: TableLayout;
+  /** What to install, if some of them could not be read. */
+  readonly lacksLibrary: string | undefined;
   readonly log: {
     start: number;
     end: number;
@@ -48,7 +64,8 @@ export interface Inspection {
 }
 
 export function inspectStore(store: StoreDirectory): Inspection {
-  const { fs, root, log, marks } = store;
+  const { root, log, marks } = store;
+  const { kinds, main } = store.savedQueues;
   const { end, time: lastTime } = store.logEnd();
   const first = new LogCursor(log);
   const firstTime = first.next() ? first.record.storeTimestamp : undefined;
@@ -58,7 +75,10 @@ export function inspectStore(store: StoreDirectory): Inspection {
     root,
     isClean: marks.isClean,
     isDLedger: log.headBytes > 0,
-    hasRocksDbQueues: hasRocksDbQueues(fs, root),
+    hasRocksDbQueues: kinds.includes('rocksdb'),
+    queueKinds: [...new Set([main, ...kinds])],
+    tableLayout: store.tables.layout,
+    lacksLibrary: store.lacksLibrary,
     log: { start: log.start, end, files: log.files.length, firstTime, lastTime },
     watermarks: watermarksOf(store, end),
     checkpoint: marks.checkpoint.isAbsent ? undefined : Object.fromEntries(numbers),
@@ -83,20 +103,30 @@ function watermarksOf(store: StoreDirectory, wrote: number): Inspection['waterma
     expired: oldestKept?.base ?? log.start,
     wrote,
     flushed: marks.flushed ?? (syncedTime > 0 ? store.offsetAt(syncedTime + 1) : undefined),
-    dispatched: hasRocksDbQueues(fs, root)
-      ? undefined
-      : queues.reduce((most, queue) => Math.max(most, queue.physicalEnd), log.start),
+    dispatched: store.savedQueues.isReadable
+      ? queues.reduce((most, queue) => Math.max(most, queue.physicalEnd), log.start)
+      : undefined,
     indexed: newestKey !== undefined && cursor.at(newestKey) ? cursor.position : undefined,
   };
 }
 
-function partsOf({ fs, root, log, queues }: StoreDirectory): Inspection['parts'] {
+function partsOf(store: StoreDirectory): Inspection['parts'] {
+  const { fs, root, log, queues, savedQueues, tables } = store;
+  const filesIn = (folder: string): FileStat[] =>
+    fs
+      .list(folder)
+      .flatMap((name) => fs.stat(`${folder}/${name}`) ?? [])
+      .filter(({ isDirectory }) => !isDirectory);
+  const copies = savedQueues.main === 'file' ? [] : savedQueues.ofKind('file');
+  const databases = [savedQueues.databasePath ?? [], otherDatabases(store), tables.databases].flat();
+  const rocksdb = databases.flatMap(filesIn);
   const parts = {
     log: log.files,
-    queues: queues.flatMap(({ bytes }) => bytes.files),
+    queues: [...queues, ...copies].flatMap(({ bytes }) => bytes.files),
     index: listIndexFiles(fs, root),
     timer: [...new FileBytes(fs, `${root}/timerlog`, 1, 0).files, fs.stat(`${root}/timerwheel`) ?? []].flat(),
-    config: fs.list(`${root}/config`).flatMap((name) => fs.stat(`${root}/config/${name}`) ?? []),
+    config: filesIn(`${root}/config`),
+    ...(rocksdb.length > 0 && { rocksdb }),
   };
   return Object.entries<ReadonlyArray<{ size: number }>>(parts).map(([name, files]) => ({
     name,

@@ -148,7 +148,7 @@ export function undoLast(store: StoreDirectory, write: boolean): Undo {
   const isUsed =
     last?.op === 'end'
       ? last.state !== stateOf(store)
-      : begin !== undefined && (store.logEnd().time ?? 0) > Math.max(begin.time, begin.newest);
+      : entries.length > 1 && begin !== undefined && (store.logEnd().time ?? 0) > Math.max(begin.time, begin.newest);
   if (isUsed) {
     throw new GantryError(
       'STORE_DAMAGED',
@@ -274,6 +274,9 @@ function stateOf(store: StoreDirectory): string {
       .map((file) => `config/${file}`),
   ]) {
     if (fs.stat(`${root}/${name}`)?.isDirectory === false) hash.update(readWhole(fs, `${root}/${name}`)!);
+  }
+  for (const folder of store.tables.databases) {
+    for (const name of fs.list(folder).sort()) hash.update(`${name} ${fs.stat(`${folder}/${name}`)?.size}`);
   }
   return hash.digest('hex');
 }

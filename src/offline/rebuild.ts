@@ -1,11 +1,12 @@
 // Builds parts of a store again from its log: beside the old ones, which are then swapped for them.
 
+import { basename } from 'node:path';
 import { countOf, GantryError } from '../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../io/index.ts';
-import { buildDerived, buildTimer, hasRocksDbQueues, isLightQueue } from '../store/index.ts';
+import { buildDerived, buildTimer, isLightQueue, type QueueKind } from '../store/index.ts';
 import { type OffsetWishes, offsetsPath, offsetsText, rebuiltOffsets } from './consumer-offsets.ts';
 import type { Journal } from './journal.ts';
-import { requireSettings, settingsOf } from './settings.ts';
+import { queueKindsOf, requireSettings, settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 
 export const PARTS = ['queues', 'index', 'timer', 'offsets'] as const;
@@ -13,12 +14,22 @@ export type Part = (typeof PARTS)[number];
 
 export interface RebuildOptions extends OffsetWishes {
   parts: readonly Part[];
+  /** Builds the queues in another kind. See `DerivedChoice` for `wholeBelow`. */
+  move?: { to: QueueKind; wholeBelow: number };
   progress?: Progress | undefined;
 }
 
 /** The files and folders of a part, below the store. */
 function pathsOf(store: StoreDirectory, part: Part): string[] {
-  if (part === 'queues') return ['consumequeue', 'batchconsumequeue', 'consumequeue_ext'];
+  if (part === 'queues')
+    return [
+      'consumequeue',
+      'batchconsumequeue',
+      'consumequeue_ext',
+      'consumequeue_rocksdb',
+      'gantry/queue-sides.json',
+      'gantry/queue-database-damaged',
+    ];
   if (part === 'index') return ['index'];
   if (part === 'offsets') return [offsetsPath(store).slice(store.root.length + 1)];
   const snapshots = store.fs.list(store.root).filter((name) => /^timerwheel\.\d+$/.test(name));
@@ -26,17 +37,18 @@ function pathsOf(store: StoreDirectory, part: Part): string[] {
 }
 
 /** @throws GantryError CONFIG_VALUE, CONFIG_UNSUPPORTED if it is not clear what the new files must look like. */
-export function checkCanBuild(store: StoreDirectory, parts: readonly Part[]): void {
-  if (hasRocksDbQueues(store.fs, store.root) && (parts.includes('queues') || parts.includes('offsets'))) {
-    throw new GantryError(
-      'CONFIG_UNSUPPORTED',
-      `the queues of ${store.root} lie in a RocksDB, which this tool cannot change`,
-    );
-  }
+export function checkCanBuild(
+  store: StoreDirectory,
+  parts: readonly Part[],
+  kinds: readonly QueueKind[] = queueKindsOf(store),
+): void {
+  if (parts.includes('queues') || parts.includes('offsets')) store.requireLibrary();
+  if (parts.includes('offsets') && !parts.includes('queues') && !store.savedQueues.isReadable)
+    throw new GantryError('STORE_DAMAGED', `${store.savedQueues.databasePath} cannot be read; add --queues`);
   if (parts.includes('index')) requireSettings(store, ['maxHashSlotNum', 'maxIndexNum']);
   if (parts.includes('timer')) requireSettings(store, ['mappedFileSizeTimerLog']);
   if (!parts.includes('queues')) return;
-  requireSettings(store, ['mappedFileSizeConsumeQueue']);
+  if (kinds.includes('file')) requireSettings(store, ['mappedFileSizeConsumeQueue']);
   if ([...store.topics.keys()].some((topic) => store.isBatchTopic(topic)))
     requireSettings(store, ['mapperFileSizeBatchConsumeQueue']);
   if (settingsOf(store).enableConsumeQueueExt) requireSettings(store, ['mappedFileSizeConsumeQueueExt']);
@@ -54,22 +66,30 @@ export function requireLogFiles(store: StoreDirectory): void {
 /** Builds the parts in the folder `target`, and only reads the store. Returns what there is to say about them. */
 export async function buildInto(store: StoreDirectory, target: string, options: RebuildOptions): Promise<string[]> {
   const { writableFs: fs, clock, log } = store;
-  const { parts, progress } = options;
+  const { parts, progress, move } = options;
   requireLogFiles(store);
-  for (const queue of store.queues) log.knownEnd = Math.max(log.knownEnd, queue.physicalEnd);
+  // After a crash, queues may reach beyond the log.
+  if (move === undefined || store.marks.isClean)
+    for (const queue of store.queues) log.knownEnd = Math.max(log.knownEnd, queue.physicalEnd);
   const config = settingsOf(store);
+  // A move keeps light queues even if the broker no longer fills them.
+  if (move !== undefined) config.enableMultiDispatch ||= store.queues.some(({ topic }) => isLightQueue(topic));
   const input = { fs, clock, config, log, target, progress };
   const notes: string[] = [];
   const [queues, index] = [parts.includes('queues'), parts.includes('index')];
   if (queues || index) {
     const hasTopic = (topic: string): boolean => {
       if (isLightQueue(topic) || store.hasTopic(topic)) return true;
-      notes.push(`the topic ${topic} has neither queues nor an entry in topics.json: it counts as deleted`);
+      notes.push(
+        `the topic ${topic} has neither queues nor an entry in ${basename(store.tables.pathOf('topics'))}: it counts as deleted`,
+      );
       return false;
     };
     const built = await buildDerived(input, {
       queues,
       index,
+      kinds: move === undefined ? queueKindsOf(store) : [move.to],
+      wholeBelow: move?.wholeBelow,
       hasTopic,
       isBatchTopic: (topic) => store.isBatchTopic(topic),
     });
@@ -78,13 +98,10 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
   if (parts.includes('timer'))
     notes.push(`the timer holds ${countOf(await buildTimer(input, config, store.marks.timer), 'message')}`);
   if (parts.includes('offsets')) {
+    const text = offsetsText(store, rebuiltOffsets(store, options, progress));
     makeDirectoryDurably(fs, `${target}/config`);
-    writeWhole(
-      fs,
-      `${target}/${pathsOf(store, 'offsets')[0]}`,
-      offsetsText(store, rebuiltOffsets(store, options, progress)),
-      true,
-    );
+    if (store.tables.areOnlyFiles) writeWhole(fs, `${target}/${pathsOf(store, 'offsets')[0]}`, text, true);
+    else await store.tables.build(target, { consumerOffsets: text });
   }
   // A read that failed on the way has looked like the log's end.
   requireLogFiles(store);
@@ -98,9 +115,15 @@ export async function rebuild(store: StoreDirectory, journal: Journal, options: 
     const parts = options.parts.filter((part) => (part === 'offsets') === isOffsets);
     if (parts.length === 0) continue;
     notes.push(...(await buildInto(isOffsets ? store.reread() : store, journal.staging, { ...options, parts })));
-    for (const name of parts.flatMap((part) => pathsOf(store, part))) journal.install(name);
+    for (const part of parts) installPart(store, journal, part);
   }
   return notes;
+}
+
+/** Swaps a part of the store for what was built in the journal. */
+export function installPart(store: StoreDirectory, journal: Journal, part: Part): void {
+  if (part === 'offsets' && !store.tables.areOnlyFiles) store.tables.install(journal);
+  else for (const name of pathsOf(store, part)) journal.install(name);
 }
 
 /** After the log has changed, Gantry's own notes about it are wrong. Without them a start checks the files. */

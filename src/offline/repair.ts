@@ -1,20 +1,22 @@
 // Turns the faults of a store into steps that leave it ready for any broker. Planning changes nothing, so the steps'
 // texts are the dry run. The order is: config files, the log, what is derived from the log, what refers to that.
 
-import { viewOf, writeI64 } from '../common/index.ts';
+import { countOf, viewOf, writeI64 } from '../common/index.ts';
 import { readWhole } from '../io/index.ts';
 import {
   type Fault,
-  hasRocksDbQueues,
   IS_FOLDER,
   isLightQueue,
   repairStore,
   type StoreReport,
+  TABLE_NAMES,
+  tablePaths,
 } from '../store/index.ts';
 import { readConfigFile, readConfigFiles, topicsWith } from './config-files.ts';
 import { limitedOffsets, offsetsPath, offsetsText } from './consumer-offsets.ts';
 import { type Journal, journaled } from './journal.ts';
 import { logObstacle, logSteps, type Step, setAsideStep } from './log-repair.ts';
+import { otherDatabases } from './other-databases.ts';
 import { checkCanBuild, dropOwnMarks, type Part, rebuild } from './rebuild.ts';
 import { settingsOf } from './settings.ts';
 import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
@@ -37,6 +39,13 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
   const foreign = store.foreignFiles().filter((path) => !store.log.foreign.includes(path));
   const plan: RepairPlan = { steps: [...folders, ...foreign].map(setAsideStep), advice: [] };
   planConfig(store, plan);
+  planDatabases(store, plan);
+  for (const path of otherDatabases(store).filter((one) => faults.some(({ file }) => file === one))) {
+    const otherwise = path.endsWith('kvStore')
+      ? 'move it away, and reset the groups that pop'
+      : 'start Gantry, which builds it from the log when it meets the damage';
+    plan.advice.push(`restore ${path} from a copy, or ${otherwise}`);
+  }
   const obstacle = logObstacle(store, report, options.skipDamaged === true);
   if (obstacle !== undefined) return { ...plan, advice: [...plan.advice, obstacle] };
   plan.steps.push(...logSteps(store, report));
@@ -53,7 +62,7 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
   }
   if (hasLoss || faults.some(({ file }) => file === store.marks.checkpoint.path))
     plan.steps.push(marksStep(store, end));
-  if (!hasRocksDbQueues(store.fs, store.root) && (hasLoss || limitedOffsets(store).beyond.length > 0))
+  if (store.lacksLibrary === undefined && (hasLoss || limitedOffsets(store).beyond.length > 0))
     plan.steps.push(offsetsStep(store));
   const ofCompaction = faults.filter(({ file }) => file.startsWith(`${store.root}/compaction/compaction`));
   if (ofCompaction.length > 0) {
@@ -103,17 +112,37 @@ function planConfig(store: StoreDirectory, { steps, advice }: RepairPlan): void 
     if (store.unreadable.some(({ file, reason }) => file === path && reason !== IS_FOLDER))
       advice.push(`make ${path} readable`);
     else if (json !== undefined) replace(`restore ${path} from its .bak`, readWhole(fs, `${path}.bak`)!);
-    else if (isRenewed) steps.push(setAsideStep(path), setAsideStep(`${path}.bak`));
+    else if (isRenewed || isOldCopy(store, path)) steps.push(setAsideStep(path), setAsideStep(`${path}.bak`));
     else if (path === `${root}/config/topics.json` && store.queues.length > 0) {
       const queues = store.queues.filter(({ topic }) => !isLightQueue(topic) && !isInternalTopic(topic));
       replace(
         `write ${path} from the queues; permissions, attributes and unused queues are not restored`,
-        topicsWith(fs, path, queues),
+        topicsWith(undefined, queues),
       );
     } else if (path === offsetsPath(store))
       advice.push(`restore ${path} from a copy, or run gantry store rebuild --offsets`);
     else advice.push(`restore ${path} from a copy, or remove it and its .bak to begin with an empty table`);
   }
+}
+
+/** Whether a JSON file is that of a table which lies in RocksDB. */
+function isOldCopy({ root, tables }: StoreDirectory, path: string): boolean {
+  return tables.layout !== 'json' && TABLE_NAMES.some((name) => tablePaths(root, 'json', name).includes(path));
+}
+
+function planDatabases(store: StoreDirectory, { steps, advice }: RepairPlan): void {
+  const { faults, layout } = store.tables;
+  const unreadable = new Set(faults.filter(({ row }) => row === undefined).map(({ file }) => file));
+  for (const path of unreadable) {
+    const canRebuild = layout === 'v1' && path === offsetsPath(store);
+    const otherwise = canRebuild ? 'run gantry store rebuild --offsets' : 'move it away to begin without its tables';
+    advice.push(`restore ${path} from a copy, or ${otherwise}`);
+  }
+  if (unreadable.size > 0 || faults.length === 0) return;
+  steps.push({
+    text: `write topics, groups and offsets again, without ${countOf(faults.length, 'damaged row')}`,
+    run: (journal) => store.reread().tables.replace(journal, {}),
+  });
 }
 
 /** Nothing that is saved may point behind the log's end: new records will be written there. */
@@ -143,10 +172,10 @@ function marksStep(store: StoreDirectory, end: number): Step {
 function offsetsStep(before: StoreDirectory): Step {
   return {
     text: 'lower consumer offsets that lie beyond the end of their queue, if any are left',
-    run(journal) {
+    async run(journal) {
       const store = before.reread();
       const { offsets, beyond } = limitedOffsets(store);
-      if (beyond.length > 0) journal.replace(offsetsPath(store), offsetsText(store, offsets));
+      if (beyond.length > 0) await store.tables.replace(journal, { consumerOffsets: offsetsText(store, offsets) });
     },
   };
 }

@@ -2,7 +2,7 @@
 // cover yet, or where they look damaged, the log itself is read.
 
 import { MIN_RECORD_BYTES } from '../message/index.ts';
-import { isLightQueue, keyCandidates, LogCursor, listIndexFiles, listQueues, type QueueFiles } from '../store/index.ts';
+import { isLightQueue, keyCandidates, LogCursor, listIndexFiles, type QueueFiles } from '../store/index.ts';
 import type { Selection } from './select.ts';
 import { defaultSettings, indexSizesOf } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
@@ -21,12 +21,17 @@ export class SearchPlan {
     const { topic, queue, scan } = wanted;
     this.#store = store;
     this.#wanted = wanted;
-    const all = topic === undefined || scan ? [] : [...listQueues(store.fs, store.root, { topic })];
+    const all = topic === undefined || scan ? [] : [...store.savedQueues.list(topic)];
     const queues = all.filter(({ queueId }) => queueId === (queue ?? queueId));
     this.#queues = queues.every((one) => this.#looksSound(one)) ? queues : [];
     const shortest = this.#queues.reduce((least, one) => Math.min(least, one.physicalEnd), Number.POSITIVE_INFINITY);
-    this.#covered =
-      this.#queues.length === 0 ? 0 : Math.max(shortest, store.offsetAt(store.marks.checkpoint.logicsMsgTimestamp));
+    this.#covered = this.#queues.length === 0 ? 0 : Math.max(shortest, this.#durableEnd(this.#queues[0]!));
+  }
+
+  #durableEnd({ topic, isBatch }: QueueFiles): number {
+    const { savedQueues, marks } = this.#store;
+    if (!isBatch && savedQueues.kindOf(topic) === 'rocksdb') return savedQueues.reachOf('rocksdb');
+    return this.#store.offsetAt(marks.checkpoint.logicsMsgTimestamp);
   }
 
   /** In log order. */

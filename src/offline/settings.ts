@@ -7,13 +7,17 @@ import {
   FileBytes,
   guessIndexSizes,
   isLightQueue,
+  layoutOf,
   listIndexFiles,
   type MessageStoreConfig,
+  type QueueKind,
+  STORE_TYPES,
   type TimerSettings,
 } from '../store/index.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
-export type StoreSettings = MessageStoreConfig & TimerSettings;
+export type StoreSettings = MessageStoreConfig &
+  TimerSettings & { configManagerVersion: string; useSingleRocksDBForAllConfigs: boolean };
 
 export function defaultSettings(root: string): StoreSettings {
   return {
@@ -21,12 +25,16 @@ export function defaultSettings(root: string): StoreSettings {
     timerPrecisionMs: 1000,
     timerRollWindowSlot: 172_800,
     mappedFileSizeTimerLog: 104_857_600,
+    configManagerVersion: 'v1',
+    useSingleRocksDBForAllConfigs: false,
   };
 }
 
 /** What the user has stated, else what the files show, else RocketMQ's default. */
 export function settingsOf(store: StoreDirectory): StoreSettings {
-  return { ...defaultSettings(store.root), ...knownSettings(store), storePathRootDir: store.root };
+  const kinds = queueKindsOf(store);
+  const ofKinds = { storeType: STORE_TYPES[kinds[0]!], rocksdbCQDoubleWriteEnable: kinds.length > 1 };
+  return { ...defaultSettings(store.root), ...knownSettings(store), ...ofKinds, storePathRootDir: store.root };
 }
 
 /**
@@ -55,14 +63,15 @@ export function indexSizesOf({ fs, root, given }: StoreDirectory): Partial<Store
 }
 
 export function knownSettings(store: StoreDirectory): Partial<StoreSettings> {
-  const { fs, root, queues, log } = store;
-  const sizeOf = (folders: readonly FileBytes[], multipleOf: number): number | undefined =>
+  const { fs, root, queues, log, savedQueues } = store;
+  const inFiles = savedQueues.main === 'file' ? queues : [...queues, ...savedQueues.ofKind('file')];
+  const sizeOf = (folders: ReadonlyArray<Pick<FileBytes, 'files'>>, multipleOf: number): number | undefined =>
     believable(
       folders.flatMap(({ files }) => files.map(({ size }) => size)),
       multipleOf,
     );
-  const ofKind = (isBatch: boolean): FileBytes[] =>
-    queues.filter((queue) => queue.isBatch === isBatch).map(({ bytes }) => bytes);
+  const ofKind = (isBatch: boolean): Array<Pick<FileBytes, 'files'>> =>
+    inFiles.filter((queue) => queue.isBatch === isBatch).map(({ bytes }) => bytes);
   const ext = store.extFolders;
   const found = {
     mappedFileSizeCommitLog: log.files.length > 1 ? log.fileBytes : believable([log.fileBytes], 1024 ** 2),
@@ -75,7 +84,25 @@ export function knownSettings(store: StoreDirectory): Partial<StoreSettings> {
       queues.some(({ topic }) => isLightQueue(topic)) || fs.stat(`${root}/config/lmqConsumerOffset.json`) !== undefined,
   };
   const defined = Object.entries(found).filter(([, value]) => value !== undefined);
-  return { ...Object.fromEntries(defined), ...indexSizesOf(store), ...store.given };
+  const place = savedQueues.databasePath && {
+    useSeparateStorePathForRocksdbCQ: savedQueues.databasePath !== `${root}/consumequeue`,
+  };
+  return { ...Object.fromEntries(defined), ...indexSizesOf(store), ...store.given, ...place };
+}
+
+/** The kinds of queues that a rebuild makes: those that the store has or should have, without a known leftover. */
+export function queueKindsOf({ savedQueues, given, tables }: StoreDirectory): readonly QueueKind[] {
+  const kinds = savedQueues.kinds.filter((kind) => !savedQueues.isLeftover(kind));
+  const isRocksDb = ['v1', 'single'].includes(
+    given.storeType === undefined ? tables.layout : layoutOf({ storeType: given.storeType }),
+  );
+  const wanted: QueueKind[] = isRocksDb
+    ? ['rocksdb']
+    : given.rocksdbCQDoubleWriteEnable
+      ? ['file', 'rocksdb']
+      : ['file'];
+  const isStated = given.storeType !== undefined || isRocksDb;
+  return kinds.length === 0 || (isStated && wanted.includes(savedQueues.main)) ? wanted : kinds;
 }
 
 /** A single file may have been cut, so its size counts only if it is a round number. */

@@ -1,4 +1,5 @@
 // A store directory as the tools read it. Each part is read once, when it is first needed.
+// A RocksDB with queues stays open for reading until the tool ends. That takes no lock.
 
 import { type Clock, GantryError, type JsonObject, systemClock } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -9,14 +10,15 @@ import {
   isLightQueue,
   LogCursor,
   LogFiles,
-  listQueues,
   type QueueFiles,
   ReadingDisk,
   readMarks,
   type SavedMarks,
+  SavedQueues,
 } from '../store/index.ts';
-import { isObject, savedTable } from './config-files.ts';
+import { isObject } from './config-files.ts';
 import type { StoreSettings } from './settings.ts';
+import { SavedTables } from './tables.ts';
 
 export type Progress = (done: number, total: number) => void;
 
@@ -36,7 +38,8 @@ export class StoreDirectory {
   readonly log: LogFiles;
   readonly marks: SavedMarks;
   readonly #disk: ReadingDisk;
-  readonly #foreign: string[] = [];
+  #savedQueues: SavedQueues | undefined;
+  #tables: SavedTables | undefined;
   #queues: QueueFiles[] | undefined;
   #queueKinds: Map<string, boolean> | undefined;
   #topics: Map<string, JsonObject> | undefined;
@@ -61,9 +64,12 @@ export class StoreDirectory {
   }
 
   get looksLikeStore(): boolean {
-    return [this.log.folder, `${this.root}/checkpoint`, `${this.root}/config/topics.json`].some((path) =>
-      this.fs.stat(path),
-    );
+    return [
+      this.log.folder,
+      `${this.root}/checkpoint`,
+      `${this.root}/config/topics.json`,
+      ...this.tables.databases,
+    ].some((path) => this.fs.stat(path));
   }
 
   /** Whether a controller or DLedger keeps the same log on other brokers, or the settings say that a slave does. */
@@ -72,8 +78,28 @@ export class StoreDirectory {
     return hasEpochs || this.log.headBytes > 0 || (this.given.brokerRole ?? 'ASYNC_MASTER') !== 'ASYNC_MASTER';
   }
 
+  get savedQueues(): SavedQueues {
+    this.#savedQueues ??= new SavedQueues(this.#disk, this.root, this.log.start, this.marks);
+    return this.#savedQueues;
+  }
+
+  get tables(): SavedTables {
+    this.#tables ??= new SavedTables(this);
+    return this.#tables;
+  }
+
+  /** Says what to install if queues or tables lie in a RocksDB that cannot be opened here. */
+  get lacksLibrary(): string | undefined {
+    return this.savedQueues.lacksLibrary ?? this.tables.lacksLibrary;
+  }
+
+  /** @throws GantryError CONFIG_UNSUPPORTED */
+  requireLibrary(): void {
+    if (this.lacksLibrary !== undefined) throw new GantryError('CONFIG_UNSUPPORTED', this.lacksLibrary);
+  }
+
   get queues(): readonly QueueFiles[] {
-    this.#queues ??= [...listQueues(this.fs, this.root, { onForeign: (path) => this.#foreign.push(path) })];
+    this.#queues ??= [...this.savedQueues.list()];
     return this.#queues;
   }
 
@@ -87,9 +113,9 @@ export class StoreDirectory {
       .map((folder) => new FileBytes(fs, folder, 1, 0));
   }
 
-  /** The entries of `topics.json`; none if it can't be read. */
+  /** The settings of each topic; none if their table can't be read. */
   get topics(): ReadonlyMap<string, JsonObject> {
-    this.#topics ??= savedTable(this.fs, `${this.root}/config/topics.json`, 'topicConfigTable');
+    this.#topics ??= this.tables.entries('topics');
     return this.#topics;
   }
 
@@ -124,7 +150,7 @@ export class StoreDirectory {
         .map((one) => `${this.root}/${folder}/${one}`);
     const all = [
       ...this.log.foreign,
-      ...this.#foreign,
+      ...this.savedQueues.foreign,
       ...others('index', /^\d{17}$/),
       ...others('timerlog', /^\d{20}$/),
     ];

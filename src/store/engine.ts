@@ -5,6 +5,7 @@ import { errorText, GantryError } from '../common/index.ts';
 import type { SyncLane } from '../io/index.ts';
 import { CommitLog } from './commit-log/commit-log.ts';
 import { type CompactionStore, dropCompactionLogs, openCompaction } from './compaction/index.ts';
+import { CombinedQueues } from './consume-queue/index.ts';
 import { AckQueue } from './flush/ack-queue.ts';
 import { DerivedFlush } from './flush/derived-flush.ts';
 import { DiskGuard } from './flush/disk-guard.ts';
@@ -125,6 +126,11 @@ export class Engine {
     if (this.compaction === undefined) {
       this.watchers.push({ topicDeleted: (topic) => dropCompactionLogs(parts, topic) });
     }
+  }
+
+  get doubleWrite(): CombinedQueues | undefined {
+    const { queues } = this.#parts.kinds;
+    return queues instanceof CombinedQueues ? queues : undefined;
   }
 
   get figures(): StoreFigures {
@@ -274,6 +280,8 @@ export class Engine {
     this.derived.start();
     this.disk.start();
     this.retention.start();
+    const { clock, logger } = this.#parts;
+    this.doubleWrite?.fill.start({ clock, logger, log: this.log, askFlush: () => this.derived.flush() });
   }
 
   /** Closes files and threads after a failed start. Nothing on disk changes. */
@@ -292,6 +300,7 @@ export class Engine {
     const { fs, config, logger } = this.#parts;
     if (this.guard.closing) return;
     this.guard.closing = true;
+    this.doubleWrite?.fill.stop();
     this.turns.stop();
     this.pool?.stop();
     this.disk.stop();

@@ -14,19 +14,19 @@ import {
 import { type FileSystem, makeDirectoryDurably, nodeFileSystem, writeWhole } from '../io/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
-import { ConsumeQueueStore, CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
+import { CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
 import { parseDelayLevels } from './dispatch/delay-levels.ts';
 import { type ArrivalListener, type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
 import { loadLogFiles, logFolderOf } from './ledger/ledger-folders.ts';
-import { isSameBoot } from './recovery/boot.ts';
 import { DamageCheck } from './recovery/damage.ts';
 import { DeletedTopics } from './recovery/deleted-topics.ts';
 import { checkLogIsNotMissing } from './recovery/missing-log.ts';
 import { loadQueueBounds, type QueueBounds } from './recovery/queue-bounds.ts';
+import { QueueLoader } from './recovery/queue-loader.ts';
 import { chooseStart, recover, verifyLevel } from './recovery/recover.ts';
 import { type LostUnits, openQueueKinds, recoverQueueKinds } from './recovery/recover-kinds.ts';
-import { headlessQueues, isOfEarlierLife, QueueEnds } from './recovery/recover-queues.ts';
+import { headlessQueues, isOfEarlierLife } from './recovery/recover-queues.ts';
 import type { RecoveryReport } from './recovery/report.ts';
 import { ShareParser } from './recovery/share-parser.ts';
 import { parseHours } from './retention/index.ts';
@@ -109,6 +109,7 @@ interface Surroundings {
   readonly root: string;
   readonly logFolder: string;
   readonly opened: Opened;
+  loader?: QueueLoader;
 }
 
 /** @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, STORE_UNWRITABLE, IO, CONFIG_VALUE. */
@@ -120,12 +121,17 @@ export async function loadStore(config: MessageStoreConfig, dependencies: StoreD
   const parser = config.enableBuildConsumeQueueConcurrently
     ? (dependencies.parser ?? new ShareParser(logger))
     : undefined;
-  const opened: Opened = [];
   try {
-    return await load({ config, fs, clock, logger, root, logFolder, opened }, dependencies, parser);
-  } catch (error) {
-    for (const close of opened) await close();
-    throw error;
+    for (let attempt = 1; ; attempt++) {
+      const around: Surroundings = { config, fs, clock, logger, root, logFolder, opened: [] };
+      try {
+        return await load(around, dependencies, parser);
+      } catch (error) {
+        for (const close of around.opened) await close();
+        // The second attempt builds a damaged database of queues again.
+        if (attempt > 1 || !around.loader?.metDamage) throw error;
+      }
+    }
   } finally {
     await parser?.close();
   }
@@ -146,15 +152,16 @@ async function load(
 
   const files = findLogFiles(around);
   const queuesStarted = clock.monotonic();
-  const { kinds, reads, logCache } = findQueueFiles(around, dependencies.isBatchTopic);
-  const { checkpoint, deleted, durable, bounds } = readSavedState(around, kinds);
+  const { reads, logCache, cache } = makeCaches(around);
+  const saved = readSavedState(around);
+  const { checkpoint, deleted, durable, bounds } = saved;
   if (files.length === 0) checkLogIsNotMissing({ root, logFolder, checkpoint, durable, bounds });
   const indexOptions = (lastExitClean: boolean) => indexOptionsOf(around, files, checkpoint, lastExitClean);
   const isIndexed = config.messageIndexEnable && config.indexFileWriteEnable;
   // The scan of the index files runs in a thread, beside the next steps.
   const indexScan = isIndexed ? scanAhead(indexOptions(clean)) : undefined;
   if (indexScan !== undefined) opened.push(() => indexScan.close());
-  const ends = findQueueEnds(around, kinds.files!, bounds, clean);
+  const { loader, kinds } = await findQueues(around, saved, { cache, clean, files }, dependencies.isBatchTopic);
   const damageStarted = clock.monotonic();
   const { queues } = kinds;
   const verify = verifyLevel(config);
@@ -175,7 +182,7 @@ async function load(
 
   // Nothing on disk has changed so far, and from here on files do.
   markRunning(around, clean, dependencies.processId ?? process.pid);
-  ends.cut();
+  await loader.beginChanges();
   const lost = cutDamagedQueues(around, kinds, bounds, clean, files[0]?.base ?? 0);
   removeDeletedQueues(kinds, deleted);
   let arrival: ArrivalListener = () => {};
@@ -195,7 +202,7 @@ async function load(
     ...around,
     files,
     kinds,
-    ends,
+    ends: loader.ends,
     lost,
     checkpoint,
     deleted,
@@ -208,6 +215,7 @@ async function load(
     started,
     phases,
   });
+  await loader.finish();
   if (index === undefined) await cutIdleIndex(indexOptions(clean), report.end);
   if (isConfirmedByOthers(config)) checkpoint.confirmPhyOffset = report.confirmed;
   else if (report.lastRecord >= 0) checkpoint.confirmPhyOffset = report.lastRecord;
@@ -249,23 +257,36 @@ function findLogFiles({ fs, config, logger, opened }: Surroundings): SegmentFile
   return files;
 }
 
-/** Finds the files of all kinds of queues, and makes the caches through which log and queues are read. */
-function findQueueFiles(
-  { fs, clock, logger, config, root, opened }: Surroundings,
-  isBatchTopic: StoreDependencies['isBatchTopic'],
-): { kinds: QueueKinds; reads: ReadLane; logCache: ReadCache } {
+/** The caches through which log and queues are read. */
+function makeCaches({ clock, config }: Surroundings): { reads: ReadLane; logCache: ReadCache; cache: ReadCache } {
   const { gantryColdReadBytesInFlight: maxBytes, gantryColdReadBytesPerSecond: bytesPerSecond } = config;
   const reads = new ReadLane({ clock, maxBytes, bytesPerSecond });
   const cacheBytes = config.gantryReadCacheBytes;
   const logCache = new ReadCache(reads, LOG_BLOCK_BYTES, cacheBytes * 0.75, () => config.dataReadAheadEnable);
   const cache = new ReadCache(reads, QUEUE_BLOCK_BYTES, cacheBytes * 0.25);
-  const fileSize = config.mappedFileSizeConsumeQueue;
-  const queues = new ConsumeQueueStore({ fs, clock, logger, root: `${root}/consumequeue`, fileSize, cache });
-  opened.push(() => queues.close());
-  queues.load();
-  const kinds = openQueueKinds(queues, config, { fs, clock, logger, cache }, isBatchTopic);
+  return { reads, logCache, cache };
+}
+
+/** Finds all kinds of queues, and the ends of the plain ones. */
+async function findQueues(
+  around: Surroundings,
+  { checkpoint, deleted, durable, bounds }: SavedState,
+  { cache, clean, files }: { cache: ReadCache; clean: boolean; files: readonly SegmentFile[] },
+  isBatchTopic: StoreDependencies['isBatchTopic'],
+): Promise<{ loader: QueueLoader; kinds: QueueKinds }> {
+  const { fs, clock, logger, config, opened } = around;
+  const isOurs = durable !== undefined;
+  const log = { hasLog: files.length > 0, logMinimum: files[0]?.base ?? 0, claim: checkpoint.logicsPhysicalOffset };
+  const loader = new QueueLoader({ ...around, ...log, cache, bounds, clean, isOurs });
+  around.loader = loader;
+  opened.push(() => loader.close());
+  await loader.load();
+  const kinds = openQueueKinds(loader.queues, config, { fs, clock, logger, cache }, isBatchTopic);
   opened.push(() => kinds.close());
-  return { kinds, reads, logCache };
+  // A replica may have built queues before it had their topic's config. Only Gantry's saved bounds bring them back.
+  const mayRebuild = isOurs && (config.brokerRole === 'SLAVE' || isConfirmedByOthers(config));
+  kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);
+  return { loader, kinds };
 }
 
 /** What earlier runs saved about the store. */
@@ -277,15 +298,12 @@ interface SavedState {
   bounds: QueueBounds;
 }
 
-function readSavedState({ config, fs, clock, logger, root, opened }: Surroundings, kinds: QueueKinds): SavedState {
+function readSavedState({ fs, clock, logger, root, opened }: Surroundings): SavedState {
   const checkpoint = StoreCheckpoint.load(fs, `${root}/checkpoint`);
   opened.push(() => checkpoint.close());
   const deleted = DeletedTopics.load(fs, root, logger);
   const { mark, found } = DurableMark.load(fs, clock, root, checkpoint.isAbsent ? undefined : checkpoint.values);
   checkpoint.mark = mark;
-  // A replica may have built queues before it had their topic's config. Only Gantry's saved bounds bring them back.
-  const mayRebuild = found !== undefined && (config.brokerRole === 'SLAVE' || isConfirmedByOthers(config));
-  kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);
   const bounds = loadQueueBounds({ fs, root, checkpoint, isOurs: found !== undefined, deleted, logger });
   return { checkpoint, deleted, durable: found, bounds };
 }
@@ -313,25 +331,6 @@ function indexOptionsOf(
       checkpoint.takeBack(done);
     },
   };
-}
-
-function findQueueEnds(
-  { fs, logger, config, root }: Surroundings,
-  queues: ConsumeQueueStore,
-  bounds: QueueBounds,
-  clean: boolean,
-): QueueEnds {
-  const known = [...queues.all()];
-  const ends = new QueueEnds(queues, {
-    clean,
-    bounds,
-    count: known.length,
-    mostLookedAt: config.gantryQueuesLookedAt,
-    nothingLost: clean || isSameBoot(fs, root),
-    logger,
-  });
-  for (const queue of known) ends.find(queue);
-  return ends;
 }
 
 /** Makes the store's folders and the file `abort`: a start that finds it knows that there was no orderly stop. */

@@ -138,6 +138,11 @@ export class MessageStore {
     return store;
   }
 
+  /** Both sides of the queues; undefined without double writes. */
+  get doubleWrite(): Engine['doubleWrite'] {
+    return this.#engine.doubleWrite;
+  }
+
   get watermarks(): Readonly<Watermarks> {
     return {
       minimum: this.#log.minimum,

@@ -1,13 +1,14 @@
 // What of a Java broker carries over to Gantry. It only reads, so the Java broker may be running.
 
-import { existsSync } from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
 import { bytesText, countOf, GantryError } from '../common/index.ts';
 import { defaultSettings, type Inspection, inspectStore, type StoreDirectory } from '../offline/index.ts';
+import { isDatabase } from '../rocksdb/index.ts';
+import { KIND_NAMES, layoutOf, PLACES, queueLayout, STORE_TYPES } from '../store/index.ts';
 import type { Remark } from './output/findings.ts';
 import { brokerSettings, storeDirectory } from './server-settings.ts';
 import { openStore } from './store/open.ts';
-import { damageOf, lastStopOf } from './store-diagnosis.ts';
+import { damageOf, lastStopOf, libraryOf } from './store-diagnosis.ts';
 
 export interface MigrationCheck {
   readonly carriesOver: readonly string[];
@@ -22,16 +23,6 @@ const IN_TOPICS = {
   '%RETRY%': 'retries',
   '%DLQ%': 'dead letters',
 };
-const TO_JSON = 'If Java uses it, export it with "mqadmin rocksDBConfigToJson" just before the move.';
-/** Folders of RocksDB that Gantry does not read: what they hold, and what to do. */
-const IN_ROCKSDB = [
-  ['config/topics', 'topics', TO_JSON],
-  ['config/subscriptionGroups', 'groups', TO_JSON],
-  ['config/consumerOffsets', 'consumer offsets', TO_JSON],
-  ['config/metadata', 'topics, groups and offsets', TO_JSON],
-  ['config/rdb', 'topics, groups and offsets', 'Run Java with configManagerVersion=v1 first, and create them there.'],
-  ['kvStore', 'pops under way', 'If Java uses it, move them to the log with "mqadmin exportPopRecord".'],
-] as const;
 
 export async function checkMigration(
   directory: string | undefined,
@@ -44,7 +35,13 @@ export async function checkMigration(
   const inspection = inspectStore(store);
   return {
     carriesOver: contentsOf(store, inspection),
-    findings: [...damageOf(inspection), ...leftBehind(store, inspection), ...findings, ...lastStopOf(inspection)],
+    findings: [
+      ...damageOf(inspection),
+      ...libraryOf(inspection, 'error'),
+      ...misfits(store, inspection, settings),
+      ...findings,
+      ...lastStopOf(inspection),
+    ],
   };
 }
 
@@ -76,18 +73,36 @@ function contentsOf({ topics }: StoreDirectory, { groups, log, queues }: Inspect
   ];
 }
 
-function* leftBehind({ given, log, root }: StoreDirectory, { hasRocksDbQueues }: Inspection): Iterable<Remark> {
-  const { mappedFileSizeCommitLog } = { ...defaultSettings(root), ...given };
+/** Where the settings don't fit the store. */
+function* misfits(
+  { fs, given, log, root }: StoreDirectory,
+  inspection: Inspection,
+  all: Settings | undefined,
+): Iterable<Remark> {
+  const settings = { ...defaultSettings(root), ...given };
+  const { mappedFileSizeCommitLog } = settings;
+  const advice = "Name the Java broker's own configuration with -c.";
   if (log.files.length > 0 && log.fileBytes !== mappedFileSizeCommitLog) {
     const text = `Log files have ${log.fileBytes} bytes, and mappedFileSizeCommitLog is ${mappedFileSizeCommitLog}.`;
-    yield { id: 'setting', severity: 'error', text, advice: "Name the Java broker's own configuration with -c." };
+    yield { id: 'setting', severity: 'error', text, advice };
   }
-  if (hasRocksDbQueues) {
-    const advice = 'Set storeType=default. Gantry builds the queues from the log at its first start.';
-    yield { id: 'rocksdb', severity: 'warning', text: 'The queues in RocksDB do not carry over.', advice };
-  }
-  for (const [folder, what, advice] of IN_ROCKSDB) {
-    if (!existsSync(`${root}/${folder}/CURRENT`)) continue;
-    yield { id: 'rocksdb', severity: 'warning', text: `The ${what} in RocksDB (${folder}) do not carry over.`, advice };
-  }
+  if (all === undefined) return;
+  const warning = (text: string): Remark => ({ id: 'rocksdb', severity: 'warning', text, advice });
+  const {
+    queueKinds: [kind = 'file'],
+    tableLayout,
+    queues,
+  } = inspection;
+  if (queues.length > 0 && !queueLayout(settings).sides.includes(STORE_TYPES[kind]))
+    yield warning(
+      `The queues are in ${KIND_NAMES[kind]}. With these settings, a start builds the other kind from the log.`,
+    );
+  if (tableLayout !== layoutOf(settings))
+    yield warning(`With these settings, a start moves topics, groups and offsets to ${PLACES[layoutOf(settings)]}.`);
+  if (
+    isDatabase(fs, `${root}/kvStore`) &&
+    !all.value('popConsumerKVServiceInit') &&
+    !all.value('popConsumerKVServiceEnable')
+  )
+    yield warning('The pops under way in RocksDB (kvStore) need popConsumerKVServiceInit=true.');
 }

@@ -161,10 +161,7 @@ describe('a start fails with one line', { concurrency: 3 }, () => {
     });
   }
 
-  for (const [key, value] of [
-    ['duplicationEnable', 'true'],
-    ['storeType', 'defaultRocksDB'],
-  ] as const) {
+  for (const [key, value] of [['duplicationEnable', 'true']] as const) {
     test(`${key}=${value} is not supported and may not be ignored`, async () => {
       const where = newCase({ [key]: value });
       await fails(

@@ -17,6 +17,7 @@ export async function diagnoseStore(directory: string, options: StoreOptions): P
   const settings = { ...defaultSettings(store.root), ...store.given };
   return [
     ...damageOf(inspection),
+    ...libraryOf(inspection, 'warning'),
     ...diskOf(inspection, settings),
     ...backlogsOf(inspection),
     ...lastStopOf(inspection),
@@ -30,6 +31,11 @@ export function damageOf({ problems }: Inspection): Remark[] {
     text: `${file}: ${reason}.`,
     advice: '"gantry store verify" checks everything, and "gantry store repair" shows what it can mend.',
   }));
+}
+
+export function* libraryOf({ lacksLibrary }: Inspection, severity: Remark['severity']): Iterable<Remark> {
+  if (lacksLibrary !== undefined)
+    yield { id: 'rocksdb', severity, text: 'What the store has in RocksDB cannot be read here.', advice: lacksLibrary };
 }
 
 export function* lastStopOf({ isClean }: Inspection): Iterable<Remark> {

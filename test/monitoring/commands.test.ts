@@ -105,7 +105,10 @@ test('stores of three Java versions are ready to move, and what is not ready is 
   mkdirSync(`${store}/kvStore`);
   writeFileSync(`${store}/kvStore/CURRENT`, '');
   writeFileSync(conf, 'storeType=defaultRocksDB\n');
-  assert.match(await gantry.run(`migrate --check ${store} -c ${conf}`, 1), /pops under way in RocksDB.*storeType/s);
+  assert.match(
+    await gantry.run(`migrate --check ${store} -c ${conf}`, 1),
+    /builds the other kind.*pops under way in RocksDB/s,
+  );
   writeFileSync(`${store}/config/topics.json`, '{');
   assert.match(await gantry.run(`doctor ${store}`, 1), /error +\S+topics.json/);
 });

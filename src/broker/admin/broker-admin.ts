@@ -10,9 +10,13 @@ import { answerLater, type HandlerRegistry } from '../requests/handler-registry.
 import type { GroupSource, SnapshotSource } from '../snapshot/index.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
+import { type DoubleWriteContext, registerDoubleWriteAdmin, saveQueueLayout } from './double-write-admin.ts';
 import { getRuntimeInfo } from './runtime-info.ts';
 
-type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'filters' | 'logger' | 'settings' | 'unread'>;
+type Context = SnapshotSource &
+  DoubleWriteContext &
+  GroupSource &
+  Pick<BrokerContext, 'filters' | 'logger' | 'settings' | 'unread'>;
 
 /** Most queue units in one response. RocketMQ has no limit. */
 const MOST_UNITS = 1024;
@@ -23,11 +27,14 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
     request.respond(ResponseCode.SUCCESS, null, { version }, Buffer.from(context.settings.text(), 'utf8'));
   });
   registry.register(RequestCode.UPDATE_BROKER_CONFIG, (request) => {
+    if (saveQueueLayout(context, request.bodyCopy()))
+      return request.respond(ResponseCode.SUCCESS, 'saved for the next start');
     const from = `request of ${request.channel.remoteAddress}`;
     const changed = context.settings.update(request.bodyCopy(), from, context.clock.now());
     if (changed.includes('brokerPermission')) context.topics.touchAll();
     request.respond(ResponseCode.SUCCESS);
   });
+  registerDoubleWriteAdmin(registry, context);
   registry.register(RequestCode.GET_BROKER_RUNTIME_INFO, (request) => getRuntimeInfo(context, request));
   registry.register(RequestCode.QUERY_CONSUME_QUEUE, (request) => queryConsumeQueue(context, request));
   registry.register(RequestCode.DELETE_EXPIRED_COMMITLOG, (request) => {

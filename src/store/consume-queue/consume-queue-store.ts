@@ -274,8 +274,9 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /** Finds every queue on disk, without opening a file. @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED. */
-  load(): void {
+  load(isWanted: (topic: string) => boolean = () => true): void {
     for (const { topic, queueId, files } of this.#folders.load()) {
+      if (!isWanted(topic)) continue;
       const queue = this.findOrCreate(topic, queueId);
       queue.files = files.map(({ base, size }) => new SegmentFile(this.#fs, queue, base, size, true));
     }

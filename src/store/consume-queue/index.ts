@@ -5,6 +5,7 @@ export {
   BatchUnit,
   vote,
 } from './batch-queue.ts';
+export { CombinedQueues } from './combined-queues.ts';
 export { ConsumeQueue, UnitPut } from './consume-queue.ts';
 export {
   ConsumeQueueExt,
@@ -15,8 +16,11 @@ export {
   isExtAddress,
 } from './consume-queue-ext.ts';
 export { ConsumeQueueStore } from './consume-queue-store.ts';
+export * from './queue-database.ts';
 export { type AnyQueue, isLightQueue, isOneLightName, QueueKinds } from './queue-kinds.ts';
+export * from './queue-layout.ts';
 export * from './queue-rows.ts';
 export type { QueueStore, TopicQueues } from './queue-store.ts';
-export { canBeFolder } from './queue-table.ts';
+export { canBeFolder, highestEnd } from './queue-table.ts';
+export { RocksDbQueues } from './rocksdb-queues.ts';
 export { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize, unitTag } from './unit.ts';

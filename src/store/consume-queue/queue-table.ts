@@ -109,3 +109,10 @@ export abstract class QueueTable {
     if (queue.synced === queue.maxOffset && this.#shared.blocks.usedBytes > KEEP_BYTES) queue.freeTail();
   }
 }
+
+/** End of the newest record that has a unit; 0 if there is none. */
+export function highestEnd(store: { all(): Iterable<ConsumeQueue> }): number {
+  let end = 0;
+  for (const queue of store.all()) end = Math.max(end, queue.maxPhysicalEnd);
+  return end;
+}

@@ -45,7 +45,7 @@ test('blocks of many slabs never overlap, and slabs that are empty go', () => {
 });
 
 test('a tail is what was put, whatever is cut, trimmed and freed', () => {
-  const shared = { root: '/q', unitsPerFile: 300_000, blocks: new TailBlocks() };
+  const shared = { inFiles: true, root: '/q', unitsPerFile: 300_000, blocks: new TailBlocks() };
   for (let seed = 1; seed <= 30; seed++) {
     const random = new SeededRandom(seed);
     const queue = new ConsumeQueue('T', 0, shared);

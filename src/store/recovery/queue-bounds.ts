@@ -63,6 +63,10 @@ export interface QueueBounds {
   known: boolean;
   /** Gantry must have saved the file, and it can't be used. Only the whole log can tell then which queues there were. */
   lost: boolean;
+  /** Set by the QueueLoader: why all plain queues are built again. */
+  anew?: string;
+  /** Set by the QueueLoader: the checkpoint row of RocksDB. `isAlone`: Java kept no other checkpoint of the queues. */
+  database?: { checkpoint: number; isAlone: boolean };
   /** By topic and queueId. Topics that were deleted since are left out. */
   queues: Map<string, Map<number, QueueBound>>;
   index: IndexProgress | undefined;

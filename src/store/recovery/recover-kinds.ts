@@ -42,7 +42,7 @@ export function openQueueKinds(
   });
   batch.load();
   const files = queues instanceof ConsumeQueueStore ? queues : undefined;
-  const kinds = new QueueKinds(queues, files, batch, openExt(config, common), isBatchTopic);
+  const kinds = new QueueKinds(queues, files, batch, files && openExt(config, common), isBatchTopic);
   kinds.ext?.load(queues);
   if (files !== undefined) files.ext = kinds.ext;
   return kinds;

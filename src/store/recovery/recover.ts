@@ -245,6 +245,7 @@ async function scanFrom(
   const total = files.at(-1)!.end - at;
   // These units are put again and not durable until the next flush, so the checkpoint must not claim them.
   if (dispatchFrom < claimOf(files, input.checkpoint)) lowerClaim(input.checkpoint, dispatchFrom);
+  kinds.queues.doubtFrom?.(dispatchFrom);
   let gap: AnyQueue | undefined;
   const told = scanProgress(clock, logger, total, start.reason);
   report.dispatched = 0;
@@ -284,7 +285,7 @@ async function scanFrom(
     },
     progress: (scanned) => {
       while (kinds.sweep());
-      return told(scanned);
+      return kinds.queues.backlog?.()?.then(() => told(scanned)) ?? told(scanned);
     },
   });
   if (at > start.scanFrom) {
@@ -369,7 +370,8 @@ function sync(file: SegmentFile): Promise<void> {
  * The log ends before the offset that the checkpoint and the saved bounds name. They must not claim new bytes that are appended
  * there.
  */
-function takeBackClaims({ fs, root, checkpoint, bounds, config }: RecoverInput, end: number): void {
+function takeBackClaims({ fs, root, checkpoint, bounds, config, kinds }: RecoverInput, end: number): void {
+  kinds.queues.doubtFrom?.(end);
   if (isConfirmedByOthers(config) && checkpoint.confirmPhyOffset > end) {
     checkpoint.confirmPhyOffset = end;
     checkpoint.flush(true);
@@ -445,7 +447,9 @@ export function chooseStart(
     offset = position;
     reason = why;
   };
-  if (!clean) {
+  if (bounds.anew !== undefined) lower(minimum, bounds.anew);
+  if (bounds.database !== undefined) lower(bounds.database.checkpoint, 'RocksDB vouches for the queues up to here');
+  if (!clean && !bounds.database?.isAlone) {
     const { logicsPhysicalOffset, logicsMsgTimestamp } = checkpoint;
     const what = logicsPhysicalOffset > 0 ? 'the checkpoint' : "the checkpoint's time";
     const vouches = logicsPhysicalOffset > 0 || logicsMsgTimestamp > 0;
@@ -454,7 +458,7 @@ export function chooseStart(
       vouches ? `${what} vouches for the queues up to here` : 'the checkpoint vouches for nothing',
     );
   }
-  for (const [topic, ofTopic] of bounds.queues) {
+  for (const [topic, ofTopic] of bounds.anew === undefined ? bounds.queues : []) {
     for (const [queueId, { bound }] of ofTopic) {
       const queue = kinds.find(topic, queueId);
       if (input.lost === undefined && queue?.isBatch) continue;

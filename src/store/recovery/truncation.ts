@@ -50,6 +50,8 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     await derived.logCutTo(offset);
     await derived.writeCheckpoint();
     for (const queue of kinds.all()) cutToLog(kinds, queue, offset, logger);
+    kinds.queues.doubtFrom?.(offset);
+    await kinds.queues.syncCuts?.();
     await index?.truncateTo(offset);
     await cutIdleIndex(offset);
     if (base === undefined) log.truncateTo(offset);
@@ -60,6 +62,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     acks.progress(log.committed, log.flushed);
     deleted.lowerTo(offset);
     dispatcher.livesChanged();
+    await kinds.queues.syncCuts?.();
     derived.saveBounds();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
   } finally {

@@ -5,15 +5,20 @@ import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
   type AnyQueue,
+  CombinedQueues,
   ConsumeQueueStore,
   CQ_UNIT_BYTES,
+  canBeFolder,
+  FILES,
   isLightQueue,
+  QUEUE_SIDES,
   type QueueKinds,
+  RocksDbQueues,
 } from '../consume-queue/index.ts';
 import { parseDelayLevels } from '../dispatch/delay-levels.ts';
 import { LogDispatcher } from '../dispatch/dispatcher.ts';
 import { IndexLayout, IndexService } from '../index-file/index.ts';
-import { loadQueueBounds } from '../recovery/queue-bounds.ts';
+import { loadQueueBounds, type QueueBounds } from '../recovery/queue-bounds.ts';
 import { openQueueKinds } from '../recovery/recover-kinds.ts';
 import { continueExpiredQueues } from '../recovery/recover-queues.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
@@ -22,9 +27,10 @@ import { startCrcThread } from './crc-thread.ts';
 import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
 import { findMisfiled, MOST_SUSPECTS } from './misfiled.ts';
-import { listQueues, type QueueFiles } from './queue-files.ts';
+import type { QueueFiles } from './queue-files.ts';
 import { ReadingDisk } from './reading-disk.ts';
-import { readMarks } from './saved-marks.ts';
+import { readMarks, type SavedMarks } from './saved-marks.ts';
+import { type QueueKind, SavedQueues } from './saved-queues.ts';
 
 /** After so many bytes of the log, what was built from them is written. */
 const SLICE_BYTES = 512 * 1024;
@@ -46,6 +52,13 @@ export interface BuildInput {
 
 export interface DerivedChoice {
   queues: boolean;
+  /** Where they are built; by default in files. */
+  kinds?: readonly QueueKind[];
+  /**
+   * Set for a move, which must not bring deleted messages back. Below this physical offset the old queues lack nothing, so a
+   * topic begins where they begin. After a crash, a torn end of the log is left to the next start.
+   */
+  wholeBelow?: number | undefined;
   index: boolean;
   /** A topic for which this is false gets no queues. */
   hasTopic: (topic: string) => boolean;
@@ -57,13 +70,28 @@ export async function buildDerived(
   input: BuildInput,
   choice: DerivedChoice,
 ): Promise<{ records: number; notes: string[] }> {
+  const root = input.config.storePathRootDir;
+  const disk = new ReadingDisk(input.fs);
+  const marks = readMarks(disk.fs, root);
+  const queues = new SavedQueues(disk, root, input.log.start, marks);
+  const bounds = loadQueueBounds({ fs: disk.fs, root, ...marks, isOurs: false, logger: silentLogger });
+  // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
+  if (marks.flushed === undefined && queues.databasePath !== undefined) bounds.queues.clear();
+  return await build(input, choice, { marks, queues, bounds }).finally(() => queues.close());
+}
+
+/** What the store that is read knows of its queues. */
+interface Old {
+  marks: SavedMarks;
+  queues: SavedQueues;
+  bounds: QueueBounds;
+}
+
+async function build(input: BuildInput, choice: DerivedChoice, old: Old): ReturnType<typeof buildDerived> {
   const { clock, config, log, target } = input;
-  const root = config.storePathRootDir;
-  const { fs } = new ReadingDisk(input.fs);
-  const marks = readMarks(fs, root);
   const logger = new CollectingLogger();
   if (choice.queues) makeDirectoryDurably(input.fs, `${target}/consumequeue`);
-  const kinds = openQueues(input, choice);
+  const kinds = await openQueues(input, choice);
   const index = choice.index ? openIndex(input, logger) : undefined;
   try {
     const dispatcher = new LogDispatcher({
@@ -72,23 +100,19 @@ export async function buildDerived(
       kinds,
       index,
       multiDispatch: config.enableMultiDispatch,
-      livesFrom: (topic) => (choice.queues && choice.hasTopic(topic) ? marks.deleted.endOf(topic) : NO_QUEUE),
+      livesFrom: (topic) =>
+        choice.queues && choice.hasTopic(topic) ? beginningOf(topic, old, log.start, choice.wholeBelow) : NO_QUEUE,
       delayLevels: parseDelayLevels(config.messageDelayLevel),
       onArrival: () => {},
     });
-    const suspects = watchOrder(dispatcher, log, (topic) => [...listQueues(fs, root, { topic })]);
-    const records = await dispatchAll(input, dispatcher, kinds);
-    for (const [start, reason] of findMisfiled(log, listQueues(fs, root), suspects))
-      refuseDamage(log, { start, reason });
-    if (choice.queues && log.start > 0) {
-      continueExpiredQueues(
-        kinds,
-        loadQueueBounds({ fs, root, ...marks, isOurs: false, logger: silentLogger }),
-        log.start,
-        silentLogger,
-      );
-      keepExpiredQueues(fs, root, kinds, log.start);
-    }
+    const suspects = watchOrder(dispatcher, log, (topic) => [...old.queues.list(topic)]);
+    const mayBeTorn = choice.wholeBelow !== undefined && !old.marks.isClean;
+    const records = await dispatchAll(input, dispatcher, kinds, (damage) => {
+      if (!(mayBeTorn && damage.isTail && damage.start >= old.marks.knownEnd)) refuseDamage(log, damage);
+    });
+    for (const [start, reason] of findMisfiled(log, old.queues.list(), suspects)) refuseDamage(log, { start, reason });
+    if (choice.queues && log.start > 0) continueExpiredQueues(kinds, old.bounds, log.start, silentLogger);
+    if (choice.queues && (log.start > 0 || choice.wholeBelow !== undefined)) keepExpiredQueues(old, kinds, log.start);
     kinds.syncLanes = SYNC_LANES;
     const flushed = new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
     await index?.close().finally(() => flushed);
@@ -108,7 +132,35 @@ export function refuseDamage(log: LogFiles, { start, reason }: { start: number; 
   throw new GantryError('STORE_DAMAGED', `${file}: byte ${byte}: ${reason}; run gantry store repair --dry-run first`);
 }
 
-function openQueues({ fs, clock, config, target }: BuildInput, choice: DerivedChoice): QueueKinds {
+/** The physical offset from which records of a topic get units. Java keeps no note of the topics that it has deleted. */
+function beginningOf(topic: string, { marks, queues, bounds }: Old, logStart: number, wholeBelow = 0): number {
+  const deletedAt = marks.deleted.endOf(topic);
+  if (wholeBelow === 0) return deletedAt;
+  const found = [
+    ...queues.list(topic),
+    ...queues.kinds.flatMap((kind) => (kind === queues.kindOf(topic) ? [] : [...queues.ofKind(kind, topic)])),
+  ];
+  const ends = new Map(found.toReversed().map(({ queueId, maxOffset }) => [queueId, maxOffset]));
+  const hasLostUnits = [...(bounds.queues.get(topic) ?? [])].some(([id, { bound }]) => (ends.get(id) ?? 0) < bound);
+  if (hasLostUnits) return deletedAt;
+  // A queue without a readable first unit is damaged, unless all its messages have expired.
+  const firsts = found.map(
+    (queue) =>
+      queue.unit(queue.firstFrom(logStart))?.physicalOffset ??
+      (queue.end > 0 && queue.firstFrom(logStart) === queue.end ? wholeBelow : 0),
+  );
+  return Math.max(
+    deletedAt,
+    firsts.reduce((a, b) => Math.min(a, b), wholeBelow),
+  );
+}
+
+async function openQueues(
+  { fs, clock, config: given, target }: BuildInput,
+  choice: DerivedChoice,
+): Promise<QueueKinds> {
+  const { kinds = ['file'] } = choice;
+  const config = { ...given, storePathRootDir: target };
   const cache = new ReadCache(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), CQ_UNIT_BYTES, CQ_UNIT_BYTES);
   const common = { fs, clock, logger: silentLogger, cache };
   const plain = new ConsumeQueueStore({
@@ -116,7 +168,11 @@ function openQueues({ fs, clock, config, target }: BuildInput, choice: DerivedCh
     root: `${target}/consumequeue`,
     fileSize: config.mappedFileSizeConsumeQueue,
   });
-  return openQueueKinds(plain, { ...config, storePathRootDir: target }, common, choice.isBatchTopic);
+  if (!choice.queues || !kinds.includes('rocksdb')) return openQueueKinds(plain, config, common, choice.isBatchTopic);
+  const rows = await new RocksDbQueues({ ...common, config }).beginWrites();
+  const layout = { sides: QUEUE_SIDES, leader: FILES, reader: FILES, lightLeader: FILES } as const;
+  const queues = kinds.includes('file') ? new CombinedQueues({ default: plain, defaultRocksDB: rows }, layout) : rows;
+  return openQueueKinds(queues, { ...config, enableConsumeQueueExt: false }, common, choice.isBatchTopic);
 }
 
 function openIndex({ fs, clock, config, target }: BuildInput, logger: CollectingLogger): IndexService {
@@ -153,13 +209,18 @@ function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic:
   return suspects;
 }
 
-async function dispatchAll(input: BuildInput, dispatcher: LogDispatcher, kinds: QueueKinds): Promise<number> {
+async function dispatchAll(
+  input: BuildInput,
+  dispatcher: LogDispatcher,
+  kinds: QueueKinds,
+  onDamage: LogCursor['onDamage'],
+): Promise<number> {
   const { fs, clock, config, log, progress } = input;
   const cursor = new LogCursor(log);
   const thread = startCrcThread(fs, config.storePathRootDir, log, cursor.total);
   try {
     if (thread !== undefined) cursor.verify = Verify.STRUCTURE;
-    cursor.onDamage = (damage) => refuseDamage(log, damage);
+    cursor.onDamage = onDamage;
     cursor.progress = progress;
     let records = 0;
     for (let count = -1; count !== 0; records += count) {
@@ -168,7 +229,7 @@ async function dispatchAll(input: BuildInput, dispatcher: LogDispatcher, kinds: 
       await kinds.queues.backlog?.();
       await new Promise<void>((resolve) => clock.soon(resolve));
     }
-    for (const damage of (await thread?.result())?.damage ?? []) refuseDamage(log, damage);
+    for (const damage of (await thread?.result())?.damage ?? []) onDamage(damage);
     return records;
   } finally {
     await thread?.stop();
@@ -183,14 +244,18 @@ function dispatchSlice(cursor: LogCursor, dispatcher: LogDispatcher): number {
 }
 
 /** A queue whose messages have all expired must go on at its old offset, which the log no longer tells. */
-function keepExpiredQueues(fs: FileSystem, root: string, kinds: QueueKinds, logStart: number): void {
-  for (const old of listQueues(fs, root)) {
+function keepExpiredQueues({ queues, marks }: Old, kinds: QueueKinds, logStart: number): void {
+  for (const old of queues.list()) {
     const { topic, queueId } = old;
-    const last = old.unit(old.firstFrom(logStart) - 1);
-    if (last === undefined || (kinds.find(topic, queueId)?.maxOffset ?? 0) > 0) continue;
-    const { physicalOffset, size, queueOffset, count } = last;
-    if (old.isBatch)
+    const next = old.firstFrom(logStart);
+    if (next === 0 || (kinds.find(topic, queueId)?.maxOffset ?? 0) > 0 || !canBeFolder(topic)) continue;
+    // The topic was deleted, and a crash has left its queues.
+    if (marks.deleted.endOf(topic) > logStart) continue;
+    const last = old.unit(next - 1);
+    if (!old.isBatch) kinds.queues.beginAt(kinds.queues.findOrCreate(topic, queueId), next);
+    else if (last !== undefined) {
+      const { physicalOffset, size, queueOffset, count } = last;
       kinds.batch.put(kinds.batch.findOrCreate(topic, queueId), physicalOffset, size, 0, 0, queueOffset, count);
-    else kinds.queues.beginAt(kinds.queues.findOrCreate(topic, queueId), queueOffset + 1);
+    }
   }
 }

@@ -6,6 +6,8 @@ export interface Fault {
   readonly of: 'log' | 'queue' | 'index' | 'timer' | 'compaction' | 'pop' | 'config' | 'other';
   readonly file: string;
   readonly byte: number;
+  /** Names the place if `file` is the folder of a RocksDB. */
+  readonly row?: string;
   readonly reason: string;
 }
 

@@ -13,10 +13,9 @@ import {
 } from '../consume-queue/index.ts';
 import { ExtCheck } from './ext-check.ts';
 import { type DamagedRuns, type Fault, noFilesFault } from './fault.ts';
-import { FileBytes } from './file-bytes.ts';
+import type { UnitBytes } from './queue-files.ts';
 import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 
-const BLOCK_UNITS = 48;
 /** A queue that turns out to be long is read in larger blocks. */
 const LONG_UNITS = 1000;
 const LONG_BLOCK_UNITS = 800;
@@ -30,7 +29,7 @@ export class QueueCheck {
   /** Messages behind the last unit: the queue lags. */
   lacks = 0;
   #faults: Fault[] = [];
-  readonly #bytes: FileBytes;
+  readonly #bytes: UnitBytes;
   /** Checks units that hold an ext address instead of a tagsCode. */
   #ext: ExtCheck | undefined;
   readonly #makeExt: () => ExtCheck;
@@ -41,14 +40,8 @@ export class QueueCheck {
   /** Physical offset of the first record that `lacks` counts. */
   lacksFrom = 0;
 
-  constructor(fs: FileSystem, root: string, topic: string, queueId: number) {
-    this.#bytes = new FileBytes(
-      fs,
-      `${root}/consumequeue/${topic}/${queueId}`,
-      CQ_UNIT_BYTES,
-      BLOCK_UNITS * CQ_UNIT_BYTES,
-    );
-    const extFolder = `${root}/consumequeue_ext/${topic}/${queueId}`;
+  constructor(bytes: UnitBytes, fs: FileSystem, extFolder: string) {
+    this.#bytes = bytes;
     this.#makeExt = () => new ExtCheck(fs, extFolder);
     this.#begin();
   }
@@ -63,6 +56,10 @@ export class QueueCheck {
 
   get faults(): Fault[] {
     return [...this.#faults, ...(this.#ext?.faults ?? [])];
+  }
+
+  get isInRocksDb(): boolean {
+    return this.#bytes.storeTime !== undefined;
   }
 
   get extUnits(): number {
@@ -97,6 +94,7 @@ export class QueueCheck {
       this.#fault(position - this.lacks * CQ_UNIT_BYTES, `${this.lacks} units are missing`);
       this.lacks = 0;
     }
+    const time = this.#bytes.storeTime?.(at) ?? record.storeTimestamp;
     if (++this.units === LONG_UNITS && record.longQueues++ < MOST_LONG_QUEUES)
       this.#bytes.widen(LONG_BLOCK_UNITS * CQ_UNIT_BYTES);
     const offset = unitOffset(view, at);
@@ -116,13 +114,16 @@ export class QueueCheck {
     } else {
       this.#settleExt();
       if (tags !== undefined) this.#fault(position, tags);
+      else if (time !== record.storeTimestamp)
+        this.#fault(position, `its store time is ${time}, that of the record ${record.storeTimestamp}`);
     }
   }
 
   /** Reports the units missing at the queue's end as lost: they had been written. */
   lost(): void {
     const reason = `the last ${this.lacks} units are missing`;
-    if (this.#bytes.files.length > 0) this.#fault((this.#next - this.lacks) * CQ_UNIT_BYTES, reason);
+    if (this.#bytes.files.length > 0 || this.isInRocksDb)
+      this.#fault((this.#next - this.lacks) * CQ_UNIT_BYTES, reason);
     else this.#faults.push(noFilesFault(this.#bytes.folder, this.lacks));
   }
 

@@ -11,6 +11,7 @@ import {
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
+import type { Fault } from './fault.ts';
 import { FileBytes } from './file-bytes.ts';
 
 const BLOCK_UNITS = 32;
@@ -26,33 +27,54 @@ export interface QueueUnit {
   readonly count: number;
 }
 
+/** The units of a queue by their position in its files. Rows of RocksDB are shown in the same way. */
+export interface UnitBytes
+  extends Pick<FileBytes, 'files' | 'foreign' | 'odd' | 'folder' | 'fileBytes' | 'view' | 'at' | 'widen' | 'isZero'> {
+  place(position: number): Pick<Fault, 'file' | 'byte' | 'row'>;
+  /** Only rows have it. */
+  storeTime?(at: number): number;
+}
+
 /** Units are addressed by their number. Except in a batch queue, that is the queue offset. */
 export class QueueFiles {
   readonly topic: string;
   readonly queueId: number;
   readonly isBatch: boolean;
-  readonly bytes: FileBytes;
+  readonly bytes: UnitBytes;
   readonly first: number;
   /** Behind the last unit. */
   readonly end: number;
   readonly last: QueueUnit | undefined;
   readonly #unitBytes: number;
 
-  constructor(fs: FileSystem, folder: string, topic: string, queueId: number, isBatch: boolean) {
+  /** Without `bounds`, the files tell them. */
+  constructor(
+    bytes: UnitBytes,
+    topic: string,
+    queueId: number,
+    isBatch: boolean,
+    bounds?: { first: number; end: number },
+  ) {
     this.topic = topic;
     this.queueId = queueId;
     this.isBatch = isBatch;
     this.#unitBytes = isBatch ? BATCH_UNIT_BYTES : CQ_UNIT_BYTES;
-    this.bytes = new FileBytes(fs, folder, this.#unitBytes, BLOCK_UNITS * this.#unitBytes);
+    this.bytes = bytes;
+    const { first, end } = bounds ?? this.#boundsOfFiles();
+    this.first = first;
+    this.end = end;
+    this.last = this.unit(end - 1);
+  }
+
+  #boundsOfFiles(): { first: number; end: number } {
     const starts = this.bytes.files.map(({ base }) => Math.ceil(base / this.#unitBytes));
-    this.first = starts[0] ?? 0;
-    const from = starts.findLast((n) => this.unit(n) !== undefined) ?? this.first;
+    const first = starts[0] ?? 0;
+    const from = starts.findLast((n) => this.unit(n) !== undefined) ?? first;
     // Most queues are short, and end within the block that was just read.
     const span = this.unit(from + BLOCK_UNITS - 1)
       ? Math.floor(this.bytes.fileBytes / this.#unitBytes)
       : BLOCK_UNITS - 1;
-    this.end = this.#bisect(from, from + span, () => false);
-    this.last = this.unit(this.end - 1);
+    return { first, end: this.#bisect(from, from + span, () => false) };
   }
 
   get maxOffset(): number {
@@ -97,31 +119,40 @@ export class QueueFiles {
   }
 
   #bisect(from: number, to: number, isReached: (unit: QueueUnit) => boolean): number {
-    let [low, high] = [from, to];
-    while (low < high) {
-      const middle = low + Math.floor((high - low) / 2);
-      const unit = this.unit(middle);
-      if (unit === undefined || isReached(unit)) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return firstReached(from, to, (n) => {
+      const unit = this.unit(n);
+      return unit === undefined || isReached(unit);
+    });
   }
 }
 
-/** Whether the queues lie in a RocksDB, which these tools can't read. */
-export function hasRocksDbQueues(fs: FileSystem, root: string): boolean {
-  return fs.stat(`${root}/consumequeue/CURRENT`)?.isDirectory === false;
+/** Binary search in [from, to). */
+export function firstReached(from: number, to: number, isReached: (n: number) => boolean): number {
+  let [low, high] = [from, to];
+  while (low < high) {
+    const middle = low + Math.floor((high - low) / 2);
+    if (isReached(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }
 
-/** The queues of one topic, or of all. `onForeign` gets each path that is no part of a queue. */
-export function* listQueues(
-  fs: FileSystem,
-  root: string,
-  { topic: only, onForeign }: { topic?: string | undefined; onForeign?: (path: string) => void } = {},
-): Generator<QueueFiles> {
-  if (hasRocksDbQueues(fs, root)) return;
-  for (const kind of ['consumequeue', 'batchconsumequeue']) {
-    for (const topic of only === undefined ? fs.list(`${root}/${kind}`).sort() : [only].filter(canBeFolder)) {
+interface Listing {
+  topic?: string | undefined;
+  isWanted?: (topic: string) => boolean;
+  folders?: readonly string[];
+  /** Gets each path that is no part of a queue. */
+  onForeign?: (path: string) => void;
+}
+
+/** The queues in files, of one topic or of all. */
+export function* listQueues(fs: FileSystem, root: string, listing: Listing = {}): Generator<QueueFiles> {
+  const { topic: only, isWanted = () => true, folders = ['consumequeue', 'batchconsumequeue'], onForeign } = listing;
+  for (const kind of folders) {
+    const isBatch = kind !== 'consumequeue';
+    const unitBytes = isBatch ? BATCH_UNIT_BYTES : CQ_UNIT_BYTES;
+    const topics = only === undefined ? fs.list(`${root}/${kind}`).sort() : [only].filter(canBeFolder);
+    for (const topic of topics.filter(isWanted)) {
       const folder = `${root}/${kind}/${topic}`;
       if (fs.stat(folder)?.isDirectory === false) {
         onForeign?.(folder);
@@ -132,9 +163,9 @@ export function* listQueues(
           onForeign?.(`${folder}/${id}`);
           continue;
         }
-        const queue = new QueueFiles(fs, `${folder}/${id}`, topic, Number(id), kind !== 'consumequeue');
-        for (const path of queue.bytes.foreign) onForeign?.(path);
-        yield queue;
+        const bytes = new FileBytes(fs, `${folder}/${id}`, unitBytes, BLOCK_UNITS * unitBytes);
+        for (const path of bytes.foreign) onForeign?.(path);
+        yield new QueueFiles(bytes, topic, Number(id), isBatch);
       }
     }
   }

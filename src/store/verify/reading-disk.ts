@@ -14,12 +14,12 @@ export class ReadingDisk {
   /** For each path that could not be read, the reason. */
   readonly problems: Map<string, string> = new Map();
   readonly fs: FileSystem;
-  readonly #real: FileSystem;
+  readonly real: FileSystem;
   /** The data files of the last listing. Callers ask for them next. */
   readonly #listed = new Map<string, FileStat>();
 
   constructor(real: FileSystem) {
-    this.#real = real;
+    this.real = real;
     this.fs = only<FileSystem>({
       stat: (path) => this.#stat(path),
       list: (path) => this.#list(path),
@@ -37,7 +37,7 @@ export class ReadingDisk {
   }
 
   #stat(path: string): FileStat | undefined {
-    const stat = this.#listed.get(path) ?? this.#attempt(path, undefined, () => this.#real.stat(path));
+    const stat = this.#listed.get(path) ?? this.#attempt(path, undefined, () => this.real.stat(path));
     if (!stat?.isDirectory || !FILE_PATH.test(path) || TOPIC_PATH.test(path)) return stat;
     this.problems.set(path, IS_FOLDER);
     return undefined;
@@ -45,7 +45,7 @@ export class ReadingDisk {
 
   #list(folder: string): string[] {
     this.#listed.clear();
-    return this.#attempt(folder, [], () => this.#real.list(folder)).filter((name) => {
+    return this.#attempt(folder, [], () => this.real.list(folder)).filter((name) => {
       if (!DATA_FILE.test(name)) return true;
       const path = `${folder}/${name}`;
       const stat = this.#stat(path);
@@ -57,7 +57,7 @@ export class ReadingDisk {
   #open(path: string): FileHandle {
     const size = this.#stat(path)?.size ?? 0;
     // A named pipe has no size either, and opening it would block.
-    const file = size === 0 ? undefined : this.#attempt(path, undefined, () => this.#real.open(path, 'read'));
+    const file = size === 0 ? undefined : this.#attempt(path, undefined, () => this.real.open(path, 'read'));
     return only<FileHandle>({
       path,
       size: () => (file === undefined ? 0 : file.size()),

@@ -26,8 +26,8 @@ import type { LogFiles } from './log-files.ts';
 import { MOST_SUSPECTS } from './misfiled.ts';
 import { popFault } from './pop-check.ts';
 import { QueueCheck } from './queue-check.ts';
-import { hasRocksDbQueues } from './queue-files.ts';
 import type { SavedMarks } from './saved-marks.ts';
+import type { SavedQueues } from './saved-queues.ts';
 import { TIMER_TOPIC, TimerCheck } from './timer-check.ts';
 import { UnitOf } from './unit-of.ts';
 import type { StoreReport, VerifyOptions } from './verify-store.ts';
@@ -59,7 +59,7 @@ export class RecordCheck {
   readonly #marks: SavedMarks;
   readonly #hasTopic: (topic: string) => boolean;
   readonly #isBatchTopic: (topic: string) => boolean | undefined;
-  readonly #isRocksDb: boolean;
+  readonly #saved: SavedQueues;
   /** Store time of the newest record. */
   #newestMs = 0;
   /** Physical offset of the newest record that has its unit. */
@@ -81,7 +81,14 @@ export class RecordCheck {
   readonly #topicsByBytes = new ByteTable<Topic>();
   readonly #hashes = new Int32Array(MAX_PROPERTIES_BYTES);
 
-  constructor(fs: FileSystem, root: string, options: VerifyOptions, log: LogFiles, marks: SavedMarks) {
+  constructor(
+    fs: FileSystem,
+    root: string,
+    options: VerifyOptions,
+    log: LogFiles,
+    marks: SavedMarks,
+    saved: SavedQueues,
+  ) {
     this.#fs = fs;
     this.#root = root;
     this.#log = log;
@@ -89,7 +96,7 @@ export class RecordCheck {
     this.#marks = marks;
     this.#hasTopic = options.hasTopic ?? (() => false);
     this.#isBatchTopic = options.isBatchTopic ?? (() => undefined);
-    this.#isRocksDb = hasRocksDbQueues(fs, root);
+    this.#saved = saved;
     this.#delayLevels = parseDelayLevels(options.messageDelayLevel);
     this.#index = new IndexCheck(fs, `${root}/index`, options.maxHashSlotNum, options.maxIndexNum);
     this.#timer = new TimerCheck(fs, root, options.timerPrecisionMs);
@@ -97,7 +104,8 @@ export class RecordCheck {
 
   /** Checks what needs no record. */
   begin(): void {
-    if (this.#isRocksDb) this.#notes.push('the queues lie in a RocksDB and were not compared');
+    const { lacksLibrary } = this.#saved;
+    if (lacksLibrary !== undefined) this.#notes.push(`the queues were not compared: ${lacksLibrary}`);
     this.#index.checkFiles(this.#marks.isClean);
     this.#lookAtCopies(this.#marks.isClean);
   }
@@ -128,7 +136,10 @@ export class RecordCheck {
     const queues = [...plain, ...batches];
     // Records are dispatched in order, and an orderly stop writes all their units.
     const written = Math.max(checkpoint.logicsPhysicalOffset, isClean ? this.#dispatched : 0);
-    for (const queue of queues) if (queue.lacks > 0 && queue.lacksFrom < written) queue.lost();
+    for (const queue of queues) {
+      const isInRocksDb = queue instanceof QueueCheck && queue.isInRocksDb;
+      if (queue.lacks > 0 && queue.lacksFrom < (isInRocksDb ? this.#saved.reachOf('rocksdb') : written)) queue.lost();
+    }
     return {
       queues: queues.length,
       units: queues.reduce((sum, queue) => sum + queue.units, 0),
@@ -297,7 +308,8 @@ export class RecordCheck {
         name,
         role: roleOf(name),
         seeds: topicSeeds(name),
-        queues: !isBatch && !this.#isRocksDb && (has('consumequeue') || this.#hasTopic(name)) ? new Map() : undefined,
+        queues:
+          !isBatch && this.#saved.isReadable && (this.#saved.has(name) || this.#hasTopic(name)) ? new Map() : undefined,
         batches: isBatch ? new Map() : undefined,
         copies: has('compaction/compactionCq') ? new Map() : undefined,
         livesFrom: this.#marks.deleted.endOf(name),
@@ -311,7 +323,11 @@ export class RecordCheck {
     if (queues === undefined) return undefined;
     let queue = queues.get(queueId);
     if (queue === undefined) {
-      queue = new QueueCheck(this.#fs, this.#root, name, queueId);
+      queue = new QueueCheck(
+        this.#saved.unitsOf(name, queueId)!,
+        this.#fs,
+        `${this.#root}/consumequeue_ext/${name}/${queueId}`,
+      );
       queues.set(queueId, queue);
     }
     return queue;

@@ -1,6 +1,7 @@
 // Moves damaged derived files aside, if the next start can rebuild them from the log.
 
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { queueDatabasePath } from '../consume-queue/index.ts';
 import type { Fault } from './fault.ts';
 
 export interface Repair {
@@ -48,7 +49,9 @@ export function repairStore(
 
 /** Whether the next start rebuilds the faulty file. */
 function isRebuilt(root: string, { of, file }: Fault, faults: readonly Fault[]): boolean {
-  if (of === 'queue' || of === 'index') return true;
+  // A RocksDB is not moved aside: it alone knows where queues go on whose messages have expired.
+  if (of === 'queue') return ![true, false].some((isSeparate) => file === queueDatabasePath(root, isSeparate));
+  if (of === 'index') return true;
   if (of === 'timer') return !file.startsWith(`${root}/config/`);
   const queueFiles = `${root}/compaction/compactionCq/`;
   if (of === 'log' || !file.startsWith(queueFiles)) return false;

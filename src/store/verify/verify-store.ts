@@ -3,16 +3,17 @@
 
 import type { FileSystem } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
+import { checkSecondKind } from './compare-saved.ts';
 import { type CrcResult, startCrcThread } from './crc-thread.ts';
 import { type Fault, faultOfPath } from './fault.ts';
 import type { IndexSizes } from './index-files.ts';
 import { type Damage, LogCursor } from './log-cursor.ts';
 import { LogFiles, type LogOptions } from './log-files.ts';
 import { findMisfiled } from './misfiled.ts';
-import { listQueues } from './queue-files.ts';
 import { ReadingDisk } from './reading-disk.ts';
 import { RecordCheck } from './record-check.ts';
-import { readMarks } from './saved-marks.ts';
+import { readMarks, type SavedMarks } from './saved-marks.ts';
+import { SavedQueues } from './saved-queues.ts';
 
 export interface VerifyOptions extends LogOptions, IndexSizes {
   /** The settings with which delayed messages and timers were stored. */
@@ -58,19 +59,30 @@ export interface StoreReport {
 
 /** A file that can't be read is a fault. @throws GantryError CONFIG_VALUE for messageDelayLevel. */
 export async function verifyStore(real: FileSystem, root: string, options: VerifyOptions): Promise<StoreReport> {
-  const { fs, problems } = new ReadingDisk(real);
-  const marks = readMarks(fs, root);
-  const log = new LogFiles(fs, root, options);
+  const disk = new ReadingDisk(real);
+  const marks = readMarks(disk.fs, root);
+  const log = new LogFiles(disk.fs, root, options);
   log.knownEnd = options.thorough ? Number.POSITIVE_INFINITY : marks.knownEnd;
-  let check = new RecordCheck(fs, root, options, log, marks);
+  const saved = new SavedQueues(disk, root, log.start, marks);
+  return await compareAll(disk, root, options, { log, marks, saved }).finally(() => saved.close());
+}
+
+async function compareAll(
+  { fs, real, problems }: ReadingDisk,
+  root: string,
+  options: VerifyOptions,
+  { log, marks, saved }: { log: LogFiles; marks: SavedMarks; saved: SavedQueues },
+): Promise<StoreReport> {
+  let check = new RecordCheck(fs, root, options, log, marks, saved);
   let walked = await walk(real, root, log, check, options);
-  for (const [offset, reason] of findMisfiled(log, listQueues(fs, root), check.suspects))
-    log.rejected.set(offset, reason);
+  for (const [offset, reason] of findMisfiled(log, saved.list(), check.suspects)) log.rejected.set(offset, reason);
   if (log.rejected.size > 0) {
-    check = new RecordCheck(fs, root, options, log, marks);
+    check = new RecordCheck(fs, root, options, log, marks, saved);
     walked = await walk(real, root, log, check, options);
   }
   const derived = check.end(walked.end);
+  const isSound = saved.isReadable && derived.faults.every(({ of }) => of !== 'queue');
+  const second = isSound ? checkSecondKind(saved, log.start, marks.isClean) : { faults: [], notes: [] };
   const faults = [
     ...[...problems].map(([path, reason]) => faultOfPath(root, log.folder, path, reason)),
     ...log.faults,
@@ -78,8 +90,16 @@ export async function verifyStore(real: FileSystem, root: string, options: Verif
       log.faultAt(start, isTail ? `${reason}; nothing sound lies behind it` : reason),
     ),
     ...derived.faults,
+    ...second.faults,
   ];
-  return { files: log.files.length, start: log.start, ...walked, ...derived, faults };
+  return {
+    files: log.files.length,
+    start: log.start,
+    ...walked,
+    ...derived,
+    faults,
+    notes: [...derived.notes, ...second.notes],
+  };
 }
 
 async function walk(

@@ -2,6 +2,7 @@
 
 import { bytesText, countOf, countText, percentText, timeText } from '../../common/index.ts';
 import { type Inspection, inspectStore } from '../../offline/index.ts';
+import { KIND_NAMES, PLACES } from '../../store/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { type Column, facts, print, printJson, table } from '../output/index.ts';
 import { openStore, type StoreOptions } from './open.ts';
@@ -24,7 +25,7 @@ export async function inspect(
     foreignFiles: store.foreignFiles(),
   };
   if (options.topic !== undefined && found.queues.length === 0)
-    throw new CommandFailure(`the store has no queue of ${options.topic}`);
+    throw new CommandFailure(found.lacksLibrary ?? `the store has no queue of ${options.topic}`);
   if (options.json) printJson(found);
   else {
     const inFull = options.all || options.topic !== undefined;
@@ -47,6 +48,9 @@ function summary({
   isClean,
   isDLedger,
   hasRocksDbQueues,
+  queueKinds,
+  tableLayout,
+  lacksLibrary,
   log,
   checkpoint,
   timerReadTime,
@@ -58,7 +62,12 @@ function summary({
     ['state', isClean ? 'stopped in good order (no abort file)' : 'running or crashed (the abort file is there)'],
     ['log', `${bytesText(log.end - log.start)}, offsets ${log.start} to ${log.end}${isDLedger ? ', DLedger' : ''}`],
     ['messages', log.firstTime === undefined ? 'none' : `${timeText(log.firstTime)} to ${timeText(log.lastTime)}`],
-    ['queues', hasRocksDbQueues ? 'in a RocksDB, which is not read' : undefined],
+    [
+      'queues',
+      hasRocksDbQueues ? `in ${queueKinds.map((kind) => KIND_NAMES[kind]).join(', and a copy in ')}` : undefined,
+    ],
+    ['tables', tableLayout === 'json' ? undefined : `in ${PLACES[tableLayout]}`],
+    ['not read', lacksLibrary],
     [
       'checkpoint',
       checkpoint ? `log ${synced('physic')}, queues ${synced('logics')}, index ${synced('index')}` : 'none',

@@ -9,8 +9,8 @@ const CHUNK_BYTES = 64 * 1024;
 
 export const DRY_RUN = 'Nothing was changed. Add --write to do this.';
 
-export function faultText({ file, byte, reason }: Fault): string {
-  return `${file}: byte ${byte}: ${reason}`;
+export function faultText({ file, byte, row, reason }: Fault): string {
+  return `${file}: ${row ?? `byte ${byte}`}: ${reason}`;
 }
 
 export function printEach(label: string, texts: readonly string[], style?: Style): void {
@@ -19,6 +19,14 @@ export function printEach(label: string, texts: readonly string[], style?: Style
 
 export function printJournal(journal: string): void {
   printEach('journal', [`${journal} keeps the old files; gantry store undo brings them back`]);
+}
+
+export function settingLines(settings: object): string[] {
+  return Object.entries(settings).map(([key, value]) => `${key}=${value}`);
+}
+
+export function printSettings(heading: string, settings: object): void {
+  print([heading, ...settingLines(settings)].join('\n  '));
 }
 
 export function failOnFaults(count: number): void {

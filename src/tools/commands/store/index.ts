@@ -8,6 +8,7 @@ import { addExport } from './export.ts';
 import { addGrep } from './grep.ts';
 import { addImport } from './import.ts';
 import { addInspect } from './inspect.ts';
+import { addMigrate } from './migrate.ts';
 import { addRebuild } from './rebuild.ts';
 import { addRepair } from './repair.ts';
 import { addTail } from './tail.ts';
@@ -27,6 +28,7 @@ const COMMANDS = [
   addExport,
   addImport,
   addConvert,
+  addMigrate,
   addDiff,
   addCompaction,
 ];

@@ -8,8 +8,11 @@ const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600
 export const WRITE_HELP = 'make the changes; without it nothing is changed';
 
 export function storeCommand(parent: Command, name: string, description: string): Command {
-  return command(parent, name, description)
-    .argument('<directory>', 'the store')
+  return withStoreOptions(command(parent, name, description).argument('<directory>', 'the store'));
+}
+
+export function withStoreOptions(of: Command): Command {
+  return of
     .option('-c, --configFile <file>', "the broker's configuration (default: what the store's files tell)")
     .option('--storePathCommitLog <directory>', 'where the log lies (default: commitlog in the store)')
     .option('--json', 'print JSON');

@@ -1,0 +1,83 @@
+// Requests about a move between queues in files and in RocksDB: the comparison, and the settings of the next start.
+
+import { decodeProperties, parseProperties } from '../../common/config/index.ts';
+import { GantryError } from '../../common/index.ts';
+import { nodeFileSystem } from '../../io/index.ts';
+import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { requireRocksDbLibrary } from '../../rocksdb/index.ts';
+import { checkedDatabasePath, type QueueLayout, queueLayout, SIDE_NAMES } from '../../store/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { CheckStatus, type Comparison } from '../doublewrite/double-write-check.ts';
+import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
+
+export type DoubleWriteContext = Pick<BrokerContext, 'doubleWriteCheck' | 'fs' | 'settings' | 'store'>;
+
+/** The answer to a request with `gantryReport`. */
+export interface DoubleWriteReport {
+  readonly layout: QueueLayout;
+  /** The copying of older units; absent without double writes. */
+  readonly fill?: { queuesLeft: number; unitsLeft: number; isComplete: boolean } | undefined;
+  readonly comparison?: Comparison | undefined;
+  /** Whether this request has begun that comparison. */
+  readonly hasBegun: boolean;
+  /** Why a switch would be refused. */
+  readonly objection?: string | undefined;
+}
+
+const LAYOUT_KEYS = [
+  'storeType',
+  'rocksdbCQDoubleWriteEnable',
+  'combineCQLoadingCQTypes',
+  'combineAssignOffsetCQType',
+  'combineCQPreferCQType',
+  'combineCQUseRocksdbForLmq',
+];
+
+export function registerDoubleWriteAdmin(registry: HandlerRegistry, context: DoubleWriteContext): void {
+  registry.register(RequestCode.CHECK_ROCKSDB_CQ_WRITE_PROGRESS, (request) => {
+    const { header } = request;
+    const { doubleWriteCheck: check, store } = context;
+    const answer = (body: object): void =>
+      request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, null, toJsonBytes(body));
+    const wish = header.get('gantryReport');
+    if (wish === undefined) {
+      // RocketMQ: the result comes in the log.
+      check.begin({
+        topic: header.get('topic')?.trim() || undefined,
+        since: Number(header.get('checkStoreTime')) || 0,
+      });
+      return answer({ checkStatus: CheckStatus.IN_PROGRESS });
+    }
+    const hasBegun = wish === 'compare' && check.begin({});
+    const { comparison, objection } = check;
+    const layout = queueLayout(store.config);
+    answer({ layout, fill: store.doubleWrite?.progress, comparison, hasBegun, objection } satisfies DoubleWriteReport);
+  });
+}
+
+/**
+ * Saves the settings of an UPDATE_BROKER_CONFIG for the next start, if they are all about where queues lie. False if not.
+ * @throws GantryError if that start would rely on queues that are not known to be complete, or would fail.
+ */
+export function saveQueueLayout(
+  { doubleWriteCheck, fs, settings, store }: DoubleWriteContext,
+  body: Uint8Array,
+): boolean {
+  const changes = parseProperties(decodeProperties(body).text, 'the request');
+  if (changes.length === 0 || changes.some(({ key }) => !LAYOUT_KEYS.includes(key))) return false;
+  settings.saveForNextStart(changes, (values) => {
+    const config = { ...store.config, ...values };
+    const [now, next] = [queueLayout(store.config), queueLayout(config)];
+    const { objection } = doubleWriteCheck;
+    const side = (['leader', 'reader'] as const).find((role) => next[role] !== now.leader && next[role] !== now[role]);
+    if (side !== undefined && objection !== undefined) {
+      const advice = `gantry store migrate --to ${next[side] === 'default' ? 'file' : 'rocksdb'} tells the next step`;
+      const text = `the switch to ${SIDE_NAMES[next[side]]} is not safe: ${objection}; ${advice}`;
+      throw new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: ResponseCode.NO_PERMISSION });
+    }
+    if (!next.sides.includes('defaultRocksDB')) return;
+    if (fs === nodeFileSystem) requireRocksDbLibrary('this change');
+    checkedDatabasePath(fs, config);
+  });
+  return true;
+}

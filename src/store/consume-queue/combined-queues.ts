@@ -1,0 +1,255 @@
+// Plain ConsumeQueues in files and in RocksDB at once. RocketMQ: CombineConsumeQueueStore.
+//
+// Callers see the queues of the leading side. Each has a twin on the following side, which holds the same units or only the
+// older ones. A twin that is level gets each new unit at once. back-fill.ts brings the others up to that.
+
+import type { Done } from '../../io/index.ts';
+import type { Ready } from '../segment/index.ts';
+import { BackFill, type FillProgress } from './back-fill.ts';
+import { type ConsumeQueue, UnitPut } from './consume-queue.ts';
+import type { ConsumeQueueStore } from './consume-queue-store.ts';
+import { isLightQueue } from './queue-kinds.ts';
+import { FILES, otherSide, type QueueLayout, type QueueSide } from './queue-layout.ts';
+import type { QueueStore, TopicQueues } from './queue-store.ts';
+import type { RocksDbQueues } from './rocksdb-queues.ts';
+
+export class CombinedQueues implements QueueStore {
+  readonly sides: { default: ConsumeQueueStore; defaultRocksDB: RocksDbQueues };
+  readonly leader: QueueSide;
+  readonly follower: QueueSide;
+  readonly reader: QueueSide;
+  readonly fill: BackFill;
+  onCreated: QueueStore['onCreated'];
+  readonly #leading: QueueStore;
+  readonly #following: QueueStore;
+  /** Whether light queues are on the following side only. They have no twins then. */
+  readonly #isLightApart: boolean;
+
+  /** Both sides are loaded. */
+  constructor(sides: CombinedQueues['sides'], { leader, reader, lightLeader }: QueueLayout) {
+    this.sides = sides;
+    this.leader = leader;
+    this.follower = otherSide(leader);
+    this.reader = reader;
+    this.#leading = sides[leader];
+    this.#following = sides[this.follower];
+    this.#isLightApart = lightLeader !== leader;
+    this.fill = new BackFill(this.#leading, this.#following, leader === FILES);
+    for (const queue of this.#leading.all()) queue.twin = this.#following.findOrCreate(queue.topic, queue.queueId);
+  }
+
+  get progress(): FillProgress {
+    return this.fill.progress;
+  }
+
+  /** The queues that both sides should have. */
+  *pairs(): IterableIterator<Record<QueueSide, ConsumeQueue>> {
+    for (const queue of this.#leading.all()) {
+      const twin = followMinimum(queue, queue.twin!);
+      yield this.leader === FILES ? { default: queue, defaultRocksDB: twin } : { default: twin, defaultRocksDB: queue };
+    }
+  }
+
+  /** Copies a queue to the following side again, because it is wrong there. @throws GantryError IO, DISK_FULL. */
+  refill(topic: string, queueId: number): void {
+    const queue = this.#leading.find(topic, queueId);
+    if (queue !== undefined) this.fill.again(queue);
+  }
+
+  #ownerOf(topic: string): QueueStore {
+    return this.#isLightApart && isLightQueue(topic) ? this.#following : this.#leading;
+  }
+
+  #owner(queue: ConsumeQueue): QueueStore {
+    return queue.twin === undefined ? this.#following : this.#leading;
+  }
+
+  /** Changes a queue and its twin. */
+  #both(queue: ConsumeQueue, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
+    change(this.#owner(queue), queue);
+    if (queue.twin !== undefined) change(this.#following, queue.twin);
+    this.fill.changed(queue);
+  }
+
+  find(topic: string, queueId: number): ConsumeQueue | undefined {
+    return this.#ownerOf(topic).find(topic, queueId);
+  }
+
+  findOrCreate(topic: string, queueId: number): ConsumeQueue {
+    const owner = this.#ownerOf(topic);
+    let queue = owner.find(topic, queueId);
+    if (queue === undefined) {
+      queue = owner.findOrCreate(topic, queueId);
+      if (owner === this.#leading) queue.twin = this.#following.findOrCreate(topic, queueId);
+      this.onCreated?.(topic, queueId);
+    }
+    return queue;
+  }
+
+  topic(topic: string): TopicQueues {
+    return this.#ownerOf(topic).topic(topic);
+  }
+
+  light(bytes: Uint8Array, start: number, end: number): ConsumeQueue | undefined {
+    return (this.#isLightApart ? this.#following : this.#leading).light(bytes, start, end);
+  }
+
+  has(topic: string): boolean {
+    return this.#ownerOf(topic).has(topic);
+  }
+
+  *all(): IterableIterator<ConsumeQueue> {
+    yield* this.#leading.all();
+    if (this.#isLightApart) for (const queue of this.#following.all()) if (isLightQueue(queue.topic)) yield queue;
+  }
+
+  put(
+    queue: ConsumeQueue,
+    physicalOffset: number,
+    size: number,
+    tagsCode: number,
+    ordinal: number,
+    time: number,
+  ): UnitPut {
+    const { twin, maxOffset } = queue;
+    const outcome = this.#owner(queue).put(queue, physicalOffset, size, tagsCode, ordinal, time);
+    if (twin?.maxOffset === maxOffset && (outcome === UnitPut.APPENDED || outcome === UnitPut.AFTER_GAP)) {
+      this.#following.put(twin, physicalOffset, size, tagsCode, ordinal, time);
+    }
+    return outcome;
+  }
+
+  beginAt(queue: ConsumeQueue, ordinal: number): void {
+    this.clear(queue);
+    this.#both(queue, (store, each) => store.beginAt(each, ordinal));
+  }
+
+  sweep(): boolean {
+    this.sides.defaultRocksDB.sweep();
+    return this.sides.default.sweep();
+  }
+
+  backlog(): Promise<void> | undefined {
+    return this.sides.defaultRocksDB.backlog();
+  }
+
+  syncPages(leastPages: number, done: Done): void {
+    this.sides.default.syncPages(leastPages, done);
+  }
+
+  /** The follower comes last, so that it has all that the leader calls synced. */
+  flush(done: Done): void {
+    this.#leading.flush((error) => {
+      if (error !== undefined) return done(error);
+      if (this.leader === FILES) this.sides.defaultRocksDB.isWhole = this.fill.isLevel;
+      this.fill.flush(done);
+    });
+  }
+
+  get isDurable(): boolean {
+    return this.#leading.isDurable && this.#following.isDurable && !this.fill.awaitsFlush;
+  }
+
+  get toFlush(): number {
+    return this.#leading.toFlush + this.#following.toFlush;
+  }
+
+  get flushState(): { moved: number; left: number } {
+    const [one, other] = [this.#leading.flushState, this.#following.flushState];
+    return { moved: one.moved + other.moved, left: one.left + other.left };
+  }
+
+  get storedBytes(): number {
+    return this.#leading.storedBytes + this.#following.storedBytes;
+  }
+
+  readUnits(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array, ready: Ready): number {
+    const { twin } = queue;
+    return this.reader === this.follower && twin?.maxOffset === queue.maxOffset
+      ? this.#following.readUnits(twin, ordinal, count, target, ready)
+      : this.#owner(queue).readUnits(queue, ordinal, count, target, ready);
+  }
+
+  readUnitsSync(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number {
+    return this.#owner(queue).readUnitsSync(queue, ordinal, count, target);
+  }
+
+  readUnitsOnce(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): Promise<number> {
+    return this.#owner(queue).readUnitsOnce(queue, ordinal, count, target);
+  }
+
+  cut(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number, force?: boolean): void {
+    this.#shorten(queue, ordinal, (store, each) => store.cut(each, ordinal, maxPhysicalEnd, force));
+  }
+
+  dropTail(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
+    this.#shorten(queue, ordinal, (store, each) => store.dropTail(each, ordinal, maxPhysicalEnd));
+  }
+
+  /** A twin may end before `ordinal` already, or begin behind it. */
+  #shorten(queue: ConsumeQueue, ordinal: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
+    this.#both(queue, (store, each) => {
+      if (each !== queue && ordinal < each.firstKept) {
+        store.clear(each);
+        if (ordinal > 0) store.beginAt(each, ordinal);
+      } else if (ordinal <= each.maxOffset) change(store, each);
+    });
+  }
+
+  hasOldUnits(queue: ConsumeQueue): boolean {
+    return (
+      this.#owner(queue).hasOldUnits(queue) || (queue.twin !== undefined && this.#following.hasOldUnits(queue.twin))
+    );
+  }
+
+  doubtFrom(physicalOffset: number): void {
+    this.sides.defaultRocksDB.doubtFrom(physicalOffset);
+  }
+
+  syncCuts(): Promise<void> {
+    return this.sides.defaultRocksDB.syncCuts();
+  }
+
+  clear(queue: ConsumeQueue): void {
+    this.#both(queue, (store, each) => store.clear(each));
+  }
+
+  hasExpired(queue: ConsumeQueue): boolean {
+    const { twin } = queue;
+    return (
+      this.#owner(queue).hasExpired(queue) ||
+      (twin !== undefined && this.#following.hasExpired(followMinimum(queue, twin)))
+    );
+  }
+
+  removeExpired(queue: ConsumeQueue): Promise<number> {
+    const owner = this.#owner(queue);
+    return owner.hasExpired(queue) ? owner.removeExpired(queue) : this.#following.removeExpired(queue.twin!);
+  }
+
+  removeQueue(queue: ConsumeQueue): void {
+    this.#both(queue, (store, each) => store.removeQueue(each));
+  }
+
+  remove(topic: string): void {
+    this.#leading.remove(topic);
+    this.#following.remove(topic);
+  }
+
+  removeAll(): void {
+    this.#leading.removeAll();
+    this.#following.removeAll();
+  }
+
+  close(): Promise<void> {
+    this.sides.default.close();
+    return this.sides.defaultRocksDB.close();
+  }
+}
+
+/** Retention moves only the minimum of the leading queue. */
+function followMinimum(queue: ConsumeQueue, twin: ConsumeQueue): ConsumeQueue {
+  twin.minOffset = Math.min(queue.minOffset, twin.maxOffset);
+  twin.minPhysicalOffset = twin.minOffset === queue.minOffset ? queue.minPhysicalOffset : -1;
+  return twin;
+}

@@ -1,0 +1,95 @@
+// Finds the queues of a RocksDB database at the start, and where each begins and ends.
+
+import { GantryError, viewOf } from '../../common/index.ts';
+import type { Database } from '../../rocksdb/index.ts';
+import type { ConsumeQueue } from './consume-queue.ts';
+import {
+  BOUND_FAMILY,
+  type BoundRow,
+  ordinalOfKey,
+  parseBoundRow,
+  ROW_UNIT_BYTES,
+  UNIT_FAMILY,
+  unitKey,
+  unitRange,
+} from './queue-rows.ts';
+import type { QueueStore } from './queue-store.ts';
+import { canBeFolder } from './queue-table.ts';
+import { FILLER_SIZE, isUnit, unitOffset, unitSize } from './unit.ts';
+
+/**
+ * `isOurs`: Gantry wrote the database last. Java writes `min` rows late or never, and drops expired units without a trace, so
+ * its queues are searched. Returns the queues whose `min` row is wrong. @throws GantryError STORE_DAMAGED, IO.
+ */
+export function loadRows(database: Database, store: QueueStore, logMinimum: number, isOurs: boolean): ConsumeQueue[] {
+  const rows = new Map<ConsumeQueue | undefined, { max: BoundRow; min?: BoundRow }>();
+  // The `max` rows of a topic come before its `min` rows.
+  database.scanSync(database.family(BOUND_FAMILY), {}, (key, value) => {
+    const row = parseBoundRow(key, value);
+    if (row === undefined || row.ordinal < 0 || row.queueId < 0 || !canBeFolder(row.topic)) return true;
+    if (row.bound === 'max') rows.set(store.findOrCreate(row.topic, row.queueId), { max: row });
+    else Object.assign(rows.get(store.find(row.topic, row.queueId)) ?? {}, { min: row });
+    return true;
+  });
+  const corrected: ConsumeQueue[] = [];
+  for (const queue of store.all()) {
+    const { max, min } = rows.get(queue)!;
+    const first =
+      isOurs && min !== undefined && min.ordinal <= max.ordinal ? min : findFirst(database, max, min, logMinimum);
+    const physicalEnd = physicalEndOf(database, max);
+    if (physicalEnd < 0 && max.physicalOffset >= Math.max(1, logMinimum)) {
+      const what = `${max.topic} queue ${max.queueId} lacks its last unit, ${max.ordinal}`;
+      throw new GantryError('STORE_DAMAGED', `${database.path}: ${what}`);
+    }
+    queue.resetTo(max.ordinal + 1, physicalEnd);
+    queue.firstRow = first.ordinal;
+    queue.minOffset = first.ordinal;
+    queue.minPhysicalOffset = first.physicalOffset > 0 ? first.physicalOffset : -1;
+    if (first.ordinal !== min?.ordinal) corrected.push(queue);
+  }
+  return corrected;
+}
+
+/** The first unit whose record is in the log. A binary search, in which a missing row counts like the next one. */
+function findFirst(database: Database, max: BoundRow, min: BoundRow | undefined, logMinimum: number): Place {
+  let first = { ordinal: max.ordinal + 1, physicalOffset: -1 };
+  let [low, high] = [min?.ordinal ?? 0, first.ordinal];
+  for (let middle = low; low < high; middle = Math.floor((low + high) / 2)) {
+    const unit = seekUnit(database, max, middle, false);
+    if (unit !== undefined && unit.physicalOffset < logMinimum) low = unit.ordinal + 1;
+    else [high, first] = [middle, unit ?? first];
+  }
+  return first;
+}
+
+function physicalEndOf(database: Database, max: BoundRow): number {
+  const value = database.getSync(database.family(UNIT_FAMILY), unitKey(max.topic, max.queueId, max.ordinal));
+  if (value?.length !== ROW_UNIT_BYTES) return -1;
+  return (unitOf(max.ordinal, value) ?? seekUnit(database, max, 0, true))?.physicalEnd ?? -1;
+}
+
+interface Place {
+  ordinal: number;
+  physicalOffset: number;
+}
+
+interface Unit extends Place {
+  physicalEnd: number;
+}
+
+/** The first unit from `from` on that is no filler; with `reverse`, the last one. */
+function seekUnit(database: Database, max: BoundRow, from: number, reverse: boolean): Unit | undefined {
+  let unit: Unit | undefined;
+  const range = { ...unitRange(max.topic, max.queueId, from, max.ordinal + 1), reverse };
+  database.scanSync(database.family(UNIT_FAMILY), range, (key, value) => {
+    unit = unitOf(ordinalOfKey(key), value);
+    return unit === undefined;
+  });
+  return unit;
+}
+
+function unitOf(ordinal: number, value: Buffer): Unit | undefined {
+  const view = viewOf(value);
+  if (value.length !== ROW_UNIT_BYTES || !isUnit(view, 0) || unitSize(view, 0) === FILLER_SIZE) return undefined;
+  return { ordinal, physicalOffset: unitOffset(view, 0), physicalEnd: unitOffset(view, 0) + unitSize(view, 0) };
+}

@@ -1,0 +1,72 @@
+// The RocksDB database of the ConsumeQueues. Its folder may also hold the topic folders of file queues.
+
+import { type Clock, GantryError } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { type Compression, type Database, openDatabase } from '../../rocksdb/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import { BOUND_FAMILY, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';
+
+const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
+
+/** By the names that RocksDB's Java binding has for them. As there, any other name means none. */
+const COMPRESSIONS = new Map<string, Compression>([
+  ['z', 'zlib'],
+  ...(['snappy', 'bzip2', 'lz4', 'lz4hc', 'zstd'] as const).map((name) => [name, name] as const),
+]);
+
+/** Whether a topic's folder would have the name of one of the database's files. */
+export function clashesWithDatabase(topic: string): boolean {
+  return /^(CURRENT|IDENTITY|LOCK|LOG|(MANIFEST|OPTIONS)-\d{6,})$/.test(topic);
+}
+
+export function hasQueueDatabase(fs: FileSystem, path: string): boolean {
+  return fs.stat(`${path}/CURRENT`)?.isDirectory === false;
+}
+
+export function topicFolders(fs: FileSystem, path: string): string[] {
+  return fs.list(path).filter((name) => fs.stat(`${path}/${name}`)?.isDirectory);
+}
+
+/** The database's folder. @throws GantryError CONFIG_VALUE if the settings name one that cannot be used. */
+export function checkedDatabasePath(fs: FileSystem, config: MessageStoreConfig): string {
+  const { storePathRootDir: root, useSeparateStorePathForRocksdbCQ: isSeparate } = config;
+  const [path, other] = [queueDatabasePath(root, isSeparate), queueDatabasePath(root, !isSeparate)];
+  const refuse = (why: string): never => {
+    throw new GantryError('CONFIG_VALUE', `${why}: set useSeparateStorePathForRocksdbCQ=${!isSeparate}`);
+  };
+  if (hasQueueDatabase(fs, other)) refuse(`the database of the queues is in ${other}`);
+  const clash = fs.list(path).find((name) => clashesWithDatabase(name) && fs.stat(`${path}/${name}`)?.isDirectory);
+  if (clash !== undefined) refuse(`RocksDB needs the name of the topic folder ${path}/${clash}`);
+  return path;
+}
+
+/** @throws GantryError CONFIG_UNSUPPORTED without the library; STORE_DAMAGED, IO. */
+export function openQueueDatabase(
+  env: { fs: FileSystem; clock: Clock },
+  config: MessageStoreConfig,
+  readOnly: boolean,
+): Database {
+  return openDatabase(env, queueDatabasePath(config.storePathRootDir, config.useSeparateStorePathForRocksdbCQ), {
+    readOnly,
+    neededBy: config.rocksdbCQDoubleWriteEnable ? 'rocksdbCQDoubleWriteEnable=true' : 'storeType=defaultRocksDB',
+    families: {
+      [UNIT_FAMILY]: {
+        compression: COMPRESSIONS.get(config.rocksdbCompressionType) ?? 'none',
+        bottommostCompression: COMPRESSIONS.get(config.bottomMostCompressionTypeForConsumeQueueStore) ?? 'none',
+        compactionStyle: 'universal',
+        writeBufferBytes: WRITE_BUFFER_BYTES,
+      },
+      [BOUND_FAMILY]: {},
+    },
+  });
+}
+
+/** Removes the database durably. Topic folders stay; RocketMQ removes them, too. */
+export function removeQueueDatabase(fs: FileSystem, path: string): void {
+  const names = fs.list(path).filter((name) => fs.stat(`${path}/${name}`)?.isDirectory === false);
+  // Without CURRENT, the rest is no database any more.
+  for (const step of [names.filter((name) => name === 'CURRENT'), names.filter((name) => name !== 'CURRENT')]) {
+    for (const name of step) fs.remove(`${path}/${name}`);
+    if (step.length > 0) fs.syncDirectory(path);
+  }
+}

@@ -1,0 +1,339 @@
+// Plain ConsumeQueues in RocksDB. RocketMQ: RocksDBConsumeQueueStore.
+//
+// A queue has its rows from `firstRow` to `written`, and its newer units in its tail. Changes reach the database in the order in
+// which they were made (row-writer.ts). Expired rows are deleted by ranges: Java's compaction filter exists only in its own build
+// of RocksDB.
+
+import { assert, type Clock, errorText, GantryError, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
+import type { Done, FileSystem } from '../../io/index.ts';
+import type { Database } from '../../rocksdb/index.ts';
+import type { Ready } from '../segment/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
+import { loadRows } from './load-rows.ts';
+import { openQueueDatabase } from './queue-database.ts';
+import { BOUND_FAMILY, CHECKPOINT_KEY, parseCheckpoint, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';
+import type { QueueStore } from './queue-store.ts';
+import { highestEnd, QueueTable } from './queue-table.ts';
+import { RowReader } from './row-reader.ts';
+import { RowWriter } from './row-writer.ts';
+import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
+
+const RETRY_MS = 1000;
+const MINUTE_MS = 60_000;
+/** A compaction rewrites all rows. It pays once the deleted ones are this share of the others. */
+const COMPACTED_SHARE = 1 / 4;
+/** Flushing a queue costs this share of what its file would. */
+const FLUSH_SHARE = 1 / 8;
+
+export interface RocksDbQueuesOptions {
+  fs: FileSystem;
+  clock: Clock;
+  logger: Logger;
+  config: MessageStoreConfig;
+  /** Called whenever the database turns out to be damaged. */
+  onDamage?: (error: GantryError) => void;
+}
+
+/** Call `load` if there is a database, and `beginWrites` before the first change. */
+export class RocksDbQueues extends QueueTable implements QueueStore {
+  readonly path: string;
+  /** The checkpoint row: all records that end by this offset have their units. */
+  checkpoint = 0;
+  /** False while older units are still being copied here. The checkpoint row does not move then. */
+  isWhole = true;
+  readonly #options: RocksDbQueuesOptions;
+  readonly #seldom: SeldomWarning;
+  #database: Database | undefined;
+  #reader!: RowReader;
+  #writer!: RowWriter;
+  #corrected: ConsumeQueue[] = [];
+  /** Queues whose records are dispatched again after a start. The database may hold old units up to this ordinal. */
+  readonly #oldEnds = new Map<ConsumeQueue, number>();
+  /** Number of batches that are durable. */
+  #flushed = 0;
+  #hasCuts = false;
+  #isSweeping = false;
+  #deletedRows = 0;
+  #timer: { cancel(): void } | undefined;
+
+  constructor(options: RocksDbQueuesOptions) {
+    const { config } = options;
+    const path = queueDatabasePath(config.storePathRootDir, config.useSeparateStorePathForRocksdbCQ);
+    // Pulls stop at the end of a file, and no gap in a light queue may be longer than one. RocksDB has the usual length for that.
+    super(path, 300_000, false);
+    this.path = path;
+    this.#options = options;
+    this.#seldom = new SeldomWarning(options.clock, options.logger);
+  }
+
+  /** Finds all queues (see `loadRows`), and changes nothing on disk. */
+  load(logMinimum: number, isOurs: boolean): void {
+    this.#open(true, (database) => {
+      this.#corrected = loadRows(database, this, logMinimum, isOurs);
+      this.checkpoint = parseCheckpoint(database.getSync(database.family(BOUND_FAMILY), CHECKPOINT_KEY));
+    });
+  }
+
+  /** Creates the database if it does not exist. */
+  async beginWrites(): Promise<this> {
+    const { clock, config } = this.#options;
+    await this.close();
+    this.#open(false, (database) => {
+      this.#writer = new RowWriter(database, (queue) => this.trimWritten(queue));
+    });
+    for (const queue of this.#corrected.splice(0)) this.#beginRowsAt(queue, queue.firstRow);
+    this.#timer = clock.every(config.cleanRocksDBDirtyCQIntervalMin * MINUTE_MS, () => this.#compact());
+    return this;
+  }
+
+  #open(readOnly: boolean, use: (database: Database) => void): void {
+    const { config } = this.#options;
+    try {
+      this.#database = openQueueDatabase(this.#options, config, readOnly);
+      this.#reader = new RowReader(this.#database, config.gantryReadCacheBytes / 4, (error) => this.#note(error));
+      use(this.#database);
+    } catch (error) {
+      this.#note(error);
+      throw error;
+    }
+  }
+
+  #note(error: unknown): void {
+    if (error instanceof GantryError && error.code === 'STORE_DAMAGED') this.#options.onDamage?.(error);
+  }
+
+  // --- Writing
+
+  put(
+    queue: ConsumeQueue,
+    physicalOffset: number,
+    size: number,
+    tagsCode: number,
+    ordinal: number,
+    time: number,
+  ): UnitPut {
+    const before = queue.waiting;
+    const outcome = queue.put(physicalOffset, size, tagsCode, ordinal, time);
+    this.#writer.added(queue, queue.waiting - before);
+    return outcome;
+  }
+
+  beginAt(queue: ConsumeQueue, ordinal: number): void {
+    assert(queue.isFresh, 'a queue that holds something begins anew');
+    if (ordinal === 0) return;
+    queue.resetTo(ordinal, -1);
+    queue.minOffset = ordinal;
+    this.#beginRowsAt(queue, ordinal);
+    this.#writer.putBound(queue, 'max', -1, ordinal - 1);
+  }
+
+  #beginRowsAt(queue: ConsumeQueue, ordinal: number): void {
+    queue.firstRow = ordinal;
+    this.#writer.putBound(queue, 'min', ordinal === queue.minOffset ? queue.minPhysicalOffset : -1, ordinal);
+  }
+
+  sweep(): false {
+    if (this.#isSweeping || !this.#writer.isDue || this.#database === undefined) return false;
+    this.#isSweeping = true;
+    const goOn = (): void => {
+      this.#isSweeping = false;
+      this.sweep();
+    };
+    this.#writer.step().then(goOn, (error) => {
+      this.#warn('cannot be written', error);
+      this.#options.clock.after(RETRY_MS, goOn);
+    });
+    return false;
+  }
+
+  backlog(): Promise<void> | undefined {
+    return this.#writer.isFarBehind ? this.#writer.step().then(() => this.backlog()) : undefined;
+  }
+
+  /** Nothing: a database has no cheap way to make a part durable. */
+  syncPages(_leastPages: number, done: Done): void {
+    done(undefined);
+  }
+
+  flush(done: Done): void {
+    this.#flush().then(
+      () => done(undefined),
+      (error) => {
+        this.#note(error);
+        done(error);
+      },
+    );
+  }
+
+  async #flush(): Promise<void> {
+    const reached = this.isWhole ? highestEnd(this) : 0;
+    await this.#writer.writeAll();
+    if (reached > this.checkpoint && this.isWhole) this.#setCheckpoint(reached);
+    const queues = [...this.all()].filter((queue) => queue.synced < queue.written);
+    const ends = queues.map((queue) => queue.written);
+    await this.#sync();
+    for (const [i, queue] of queues.entries()) {
+      queue.synced = Math.min(ends[i]!, queue.written);
+      this.trimSynced(queue);
+    }
+  }
+
+  async #sync(): Promise<void> {
+    const database = this.#database!;
+    await this.#writer.writeChanges();
+    const { batches } = this.#writer;
+    if (batches > this.#flushed) await database.flush();
+    this.#flushed = batches;
+  }
+
+  #setCheckpoint(physicalOffset: number): void {
+    this.checkpoint = physicalOffset;
+    this.#writer.putCheckpoint(physicalOffset);
+  }
+
+  get isDurable(): boolean {
+    return this.#writer.isIdle && this.#flushed === this.#writer.batches;
+  }
+
+  get toFlush(): number {
+    return this.#writer.waitingQueues * FLUSH_SHARE;
+  }
+
+  get flushState(): { moved: number; left: number } {
+    return { moved: this.#writer.batches + this.#flushed, left: this.#writer.waitingQueues };
+  }
+
+  get storedBytes(): number {
+    const { fs } = this.#options;
+    const tables = fs.list(this.path).filter((name) => name.endsWith('.sst'));
+    return tables.reduce((bytes, name) => bytes + (fs.stat(`${this.path}/${name}`)?.size ?? 0), 0);
+  }
+
+  // --- Reading
+
+  readUnits(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array, ready: Ready): number {
+    const rows = rowsAt(queue, ordinal, count);
+    if (rows === 0) return readTail(queue, ordinal, count, target);
+    return this.#reader.readCached(queue, ordinal, ordinal + rows, target, ready);
+  }
+
+  readUnitsSync(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number {
+    const rows = rowsAt(queue, ordinal, count);
+    if (rows > 0) this.#reader.readSync(queue, ordinal, ordinal + rows, target);
+    return rows || readTail(queue, ordinal, count, target);
+  }
+
+  async readUnitsOnce(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): Promise<number> {
+    const rows = rowsAt(queue, ordinal, count);
+    if (rows > 0) await this.#reader.read(queue, ordinal, ordinal + rows, target);
+    return rows || readTail(queue, ordinal, count, target);
+  }
+
+  // --- Cutting and removing
+
+  /** RocketMQ lowers only the `max` row, and the units behind it stay. */
+  cut(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
+    if (ordinal === 0) return this.clear(queue);
+    const first = Math.min(ordinal, queue.firstKept);
+    const end = Math.min(ordinal, this.#endAt(queue, ordinal, maxPhysicalEnd));
+    const last = new Uint8Array(CQ_UNIT_BYTES);
+    this.readUnitsSync(queue, end - 1, 1, last);
+    this.#writer.deleteUnits(queue, end);
+    this.#writer.putBound(queue, 'max', unitOffset(viewOf(last), 0), end - 1);
+    this.#beginRowsAt(queue, first);
+    this.#oldEnds.delete(queue);
+    this.#hasCuts = true;
+  }
+
+  dropTail(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
+    this.#oldEnds.set(queue, Math.max(this.#endAt(queue, ordinal, maxPhysicalEnd), this.#oldEnds.get(queue) ?? 0));
+  }
+
+  /** Returns where the queue's rows ended. */
+  #endAt(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): number {
+    const rowsEnd = this.#writer.beforeCut(queue, ordinal);
+    this.#reader.forget(queue);
+    queue.cutTo(ordinal, maxPhysicalEnd);
+    return rowsEnd;
+  }
+
+  hasOldUnits(queue: ConsumeQueue): boolean {
+    return (this.#oldEnds.get(queue) ?? 0) > queue.maxOffset;
+  }
+
+  doubtFrom(physicalOffset: number): void {
+    if (physicalOffset < this.checkpoint) this.#setCheckpoint(physicalOffset);
+  }
+
+  async syncCuts(): Promise<void> {
+    if (this.#hasCuts) await this.#sync();
+    this.#hasCuts = false;
+  }
+
+  clear(queue: ConsumeQueue): void {
+    const rowsEnd = this.#endAt(queue, 0, -1);
+    this.#oldEnds.delete(queue);
+    if (queue.firstRow < 0) return;
+    this.#deletedRows += rowsEnd - queue.firstRow;
+    this.#writer.deleteQueue(queue);
+    this.#hasCuts = true;
+    queue.firstRow = -1;
+  }
+
+  hasExpired({ firstRow, minOffset, written }: ConsumeQueue): boolean {
+    return firstRow >= 0 && firstRow < Math.min(minOffset, written);
+  }
+
+  async removeExpired(queue: ConsumeQueue): Promise<number> {
+    const first = Math.min(queue.minOffset, queue.written);
+    this.#deletedRows += first - queue.firstRow;
+    // The newest expired unit stays. It tells whether the queue is older than a deletion of its topic.
+    if (first > 1) this.#writer.deleteUnits(queue, 0, first - 1);
+    this.#beginRowsAt(queue, first);
+    return 0;
+  }
+
+  removeQueue(queue: ConsumeQueue): void {
+    this.clear(queue);
+    this.forgetQueue(queue);
+  }
+
+  remove(topic: string): void {
+    for (const queue of this.forgetTopic(topic)) this.clear(queue);
+  }
+
+  /** RocksDB gives the space of deleted rows back by itself only while new rows come. */
+  #compact(): void {
+    let rows = 0;
+    for (const queue of this.all()) rows += queue.written - queue.firstKept;
+    if (this.#deletedRows <= rows * COMPACTED_SHARE) return;
+    this.#deletedRows = 0;
+    this.#sync()
+      .then(() => this.#database?.compact(this.#database.family(UNIT_FAMILY)))
+      .catch((error) => this.#warn('cannot be compacted', error));
+  }
+
+  #warn(what: string, error: unknown): void {
+    if (!(error instanceof GantryError)) throw error;
+    this.#note(error);
+    if (this.#database !== undefined) this.#seldom.warn(what, `the queues in RocksDB ${what} (${errorText(error)})`);
+  }
+
+  async close(): Promise<void> {
+    const database = this.#database;
+    this.#database = undefined;
+    this.#timer?.cancel();
+    await database?.close();
+  }
+}
+
+/** How many of `count` units from `ordinal` on are read from the database. */
+function rowsAt(queue: ConsumeQueue, ordinal: number, count: number): number {
+  return queue.inTail(ordinal) || ordinal < queue.firstKept ? 0 : Math.min(count, queue.tailStart - ordinal);
+}
+
+function readTail(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number {
+  const end = Math.min(queue.maxOffset, ordinal + count);
+  return queue.inTail(ordinal) && ordinal < end ? queue.copyTail(ordinal, end, target) / CQ_UNIT_BYTES : 0;
+}

@@ -1,0 +1,130 @@
+// Reads those units of queues from RocksDB that have left their tails. Pulls go through a cache of blocks of units.
+// A missing row reads as zeros, like a damaged unit in a file.
+
+import { GantryError } from '../../common/index.ts';
+import type { Database, Family, RowVisitor } from '../../rocksdb/index.ts';
+import type { Ready } from '../segment/index.ts';
+import type { ConsumeQueue } from './consume-queue.ts';
+import { ordinalOfKey, ROW_UNIT_BYTES, UNIT_FAMILY, unitRange } from './queue-rows.ts';
+import { CQ_UNIT_BYTES } from './unit.ts';
+
+const BLOCK_UNITS = 256;
+const LEAST_BLOCKS = 16;
+
+interface Block {
+  readonly from: number;
+  readonly end: number;
+  readonly bytes: Uint8Array;
+  /** undefined once it is read. */
+  waiters: Ready[] | undefined;
+}
+
+export class RowReader {
+  readonly #database: Database;
+  readonly #family: Family;
+  readonly #onError: (error: unknown) => void;
+  readonly #mostBlocks: number;
+  /** By the numbers of queue and block; least recently used first. */
+  readonly #blocks = new Map<string, Block>();
+  /** A queue gets a new number when it is cut. */
+  readonly #numbers = new WeakMap<ConsumeQueue, number>();
+  #nextNumber = 0;
+
+  constructor(database: Database, cacheBytes: number, onError: (error: unknown) => void) {
+    this.#database = database;
+    this.#family = database.family(UNIT_FAMILY);
+    this.#onError = onError;
+    this.#mostBlocks = Math.max(LEAST_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
+  }
+
+  /** Call this when a queue is cut. */
+  forget(queue: ConsumeQueue): void {
+    this.#numbers.delete(queue);
+  }
+
+  /** See QueueStore.readUnits. */
+  readCached(queue: ConsumeQueue, ordinal: number, end: number, target: Uint8Array, ready: Ready): number {
+    const start = ordinal - (ordinal % BLOCK_UNITS);
+    const key = `${this.#numberOf(queue)} ${start}`;
+    let block = this.#blocks.get(key);
+    if (block === undefined || ordinal < block.from || ordinal >= block.end) {
+      block = this.#fetch(queue, key, ordinal, Math.min(start + BLOCK_UNITS, queue.tailStart));
+    }
+    this.#keep(key, block);
+    if (block.waiters !== undefined) {
+      block.waiters.push(ready);
+      return -1;
+    }
+    const count = Math.min(end, block.end) - ordinal;
+    const at = (ordinal - block.from) * CQ_UNIT_BYTES;
+    target.set(block.bytes.subarray(at, at + count * CQ_UNIT_BYTES));
+    return count;
+  }
+
+  readSync(queue: ConsumeQueue, from: number, end: number, target: Uint8Array): void {
+    const { visit, check } = this.#collect(queue, from, end, target);
+    try {
+      this.#database.scanSync(this.#family, unitRange(queue.topic, queue.queueId, from, end), visit);
+    } catch (error) {
+      this.#onError(error);
+      throw error;
+    }
+    check();
+  }
+
+  async read(queue: ConsumeQueue, from: number, end: number, target: Uint8Array): Promise<void> {
+    const { visit, check } = this.#collect(queue, from, end, target);
+    try {
+      await this.#database.scan(this.#family, unitRange(queue.topic, queue.queueId, from, end), visit);
+    } catch (error) {
+      this.#onError(error);
+      throw error;
+    }
+    check();
+  }
+
+  /** `visit` copies rows to `target`, and `check` reports if some were missing. */
+  #collect(queue: ConsumeQueue, from: number, end: number, target: Uint8Array): { visit: RowVisitor; check(): void } {
+    const number = this.#numberOf(queue);
+    let missing = end - from;
+    target.fill(0, 0, missing * CQ_UNIT_BYTES);
+    return {
+      visit: (key, value) => {
+        if (value.length !== ROW_UNIT_BYTES) return true;
+        const at = (ordinalOfKey(key) - from) * CQ_UNIT_BYTES;
+        for (let i = 0; i < CQ_UNIT_BYTES; i++) target[at + i] = value[i]!;
+        return --missing > 0;
+      },
+      check: () => {
+        // A cut or retention may have deleted rows during the read.
+        if (missing === 0 || this.#numbers.get(queue) !== number || from < queue.minOffset) return;
+        const what = `${queue.topic} queue ${queue.queueId} lacks ${missing} of its units from ${from} to ${end - 1}`;
+        this.#onError(new GantryError('STORE_DAMAGED', `${this.#database.path}: ${what}`));
+      },
+    };
+  }
+
+  #fetch(queue: ConsumeQueue, key: string, from: number, end: number): Block {
+    const waiters: Ready[] = [];
+    const block: Block = { from, end, bytes: new Uint8Array((end - from) * CQ_UNIT_BYTES), waiters };
+    const wake = (error?: GantryError): void => {
+      block.waiters = undefined;
+      if (error === undefined) this.#keep(key, block);
+      else this.#blocks.delete(key);
+      for (const ready of waiters) ready(error);
+    };
+    this.read(queue, from, end, block.bytes).then(() => wake(), wake);
+    return block;
+  }
+
+  #keep(key: string, block: Block): void {
+    this.#blocks.delete(key);
+    this.#blocks.set(key, block);
+    if (this.#blocks.size > this.#mostBlocks) this.#blocks.delete(this.#blocks.keys().next().value!);
+  }
+
+  #numberOf(queue: ConsumeQueue): number {
+    if (!this.#numbers.has(queue)) this.#numbers.set(queue, this.#nextNumber++);
+    return this.#numbers.get(queue)!;
+  }
+}

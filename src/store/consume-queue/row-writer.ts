@@ -1,0 +1,191 @@
+// Brings the units of queues from their tails into RocksDB, one batch at a time and off the loop.
+//
+// Units wait until each queue has a run of them: neighbouring keys are cheap to insert, and share one `max` row. There is no WAL.
+// So a crash loses the newest batches, and the start dispatches their records again.
+
+import { Fifo, viewOf, writeI64 } from '../../common/index.ts';
+import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
+import type { ConsumeQueue } from './consume-queue.ts';
+import {
+  BOUND_FAMILY,
+  boundKey,
+  boundValue,
+  CHECKPOINT_KEY,
+  checkpointValue,
+  ROW_UNIT_BYTES,
+  UNIT_FAMILY,
+  unitKey,
+  unitRange,
+} from './queue-rows.ts';
+import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
+
+/** Building a batch of so many rows takes about a millisecond. */
+const BATCH_ROWS = 8192;
+/** Writing begins when the waiting queues have so many units on average, or all together MOST_WAITING_UNITS (56 MiB). */
+const RUN_UNITS = 64;
+const MOST_WAITING_UNITS = 2 * 1024 * 1024;
+/** Dispatch pauses if writing is behind by so many units. */
+const BACKLOG_UNITS = 512 * 1024;
+
+export class RowWriter {
+  /** Units in the tails that the database does not have yet. */
+  waitingUnits = 0;
+  /** Number of batches written so far. */
+  batches = 0;
+  readonly #database: Database;
+  readonly #units: Family;
+  readonly #bounds: Family;
+  readonly #onWritten: (queue: ConsumeQueue) => void;
+  /** Queues with units to write, oldest first, and the number of those that have left this list. */
+  readonly #waiting = new Fifo<ConsumeQueue>();
+  #served = 0;
+  /** Where the run of the first queue ends, if one batch could not take it. A busy queue must not stay first for ever. */
+  #runEnd = Number.POSITIVE_INFINITY;
+  /** The next batch, and the one that is under way. That one is kept after a failure, and is tried first. */
+  #next = new WriteBatch();
+  #sent = new WriteBatch();
+  /** How far `#sent` brings each of its queues. */
+  readonly #sentTo = new Map<ConsumeQueue, number>();
+  #writing: Promise<void> | undefined;
+  readonly #value = new Uint8Array(ROW_UNIT_BYTES);
+  readonly #valueView = viewOf(this.#value);
+
+  constructor(database: Database, onWritten: (queue: ConsumeQueue) => void) {
+    this.#database = database;
+    this.#units = database.family(UNIT_FAMILY);
+    this.#bounds = database.family(BOUND_FAMILY);
+    this.#onWritten = onWritten;
+  }
+
+  added(queue: ConsumeQueue, units: number): void {
+    this.waitingUnits += units;
+    if (queue.listed || units === 0) return;
+    queue.listed = true;
+    this.#waiting.push(queue);
+  }
+
+  get #excess(): number {
+    return this.waitingUnits - Math.min(MOST_WAITING_UNITS, BATCH_ROWS + this.#waiting.length * RUN_UNITS);
+  }
+
+  get isDue(): boolean {
+    return this.#excess > 0;
+  }
+
+  get isFarBehind(): boolean {
+    return this.#excess > BACKLOG_UNITS;
+  }
+
+  get isIdle(): boolean {
+    return this.waitingUnits === 0 && this.#next.count === 0 && this.#sent.count === 0;
+  }
+
+  get waitingQueues(): number {
+    return this.#waiting.length;
+  }
+
+  /** Writes one batch, or waits for the one under way. */
+  step(): Promise<void> {
+    this.#writing ??= this.#write().finally(() => {
+      this.#writing = undefined;
+    });
+    return this.#writing;
+  }
+
+  /** Writes all units and other changes that wait now. */
+  async writeAll(): Promise<void> {
+    const served = this.#served + this.#waiting.length;
+    this.#runEnd = Number.POSITIVE_INFINITY;
+    while (this.#served < served) await this.step();
+    await this.writeChanges();
+  }
+
+  /** Writes the changes that were made by the methods below. */
+  async writeChanges(): Promise<void> {
+    const batches = this.batches + Math.sign(this.#sent.count) + Math.sign(this.#next.count);
+    while (this.batches < batches) await this.step();
+  }
+
+  /** Call this before a queue is cut at `ordinal`. Returns where its rows end, with those under way. */
+  beforeCut(queue: ConsumeQueue, ordinal: number): number {
+    const sentTo = this.#sentTo.get(queue);
+    if (sentTo !== undefined && ordinal > queue.written) this.#sentTo.set(queue, Math.min(sentTo, ordinal));
+    else this.#sentTo.delete(queue);
+    this.waitingUnits -= queue.maxOffset - Math.max(ordinal, queue.written);
+    return sentTo ?? queue.written;
+  }
+
+  /** A place that is not known is -1. Its row gets 0, which makes Java search for it. */
+  putBound({ topic, queueId }: ConsumeQueue, bound: 'min' | 'max', physicalOffset: number, ordinal: number): void {
+    this.#next.put(this.#bounds, boundKey(topic, queueId, bound), boundValue(Math.max(0, physicalOffset), ordinal));
+  }
+
+  putCheckpoint(physicalOffset: number): void {
+    this.#next.put(this.#bounds, CHECKPOINT_KEY, checkpointValue(physicalOffset));
+  }
+
+  deleteUnits({ topic, queueId }: ConsumeQueue, ordinal: number, end?: number): void {
+    const { from, to } = unitRange(topic, queueId, ordinal, end);
+    this.#next.deleteRange(this.#units, from, to);
+  }
+
+  deleteQueue(queue: ConsumeQueue): void {
+    this.deleteUnits(queue, 0);
+    for (const bound of ['min', 'max'] as const)
+      this.#next.delete(this.#bounds, boundKey(queue.topic, queue.queueId, bound));
+  }
+
+  async #write(): Promise<void> {
+    if (this.#sent.count === 0) {
+      this.#takeRuns();
+      if (this.#next.count === 0) return;
+      [this.#sent, this.#next] = [this.#next, this.#sent];
+    }
+    await this.#database.write(this.#sent, 'no-wal');
+    this.#sent.clear();
+    this.batches++;
+    for (const [queue, end] of this.#sentTo) {
+      this.waitingUnits -= end - queue.written;
+      queue.written = end;
+      this.#onWritten(queue);
+    }
+    this.#sentTo.clear();
+  }
+
+  #takeRuns(): void {
+    const waiting = this.#waiting;
+    // Each queue comes once at most.
+    for (let left = waiting.length; left > 0 && this.#next.count < BATCH_ROWS; left--) {
+      const queue = waiting.peek()!;
+      this.#runEnd = Math.min(this.#runEnd, queue.maxOffset);
+      const end = Math.min(this.#runEnd, queue.written + BATCH_ROWS);
+      if (end > queue.written) this.#putRun(queue, end);
+      if (end < this.#runEnd) return;
+      this.#runEnd = Number.POSITIVE_INFINITY;
+      waiting.shift();
+      this.#served++;
+      queue.listed = end < queue.maxOffset;
+      if (queue.listed) waiting.push(queue);
+    }
+  }
+
+  #putRun(queue: ConsumeQueue, end: number): void {
+    const { written } = queue;
+    if (queue.firstRow < 0 || queue.firstRow === written) {
+      const place = queue.physicalOffsetAt(written);
+      queue.firstRow = written;
+      if (queue.minOffset === written) queue.minPhysicalOffset = place;
+      this.putBound(queue, 'min', place, written);
+    }
+    const key = unitKey(queue.topic, queue.queueId, written);
+    const [keyView, value] = [viewOf(key), this.#valueView];
+    queue.visitTail(written, end, (tail, at, ordinal, time) => {
+      writeI64(keyView, key.length - 8, ordinal);
+      for (let i = 0; i < CQ_UNIT_BYTES; i += 4) value.setInt32(i, tail.getInt32(at + i));
+      writeI64(value, CQ_UNIT_BYTES, time);
+      this.#next.put(this.#units, key, this.#value);
+    });
+    this.putBound(queue, 'max', unitOffset(value, 0), end - 1);
+    this.#sentTo.set(queue, end);
+  }
+}

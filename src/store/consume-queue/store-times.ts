@@ -1,0 +1,57 @@
+// Tells the store times of records, for a reader that goes through the log from its start to its end.
+
+import { peekI64, viewOf } from '../../common/index.ts';
+import { SysFlag } from '../../message/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import { segmentAt } from '../segment/index.ts';
+
+const WINDOW_BYTES = 16 * 1024 * 1024;
+/** These bytes of a record include its store time. */
+const HEAD_BYTES = 76;
+/** Records so near the log's end were just written. They are read without a wait, or a busy queue would always be ahead. */
+const RECENT_BYTES = 2 * WINDOW_BYTES;
+
+export class StoreTimes {
+  readonly #log: CommitLog;
+  readonly #head = new Uint8Array(HEAD_BYTES);
+  readonly #headView = viewOf(this.#head);
+  #window = new DataView(new ArrayBuffer(0));
+  #start = 0;
+  #end = 0;
+
+  constructor(log: CommitLog) {
+    this.#log = log;
+  }
+
+  /** undefined: call `moveTo` first. 0 if no record can be there. @throws GantryError IO. */
+  at(offset: number): number | undefined {
+    if (offset >= this.#start && offset + HEAD_BYTES <= this.#end) return timeIn(this.#window, offset - this.#start);
+    const { files, committed } = this.#log;
+    const file = segmentAt(files, offset);
+    if (file === undefined || offset + HEAD_BYTES > file.end) return 0;
+    if (committed - offset > RECENT_BYTES) return undefined;
+    file.handle().readSync(this.#head, 0, HEAD_BYTES, offset - file.base);
+    return timeIn(this.#headView, 0);
+  }
+
+  /** @throws GantryError IO. */
+  async moveTo(offset: number): Promise<void> {
+    const file = segmentAt(this.#log.files, offset);
+    if (file === undefined) return;
+    const length = Math.min(WINDOW_BYTES, file.end - offset);
+    if (this.#window.byteLength < length) this.#window = new DataView(new ArrayBuffer(length));
+    this.#end = 0;
+    await new Promise<void>((resolve, reject) => {
+      this.#log.readUnpaced(offset, length, new Uint8Array(this.#window.buffer), (error) =>
+        error ? reject(error) : resolve(),
+      );
+    });
+    this.#start = offset;
+    this.#end = offset + length;
+  }
+}
+
+/** The store time of the record at `at`. */
+export function timeIn(view: DataView, at: number): number {
+  return peekI64(view, at + (view.getInt32(at + 36) & SysFlag.BORNHOST_V6 ? 68 : 56));
+}

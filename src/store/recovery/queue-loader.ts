@@ -1,0 +1,296 @@
+// Opens the plain queues that the settings ask for, whatever kind the store had before (docs/design/store.md).
+//
+//   load           decides which sides on disk can be trusted, and loads those; may refuse the start, and changes no queue
+//   beginChanges   empties the sides that are needed and not trusted; recovery or the back-fill builds them again
+//   finish         after recovery: notes the state of both sides, before the log takes a message
+
+import { type Clock, errorText, GantryError, type Logger, silentLogger } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import {
+  CombinedQueues,
+  ConsumeQueueStore,
+  checkedDatabasePath,
+  FILES,
+  hasQueueDatabase,
+  isLightQueue,
+  otherSide,
+  QUEUE_SIDES,
+  type QueueLayout,
+  type QueueSide,
+  type QueueStore,
+  queueDatabasePath,
+  queueLayout,
+  ROCKSDB,
+  RocksDbQueues,
+  removeQueueDatabase,
+  SIDE_NAMES,
+  topicFolders,
+} from '../consume-queue/index.ts';
+import type { ReadCache } from '../segment/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import { isSameBoot } from './boot.ts';
+import type { QueueBounds } from './queue-bounds.ts';
+import { DamageNote, type QueueSides, readQueueSides, saveQueueSides } from './queue-sides.ts';
+import { QueueEnds } from './recover-queues.ts';
+import { findShortTwins, trimTwins } from './recover-twins.ts';
+import { SurveyedSide } from './survey-sides.ts';
+
+export interface QueueLoaderOptions {
+  fs: FileSystem;
+  clock: Clock;
+  logger: Logger;
+  config: MessageStoreConfig;
+  root: string;
+  cache: ReadCache;
+  /** Gets what the queues on disk tell recovery. */
+  bounds: QueueBounds;
+  clean: boolean;
+  /** Whether Gantry wrote the checkpoint last, and the checkpoint's logicsPhysicalOffset. */
+  isOurs: boolean;
+  claim: number;
+  hasLog: boolean;
+  logMinimum: number;
+}
+
+export class QueueLoader {
+  /** Both are there after `load`. */
+  queues!: QueueStore;
+  ends!: QueueEnds;
+  /** Whether the database has turned out to be damaged since this start began. */
+  metDamage = false;
+  readonly #options: QueueLoaderOptions;
+  readonly #layout: QueueLayout;
+  readonly #folder: string;
+  readonly #note: DamageNote;
+  readonly #files: ConsumeQueueStore;
+  readonly #rocksDb: RocksDbQueues | undefined;
+  /** Whether the database on disk has its own folder; undefined if there is none. */
+  readonly #isSeparate: boolean | undefined;
+  /** What queue-sides.json says, if that is still true. */
+  #saved: QueueSides | undefined;
+  #keepsDatabase = false;
+  #keepsFolder: (topic: string) => boolean = () => true;
+  /** How far the queues had come that must be built again, by the survey. */
+  readonly #surveyedEnds: QueueBounds['queues'] = new Map();
+
+  /** @throws GantryError CONFIG_VALUE. */
+  constructor(options: QueueLoaderOptions) {
+    const { fs, root, config } = options;
+    this.#options = options;
+    this.#layout = queueLayout(config);
+    this.#folder = `${root}/consumequeue`;
+    this.#note = new DamageNote(fs, root);
+    this.#files = this.#newFiles();
+    this.#isSeparate = [false, true].find((isSeparate) => hasQueueDatabase(fs, queueDatabasePath(root, isSeparate)));
+    if (!this.#layout.sides.includes(ROCKSDB)) return;
+    checkedDatabasePath(fs, config);
+    this.#rocksDb = new RocksDbQueues({ ...options, onDamage: (error) => this.#noteDamage(error) });
+  }
+
+  /** @throws GantryError CONFIG_VALUE, CONFIG_UNSUPPORTED, STORE_FILE_SIZE, STORE_DAMAGED, IO. */
+  async load(): Promise<void> {
+    const { fs, root, config, bounds, logMinimum, isOurs } = this.#options;
+    const { sides, leader, lightLeader } = this.#layout;
+    const rocksDb = this.#rocksDb;
+    this.#saved = isOurs ? readQueueSides(fs, root) : undefined;
+    if (this.#knowsRocksDb) await this.#chooseSides();
+    const isLightApart = lightLeader !== leader;
+    if (sides.includes(FILES))
+      this.#files.load((topic) => this.#keepsFolder(topic) && !(isLightApart && isLightQueue(topic)));
+    // The saved bounds are those of the leading side.
+    this.ends = this.#findEnds(this.#files, leader === FILES ? config.gantryQueuesLookedAt : Number.POSITIVE_INFINITY);
+    for (const [topic, ends] of this.#surveyedEnds) bounds.queues.set(topic, ends);
+    if (rocksDb !== undefined && this.#keepsDatabase) {
+      rocksDb.load(logMinimum, this.#saved !== undefined);
+      if (leader === ROCKSDB && !bounds.known)
+        bounds.database = { checkpoint: rocksDb.checkpoint, isAlone: !isOurs && sides.length === 1 };
+    }
+    this.queues =
+      sides.length === 1
+        ? (rocksDb ?? this.#files)
+        : new CombinedQueues({ default: this.#files, defaultRocksDB: rocksDb! }, this.#layout);
+  }
+
+  /** False for a store that has only ever had files. */
+  get #knowsRocksDb(): boolean {
+    return this.#rocksDb !== undefined || this.#isSeparate !== undefined || this.#saved !== undefined;
+  }
+
+  async #chooseSides(): Promise<void> {
+    const { fs, logger, bounds, clean, isOurs, hasLog } = this.#options;
+    const { leader } = this.#layout;
+    // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
+    if (!isOurs) Object.assign(bounds, { known: false, queues: new Map(), index: undefined });
+    const exists = {
+      default: topicFolders(fs, this.#folder).length > 0,
+      defaultRocksDB: this.#isSeparate !== undefined && !this.#note.exists,
+    };
+    const present = QUEUE_SIDES.filter((side) => exists[side]);
+    const needsSurvey =
+      present.some((side) => side !== leader) &&
+      (this.#saved === undefined || (!bounds.known && !this.#saved.whole.includes(leader)));
+    const surveyed = needsSurvey ? await this.#survey(present) : undefined;
+    const state = this.#saved ?? surveyed ?? { whole: present, inUse: [], filesLackLight: false };
+    const whole = state.whole.filter((side) => exists[side]);
+    if (hasLog) this.#refuseEarlySwitch({ ...state, whole });
+    const keeps = (side: QueueSide): boolean =>
+      // After a crash, no checkpoint tells which of the units that were copied into files are sound.
+      whole.includes(side) ||
+      (state.filling === side && side !== leader && exists[side] && (clean || side === ROCKSDB));
+    this.#keepsDatabase = keeps(ROCKSDB);
+    this.#keepsFolder = (topic) => keeps(FILES) && !(state.filesLackLight && isLightQueue(topic));
+    if (keeps(leader) || !hasLog) return;
+    bounds.anew = `the queues in ${SIDE_NAMES[leader]} are missing or out of date`;
+    logger.warn(`${bounds.anew}: they are built from the log`);
+  }
+
+  #refuseEarlySwitch({ whole, inUse }: QueueSides): void {
+    const { sides, leader, reader } = this.#layout;
+    const side = [leader, reader].find((each) => !whole.includes(each) && !inUse.includes(each));
+    if (side === undefined || whole.length === 0 || (sides.length === 1 && this.#saved?.filling !== side)) return;
+    const other = otherSide(side);
+    throw new GantryError(
+      'CONFIG_VALUE',
+      `the queues in ${SIDE_NAMES[side]} are not complete yet, and cannot ${side === leader ? 'give out offsets' : 'serve reads'}. ` +
+        `Start with storeType=default, rocksdbCQDoubleWriteEnable=true, combineAssignOffsetCQType=${other} and ` +
+        `combineCQPreferCQType=${other}, and switch when the log says "the queues are complete". ` +
+        `Or run gantry store migrate --to ${side === FILES ? 'file' : 'rocksdb'} now`,
+    );
+  }
+
+  /** Compares the sides on disk, through stores of its own. */
+  async #survey(present: QueueSide[]): Promise<QueueSides> {
+    const { config, bounds, clean, claim, logMinimum, isOurs } = this.#options;
+    const { leader, lightLeader, sides } = this.#layout;
+    const files = this.#newFiles();
+    const rocksDb = this.#newSurveyDatabase();
+    try {
+      files.load();
+      this.#findEnds(files, Number.POSITIVE_INFINITY);
+      const isRead = present.includes(ROCKSDB) && this.#loadForSurvey(rocksDb);
+      const found = {
+        default: new SurveyedSide(files, logMinimum, clean ? Number.POSITIVE_INFINITY : claim),
+        defaultRocksDB: new SurveyedSide(isRead ? rocksDb : this.#newSurveyDatabase(), logMinimum, rocksDb.checkpoint),
+      };
+      const lacks = (side: QueueSide, light: boolean): boolean => found[side].lacks(found[otherSide(side)], light);
+      // A database that cannot be read may be newer than the files.
+      const isBlind = !isRead && !isOurs && !sides.includes(ROCKSDB);
+      const whole = isBlind ? [] : present.filter((side) => (isRead || side === FILES) && !lacks(side, false));
+      const isAnew = !whole.includes(leader);
+      if (isAnew) found.default.addEnds(found.defaultRocksDB, false, this.#surveyedEnds);
+      if (isAnew || lacks(lightLeader, true)) found.default.addEnds(found.defaultRocksDB, true, this.#surveyedEnds);
+      if (!bounds.known) bounds.logMinimum = logMinimum;
+      // Light queues may have gone to the database only.
+      if (config.enableLmq && !isOurs) bounds.database = { checkpoint: rocksDb.checkpoint, isAlone: false };
+      // After a crash, a side may be short although it was complete and in use.
+      return { whole, filling: ROCKSDB, inUse: clean ? [] : present, filesLackLight: lacks(FILES, true) };
+    } finally {
+      files.close();
+      await rocksDb.close();
+    }
+  }
+
+  #newSurveyDatabase(): RocksDbQueues {
+    const config = { ...this.#options.config, useSeparateStorePathForRocksdbCQ: this.#isSeparate ?? false };
+    return new RocksDbQueues({
+      ...this.#options,
+      config,
+      onDamage: (error) => this.#rocksDb && this.#noteDamage(error),
+    });
+  }
+
+  /** False if the settings don't ask for the database, and it cannot be read. */
+  #loadForSurvey(rocksDb: RocksDbQueues): boolean {
+    const { logMinimum, isOurs } = this.#options;
+    try {
+      rocksDb.load(logMinimum, false);
+      return true;
+    } catch (error) {
+      if (!(error instanceof GantryError) || this.#rocksDb !== undefined) throw error;
+      if (isOurs || logMinimum === 0) return false;
+      throw new GantryError(
+        error.code,
+        `only the database in ${rocksDb.path} knows the offsets of queues whose messages have all expired, and it cannot be ` +
+          `read (${error.message}). To start without these offsets, delete ${rocksDb.path}/CURRENT`,
+      );
+    }
+  }
+
+  async beginChanges(): Promise<void> {
+    const { fs, logMinimum } = this.#options;
+    if (this.#knowsRocksDb && this.#layout.sides.includes(FILES)) {
+      const stale = topicFolders(fs, this.#folder).filter((topic) => !this.#keepsFolder(topic));
+      for (const topic of stale) fs.removeTree(`${this.#folder}/${topic}`);
+      fs.syncDirectory(this.#folder);
+    }
+    if (this.#rocksDb !== undefined && !this.#keepsDatabase) {
+      removeQueueDatabase(fs, this.#rocksDb.path);
+      this.#note.remove();
+    }
+    await this.#rocksDb?.beginWrites();
+    this.ends.cut();
+    if (this.queues instanceof CombinedQueues) trimTwins(this.queues, logMinimum);
+  }
+
+  async finish(): Promise<void> {
+    const { fs, root, logMinimum } = this.#options;
+    const { queues } = this;
+    if (!this.#knowsRocksDb && readQueueSides(fs, root) === undefined) return;
+    const fill = queues instanceof CombinedQueues ? queues.fill : undefined;
+    if (queues instanceof CombinedQueues) findShortTwins(queues, logMinimum);
+    if (this.metDamage) throw new GantryError('STORE_DAMAGED', `${this.#rocksDb?.path} lacks units`);
+    const state = this.#state(fill?.isLevel ?? true);
+    if (JSON.stringify(state) !== JSON.stringify(this.#saved)) {
+      await new Promise<void>((resolve, reject) => queues.flush((error) => (error ? reject(error) : resolve())));
+      saveQueueSides(fs, root, state);
+    }
+    await queues.syncCuts?.();
+    if (fill !== undefined) fill.save = (isComplete) => saveQueueSides(fs, root, this.#state(isComplete));
+  }
+
+  #state(isComplete: boolean): QueueSides {
+    const { sides, leader, reader, lightLeader } = this.#layout;
+    return {
+      whole: isComplete ? [...sides] : [leader],
+      filling: isComplete ? undefined : otherSide(leader),
+      inUse: [...new Set([leader, reader])],
+      filesLackLight: lightLeader !== leader,
+    };
+  }
+
+  /** After a failed start. */
+  async close(): Promise<void> {
+    this.#files.close();
+    await this.#rocksDb?.close();
+  }
+
+  #noteDamage(error: GantryError): void {
+    if (this.metDamage) return;
+    const { logger } = this.#options;
+    this.metDamage = true;
+    logger.error(`${error.message}; a start of the broker builds the queues in RocksDB again`);
+    try {
+      this.#note.write(error.message);
+    } catch (failure) {
+      logger.error(`the damage cannot be noted for that start (${errorText(failure)}); run gantry store rebuild`);
+    }
+  }
+
+  #newFiles(): ConsumeQueueStore {
+    return new ConsumeQueueStore({
+      ...this.#options,
+      root: this.#folder,
+      fileSize: this.#options.config.mappedFileSizeConsumeQueue,
+    });
+  }
+
+  #findEnds(files: ConsumeQueueStore, mostLookedAt: number): QueueEnds {
+    const { fs, root, clean, bounds } = this.#options;
+    const logger = files === this.#files ? this.#options.logger : silentLogger;
+    const known = [...files.all()];
+    const nothingLost = clean || isSameBoot(fs, root);
+    const ends = new QueueEnds(files, { clean, bounds, count: known.length, mostLookedAt, nothingLost, logger });
+    for (const queue of known) ends.find(queue);
+    return ends;
+  }
+}

@@ -1,0 +1,66 @@
+// Finds out from the queues themselves which side is whole. That is needed after a Java broker, which notes nothing about it.
+
+import { viewOf } from '../../common/index.ts';
+import {
+  type ConsumeQueue,
+  CQ_UNIT_BYTES,
+  highestEnd,
+  isLightQueue,
+  type QueueStore,
+  unitOffset,
+} from '../consume-queue/index.ts';
+import type { QueueBounds } from './queue-bounds.ts';
+import { recoverQueueStart } from './recover-queues.ts';
+import { differ } from './recover-twins.ts';
+
+export class SurveyedSide {
+  readonly #store: QueueStore;
+  readonly #logMinimum: number;
+  readonly #highest: number;
+  /** Recovery would dispatch the records from here on to this side anyway. */
+  readonly #vouched: number;
+
+  /** The ends of the queues must be known. `claim` is the side's checkpoint. */
+  constructor(store: QueueStore, logMinimum: number, claim: number) {
+    this.#store = store;
+    this.#logMinimum = logMinimum;
+    this.#highest = highestEnd(store);
+    this.#vouched = Math.max(logMinimum, Math.min(claim, this.#highest));
+    for (const queue of store.all()) recoverQueueStart(store, queue, logMinimum, false);
+  }
+
+  /** Whether the other side shows that this one lacks units: of light queues, or of all others. */
+  lacks(other: SurveyedSide, light: boolean): boolean {
+    return other.#queues(light).some((queue) => this.#highest === 0 || this.#lacksUnitsOf(other, queue));
+  }
+
+  #lacksUnitsOf(other: SurveyedSide, theirs: ConsumeQueue): boolean {
+    const ours = this.#store.find(theirs.topic, theirs.queueId);
+    if (theirs.minOffset < Math.min(theirs.maxOffset, ours?.minOffset ?? 0)) return true;
+    // An older side may have topics that were deleted since. Light queues may never have gone to both sides.
+    if (other.#highest < this.#highest && !isLightQueue(theirs.topic)) return false;
+    if (ours !== undefined && differ(this.#store, ours, other.#store, theirs, this.#logMinimum)) return true;
+    const end = ours?.maxOffset ?? 0;
+    if (end >= theirs.maxOffset) return false;
+    const next = new Uint8Array(CQ_UNIT_BYTES);
+    other.#store.readUnitsSync(theirs, end, 1, next);
+    return unitOffset(viewOf(next), 0) < this.#vouched;
+  }
+
+  /** Adds how far the queues had come by the newer side. Queues that are built again must go on from there. */
+  addEnds(other: SurveyedSide, light: boolean, ends: QueueBounds['queues']): void {
+    const newest = Math.max(this.#highest, other.#highest);
+    const sides = [this, other].filter((side) => light || side.#highest === newest || newest <= this.#logMinimum);
+    for (const queue of sides.flatMap((side) => side.#queues(light))) {
+      const { topic, queueId, maxOffset: bound, maxPhysicalEnd, minOffset, minPhysicalOffset } = queue;
+      const ofTopic = ends.get(topic) ?? new Map();
+      ends.set(topic, ofTopic);
+      if (bound <= (ofTopic.get(queueId)?.bound ?? 0)) continue;
+      ofTopic.set(queueId, { bound, physicalEnd: Math.max(0, maxPhysicalEnd), minOffset, minPhysicalOffset });
+    }
+  }
+
+  #queues(light: boolean): ConsumeQueue[] {
+    return [...this.#store.all()].filter((queue) => queue.maxOffset > 0 && isLightQueue(queue.topic) === light);
+  }
+}
