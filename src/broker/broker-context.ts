@@ -14,6 +14,7 @@ import { ProducerManager } from './client/producer-manager.ts';
 import { RebalanceLockManager } from './client/rebalance-lock-manager.ts';
 import { ColdDataControl } from './colddata/cold-data-control.ts';
 import type { ConfigEnvironment } from './config-manager.ts';
+import { DoubleWriteCheck } from './doublewrite/double-write-check.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
 import { isBound } from './lite/lite-metadata.ts';
 import { LiteService } from './lite/lite-service.ts';
@@ -70,6 +71,7 @@ export interface BrokerContext {
   readonly pop: PopState;
   readonly revive: PopReviveService;
   readonly unread: UnreadRemoved;
+  readonly doubleWriteCheck: DoubleWriteCheck;
   readonly broadcasts: BroadcastOffsetManager;
   readonly slowConsumers: SlowConsumers;
   readonly coldData: ColdDataControl;
@@ -203,6 +205,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     revive,
     unread,
     slowConsumers: new SlowConsumers(config, groups, clock, logger),
+    doubleWriteCheck: new DoubleWriteCheck(store, clock, logger),
     broadcasts: new BroadcastOffsetManager(config, clock, consumers, offsets),
     coldData: new ColdDataControl(clock, config, store.config),
     lite: new LiteService({ config, clock, peerClock, logger, random, store, topics, groups, offsets }),

@@ -162,6 +162,7 @@ export class Broker {
       context.role,
       context.coldData,
       context.broadcasts,
+      context.doubleWriteCheck,
       context.slowConsumers,
       context.lite,
       context.mappingCleaner,

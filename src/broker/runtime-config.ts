@@ -5,7 +5,14 @@
 // values.
 
 import { availableParallelism } from 'node:os';
-import { decodeProperties, editProperties, parseProperties, type Settings } from '../common/config/index.ts';
+import {
+  allowedValues,
+  decodeProperties,
+  editProperties,
+  parseProperties,
+  parseValue,
+  type Settings,
+} from '../common/config/index.ts';
 import { errorText, GantryError, type Logger } from '../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../io/index.ts';
 import { DataVersion } from './data-version.ts';
@@ -25,6 +32,7 @@ export interface RuntimeConfigOptions {
 export class RuntimeConfig {
   readonly dataVersion: DataVersion;
   readonly #options: RuntimeConfigOptions;
+  #forNextStart: Record<string, unknown> = {};
 
   constructor(options: RuntimeConfigOptions) {
     this.#options = options;
@@ -59,18 +67,51 @@ export class RuntimeConfig {
    */
   update(body: Uint8Array, from: string, nowMs: number): string[] {
     const changes = parseProperties(decodeProperties(body).text, 'the request');
-    const blackList = this.#options.blackList.split(';');
-    if (changes.some(({ key }) => blackList.includes(key))) {
-      throw new GantryError('CONFIG_UNSUPPORTED', 'Can not update config in black list.', { responseCode: 16 });
-    }
+    this.#requireAllowed(changes);
     this.#takeOver(changes, from);
     this.dataVersion.next(nowMs);
     this.#options.logger.info(
       'settings are changed',
       Object.fromEntries(changes.map(({ key, value }) => [key, value])),
     );
-    this.#save(changes);
+    this.#save(changes, 'in effect until the next start, but not saved');
     return changes.map(({ key }) => key);
+  }
+
+  /**
+   * Saves settings that only a start reads. `accept` gets all that were saved in this way, and throws to refuse them.
+   * @throws GantryError like `update`; also if the broker has no file of settings.
+   */
+  saveForNextStart(changes: ReadonlyArray<{ key: string; value: string }>, accept: (values: object) => void): void {
+    const { settings, logger } = this.#options;
+    this.#requireAllowed(changes);
+    const values = { ...this.#forNextStart };
+    for (const { key, value } of changes) {
+      values[key] = parseValue(settings.setting(key), value);
+      if (values[key] === undefined)
+        throw new GantryError(
+          'CONFIG_VALUE',
+          `${key}=${value} is not allowed: use ${allowedValues(settings.setting(key))}`,
+        );
+    }
+    accept(values);
+    if (settings.file === undefined) {
+      const text = 'these settings need a restart, and the broker has no configuration file to save them in';
+      throw new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: 16 });
+    }
+    this.#save(changes, 'not saved');
+    this.#forNextStart = values;
+    logger.info(
+      'settings are saved for the next start',
+      Object.fromEntries(changes.map(({ key, value }) => [key, value])),
+    );
+  }
+
+  #requireAllowed(changes: ReadonlyArray<{ key: string }>): void {
+    const blackList = this.#options.blackList.split(';');
+    if (changes.some(({ key }) => blackList.includes(key))) {
+      throw new GantryError('CONFIG_UNSUPPORTED', 'Can not update config in black list.', { responseCode: 16 });
+    }
   }
 
   #takeOver(changes: ReadonlyArray<{ key: string; value: string }>, from: string): void {
@@ -99,7 +140,7 @@ export class RuntimeConfig {
     }
   }
 
-  #save(changes: ReadonlyArray<{ key: string; value: string }>): void {
+  #save(changes: ReadonlyArray<{ key: string; value: string }>, ifFailed: string): void {
     const { settings, fs, logger } = this.#options;
     const path = settings.file?.path;
     if (path === undefined) {
@@ -112,7 +153,7 @@ export class RuntimeConfig {
       saveDurably(fs, path, Buffer.from(edited, encoding));
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      throw new GantryError(error.code, `in effect until the next start, but not saved: ${errorText(error)}`, {
+      throw new GantryError(error.code, `${ifFailed}: ${errorText(error)}`, {
         cause: error,
       });
     }

@@ -1,6 +1,7 @@
 // The settings that the store reads, with RocketMQ's names, defaults and units (MessageStoreConfig). src/common/config has the
 // table of all keys that a broker.conf may hold, from which parsing, help and checks are made.
 
+import { DEFAULT_QUEUE_CONFIG, type QueueConfig } from './consume-queue/queue-config.ts';
 import { DEFAULT_ROWS_CONFIG, type RowsConfig } from './rows/rows-config.ts';
 
 /** RocketMQ: FlushDiskType. */
@@ -12,7 +13,7 @@ export type DamagedRecordPolicy = 'refuse' | 'cut' | 'skip';
 /** How the log is written: from buffers with write calls, or through mapped pages of its files. `auto` means `buffered`. */
 export type SegmentKind = 'auto' | 'buffered' | 'mapped';
 
-export interface MessageStoreConfig extends RowsConfig {
+export interface MessageStoreConfig extends RowsConfig, QueueConfig {
   /** Root of the store. */
   storePathRootDir: string;
   /** CommitLog folder; null means `<root>/commitlog`. */
@@ -284,6 +285,7 @@ export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig
     indexFileWriteEnable: true,
     indexFileReadEnable: true,
     ...DEFAULT_ROWS_CONFIG,
+    ...DEFAULT_QUEUE_CONFIG,
     maxHashSlotNum: 5_000_000,
     maxIndexNum: 20_000_000,
     maxMsgsNumBatch: 64,

@@ -101,9 +101,7 @@ test('a value of the wrong type or out of range says what is allowed', () => {
 
 test('a setting that decides who may write, who may connect, what is durable or where data lies refuses the start', () => {
   const refused = [
-    'storeType=defaultRocksDB',
     'duplicationEnable=true',
-    'rocksdbCQDoubleWriteEnable=true',
     'configManagerVersion=v2',
     'messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore',
     'readOnlyCommitLogStorePaths=/a',

@@ -1,6 +1,6 @@
 // RocketMQ: MessageStoreConfig, where data lies, what is durable, and how bytes get into the files.
 
-import { IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
+import { IF_NEW_STORE } from './advice.ts';
 import { honoured, later, moot, must, mustBeEmpty, type Setting } from './setting.ts';
 
 const ONE_DIRECTORY = 'Gantry cannot spread the CommitLog over several directories yet';
@@ -63,7 +63,7 @@ export const STORE_FILES: readonly Setting[] = [
       important: true,
     },
   ),
-  later(
+  honoured(
     'storeType',
     'text',
     'default',
@@ -71,7 +71,6 @@ export const STORE_FILES: readonly Setting[] = [
     'Where consume queues are stored: default means files, defaultRocksDB means RocksDB.',
     {
       important: true,
-      ...must((value) => String(value).toLowerCase() === 'default', NO_ROCKSDB, IF_NEW_STORE),
     },
   ),
   honoured(

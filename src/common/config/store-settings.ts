@@ -1,6 +1,5 @@
 // RocketMQ: MessageStoreConfig. Every key of 5.5.0, in the order in which an operator meets them.
 
-import { IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
 import { DLEDGER_SETTINGS } from './dledger-settings.ts';
 import { honoured, later, moot, must, mustBeOff, type SettingTable } from './setting.ts';
 import { STORE_PUTS_AND_READS } from './store-access-settings.ts';
@@ -276,43 +275,40 @@ export const STORE_SETTINGS: SettingTable = {
     ),
 
     // RocksDB.
-    later(
+    honoured(
       'rocksdbCQDoubleWriteEnable',
       'bool',
       false,
       '',
       'Whether consume queues are stored twice, in files and in RocksDB.',
-      {
-        ...mustBeOff(NO_ROCKSDB, IF_NEW_STORE),
-      },
     ),
-    later(
+    honoured(
       'combineCQLoadingCQTypes',
       'text',
       'default;defaultRocksDB',
       '',
       'Which kinds of consume queue are loaded if they are stored twice.',
     ),
-    later(
+    honoured(
       'combineCQPreferCQType',
       'text',
       'default',
       '',
       'Which kind of consume queue is read if they are stored twice.',
     ),
-    later(
+    honoured(
       'combineAssignOffsetCQType',
       'text',
       'default',
       '',
       'Which kind of consume queue gives new messages their offsets if they are stored twice.',
     ),
-    later(
+    honoured(
       'combineCQEnableCheckSelf',
       'bool',
       false,
       '',
-      'Whether a start compares consume queues that are stored twice.',
+      'Whether consume queues that are stored twice are compared every 10 minutes.',
     ),
     later(
       'combineCQMaxExtraSearchCommitLogFiles',
@@ -321,7 +317,7 @@ export const STORE_SETTINGS: SettingTable = {
       'files',
       'How many more CommitLog files a start searches to make consume queues equal that are stored twice.',
     ),
-    later('combineCQUseRocksdbForLmq', 'bool', false, '', 'Whether light queues are stored in RocksDB only.'),
+    honoured('combineCQUseRocksdbForLmq', 'bool', false, '', 'Whether light queues are stored in RocksDB only.'),
     ...MESSAGE_ROWS,
     moot(
       'timerReputServiceCorePoolSize',
@@ -351,7 +347,7 @@ export const STORE_SETTINGS: SettingTable = {
       '',
       'Whether consume queues in RocksDB are read with an iterator.',
     ),
-    later(
+    honoured(
       'cleanRocksDBDirtyCQIntervalMin',
       'long',
       60,
@@ -368,14 +364,14 @@ export const STORE_SETTINGS: SettingTable = {
       'Whether changed topics and groups in RocksDB are saved at once.',
     ),
     later('enableRocksDBLog', 'bool', false, '', 'Whether RocksDB writes its own log.'),
-    later(
+    honoured(
       'bottomMostCompressionTypeForConsumeQueueStore',
       'text',
       'zstd',
       '',
       'How RocksDB compresses the oldest data of consume queues.',
     ),
-    later('rocksdbCompressionType', 'text', 'lz4', '', 'How RocksDB compresses its other data.'),
+    honoured('rocksdbCompressionType', 'text', 'lz4', '', 'How RocksDB compresses its other data.'),
     later(
       'rocksdbFlushWalFrequency',
       'int',
@@ -390,7 +386,7 @@ export const STORE_SETTINGS: SettingTable = {
       'bytes',
       'Size at which RocksDB begins a new file of its own log.',
     ),
-    later(
+    honoured(
       'useSeparateStorePathForRocksdbCQ',
       'bool',
       false,

@@ -69,9 +69,7 @@ const golden: GoldenConf = JSON.parse(readFileSync(`${fixtures}/golden-broker-co
 
 /** Which setting refuses the configuration of a golden store; those not named here are accepted. */
 const REFUSED: Readonly<Record<string, string>> = {
-  '550-combine': 'rocksdbCQDoubleWriteEnable',
   '550-rdbv2-popkv': 'configManagerVersion',
-  '550-rocksdb': 'storeType',
 };
 
 for (const [name, difference] of Object.entries(golden.differences)) {

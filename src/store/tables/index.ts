@@ -2,6 +2,7 @@ export { readCopy, writeTable } from './copies.ts';
 export {
   BROADCAST_SUFFIX,
   type DamagedRow,
+  ENTRY_FIELDS,
   groupAt,
   layoutOf,
   layoutsIn,
@@ -15,6 +16,6 @@ export {
   tableFileName,
   tablePaths,
 } from './layouts.ts';
-export { type FoundTable, moveTables, readTable } from './move.ts';
+export { type FoundTable, importable, moveTables, PLACES, readTable } from './move.ts';
 export { type OpenTable, OpenTables } from './open-tables.ts';
 export type { TableRows } from './table-rows.ts';

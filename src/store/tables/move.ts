@@ -113,7 +113,7 @@ export async function moveTables(
   return aside;
 }
 
-const PLACES: Record<TableLayout, string> = {
+export const PLACES: Record<TableLayout, string> = {
   json: 'JSON files',
   v1: 'RocksDB (config/topics, subscriptionGroups and consumerOffsets)',
   single: 'RocksDB (config/metadata)',
@@ -141,7 +141,7 @@ async function moveTable(
 }
 
 /** RocketMQ never imports a table whose counter is 0. */
-function importable(json: JsonObject): JsonObject {
+export function importable(json: JsonObject): JsonObject {
   const version = versionOf(json);
   return version.counter > 0 ? json : { ...json, dataVersion: { ...version, counter: 1 } };
 }

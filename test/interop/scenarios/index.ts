@@ -31,10 +31,12 @@ import { queueKinds } from './queue-kinds.ts';
 import { replication, replicationLong } from './replication.ts';
 import { restarts } from './restarts.ts';
 import { retention } from './retention.ts';
+import { rocksDbGoldens, rocksDbGoldensLong } from './rocksdb-goldens.ts';
 import { roundTrip } from './round-trip.ts';
 
 import { security } from './security.ts';
 
+import { storeMigrate, storeMigrateLong } from './store-migrate.ts';
 import { storeDamage, storeTools } from './store-tools.ts';
 
 import { timers } from './timers.ts';
@@ -83,6 +85,10 @@ export const suites: readonly Suite[] = [
   configFiles,
   storeTools,
   storeDamage,
+  storeMigrate,
+  storeMigrateLong,
+  rocksDbGoldens,
+  rocksDbGoldensLong,
   mixedCluster,
   dashboard,
   packed,
