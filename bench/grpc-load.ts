@@ -1,10 +1,9 @@
 // Sends over gRPC, and receives with their acknowledgements, with so many calls open at a time.
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { codecOf } from '../src/proxy/protocol/codec.ts';
-import { SERVICE_NAME } from '../src/proxy/protocol/definition.ts';
-import type { AckMessageResponse, ReceiveMessageResponse, SendMessageResponse } from '../src/proxy/protocol/types.ts';
-import { GrpcWire, headersOf } from './grpc-wire.ts';
+import { writeDigits } from '../src/common/index.ts';
+import type { WireReader } from '../src/proxy/protocol/wire-reader.ts';
+import { encoded, GrpcWire, type Request } from './grpc-wire.ts';
 import { cpuMicros } from './process-figures.ts';
 import type { Figures } from './workloads.ts';
 
@@ -27,7 +26,9 @@ const GROUP = { name: GRPC_GROUP };
 const CONNECTIONS = 4;
 const WINDOW = 16;
 const BODY_BYTES = 256;
-const BATCH = 32;
+export const BATCH = 32;
+/** Open on each connection. */
+const RECEIVES = 4;
 const OK = 20_000;
 
 /** Counts what is done between warm-up and end. */
@@ -54,41 +55,45 @@ class Meter {
     };
     await wait(warmup, 0.2);
     const cpu = cpuMicros(pid);
+    const ownCpu = cpuMicros(process.pid);
     const began = performance.now();
     this.isOn = true;
     await wait(seconds, 0.9);
     this.isOn = false;
     this.isOver = true;
     const took = (performance.now() - began) / 1000;
+    const generator = (cpuMicros(process.pid) - ownCpu) / this.count;
     const sorted = Float64Array.from(this.latencies).sort();
     return {
       [`${unit}/s`]: this.count / took,
       'CPU µs': (cpuMicros(pid) - cpu) / this.count,
       'p50 ms': sorted[sorted.length >> 1] ?? 0,
       'p99 ms': sorted[Math.floor(sorted.length * 0.99)] ?? 0,
+      'generator µs': generator,
     };
   }
 }
 
-const pathOf = (method: string): string => `/${SERVICE_NAME}/${method}`;
+/** Moves to a field, if the message has it. Both servers write fields in the order of their numbers. */
+function seek(reader: WireReader | undefined, field: number): WireReader | undefined {
+  while (reader?.next()) if (reader.field === field) return reader;
+  return undefined;
+}
 
-function check(code: number | undefined, what: string): void {
+function check(response: WireReader | undefined, what: string): void {
+  const code = seek(seek(response, 1)?.message(), -1)?.int32;
   if (code !== OK) throw new Error(`${what} was answered ${code}`);
 }
 
 export async function measureGrpcSends(target: GrpcTarget, effort: GrpcEffort): Promise<Figures> {
   const meter = new Meter();
-  const message = sendOf();
-  const answers = codecOf<SendMessageResponse>('SendMessageResponse');
-  const wires = await openWires(target);
-  for (const [i, wire] of wires.entries()) {
-    const headers = headersOf(pathOf('SendMessage'), `sender-${i}`);
+  const request = sendRequest();
+  const wires = await openWires(target, 'sender');
+  for (const wire of wires) {
     const next = (): void => {
       const began = performance.now();
-      wire.call(headers, message, ([answer]) => {
-        // One in a hundred is looked at: the generator has to be cheap.
-        if (answer === undefined || meter.count % 100 === 0)
-          check(answer && answers.decode(answer).status.code, 'a send');
+      wire.call('SendMessage', request, (answers) => {
+        check(answers[0], 'a send');
         meter.done(1, began);
         if (!meter.isOver) next();
       });
@@ -101,69 +106,90 @@ export async function measureGrpcSends(target: GrpcTarget, effort: GrpcEffort): 
   return figures;
 }
 
-/** Of what earlier sends have left. */
-export async function measureGrpcReceives(target: GrpcTarget, effort: GrpcEffort): Promise<Figures> {
+/** Of what earlier sends have left. RocketMQ's clients acknowledge one message in a call; the protocol allows more. */
+export async function measureGrpcReceives(
+  target: GrpcTarget,
+  effort: GrpcEffort,
+  acksInCall: number,
+): Promise<Figures> {
   const meter = new Meter();
-  const wires = await openWires(target);
-  for (const [i, wire] of wires.entries()) await receiveOn(wire, `reader-${i}`, meter);
+  const wires = await openWires(target, 'reader');
+  await Promise.all(wires.map((wire) => wire.introduce(GROUP, TOPIC)));
+  for (const wire of wires) for (let n = 0; n < RECEIVES; n++) receiveOn(wire, meter, acksInCall);
   const figures = await meter.run(effort, target, 'messages', target.backlog);
-  target.backlog -= meter.total;
+  target.backlog -= meter.total + CONNECTIONS * RECEIVES * BATCH;
   for (const wire of wires) wire.close();
   return figures;
 }
 
-async function receiveOn(wire: GrpcWire, clientId: string, meter: Meter): Promise<void> {
-  const receives = codecOf<ReceiveMessageResponse>('ReceiveMessageResponse');
-  const acks = codecOf<AckMessageResponse>('AckMessageResponse');
-  await wire.introduce(clientId, GROUP, TOPIC);
-  const request = codecOf('ReceiveMessageRequest').encode({
-    group: GROUP,
-    messageQueue: { topic: TOPIC, id: -1 },
-    filterExpression: { type: 1, expression: '*' },
-    batchSize: BATCH,
-    invisibleDuration: { seconds: 600 },
-    longPollingTimeout: { seconds: 5 },
+/** Receives and acknowledges, again and again. */
+function receiveOn(wire: GrpcWire, meter: Meter, acksInCall: number): void {
+  if (meter.isOver) return;
+  const began = performance.now();
+  wire.call('ReceiveMessage', receiveRequest, (responses) => {
+    const messages = responses.map((response) => seek(response, 2)?.message()).filter((one) => one !== undefined);
+    let open = Math.ceil(messages.length / acksInCall);
+    if (open === 0) receiveOn(wire, meter, acksInCall);
+    for (let at = 0; at < messages.length; at += acksInCall) {
+      wire.call('AckMessage', ackRequest(messages.slice(at, at + acksInCall)), (answers) => {
+        check(answers[0], 'an acknowledgement');
+        if (--open > 0) return;
+        meter.done(messages.length, began);
+        receiveOn(wire, meter, acksInCall);
+      });
+    }
   });
-  const receiveHeaders = headersOf(pathOf('ReceiveMessage'), clientId);
-  const ackHeaders = headersOf(pathOf('AckMessage'), clientId);
-  const next = (): void => {
-    const began = performance.now();
-    wire.call(receiveHeaders, request, (frames) => {
-      const entries = frames.flatMap((frame) => {
-        const { message } = receives.decode(frame);
-        if (!message) return [];
-        const { messageId, receiptHandle } = message.systemProperties!;
-        return [{ messageId, receiptHandle }];
-      });
-      if (entries.length === 0) {
-        if (!meter.isOver) next();
-        return;
-      }
-      const ack = codecOf('AckMessageRequest').encode({ group: GROUP, topic: TOPIC, entries });
-      wire.call(ackHeaders, ack, ([answer]) => {
-        check(answer && acks.decode(answer).status.code, 'an acknowledgement');
-        meter.done(entries.length, began);
-        if (!meter.isOver) next();
-      });
-    });
+}
+
+function openWires({ grpcAddr }: GrpcTarget, role: string): Promise<GrpcWire[]> {
+  return Promise.all(Array.from({ length: CONNECTIONS }, (_, i) => GrpcWire.open(grpcAddr, `${role}-${i}`)));
+}
+
+const RECEIVE = encoded('ReceiveMessageRequest', {
+  group: GROUP,
+  messageQueue: { topic: TOPIC, id: -1 },
+  filterExpression: { type: 1, expression: '*' },
+  batchSize: BATCH,
+  invisibleDuration: { seconds: 600 },
+  longPollingTimeout: { seconds: 5 },
+});
+const receiveRequest: Request = (out) => out.putText(RECEIVE);
+const ACK_NAMES = encoded('AckMessageRequest', { group: GROUP, topic: TOPIC });
+
+function ackRequest(messages: readonly WireReader[]): Request {
+  return (out) => {
+    out.putText(ACK_NAMES);
+    for (const message of messages) {
+      const system = seek(message, 3)!.message();
+      const entry = out.begin(3);
+      // The message's id and its receipt handle.
+      out.text(1, seek(system, 3)!.text());
+      out.text(2, seek(system, 12)!.text());
+      out.end(entry);
+    }
   };
-  for (let n = 0; n < 4; n++) next();
 }
 
-function openWires({ grpcAddr }: GrpcTarget): Promise<GrpcWire[]> {
-  return Promise.all(Array.from({ length: CONNECTIONS }, () => GrpcWire.open(grpcAddr)));
-}
+const FIRST_SERIAL = 100_000_000;
+let serial = FIRST_SERIAL;
 
-function sendOf(): Uint8Array {
+/** Each message has an id and a key of its own. */
+function sendRequest(): Request {
   const systemProperties = {
-    messageId: '0102FC0000000175600B3A73F200000000',
+    messageId: `0102FC0000000175600B3A73F${FIRST_SERIAL}`,
     messageType: 1,
     bodyEncoding: 1,
     bornHost: 'bench',
-    bornTimestamp: { seconds: Math.floor(Date.now() / 1000) },
+    bornTimestamp: { seconds: Math.floor(Date.now() / 1000), nanos: 123_000_000 },
     tag: 'a',
-    keys: ['key'],
+    keys: [`k${FIRST_SERIAL}`],
   };
   const message = { topic: TOPIC, userProperties: { a: 'b' }, systemProperties, body: Buffer.alloc(BODY_BYTES, 65) };
-  return codecOf('SendMessageRequest').encode({ messages: [message] });
+  const request = encoded('SendMessageRequest', { messages: [message] });
+  const places = [request.bytes.indexOf(`${FIRST_SERIAL}`), request.bytes.lastIndexOf(`${FIRST_SERIAL}`)];
+  return (out) => {
+    serial++;
+    for (const at of places) writeDigits(serial, request.bytes, at);
+    out.putText(request);
+  };
 }

@@ -1,9 +1,13 @@
-// A minimal gRPC client: requests are encoded once, and responses are only split into messages.
+// A minimal gRPC client: it costs much less than the servers that it measures.
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import { IdTable } from '../src/common/index.ts';
 import { codecOf } from '../src/proxy/protocol/codec.ts';
-import { SERVICE_NAME } from '../src/proxy/protocol/definition.ts';
+import { Text } from '../src/proxy/protocol/text.ts';
+import { WireReader } from '../src/proxy/protocol/wire-reader.ts';
+import { WireWriter } from '../src/proxy/protocol/wire-writer.ts';
+import { HeaderEncoder } from './grpc-headers.ts';
 
 const FRAME_HEAD = 9;
 const MESSAGE_HEAD = 5;
@@ -16,102 +20,105 @@ const END_STREAM = 1;
 const END_HEADERS = 4;
 const ACK = 1;
 const WIDE = 2 ** 30;
-const INDEXED = 0x80;
-const JOINS_TABLE = 0x40;
-const FIRST_INDEX = 62;
-/** Real clients send a new one with each call, so it is never in the table. */
-const REQUEST_ID = literal(0, 'x-mq-request-id', '5f0c1d6e-8a57-4b1e-9c3d-2e7f6a4b8c90');
+const INITIAL_WINDOW_SIZE = 4;
+const BLANK_HEAD = whole(Buffer.alloc(FRAME_HEAD));
 
-type Headers = Readonly<Record<string, string>>;
-
+/** Writes the fields of a request. */
+export type Request = (out: WireWriter) => void;
 /** Gets the messages of an answer. */
-export type Answered = (messages: readonly Buffer[]) => void;
+export type Answered = (messages: readonly WireReader[]) => void;
+
+interface Call {
+  readonly id: number;
+  readonly done: Answered;
+  readonly began: (() => void) | undefined;
+  readonly data: Text[];
+}
 
 export class GrpcWire {
   readonly #socket: Socket;
-  readonly #calls = new Map<number, { done: Answered; data: Buffer[]; began?: () => void }>();
+  readonly #headers: HeaderEncoder;
+  readonly #dates: NodeJS.Timeout;
+  readonly #calls = new IdTable<Call>();
+  readonly #out = new WireWriter();
   #rest: Buffer = Buffer.alloc(0);
-  /** The HPACK table, newest first. It never fills up. */
-  readonly #table: string[] = [];
-  readonly #blocks = new Map<Headers, Buffer>();
   #nextId = 1;
-  #output: Buffer[] = [];
+  #received = 0;
 
-  private constructor(socket: Socket) {
+  private constructor(socket: Socket, clientId: string) {
     this.#socket = socket;
+    this.#headers = new HeaderEncoder(clientId);
+    this.#dates = setInterval(() => this.#headers.renewDate(), 1000);
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
-    const settings = Buffer.alloc(6);
-    settings.writeUInt16BE(4, 0);
-    settings.writeUInt32BE(WIDE, 2);
-    const window = Buffer.alloc(4);
-    window.writeUInt32BE(WIDE, 0);
-    const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-    socket.write(Buffer.concat([preface, frame(SETTINGS, 0, 0, settings), frame(WINDOW_UPDATE, 0, 0, window)]));
+    socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+    this.#control(SETTINGS, 0, Buffer.from([0, INITIAL_WINDOW_SIZE, ...int32(WIDE)]));
+    this.#control(WINDOW_UPDATE, 0, int32(WIDE));
   }
 
-  static async open(address: string): Promise<GrpcWire> {
+  static async open(address: string, clientId: string): Promise<GrpcWire> {
     const colon = address.lastIndexOf(':');
     const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon));
     await once(socket, 'connect');
-    return new GrpcWire(socket);
+    return new GrpcWire(socket, clientId);
   }
 
-  call(headers: Headers, message: Uint8Array, done: Answered): void {
-    this.#begin(headers, message, END_STREAM, done);
-  }
-
-  #begin(headers: Headers, message: Uint8Array, flags: number, done: Answered): number {
+  /** With `began` the call stays open, and that hears of its first answer. */
+  call(method: string, request: Request, done: Answered, began?: () => void): void {
+    const out = this.#out;
     const id = this.#nextId;
     this.#nextId += 2;
-    this.#calls.set(id, { done, data: [] });
-    const head = Buffer.alloc(MESSAGE_HEAD);
-    head.writeUInt32BE(message.length, 1);
-    if (this.#output.length === 0) setImmediate(() => this.#flush());
-    this.#output.push(
-      frame(HEADERS, END_HEADERS, id, this.#encode(headers), REQUEST_ID),
-      frame(DATA, flags, id, head, message),
-    );
-    return id;
+    this.#calls.add({ id, done, began, data: [] });
+    const headers = this.#beginFrame();
+    this.#headers.write(out, method, began === undefined);
+    this.#endFrame(headers, HEADERS, END_HEADERS, id);
+    const data = this.#beginFrame();
+    const message = out.beginMessage();
+    request(out);
+    out.endMessage(message);
+    this.#endFrame(data, DATA, began === undefined ? END_STREAM : 0, id);
   }
 
-  /** Like a real client: sends each header once as text, and then as its index in the table. */
-  #encode(headers: Headers): Buffer {
-    const known = this.#blocks.get(headers);
-    if (known !== undefined) return known;
-    const size = this.#table.length;
-    const fields = Object.entries(headers).map(([name, value]) => {
-      const index = this.#table.indexOf(`${name} ${value}`);
-      if (index >= 0) return Buffer.from([INDEXED | (FIRST_INDEX + index)]);
-      this.#table.unshift(`${name} ${value}`);
-      return literal(JOINS_TABLE, name, value);
-    });
-    const block = Buffer.concat(fields);
-    if (this.#table.length === size) this.#blocks.set(headers, block);
-    else this.#blocks.clear();
-    return block;
-  }
-
-  /** Tells the settings of a consumer, without which RocketMQ's proxy serves none. The stream for them stays open. */
-  introduce(clientId: string, group: object, topic: object): Promise<void> {
+  /** Tells the settings of a consumer, without which RocketMQ's proxy serves none. */
+  introduce(group: object, topic: object): Promise<void> {
     const subscription = { group, subscriptions: [{ topic, expression: { type: 1, expression: '*' } }] };
-    const settings = { clientType: 3, requestTimeout: { seconds: 3 }, subscription };
-    const message = codecOf('TelemetryCommand').encode({ settings });
+    const command = encoded('TelemetryCommand', {
+      settings: { clientType: 3, requestTimeout: { seconds: 3 }, subscription },
+    });
     return new Promise((resolve, reject) => {
-      const refused = (): void => reject(new Error(`the settings of ${clientId} were refused`));
-      const id = this.#begin(headersOf(`/${SERVICE_NAME}/Telemetry`, clientId), message, 0, refused);
-      this.#calls.get(id)!.began = resolve;
+      const refused = (): void => reject(new Error('the settings of a consumer were refused'));
+      this.call('Telemetry', (out) => out.putText(command), refused, resolve);
     });
   }
 
   close(): void {
+    clearInterval(this.#dates);
     this.#socket.destroy();
   }
 
+  #control(type: number, flags: number, payload: Buffer): void {
+    const start = this.#beginFrame();
+    this.#out.putText(whole(payload));
+    this.#endFrame(start, type, flags, 0);
+  }
+
+  #beginFrame(): number {
+    const start = this.#out.length;
+    if (start === 0) process.nextTick(() => this.#flush());
+    this.#out.putText(BLANK_HEAD);
+    return start;
+  }
+
+  #endFrame(start: number, type: number, flags: number, id: number): void {
+    const { bytes, length } = this.#out;
+    bytes.writeUInt32BE(((length - start - FRAME_HEAD) << 8) | type, start);
+    bytes[start + 4] = flags;
+    bytes.writeUInt32BE(id, start + 5);
+  }
+
   #flush(): void {
-    const output = this.#output;
-    this.#output = [];
-    if (!this.#socket.destroyed) this.#socket.write(Buffer.concat(output));
+    if (!this.#socket.destroyed) this.#socket.write(Buffer.from(this.#out.view()));
+    this.#out.clear();
   }
 
   #onData(chunk: Buffer): void {
@@ -120,20 +127,24 @@ export class GrpcWire {
     while (at + FRAME_HEAD <= bytes.length) {
       const end = at + FRAME_HEAD + bytes.readUIntBE(at, 3);
       if (end > bytes.length) break;
-      this.#frame(bytes[at + 3]!, bytes[at + 4]!, bytes.readUInt32BE(at + 5), bytes.subarray(at + FRAME_HEAD, end));
+      this.#frame(bytes[at + 3]!, bytes[at + 4]!, bytes.readUInt32BE(at + 5), new Text(bytes, at + FRAME_HEAD, end));
       at = end;
     }
     this.#rest = bytes.subarray(at);
+    if (this.#received < WIDE / 2) return;
+    this.#control(WINDOW_UPDATE, 0, int32(this.#received));
+    this.#received = 0;
   }
 
-  #frame(type: number, flags: number, id: number, payload: Buffer): void {
+  #frame(type: number, flags: number, id: number, payload: Text): void {
     if ((type === SETTINGS || type === PING) && (flags & ACK) === 0) {
-      this.#socket.write(frame(type, ACK, 0, type === PING ? payload : Buffer.alloc(0)));
+      this.#control(type, ACK, type === PING ? bytesOf(payload) : Buffer.alloc(0));
       return;
     }
     const call = this.#calls.get(id);
     if (call === undefined || (type !== DATA && type !== HEADERS)) return;
     if (type === DATA) {
+      this.#received += payload.length;
       call.data.push(payload);
       call.began?.();
     }
@@ -143,46 +154,29 @@ export class GrpcWire {
   }
 }
 
-function messagesIn(data: readonly Buffer[]): Buffer[] {
-  const bytes = data.length === 1 ? data[0]! : Buffer.concat(data);
-  const messages: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
-    const end = at + MESSAGE_HEAD + bytes.readUInt32BE(at + 1);
-    messages.push(bytes.subarray(at + MESSAGE_HEAD, end));
-    at = end;
+export function encoded(type: string, message: object): Text {
+  return whole(Buffer.from(codecOf(type).encode(message)));
+}
+
+function messagesIn(data: readonly Text[]): WireReader[] {
+  const { bytes, end, start } = data.length === 1 ? data[0]! : whole(Buffer.concat(data.map(bytesOf)));
+  const messages: WireReader[] = [];
+  for (let at = start; at < end; ) {
+    const next = at + MESSAGE_HEAD + bytes.readUInt32BE(at + 1);
+    messages.push(new WireReader(bytes, at + MESSAGE_HEAD, next));
+    at = next;
   }
   return messages;
 }
 
-function frame(type: number, flags: number, id: number, ...parts: Uint8Array[]): Buffer {
-  const head = Buffer.alloc(FRAME_HEAD);
-  head.writeUIntBE(
-    parts.reduce((sum, { length }) => sum + length, 0),
-    0,
-    3,
-  );
-  head[3] = type;
-  head[4] = flags;
-  head.writeUInt32BE(id, 5);
-  return Buffer.concat([head, ...parts]);
+function whole(bytes: Buffer): Text {
+  return new Text(bytes, 0, bytes.length);
 }
 
-export function headersOf(path: string, clientId: string): Headers {
-  return {
-    ':method': 'POST',
-    ':scheme': 'http',
-    ':path': path,
-    ':authority': 'bench',
-    'content-type': 'application/grpc',
-    te: 'trailers',
-    'grpc-timeout': '30S',
-    'x-mq-client-id': clientId,
-    'x-mq-language': 'JAVA',
-    'x-mq-client-version': '5.0.8',
-    'x-mq-protocol': 'v2',
-  };
+function bytesOf({ bytes, end, start }: Text): Buffer {
+  return bytes.subarray(start, end);
 }
 
-function literal(kind: number, name: string, value: string): Buffer {
-  return Buffer.from([kind, name.length, ...Buffer.from(name), value.length, ...Buffer.from(value)]);
+function int32(value: number): Buffer {
+  return Buffer.from([value >>> 24, value >>> 16, value >>> 8, value]);
 }

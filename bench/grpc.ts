@@ -6,6 +6,7 @@ import { RequestCode } from '../src/remoting/index.ts';
 import { call } from '../test/interop/probe.ts';
 import type { RunningBroker, System, SystemKind } from '../test/interop/system.ts';
 import {
+  BATCH,
   GRPC_GROUP,
   GRPC_TOPIC,
   type GrpcEffort,
@@ -24,18 +25,17 @@ export async function measureGrpc(
   effort: GrpcEffort & { rounds: number; jvmWarmSeconds: number },
   say: (line: string) => void,
 ): Promise<WorkloadResult[]> {
-  const sends: WorkloadResult = {
-    name: 'grpc-sends',
-    title: 'gRPC sends of 256 B, 4 × 16 in flight',
-    java: [],
-    gantry: [],
-  };
-  const receives: WorkloadResult = {
-    name: 'grpc-receives',
-    title: 'gRPC receives of 32, acknowledged',
-    java: [],
-    gantry: [],
-  };
+  const resultOf = (name: string, title: string): WorkloadResult => ({ name, title, java: [], gantry: [] });
+  const sends = resultOf('grpc-sends', 'gRPC sends of 256 B, 4 × 16 in flight');
+  const receives = resultOf('grpc-receives', 'gRPC receives of 32, a call for each acknowledgement');
+  const batches = resultOf('grpc-batches', 'gRPC receives of 32, acknowledged in one call');
+  // Each run of receives gets its messages from a run of sends.
+  const steps: Array<[WorkloadResult, typeof measureGrpcSends]> = [
+    [sends, measureGrpcSends],
+    [receives, (target, time) => measureGrpcReceives(target, time, 1)],
+    [sends, measureGrpcSends],
+    [batches, (target, time) => measureGrpcReceives(target, time, BATCH)],
+  ];
   const brokers: RunningBroker[] = [];
   const targets = new Map<SystemKind, GrpcTarget>();
   try {
@@ -49,15 +49,11 @@ export async function measureGrpc(
       const target = { grpcAddr: broker.grpcAddr!, pid: broker.pid, backlog: 0 };
       targets.set(system.kind, target);
       const seconds = system.kind === 'java' ? effort.jvmWarmSeconds : effort.warmup;
-      await measureGrpcSends(target, { warmup: 0, seconds });
-      await measureGrpcReceives(target, { warmup: 0, seconds });
+      for (const [, measure] of steps) await measure(target, { warmup: 0, seconds });
     }
     for (let round = 1; round <= effort.rounds; round++) {
       for (const [kind, target] of targets) {
-        for (const [result, measure] of [
-          [sends, measureGrpcSends] as const,
-          [receives, measureGrpcReceives] as const,
-        ]) {
+        for (const [result, measure] of steps) {
           const figures = await measure(target, effort);
           result[kind].push(figures);
           say(`${result.name} round ${round} ${kind}: ${JSON.stringify(figures)}`);
@@ -70,5 +66,5 @@ export async function measureGrpc(
       rmSync(broker.storeDir, { recursive: true, force: true });
     }
   }
-  return [sends, receives];
+  return [sends, receives, batches];
 }

@@ -18,6 +18,7 @@ export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On } from './crc32.ts';
 export { ErrorCode, errorText, GantryError } from './errors.ts';
 export { Fifo } from './fifo.ts';
 export { Histogram } from './histogram.ts';
+export { IdTable } from './id-table.ts';
 export { javaHashUtf8, javaStringHash } from './java-hash.ts';
 export { FieldError } from './json/field-error.ts';
 export { type Kept, keptOf, unknownFields, withKept } from './json/kept.ts';

@@ -35,16 +35,20 @@ export function buildSubscription(
   expressionType?: string,
   subVersion = 0,
 ): SubscriptionData {
-  const plain = { topic, subVersion, classFilterMode: false };
-  if (!isTagType(expressionType)) {
-    return { ...plain, subString: expression ?? '', tagsSet: [], codeSet: [], expressionType: expressionType! };
-  }
-  if (expression === undefined || expression === '' || expression === SUB_ALL) {
-    return { ...plain, subString: SUB_ALL, tagsSet: [], codeSet: [], expressionType: 'TAG' };
-  }
-  const tags = tagsOf(expression);
-  if (tags === undefined) throw new GantryError('SUBSCRIPTION', 'subString split error', { responseCode: 23 });
-  return { ...plain, subString: expression, tagsSet: tags, codeSet: tags.map(javaStringHash), expressionType: 'TAG' };
+  const isTags = isTagType(expressionType);
+  const subString = expression || (isTags ? SUB_ALL : '');
+  const tagsSet = isTags && subString !== SUB_ALL ? tagsOf(subString) : [];
+  if (tagsSet === undefined) throw new GantryError('SUBSCRIPTION', 'subString split error', { responseCode: 23 });
+  const codeSet = tagsSet.map(javaStringHash);
+  return {
+    topic,
+    subVersion,
+    classFilterMode: false,
+    subString,
+    tagsSet,
+    codeSet,
+    expressionType: isTags ? 'TAG' : expressionType!,
+  };
 }
 
 /** The different tags of an expression. Undefined if it consists of separators alone, which RocketMQ refuses. */

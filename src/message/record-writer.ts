@@ -151,6 +151,10 @@ export function writeRecord(
     const part = new Uint8Array(body.buffer, body.byteOffset + bodyStart, bodyLength);
     bodyCrc = crc32(part);
     target.set(part, p);
+  } else if (bodyLength === body.length) {
+    // A view for this one body would cost more than a second pass.
+    setBytes(target, body, p);
+    bodyCrc = copyWithCrc32(view, p, p + bodyLength, view, p);
   } else if (bodyLength > 0) {
     bodyCrc = copyWithCrc32(source.bodyView, bodyStart, source.bodyEnd, view, p);
   }

@@ -2,23 +2,26 @@
 
 import { GrpcGuard } from '../auth/index.ts';
 import { errorText } from '../common/index.ts';
-import { ackMessage, changeInvisibleDuration, forwardMessageToDeadLetterQueue } from './calls/acks.ts';
+import { ackMessage } from './calls/ack-message.ts';
+import { beginWithStatus, endAnswer } from './calls/answers.ts';
 import { heartbeat, notifyClientTermination, telemetry } from './calls/clients.ts';
 import { syncLiteSubscription } from './calls/lite.ts';
 import { getOffset, pullMessage, queryOffset, updateOffset } from './calls/pulls.ts';
 import { recallMessage } from './calls/recall.ts';
 import { receiveMessage } from './calls/receive-message.ts';
+import { changeInvisibleDuration, forwardMessageToDeadLetterQueue } from './calls/retries.ts';
 import { queryAssignment, queryRoute } from './calls/routes.ts';
 import { sendMessage } from './calls/send-message.ts';
 import { endTransaction } from './calls/transactions.ts';
-import { type Codec, codecOf } from './protocol/codec.ts';
+import { codecOf } from './protocol/codec.ts';
 import { Code } from './protocol/codes.ts';
 import { SERVICE_NAME } from './protocol/definition.ts';
+import { readAckRequest, readSendRequest } from './protocol/hot-requests.ts';
 import type { Status, StatusResponse, TelemetryCommand } from './protocol/types.ts';
+import { WireReader } from './protocol/wire-reader.ts';
 import { isUnexpected, ProxyError, statusOf } from './proxy-error.ts';
 import type { Caller, ProxyParts } from './proxy-parts.ts';
-import { callerOf, clientIdOf } from './transport/caller.ts';
-import type { GrpcCall } from './transport/grpc-call.ts';
+import type { GrpcCall, MessageHandler } from './transport/grpc-call.ts';
 import { GrpcStatus } from './transport/grpc-status.ts';
 
 export type CallHandler = (call: GrpcCall) => void;
@@ -30,13 +33,11 @@ type Unary<Request, Response extends StatusResponse> = (
   request: Request,
 ) => Promise<Response>;
 
-/** Gives any number of answers, errors among them. */
-type Streaming<Request, Response> = (
-  parts: ProxyParts,
-  caller: Caller,
-  request: Request,
-  send: (response: Response) => void,
-) => Promise<void>;
+/** Ends the call itself, now or later. What it throws or rejects with becomes the answer's status. */
+type Handler<Request> = (parts: ProxyParts, caller: Caller, request: Request) => Promise<void> | undefined;
+
+/** @throws if `bytes[start, end)` is not such a request. */
+type Decoder<Request> = (bytes: Buffer, start: number, end: number) => Request;
 
 export class MessagingService {
   readonly #parts: ProxyParts;
@@ -48,14 +49,14 @@ export class MessagingService {
     this.#guard = parts.brokers.access.enabled ? new GrpcGuard(parts.brokers.access) : undefined;
     this.#unary('QueryRoute', queryRoute);
     this.#unary('QueryAssignment', queryAssignment);
-    this.#unary('SendMessage', sendMessage);
+    this.#serve('SendMessage', sendMessage, (bytes, start, end) => readSendRequest(new WireReader(bytes, start, end)));
     this.#unary('EndTransaction', endTransaction);
     this.#unary('RecallMessage', recallMessage);
-    this.#streaming('ReceiveMessage', receiveMessage);
-    this.#unary('AckMessage', ackMessage);
+    this.#serve('ReceiveMessage', receiveMessage);
+    this.#serve('AckMessage', ackMessage, (bytes, start, end) => readAckRequest(new WireReader(bytes, start, end)));
     this.#unary('ChangeInvisibleDuration', changeInvisibleDuration);
     this.#unary('ForwardMessageToDeadLetterQueue', forwardMessageToDeadLetterQueue);
-    this.#streaming('PullMessage', pullMessage);
+    this.#serve('PullMessage', pullMessage);
     this.#unary('UpdateOffset', updateOffset);
     this.#unary('GetOffset', getOffset);
     this.#unary('QueryOffset', queryOffset);
@@ -71,7 +72,7 @@ export class MessagingService {
   }
 
   #callerOf(call: GrpcCall): Caller {
-    const session = this.#parts.sessions.of(clientIdOf(call), () => callerOf(call));
+    const session = this.#parts.sessions.of(call);
     session.lastCall = call;
     return { call, session };
   }
@@ -84,41 +85,39 @@ export class MessagingService {
     return statusOf(error);
   }
 
-  #unary<Request, Response extends StatusResponse>(name: string, handle: Unary<Request, Response>): void {
-    const request = codecOf<Request>(`${name}Request`);
-    const response = codecOf<StatusResponse>(`${name}Response`);
-    this.#handlers.set(pathOf(name), (call) => {
-      call.onMessage = async (bytes) => {
-        const message = decode(call, request, bytes);
-        if (message === undefined) return;
-        let answer: StatusResponse;
-        try {
-          if (this.#guard !== undefined) await admit(this.#guard, call, `${name}Request`, message as object);
-          answer = await handle(this.#parts, this.#callerOf(call), message);
-        } catch (error) {
-          answer = { status: this.#statusOf(error, call) };
-        }
-        call.end(response.encode(answer));
-      };
+  #unary<Request extends object, Response extends StatusResponse>(
+    name: string,
+    handle: Unary<Request, Response>,
+  ): void {
+    const response = codecOf<Response>(`${name}Response`);
+    this.#serve<Request>(name, async (parts, caller, request) => {
+      caller.call.end(response.encode(await handle(parts, caller, request)));
     });
   }
 
-  #streaming<Request, Response>(name: string, handle: Streaming<Request, Response>): void {
-    const request = codecOf<Request>(`${name}Request`);
-    const response = codecOf<Response | StatusResponse>(`${name}Response`);
+  #serve<Request extends object>(name: string, handle: Handler<Request>, decoder?: Decoder<Request>): void {
+    const type = `${name}Request`;
+    const read = decoder ?? decoderOf<Request>(type);
+    const run = (call: GrpcCall, request: Request) => handle(this.#parts, this.#callerOf(call), request);
+    const guard = this.#guard;
+    const onMessage: MessageHandler = (call, bytes, start, end) => {
+      const request = decode(call, read, bytes, start, end);
+      if (request === undefined) return;
+      try {
+        const work =
+          guard === undefined ? run(call, request) : admit(guard, call, type, request).then(() => run(call, request));
+        work?.catch((error: unknown) => this.#refuse(call, error));
+      } catch (error) {
+        this.#refuse(call, error);
+      }
+    };
     this.#handlers.set(pathOf(name), (call) => {
-      call.onMessage = async (bytes) => {
-        const message = decode(call, request, bytes);
-        if (message === undefined) return;
-        try {
-          if (this.#guard !== undefined) await admit(this.#guard, call, `${name}Request`, message as object);
-          await handle(this.#parts, this.#callerOf(call), message, (answer) => call.write(response.encode(answer)));
-        } catch (error) {
-          call.write(response.encode({ status: this.#statusOf(error, call) }));
-        }
-        call.end();
-      };
+      call.onMessage = onMessage;
     });
+  }
+
+  #refuse(call: GrpcCall, error: unknown): void {
+    endAnswer(call, beginWithStatus(this.#statusOf(error, call)));
   }
 
   /**
@@ -129,8 +128,9 @@ export class MessagingService {
     const codec = codecOf<TelemetryCommand>('TelemetryCommand');
     const reply = (command: TelemetryCommand): void => call.write(codec.encode(command));
     let caller: Caller | undefined;
-    call.onMessage = async (bytes) => {
-      const command = decode(call, codec, bytes);
+    const read = decoderOf<TelemetryCommand>('TelemetryCommand');
+    call.onMessage = async (_, ...message) => {
+      const command = decode(call, read, ...message);
       if (command === undefined) return;
       try {
         if (this.#guard !== undefined) await admit(this.#guard, call, 'TelemetryCommand', command);
@@ -170,9 +170,14 @@ function pathOf(name: string): string {
   return `/${SERVICE_NAME}/${name}`;
 }
 
-function decode<T>(call: GrpcCall, codec: Codec<T>, bytes: Uint8Array): T | undefined {
+function decoderOf<T>(type: string): Decoder<T> {
+  const codec = codecOf<T>(type);
+  return (bytes, start, end) => codec.decode(bytes.subarray(start, end));
+}
+
+function decode<T>(call: GrpcCall, read: Decoder<T>, bytes: Buffer, start: number, end: number): T | undefined {
   try {
-    return codec.decode(bytes);
+    return read(bytes, start, end);
   } catch (error) {
     call.end(undefined, GrpcStatus.INTERNAL, `Invalid protobuf byte sequence: ${errorText(error)}`);
     return undefined;

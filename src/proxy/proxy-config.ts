@@ -19,6 +19,8 @@ export interface ProxyConfig {
   maxMessageGroupSize: number;
   maxLiteTopicSize: number;
   maxLiteRenewNumPerChannel: number;
+  maxSyncLiteSubscriptionRate: number;
+  enableBatchAck: boolean;
   defaultInvisibleTimeMills: number;
   minInvisibleTimeMillsForRecv: number;
   maxInvisibleTimeMills: number;
@@ -64,6 +66,8 @@ export function defaultProxyConfig(): ProxyConfig {
     maxMessageGroupSize: 64,
     maxLiteTopicSize: 64,
     maxLiteRenewNumPerChannel: 100,
+    maxSyncLiteSubscriptionRate: 5000,
+    enableBatchAck: false,
     defaultInvisibleTimeMills: 60_000,
     minInvisibleTimeMillsForRecv: 10_000,
     maxInvisibleTimeMills: 43_200_000,

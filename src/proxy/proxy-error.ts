@@ -32,7 +32,7 @@ export function status(code: number, message: string = codeName(code)): Status {
 }
 
 /** What a broker's refusal means. */
-export function refusalOf({ code, remark }: RemotingResponse): ProxyError {
+export function refusalOf({ code, remark }: Pick<RemotingResponse, 'code' | 'remark'>): ProxyError {
   const text = remark ?? String(code);
   if (code === ResponseCode.TOPIC_NOT_EXIST)
     return new ProxyError(Code.TOPIC_NOT_FOUND, `CODE: ${code}  DESC: ${text}`);

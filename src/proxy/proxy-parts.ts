@@ -6,6 +6,7 @@ import type { AutoRenewal } from './clients/auto-renewal.ts';
 import type { ClientSession } from './clients/client-session.ts';
 import type { ClientSessions } from './clients/client-sessions.ts';
 import type { ProxyConfig } from './proxy-config.ts';
+import type { RateLimit } from './rate-limit.ts';
 import type { GrpcCall } from './transport/grpc-call.ts';
 
 export interface ProxyParts {
@@ -16,6 +17,8 @@ export interface ProxyParts {
   readonly brokers: Brokers;
   readonly sessions: ClientSessions;
   readonly renewal: AutoRenewal;
+  /** For calls that add lite subscriptions, of all clients together. */
+  readonly liteAdds: RateLimit;
 }
 
 /** Who called, and the call itself. */

@@ -7,6 +7,7 @@ import { AutoRenewal } from './clients/auto-renewal.ts';
 import { ClientSessions } from './clients/client-sessions.ts';
 import { MessagingService } from './messaging-service.ts';
 import type { ProxyConfig } from './proxy-config.ts';
+import { RateLimit } from './rate-limit.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
 
 export interface ServiceOptions {
@@ -33,7 +34,8 @@ export function startService(options: ServiceOptions): Service {
   const sessions = new ClientSessions(brokers, config, clock, logger);
   const renewal = new AutoRenewal(config, clock, logger, brokers);
   sessions.onGone = (session) => renewal.release(session);
-  const service = new MessagingService({ brokers, clock, config, logger, random, renewal, sessions });
+  const liteAdds = new RateLimit(clock, config.maxSyncLiteSubscriptionRate);
+  const service = new MessagingService({ brokers, clock, config, liteAdds, logger, random, renewal, sessions });
   const server = new GrpcServer({
     clock,
     logger,

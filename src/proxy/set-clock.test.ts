@@ -11,6 +11,10 @@ import { defaultProxyConfig } from './proxy-config.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
 
 const HOUR = 3_600_000;
+const CALL = {
+  headers: { 'x-mq-client-id': 'c' },
+  peer: { remoteAddress: '127.0.0.1:1', localAddress: '127.0.0.1:2' },
+} as never;
 
 test('a wall clock that is set takes out no gRPC client', () => {
   const clock = new FakeClock();
@@ -18,9 +22,8 @@ test('a wall clock that is set takes out no gRPC client', () => {
   const sessions = new ClientSessions(brokers, defaultProxyConfig(), clock, silentLogger);
   const gone: string[] = [];
   sessions.onGone = ({ clientId }) => gone.push(clientId);
-  const caller = () => ({ remoteAddress: '127.0.0.1:1', localAddress: '127.0.0.1:2', language: 'JAVA' });
   for (const hours of [5, -11]) {
-    const session = sessions.of('c', caller as never);
+    const session = sessions.of(CALL);
     clock.jump(hours * HOUR);
     clock.advance(10_000);
     assert.deepEqual([gone, session.isSilent], [[], false], `${hours} h`);
@@ -34,10 +37,7 @@ test('the stream of a silent gRPC client is ended, so that its shutdown does not
   const clock = new FakeClock();
   const brokers = { connect: () => ({ close: () => {} }) } as unknown as Brokers;
   const sessions = new ClientSessions(brokers, defaultProxyConfig(), clock, silentLogger);
-  const endStream = t.mock.method(
-    sessions.of('c', () => ({}) as never),
-    'endStream',
-  );
+  const endStream = t.mock.method(sessions.of(CALL), 'endStream');
   clock.advance(defaultProxyConfig().channelExpiredTimeout + 5_000);
   assert.equal(endStream.mock.callCount(), 1);
   sessions.close();

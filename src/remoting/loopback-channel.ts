@@ -1,7 +1,7 @@
 // A connection without a socket, for a client in the same process, such as the proxy. Requests are passed as fields and
 // never encoded. They reach the same handlers as requests from the network, so every rule exists once.
 
-import { bufferOf } from '../common/index.ts';
+import { bufferOf, IdTable } from '../common/index.ts';
 import { COPY_LIMIT } from './channel-output.ts';
 import { LANGUAGE_NAMES } from './codes.ts';
 import type { ConnectionHub } from './connection-hub.ts';
@@ -38,6 +38,8 @@ export interface AnswerListener {
 
 /** An open question to the server. */
 interface Question {
+  /** Its opaque. */
+  readonly id: number;
   readonly code: number;
   readonly listener: AnswerListener;
 }
@@ -60,7 +62,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
   readonly #hub: ConnectionHub;
   readonly #handler: FrameHandler;
   readonly #peer: LoopbackPeer;
-  readonly #questions = new Map<number, Question>();
+  readonly #questions = new IdTable<Question>();
   readonly #asked: PendingCalls;
   readonly #closeListeners: Array<() => void> = [];
   #writer: FrameWriter | undefined;
@@ -129,7 +131,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
       return;
     }
     this.#opaque = (this.#opaque + 1) | 0;
-    this.#questions.set(this.#opaque, { code, listener });
+    this.#questions.add({ id: this.#opaque, code, listener });
     this.#hand(code, this.#opaque, flag, ext, body ?? NOTHING);
   }
 

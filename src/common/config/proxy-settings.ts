@@ -203,7 +203,13 @@ export const PROXY_SETTINGS: SettingTable = {
       'Cluster mode: time between two heartbeats for producers.',
       { min: 1 },
     ),
-    moot('maxSyncLiteSubscriptionRate', 'int', 5000, '', 'Java: lite subscriptions that may change in a second.'),
+    honoured(
+      'maxSyncLiteSubscriptionRate',
+      'int',
+      5000,
+      '',
+      'Calls that may add lite subscriptions in a second; 0 means any number.',
+    ),
     moot(
       'useEndpointPortFromRequest',
       'bool',
@@ -232,7 +238,7 @@ export const PROXY_SETTINGS: SettingTable = {
     later('namesrvDomainSubgroup', 'text', '', '', 'Group of name servers there.'),
     moot('tlsCertWatchIntervalMs', 'int', 3_600_000, 'ms', 'Gantry uses a new certificate within a second.'),
     moot('enableAclRpcHookForClusterMode', 'bool', false, '', 'Set innerClientAuthenticationCredentials instead.'),
-    later('enableBatchAck', 'bool', false, '', 'Acknowledge several messages by one request.'),
+    honoured('enableBatchAck', 'bool', false, '', 'Pass the acknowledgements of one call to a broker in one request.'),
     later('metricCollectorMode', 'text', 'off', '', 'Whether clients report metrics, and where: off, on or proxy.'),
     later('metricCollectorAddress', 'text', '', '', 'Address of their collector.'),
     honoured('metricsExporterType', ['DISABLE', 'OTLP_GRPC', 'PROM', 'LOG'], 'DISABLE', '', 'Metrics: where they go.'),

@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net';
 import type { AccessControl } from '../../auth/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
-import type { ExtFields, RemotingResponse } from '../../remoting/index.ts';
+import type { AnswerListener, LocalFields, RemotingResponse } from '../../remoting/index.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 
@@ -75,7 +75,8 @@ export interface ConsumerMembership {
 export interface BrokerRequest {
   readonly brokerName: string;
   readonly code: number;
-  readonly ext: ExtFields;
+  /** The bytes of a field may change as soon as the request is made. */
+  readonly ext: LocalFields;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
   /** The broker may hold the request for as long as this call is open. */
@@ -86,6 +87,8 @@ export interface BrokerRequest {
 export interface BrokerLink {
   /** Rejects with GantryError REMOTING_... or ProxyError when there was no answer. */
   ask(request: BrokerRequest): Promise<RemotingResponse>;
+  /** As `ask`, without a promise, for requests that come once a message. It ignores `waitsFor`. */
+  call(request: BrokerRequest, listener: AnswerListener): void;
   /** Tells the brokers of the client's groups: at first, when they change, and every few seconds. */
   register(membership: Membership): Promise<void>;
   /** The client has gone. */
@@ -104,6 +107,8 @@ export interface Brokers {
   readonly access: AccessControl;
   /** Undefined if no broker has the topic. */
   topic(name: string): Promise<TopicInfo | undefined>;
+  /** The same at once; undefined also if it has to be looked up. */
+  knownTopic(name: string): TopicInfo | undefined;
   /** Returns the group, and creates it if brokers allow that. Otherwise returns undefined. */
   group(name: string): Promise<GroupInfo | undefined>;
   connect(client: ClientIdentity): BrokerLink;

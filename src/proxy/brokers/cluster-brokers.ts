@@ -4,7 +4,7 @@ import { AccessControl, type AuthConfig, authConfigOf, RemoteAccounts, RemotingG
 import { ClientInstance, type ReceivedMessage, type SecurityOptions } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
-import { type RemotingResponse, RequestCode } from '../../remoting/index.ts';
+import { type RemotingResponse, RequestCode, textsOf } from '../../remoting/index.ts';
 import { expectType, isTyped, typeOf } from '../messages/message-type.ts';
 import { Code } from '../protocol/codes.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
@@ -75,7 +75,14 @@ export class ClusterBrokers implements Brokers {
   }
 
   async topic(name: string): Promise<TopicInfo | undefined> {
-    const topic = await this.#topics.get(name);
+    return this.#withAway(await this.#topics.get(name));
+  }
+
+  knownTopic(name: string): TopicInfo | undefined {
+    return this.#withAway(this.#topics.known(name));
+  }
+
+  #withAway(topic: TopicInfo | undefined): TopicInfo | undefined {
     if (topic === undefined || this.#awayUntil.size === 0) return topic;
     const queues = topic.queues.map((data) => ({ ...data, isAway: this.#isAway(data.brokerName) }));
     return { ...topic, queues };
@@ -92,6 +99,12 @@ export class ClusterBrokers implements Brokers {
     });
     return {
       ask: (request) => this.#ask(request),
+      call: (request, listener) => {
+        this.#ask(request).then(
+          ({ body, code, ext, remark }) => listener.answered(code, remark, ext, body),
+          (error: unknown) => listener.failed(error),
+        );
+      },
       register: async ({ producers }: Membership) => {
         for (const topic of topics) if (!producers.includes(topic)) this.#leave(topic, client);
         for (const topic of producers) this.#join(topic, client);
@@ -138,8 +151,9 @@ export class ClusterBrokers implements Brokers {
     return false;
   }
 
-  async #ask({ body, brokerName, code, ext, timeoutMs }: BrokerRequest): Promise<RemotingResponse> {
-    const topic = String(ext['topic'] ?? ext['b'] ?? '');
+  async #ask({ body, brokerName, code, ext: fields, timeoutMs }: BrokerRequest): Promise<RemotingResponse> {
+    const ext = textsOf(fields);
+    const topic = ext['topic'] ?? ext['b'] ?? '';
     try {
       const address = await this.#client.masterAddress({ topic, brokerName, queueId: 0 });
       const response = await this.#client.invokeBroker(address, code, ext, body ?? null, timeoutMs);

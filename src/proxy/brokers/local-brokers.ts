@@ -6,6 +6,7 @@ import type { Broker } from '../../broker/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import {
+  type AnswerListener,
   hostBytes,
   LanguageCode,
   type LoopbackChannel,
@@ -53,10 +54,18 @@ export class LocalBrokers implements Brokers {
   }
 
   async topic(name: string): Promise<TopicInfo | undefined> {
-    const { config, topics } = this.#broker.context;
+    const { topics } = this.#broker.context;
     // As a first send over remoting creates it: only if autoCreateTopicEnable is on.
     const create = () => topics.createInSend(name, 'TBW102', 'a gRPC client', QUEUES, 0);
-    const topic = topics.select(name) ?? (this.#createTopics ? create() : undefined);
+    return this.knownTopic(name) ?? (this.#createTopics ? this.#infoOf(create()) : undefined);
+  }
+
+  knownTopic(name: string): TopicInfo | undefined {
+    return this.#infoOf(this.#broker.context.topics.select(name));
+  }
+
+  #infoOf(topic: ReturnType<Broker['context']['topics']['select']>): TopicInfo | undefined {
+    const { config } = this.#broker.context;
     if (topic === undefined) return undefined;
     const { readQueueNums, writeQueueNums } = topic;
     const perm = topic.perm & config.brokerPermission;
@@ -112,6 +121,10 @@ class LocalLink implements BrokerLink {
   ask(request: BrokerRequest): Promise<RemotingResponse> {
     const { body, code, ext, waitsFor } = request;
     return waitsFor === undefined ? this.#open().ask(code, ext, body) : this.#askAndWait(request, waitsFor);
+  }
+
+  call({ body, code, ext }: BrokerRequest, listener: AnswerListener): void {
+    this.#open().call(code, ext, body, listener);
   }
 
   async #askAndWait(

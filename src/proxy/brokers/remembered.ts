@@ -4,6 +4,8 @@ import type { Clock } from '../../common/index.ts';
 
 interface Entry<T> {
   value: Promise<T | undefined>;
+  /** What `value` has resolved to. */
+  known?: T;
   askedAt: number;
   isAsking: boolean;
 }
@@ -25,10 +27,19 @@ export class Remembered<T> {
 
   /** Rejects if the lookup fails and nothing is cached. Negative results are not cached. */
   get(name: string): Promise<T | undefined> {
-    const known = this.#entries.get(name);
-    if (known === undefined) return this.#first(name);
-    if (!known.isAsking && this.#clock.monotonic() - known.askedAt >= this.#refreshMs) void this.#again(name, known);
-    return known.value;
+    return this.#refreshed(name)?.value ?? this.#first(name);
+  }
+
+  /** The cached value, if there is one. */
+  known(name: string): T | undefined {
+    return this.#refreshed(name)?.known;
+  }
+
+  #refreshed(name: string): Entry<T> | undefined {
+    const entry = this.#entries.get(name);
+    if (entry?.isAsking === false && this.#clock.monotonic() - entry.askedAt >= this.#refreshMs)
+      void this.#again(name, entry);
+    return entry;
   }
 
   #first(name: string): Promise<T | undefined> {
@@ -40,6 +51,7 @@ export class Remembered<T> {
     };
     entry.value.then((value) => {
       if (value === undefined) forget();
+      else entry.known ??= value;
     }, forget);
     return entry.value;
   }
@@ -50,7 +62,7 @@ export class Remembered<T> {
     try {
       const value = await this.#ask(name);
       if (value === undefined) this.#entries.delete(name);
-      else entry.value = Promise.resolve(value);
+      else Object.assign(entry, { value: Promise.resolve(value), known: value });
     } catch {
       // The old answer serves on.
     } finally {

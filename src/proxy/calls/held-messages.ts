@@ -3,20 +3,23 @@
 
 import { realTopicOf } from '../../message/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode } from '../../remoting/index.ts';
+import type { BrokerRequest } from '../brokers/brokers.ts';
 import type { ClientSession } from '../clients/client-session.ts';
 import { checkNotExpired, type ProxyHandle, proxyHandleText } from '../messages/receipt-handles.ts';
 import { Code } from '../protocol/codes.ts';
+import type { Text } from '../protocol/text.ts';
 import { expectSuccess, ProxyError } from '../proxy-error.ts';
 import type { ProxyParts } from '../proxy-parts.ts';
 
-const TIMEOUT_MS = 2_000;
+export const TIMEOUT_MS = 2_000;
 
 /** A message that was popped and is neither acknowledged nor visible again. */
 export interface Held {
   readonly group: string;
   /** The topic that it was received from. */
   readonly topic: string;
-  readonly messageId: string;
+  /** A Text keeps the whole request alive, so what is kept for long has a string. */
+  readonly messageId: string | Text;
   readonly handle: ProxyHandle;
   readonly liteTopic: string | null;
 }
@@ -38,8 +41,12 @@ function fieldsOf({ group, handle, liteTopic, topic }: Held): ExtFields {
 /** @throws ProxyError INVALID_RECEIPT_HANDLE if the handle has expired; GantryError REMOTING_... */
 export async function ackMessage({ clock }: Clocked, { link }: ClientSession, held: Held): Promise<RemotingResponse> {
   checkNotExpired(held.handle, clock.now());
+  return await link.ask(ackRequest(held));
+}
+
+export function ackRequest(held: Held): BrokerRequest {
   const { brokerName } = held.handle;
-  return await link.ask({ brokerName, code: RequestCode.ACK_MESSAGE, ext: fieldsOf(held), timeoutMs: TIMEOUT_MS });
+  return { brokerName, code: RequestCode.ACK_MESSAGE, ext: fieldsOf(held), timeoutMs: TIMEOUT_MS };
 }
 
 /**
@@ -90,7 +97,7 @@ export async function forwardToDeadLetters(
       group,
       offset: handle.commitLogOffset,
       delayLevel: -1,
-      originMsgId: messageId,
+      originMsgId: messageId.toString(),
       originTopic: realTopicOf(topic, group, handle.retryFlag)!,
       maxReconsumeTimes: 0,
       bname: handle.brokerName,

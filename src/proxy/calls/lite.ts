@@ -36,6 +36,10 @@ export async function syncLiteSubscription(
   if (lites.length > quota + QUOTA_BUFFER) {
     throw new ProxyError(Code.LITE_SUBSCRIPTION_QUOTA_EXCEEDED, `lite subscription quota exceeded: ${quota}`);
   }
+  if (request.action === PARTIAL_ADD && !parts.liteAdds.allows()) {
+    const who = `topic=${topic}, group=${group}, clientId=${session.clientId}`;
+    throw new ProxyError(Code.TOO_MANY_REQUESTS, `Too many syncLiteSubscription requests, ${who}`);
+  }
   const wish = {
     action,
     clientId: session.clientId,

@@ -1,10 +1,10 @@
 // PullMessage and the offset calls, for clients that choose their queues. RocketMQ: answers UNIMPLEMENTED.
 
 import { buildSubscription } from '../../filter/index.ts';
-import { decodeMessages } from '../../message/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { groupName, topicName } from '../messages/names.ts';
-import { toProtocolMessage } from '../messages/received-message.ts';
+import { MessageWriter } from '../messages/received-message.ts';
+import { storedRecords } from '../messages/stored-records.ts';
 import { msOf } from '../messages/times.ts';
 import { Code, FilterType, QueryOffsetPolicy } from '../protocol/codes.ts';
 import type {
@@ -12,7 +12,6 @@ import type {
   MessageQueue,
   OffsetResponse,
   PullMessageRequest,
-  PullMessageResponse,
   QueryOffsetRequest,
   Status,
   StatusResponse,
@@ -20,33 +19,31 @@ import type {
 } from '../protocol/types.ts';
 import { expectSuccess, OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
 import type { Caller, ProxyParts } from '../proxy-parts.ts';
+import { beginWithStatus, endAnswer } from './answers.ts';
 
 const TIMEOUT_MS = 3_000;
 /** RocketMQ: PullSysFlag: the broker may hold the request; the subscription comes along. */
 const SUSPEND = 2;
 const WITH_SUBSCRIPTION = 4;
 
-export async function pullMessage(
-  parts: ProxyParts,
-  caller: Caller,
-  request: PullMessageRequest,
-  send: (response: PullMessageResponse) => void,
-): Promise<void> {
-  let nextOffset = request.offset;
-  const nothing = await pull(parts, caller, request, send, (next) => {
-    nextOffset = next;
-  }).catch(statusOf);
-  if (nothing !== undefined) send({ status: nothing });
-  send({ nextOffset });
+export async function pullMessage(_parts: ProxyParts, caller: Caller, request: PullMessageRequest): Promise<void> {
+  let pulled: RemotingResponse | undefined;
+  const outcome = await pull(caller, request).then((response) => {
+    pulled = response;
+    return statusOfPull(response);
+  }, statusOf);
+  const out = beginWithStatus(outcome);
+  if (outcome === OK) {
+    const writer = new MessageWriter(out, queueOf(request.messageQueue).topic);
+    for (const record of storedRecords(pulled!.body, false)) writer.response(record);
+  }
+  const last = out.beginMessage();
+  out.int(3, Number(pulled?.ext['nextBeginOffset'] ?? request.offset));
+  out.endMessage(last);
+  endAnswer(caller.call, out);
 }
 
-async function pull(
-  _parts: ProxyParts,
-  { call, session }: Caller,
-  request: PullMessageRequest,
-  send: (response: PullMessageResponse) => void,
-  next: (offset: number) => void,
-): Promise<Status | undefined> {
+async function pull({ call, session }: Caller, request: PullMessageRequest): Promise<RemotingResponse> {
   const consumerGroup = groupName(request.group);
   const { brokerName, queueId, topic } = queueOf(request.messageQueue);
   const filter = request.filterExpression;
@@ -56,7 +53,7 @@ async function pull(
     filter?.type === FilterType.SQL ? 'SQL92' : 'TAG',
   );
   const pollMs = msOf(request.longPollingTimeout);
-  const response = await session.link.ask({
+  return await session.link.ask({
     brokerName,
     code: RequestCode.PULL_MESSAGE,
     ext: {
@@ -76,19 +73,16 @@ async function pull(
     timeoutMs: pollMs + TIMEOUT_MS,
     waitsFor: call,
   });
-  const { body, code, ext } = response;
-  next(Number(ext['nextBeginOffset'] ?? request.offset));
-  if (code === ResponseCode.SUCCESS) {
-    const messages = decodeMessages(body).map((message) => toProtocolMessage(message, topic));
-    send({ status: OK });
-    for (const message of messages) send({ message });
-    return undefined;
-  }
+}
+
+function statusOfPull(response: RemotingResponse): Status {
+  const { code } = response;
+  if (code === ResponseCode.SUCCESS) return OK;
   if (code === ResponseCode.PULL_NOT_FOUND || code === ResponseCode.PULL_RETRY_IMMEDIATELY) {
     return status(Code.MESSAGE_NOT_FOUND, 'no new message');
   }
   if (code === ResponseCode.PULL_OFFSET_MOVED) return status(Code.ILLEGAL_OFFSET, 'the offset is not in the queue');
-  throw refusalOf(response);
+  return statusOf(refusalOf(response));
 }
 
 export async function updateOffset(

@@ -14,6 +14,10 @@ export function writable({ perm }: TopicQueues): boolean {
   return (perm & WRITE) !== 0;
 }
 
+function isNear(data: TopicQueues): boolean {
+  return writable(data) && data.isAway !== true;
+}
+
 export interface Queue {
   readonly brokerName: string;
   readonly queueId: number;
@@ -21,13 +25,14 @@ export interface Queue {
 
 /** A queue to send to: always the same one for a key, as long as the queues are the same. Undefined if none can be written. */
 export function queueToWrite(queues: readonly TopicQueues[], key: string, random: Random): Queue | undefined {
-  const writables = queues.filter(writable);
-  const near = key === '' ? writables.filter(({ isAway }) => isAway !== true) : [];
-  const open = near.length === 0 ? writables : near;
-  const count = open.reduce((sum, { writeQueueNums }) => sum + writeQueueNums, 0);
+  const isOpen = key === '' && queues.some(isNear) ? isNear : writable;
+  let count = 0;
+  for (const data of queues) if (isOpen(data)) count += data.writeQueueNums;
   if (count === 0) return undefined;
   let index = key === '' ? random.int(count) : consistentHash(javaStringHash(key), count);
-  for (const { brokerName, writeQueueNums } of open) {
+  for (const data of queues) {
+    if (!isOpen(data)) continue;
+    const { brokerName, writeQueueNums } = data;
     if (index < writeQueueNums) return { brokerName, queueId: index };
     index -= writeQueueNums;
   }

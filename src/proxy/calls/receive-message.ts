@@ -1,20 +1,23 @@
-// ReceiveMessage: a pop, whose messages go out one a frame: status, messages, time of delivery. RocketMQ: ReceiveMessageActivity,
+// ReceiveMessage: a pop, whose messages go out as a stream: status, messages, time of delivery. RocketMQ: ReceiveMessageActivity,
 // ReceiveMessageResponseStreamWriter, ConsumerProcessor.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../filter/index.ts';
-import { MAX_POP_MESSAGES, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
 import { maxAttempts, UNKNOWN_GROUP } from '../clients/client-settings.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { type PoppedMessage, poppedLiteMessages, poppedMessages } from '../messages/popped-messages.ts';
-import { toProtocolMessage } from '../messages/received-message.ts';
-import { msOf, timeOf } from '../messages/times.ts';
+import { MessageWriter, writeTime } from '../messages/received-message.ts';
+import { Slot } from '../messages/stored-records.ts';
+import { msOf } from '../messages/times.ts';
 import { Code, FilterType } from '../protocol/codes.ts';
-import type { FilterExpression, ReceiveMessageRequest, ReceiveMessageResponse, Status } from '../protocol/types.ts';
+import type { FilterExpression, ReceiveMessageRequest, Status } from '../protocol/types.ts';
+import type { WireWriter } from '../protocol/wire-writer.ts';
 import { OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
 import type { Caller, ProxyParts } from '../proxy-parts.ts';
+import { beginWithStatus, endAnswer } from './answers.ts';
 import { ackMessage, changeInvisibleTime, forwardToDeadLetters, type Held } from './held-messages.ts';
 import { brokerToRead } from './queue-choice.ts';
 import { topicOf } from './routes.ts';
@@ -30,17 +33,16 @@ const MOST_UNSENT_BYTES = 16 * 1024 * 1024;
 
 const TAKES_NOTHING = status(Code.TOO_MANY_REQUESTS, 'the client does not take its messages');
 
-export type Send = (response: ReceiveMessageResponse) => void;
+export async function receiveMessage(parts: ProxyParts, caller: Caller, request: ReceiveMessageRequest): Promise<void> {
+  const nothing = await receive(parts, caller, request).catch(statusOf);
+  if (nothing !== undefined) endStream(parts, caller, beginWithStatus(nothing));
+}
 
-export async function receiveMessage(
-  parts: ProxyParts,
-  caller: Caller,
-  request: ReceiveMessageRequest,
-  send: Send,
-): Promise<void> {
-  const nothing = await receive(parts, caller, request, send).catch(statusOf);
-  if (nothing !== undefined) send({ status: nothing });
-  send({ deliveryTimestamp: timeOf(parts.clock.now()) });
+function endStream({ clock }: ProxyParts, { call }: Caller, out: WireWriter): void {
+  const response = out.beginMessage();
+  writeTime(out, 3, clock.now());
+  out.endMessage(response);
+  endAnswer(call, out);
 }
 
 /** What a client asks for, checked. */
@@ -76,7 +78,12 @@ async function wishOf(parts: ProxyParts, caller: Caller, request: ReceiveMessage
   return { isLite, group, groupInfo, topic, brokerName, subscription, pollMs, invisibleMs, isRenewed };
 }
 
-function popOf({ clock }: ProxyParts, { session }: Caller, request: ReceiveMessageRequest, wish: Wish): BrokerRequest {
+function popOf(
+  { clock }: ProxyParts,
+  { call, session }: Caller,
+  request: ReceiveMessageRequest,
+  wish: Wish,
+): BrokerRequest {
   const { brokerName, group, groupInfo, invisibleMs, pollMs, subscription, topic } = wish;
   const most = Math.min(Math.max(1, request.batchSize), MAX_POP_MESSAGES);
   const common = {
@@ -91,18 +98,17 @@ function popOf({ clock }: ProxyParts, { session }: Caller, request: ReceiveMessa
   const timeoutMs = pollMs + ANSWER_MS;
   if (wish.isLite) {
     const ext = { ...common, clientId: session.clientId, maxMsgNum: most };
-    return { brokerName, code: RequestCode.POP_LITE_MESSAGE, ext, timeoutMs };
+    return { brokerName, code: RequestCode.POP_LITE_MESSAGE, ext, timeoutMs, waitsFor: call };
   }
-  const ext = {
-    ...common,
+  const ext = Object.assign(common, {
     queueId: -1,
     maxMsgNums: most,
     initMode: INIT_MAX,
     expType: subscription.expressionType,
     exp: subscription.subString,
     order: groupInfo.consumeMessageOrderly,
-  };
-  return { brokerName, code: RequestCode.POP_MESSAGE, ext, timeoutMs };
+  });
+  return { brokerName, code: RequestCode.POP_MESSAGE, ext, timeoutMs, waitsFor: call };
 }
 
 /** @throws ProxyError FORBIDDEN */
@@ -114,43 +120,34 @@ function checkHeldLites({ config, renewal }: ProxyParts, { session }: Caller, gr
 }
 
 /** Sends the messages, or returns the reason why there are none. */
-async function receive(
-  parts: ProxyParts,
-  caller: Caller,
-  request: ReceiveMessageRequest,
-  send: Send,
-): Promise<Status | undefined> {
+async function receive(parts: ProxyParts, caller: Caller, request: ReceiveMessageRequest): Promise<Status | undefined> {
   const { call, session } = caller;
   const wish = await wishOf(parts, caller, request);
   if (wish.isLite) checkHeldLites(parts, caller, wish.group);
   if (call.unsentBytes > MOST_UNSENT_BYTES) return TAKES_NOTHING;
-  const response = await session.link.ask({ ...popOf(parts, caller, request, wish), waitsFor: call });
+  const response = await session.link.ask(popOf(parts, caller, request, wish));
   const nothing = nothingIn(response);
   if (nothing !== undefined) return nothing;
   const read = wish.isLite ? poppedLiteMessages : poppedMessages;
-  const popped = read(response, wish.brokerName).map((message) => heldBy(wish, message));
-  const wanted = popped.filter((one) => isWanted(parts, caller, one, wish));
+  const wanted = read(response, wish.brokerName).filter((one) => isWanted(parts, caller, one, wish));
   if (wanted.length === 0) return status(Code.MESSAGE_NOT_FOUND, 'no match message');
   if (!call.isOpen || call.unsentBytes > MOST_UNSENT_BYTES) {
     // The client is gone or not reading. Release the messages for others, without counting an attempt.
-    for (const { held } of wanted) give(parts, caller, held);
+    for (const one of wanted) give(parts, caller, heldBy(wish, one));
     return TAKES_NOTHING;
   }
-  const messages = wanted.map(({ message }) => toProtocolMessage(message, wish.topic));
-  send({ status: OK });
-  for (const message of messages) send({ message });
-  if (wish.isRenewed) for (const { held, message } of wanted) parts.renewal.add(session, held, message.reconsumeTimes);
+  const out = beginWithStatus(OK);
+  const writer = new MessageWriter(out, wish.topic);
+  for (const { handle, message } of wanted) writer.response(message, handle.text);
+  endStream(parts, caller, out);
+  if (wish.isRenewed)
+    for (const one of wanted) parts.renewal.add(session, heldBy(wish, one), one.message.reconsumeTimes);
   return undefined;
 }
 
-interface Popped {
-  readonly message: StoredMessage;
-  readonly held: Held;
-}
-
-function heldBy({ group, topic }: Wish, { handle, message }: PoppedMessage): Popped {
-  const liteTopic = message.properties.get(PropertyName.LITE_TOPIC) ?? null;
-  return { message, held: { group, topic, messageId: message.messageId, handle, liteTopic } };
+function heldBy({ group, topic }: Wish, { handle, message }: PoppedMessage): Held {
+  const liteTopic = message.system[Slot.LITE_TOPIC]?.toString() ?? null;
+  return { group, topic, messageId: message.messageId.toString(), handle, liteTopic };
 }
 
 /** Ms that the broker may wait. @throws ProxyError if the client's deadline is too short */
@@ -208,11 +205,13 @@ function nothingIn(response: RemotingResponse): Status | undefined {
 /**
  * Rechecks the tag, since brokers filter by a hash that tags can share. Also rejects messages that failed too often.
  */
-function isWanted(parts: ProxyParts, caller: Caller, { held, message }: Popped, wish: Wish): boolean {
+function isWanted(parts: ProxyParts, caller: Caller, popped: PoppedMessage, wish: Wish): boolean {
+  const { message } = popped;
   const { tagsSet } = wish.subscription;
-  const tag = message.properties.get(PropertyName.TAGS)?.trim();
-  const isMatch = tagsSet.length === 0 || (tag !== undefined && tagsSet.includes(tag));
+  const tag = message.system[Slot.TAGS];
+  const isMatch = tagsSet.length === 0 || (tag !== undefined && tagsSet.includes(tag.toString().trim()));
   if (isMatch && message.reconsumeTimes < maxAttempts(wish.groupInfo)) return true;
+  const held = heldBy(wish, popped);
   const done = isMatch ? forwardToDeadLetters(parts, caller.session, held) : ackMessage(parts, caller.session, held);
   done.catch((error: unknown) => {
     parts.logger.warn(`message ${held.messageId} of ${held.group} comes again: ${errorText(error)}`);

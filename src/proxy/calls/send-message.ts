@@ -1,62 +1,62 @@
 // SendMessage, for all types of messages. RocketMQ: SendMessageActivity, ProducerProcessor.
 
-import { propertiesText } from '../../message/index.ts';
-import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import type { TopicQueues } from '../brokers/brokers.ts';
-import { expectType, isTyped, type MessageTypeName, typeOf } from '../messages/message-type.ts';
+import { type AnswerListener, type ExtFields, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { BrokerLink, TopicInfo } from '../brokers/brokers.ts';
+import { expectType, isTyped, type MessageTypeName } from '../messages/message-type.ts';
 import { topicName } from '../messages/names.ts';
-import { checkBody, storedProperties, sysFlagOf } from '../messages/sent-message.ts';
+import { checkBody, PropertiesWriter, sysFlagOf } from '../messages/sent-message.ts';
+import { msOf } from '../messages/times.ts';
 import { encodeTransactionId } from '../messages/transaction-id.ts';
 import { Code, MessageType } from '../protocol/codes.ts';
-import type { Message, SendMessageRequest, SendMessageResponse, SendResultEntry, Status } from '../protocol/types.ts';
+import type { SendRequest, SentMessage } from '../protocol/hot-requests.ts';
+import type { Status } from '../protocol/types.ts';
+import { WireWriter } from '../protocol/wire-writer.ts';
 import { OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
 import type { Caller, ProxyParts } from '../proxy-parts.ts';
+import { beginWithStatus, EntriesAnswer, endAnswer, type ResultEntry, writeStatus } from './answers.ts';
 import { offsetIn } from './offset-ids.ts';
-import { queueToWrite } from './queue-choice.ts';
+import { type Queue, queueToWrite } from './queue-choice.ts';
 import { topicOf } from './routes.ts';
 
 const SEND_TIMEOUT_MS = 3_000;
 /** RocketMQ: the template for new topics. The proxy's sends never create a topic. */
 const DEFAULT_TOPIC = 'TBW102';
 
-/** Ready to be sent. */
-interface Outgoing {
-  readonly message: Message;
-  readonly properties: ReadonlyMap<string, string>;
-}
+const notSafe = (code: number, name: string): Status => status(code, `send message failed, sendStatus=${name}`);
+/** The answers of brokers that have stored the message. */
+const STORED: ReadonlyMap<number, Status> = new Map([
+  [ResponseCode.SUCCESS, OK],
+  [ResponseCode.FLUSH_DISK_TIMEOUT, notSafe(Code.MASTER_PERSISTENCE_TIMEOUT, 'FLUSH_DISK_TIMEOUT')],
+  [ResponseCode.FLUSH_SLAVE_TIMEOUT, notSafe(Code.SLAVE_PERSISTENCE_TIMEOUT, 'FLUSH_SLAVE_TIMEOUT')],
+  [ResponseCode.SLAVE_NOT_AVAILABLE, notSafe(Code.HA_NOT_AVAILABLE, 'SLAVE_NOT_AVAILABLE')],
+]);
 
-export async function sendMessage(
+/** Holds the properties of the request at hand, until the brokers have them. */
+const PROPERTIES = new WireWriter();
+
+/** Returns a promise only if the topic has to be looked up first. `found` is the result of that. */
+export function sendMessage(
   parts: ProxyParts,
   caller: Caller,
-  request: SendMessageRequest,
-): Promise<SendMessageResponse> {
+  request: SendRequest,
+  found?: TopicInfo,
+): Promise<void> | undefined {
   const { messages } = request;
-  const first = messages[0];
-  if (first === undefined) throw new ProxyError(Code.MESSAGE_CORRUPTED, 'no message to send');
-  const topic = topicName(first.topic);
+  if (messages.length === 0) throw new ProxyError(Code.MESSAGE_CORRUPTED, 'no message to send');
+  const topic = topicName(messages[0]!.topic);
+  const answer = new EntriesAnswer(caller.call, messages.length);
   // Validate all messages before any is stored.
-  const outgoing = messages.map((message) => check(parts, caller, message, topic));
-  const { messageType, queues } = await topicOf(parts, topic);
-  if (isChecked(parts, topic)) expectType(messageType, typeOf(outgoing[0]!.properties));
-  if (outgoing.length === 1) {
-    const entry = await sendOne(parts, caller, topic, queues, outgoing[0]!);
-    return { status: entry.status, entries: [entry] };
+  PROPERTIES.clear();
+  const sends = messages.map((message, index) => new Send(parts, answer, index, message, topic));
+  const info = found ?? parts.brokers.knownTopic(topic);
+  if (info === undefined) return topicOf(parts, topic).then((result) => sendMessage(parts, caller, request, result));
+  if (info.messageType !== sends[0]!.type && isChecked(parts, topic)) expectType(info.messageType, sends[0]!.type);
+  for (const send of sends) {
+    const queue = queueToWrite(info.queues, send.queueKey, parts.random);
+    if (queue === undefined) send.failed(new ProxyError(Code.FORBIDDEN, 'no writable queue'));
+    else send.start(caller.session.link, topic, queue);
   }
-  const entries = await Promise.all(
-    outgoing.map((one) =>
-      sendOne(parts, caller, topic, queues, one).catch(
-        (error: unknown): SendResultEntry => ({ status: statusOf(error) }),
-      ),
-    ),
-  );
-  return { status: commonStatus(entries), entries };
-}
-
-/** @throws ProxyError if the message is invalid */
-function check({ clock, config }: ProxyParts, { call }: Caller, message: Message, topic: string): Outgoing {
-  if (message.topic?.name !== topic) throw new ProxyError(Code.MESSAGE_CORRUPTED, 'topic in message is not same');
-  checkBody(config, message.body);
-  return { message, properties: storedProperties(config, message, topic, call.peer.remoteAddress, clock.now()) };
+  return undefined;
 }
 
 /** @throws ProxyError MESSAGE_PROPERTY_CONFLICT_WITH_TYPE */
@@ -68,78 +68,107 @@ function isChecked({ config }: ProxyParts, topic: string): boolean {
   return config.enableTopicMessageTypeCheck && isTyped(topic);
 }
 
-async function sendOne(
-  parts: ProxyParts,
-  { session }: Caller,
-  topic: string,
-  queues: readonly TopicQueues[],
-  out: Outgoing,
-): Promise<SendResultEntry> {
-  const { message, properties } = out;
-  const system = message.systemProperties!;
-  const queue = queueToWrite(queues, system.messageGroup || system.liteTopic || '', parts.random);
-  if (queue === undefined) throw new ProxyError(Code.FORBIDDEN, 'no writable queue');
-  const response = await session.link.ask({
-    brokerName: queue.brokerName,
-    code: RequestCode.SEND_MESSAGE_V2,
-    ext: {
+/** One message on its way to a broker, and then its SendResultEntry. */
+class Send implements AnswerListener, ResultEntry {
+  readonly type: MessageTypeName;
+  status: Status = OK;
+  readonly #answer: EntriesAnswer;
+  readonly #index: number;
+  readonly #message: SentMessage;
+  readonly #properties: Buffer;
+  #brokerName = '';
+  #queueOffset = 0;
+  #transactionId: string | undefined;
+  #recallHandle: string | undefined;
+
+  /** @throws ProxyError if the message is invalid */
+  constructor(
+    { clock, config }: ProxyParts,
+    answer: EntriesAnswer,
+    index: number,
+    message: SentMessage,
+    topic: string,
+  ) {
+    if (message.topic?.name !== topic) throw new ProxyError(Code.MESSAGE_CORRUPTED, 'topic in message is not same');
+    checkBody(config, message.body);
+    const writer = new PropertiesWriter(config, clock, PROPERTIES);
+    this.#properties = writer.write(message, topic, answer.call.peer.remoteAddress);
+    this.type = writer.type;
+    this.#answer = answer;
+    this.#index = index;
+    this.#message = message;
+  }
+
+  /** Messages with the same key go to the same queue. Empty for any queue. */
+  get queueKey(): string {
+    const { liteTopic, messageGroup } = this.#message;
+    return (messageGroup.length > 0 ? messageGroup : liteTopic).toString();
+  }
+
+  start(link: BrokerLink, topic: string, { brokerName, queueId }: Queue): void {
+    const message = this.#message;
+    this.#brokerName = brokerName;
+    const ext = {
       a: topic,
       b: topic,
       c: DEFAULT_TOPIC,
       d: 4,
-      e: queue.queueId,
-      f: sysFlagOf(system),
-      g: properties.get('BORN_TIMESTAMP')!,
+      e: queueId,
+      f: sysFlagOf(message),
+      g: msOf(message.bornTimestamp),
       h: 0,
-      i: propertiesText(properties),
+      i: this.#properties,
       j: 0,
-      k: false,
-      m: false,
-      n: queue.brokerName,
-    },
-    body: message.body,
-    timeoutMs: SEND_TIMEOUT_MS,
-  });
-  const fault = stored(response);
-  if (fault !== undefined) return { status: fault };
-  const { ext } = response;
-  const queueOffset = Number(ext['queueOffset']);
-  const isHalf = system.messageType === MessageType.TRANSACTION;
-  return {
-    status: OK,
-    messageId: system.messageId,
-    transactionId: isHalf
-      ? encodeTransactionId({
-          ...queue,
-          messageId: system.messageId,
-          queueOffset,
-          commitLogOffset: offsetIn(ext['msgId']!),
-        })
-      : (ext['transactionId'] ?? ''),
-    offset: queueOffset,
-    recallHandle: ext['recallHandle'] ?? '',
-  };
-}
-
-/** Undefined on success; a status if the message is stored but not yet safe. @throws ProxyError if it is not stored. */
-function stored(response: RemotingResponse): Status | undefined {
-  const fault = (code: number, name: string): Status => status(code, `send message failed, sendStatus=${name}`);
-  switch (response.code) {
-    case ResponseCode.SUCCESS:
-      return undefined;
-    case ResponseCode.FLUSH_DISK_TIMEOUT:
-      return fault(Code.MASTER_PERSISTENCE_TIMEOUT, 'FLUSH_DISK_TIMEOUT');
-    case ResponseCode.FLUSH_SLAVE_TIMEOUT:
-      return fault(Code.SLAVE_PERSISTENCE_TIMEOUT, 'FLUSH_SLAVE_TIMEOUT');
-    case ResponseCode.SLAVE_NOT_AVAILABLE:
-      return fault(Code.HA_NOT_AVAILABLE, 'SLAVE_NOT_AVAILABLE');
-    default:
-      throw refusalOf(response);
+      k: 'false',
+      m: 'false',
+      n: brokerName,
+    };
+    link.call(
+      { brokerName, code: RequestCode.SEND_MESSAGE_V2, ext, body: message.body, timeoutMs: SEND_TIMEOUT_MS },
+      this,
+    );
   }
-}
 
-/** The status of all entries if it is the same one. */
-export function commonStatus(entries: ReadonlyArray<{ status: Status }>): Status {
-  const { code } = entries[0]!.status;
-  return status(entries.every((entry) => entry.status.code === code) ? code : Code.MULTIPLE_RESULTS);
+  answered(code: number, remark: string | undefined, ext: ExtFields): void {
+    const stored = STORED.get(code);
+    try {
+      if (stored === undefined) throw refusalOf({ code, remark });
+      if (stored === OK) this.#notePlace(ext);
+    } catch (error) {
+      this.failed(error);
+      return;
+    }
+    this.status = stored;
+    this.#answer.settle(this.#index, this, this.#answer.count === 1 ? stored : undefined);
+  }
+
+  /** A single message that is not stored gets no entry. */
+  failed(error: unknown): void {
+    this.status = statusOf(error);
+    if (this.#answer.count === 1) endAnswer(this.#answer.call, beginWithStatus(this.status));
+    else this.#answer.settle(this.#index, this);
+  }
+
+  writeTo(out: WireWriter): void {
+    writeStatus(out, 1, this.status);
+    if (this.status !== OK) return;
+    out.text(2, this.#message.messageId);
+    out.string(3, this.#transactionId);
+    out.int(4, this.#queueOffset || undefined);
+    out.string(5, this.#recallHandle);
+  }
+
+  /** @throws GantryError if the broker's id for a half message is invalid */
+  #notePlace(ext: ExtFields): void {
+    this.#queueOffset = Number(ext['queueOffset']);
+    this.#recallHandle = ext['recallHandle']?.toString();
+    this.#transactionId = ext['transactionId']?.toString();
+    if (this.#message.messageType !== MessageType.TRANSACTION) return;
+    this.#transactionId = encodeTransactionId({
+      brokerName: this.#brokerName,
+      messageId: this.#message.messageId.toString(),
+      queueOffset: this.#queueOffset,
+      commitLogOffset: offsetIn(String(ext['msgId'])),
+    });
+  }
 }

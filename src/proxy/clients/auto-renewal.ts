@@ -13,6 +13,12 @@ import { retryDelayMs, UNKNOWN_GROUP } from './client-settings.ts';
 /** RocketMQ: RenewStrategyPolicy. */
 const STEPS_MS = [1, 3, 5, 10, 30, 60].map((minutes) => minutes * 60_000);
 
+export interface Taken {
+  readonly held: Held;
+  /** Set only if the message was being renewed. */
+  readonly failures?: number;
+}
+
 interface Renewed {
   /** With the newest handle. */
   held: Held;
@@ -55,13 +61,14 @@ export class AutoRenewal {
     messages.set(keyOf(held), entry);
   }
 
-  /** Stops renewing a message, and returns its current handle. `failures` is set only if it was being renewed. */
-  async take(session: ClientSession, held: Held): Promise<{ held: Held; failures?: number }> {
+  /** Stops renewing a message, and returns its current handle: at once, or after the renewal that is under way. */
+  take(session: ClientSession, held: Held): Taken | Promise<Taken> {
     const messages = this.#clients.get(session);
-    const entry = messages?.get(keyOf(held));
-    messages?.delete(keyOf(held));
-    if (entry?.renewing !== undefined) await entry.renewing;
-    return entry ?? { held };
+    if (messages === undefined) return { held };
+    const key = keyOf(held);
+    const entry = messages.get(key);
+    messages.delete(key);
+    return entry?.renewing?.then(() => entry) ?? entry ?? { held };
   }
 
   countOf(session: ClientSession, group: string): number {
@@ -123,5 +130,5 @@ export class AutoRenewal {
 
 /** Each delivery of a message has a different handle. */
 function keyOf({ group, handle, messageId }: Held): string {
-  return `${group} ${messageId} ${handle.text}`;
+  return `${group} ${messageId.toString()} ${handle.text}`;
 }

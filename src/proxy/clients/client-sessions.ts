@@ -5,7 +5,8 @@ import type { Brokers } from '../brokers/brokers.ts';
 import { Code } from '../protocol/codes.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import { ProxyError } from '../proxy-error.ts';
-import type { CallerFacts } from '../transport/caller.ts';
+import { callerOf, clientIdOf } from '../transport/caller.ts';
+import type { GrpcCall } from '../transport/grpc-call.ts';
 import { ClientSession } from './client-session.ts';
 
 const SWEEP_MS = 5_000;
@@ -30,13 +31,14 @@ export class ClientSessions {
     this.#sweeper = clock.every(SWEEP_MS, () => this.#sweep());
   }
 
-  /** The client's session, which begins with its first call. @throws ProxyError TOO_MANY_REQUESTS */
-  of(clientId: string, caller: () => CallerFacts): ClientSession {
+  /** The client's session, which begins with its first call. @throws ProxyError CLIENT_ID_REQUIRED, TOO_MANY_REQUESTS */
+  of(call: GrpcCall): ClientSession {
+    const clientId = clientIdOf(call);
     let session = this.#sessions.get(clientId);
     if (session === undefined) {
       if (this.#sessions.size >= MOST_SESSIONS) throw new ProxyError(Code.TOO_MANY_REQUESTS, 'too many clients');
       const answerMs = this.#config.grpcProxyRelayRequestTimeoutInSeconds * 1000;
-      session = new ClientSession(clientId, caller(), this.#brokers, this.#clock, answerMs);
+      session = new ClientSession(clientId, callerOf(call), this.#brokers, this.#clock, answerMs);
       this.#sessions.set(clientId, session);
     }
     session.heard();

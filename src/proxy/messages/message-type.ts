@@ -6,21 +6,35 @@ import { ProxyError } from '../proxy-error.ts';
 
 export type MessageTypeName = keyof typeof MessageType;
 
-/** In RocketMQ's order: the first one counts. */
-const SIGNS: ReadonlyArray<readonly [name: string, type: MessageTypeName]> = [
-  [PropertyName.DELAY, 'DELAY'],
-  [PropertyName.TIMER_DELIVER_MS, 'DELAY'],
-  [PropertyName.TIMER_DELAY_SEC, 'DELAY'],
-  [PropertyName.TIMER_DELAY_MS, 'DELAY'],
-  [PropertyName.SHARDING_KEY, 'FIFO'],
-  [PropertyName.PRIORITY, 'PRIORITY'],
-  [PropertyName.LITE_TOPIC, 'LITE'],
-];
+/** One bit for each type that a property can show. The lowest one counts, as in RocketMQ. */
+const Sign = { TRANSACTION: 1, DELAY: 2, FIFO: 4, PRIORITY: 8, LITE: 16 } as const;
+const TYPES = Object.keys(Sign) as MessageTypeName[];
+
+const SIGNS: ReadonlyMap<string, number> = new Map([
+  [PropertyName.TRAN_MSG, Sign.TRANSACTION],
+  [PropertyName.DELAY, Sign.DELAY],
+  [PropertyName.TIMER_DELIVER_MS, Sign.DELAY],
+  [PropertyName.TIMER_DELAY_SEC, Sign.DELAY],
+  [PropertyName.TIMER_DELAY_MS, Sign.DELAY],
+  [PropertyName.SHARDING_KEY, Sign.FIFO],
+  [PropertyName.PRIORITY, Sign.PRIORITY],
+  [PropertyName.LITE_TOPIC, Sign.LITE],
+]);
+
+/** The type that a property shows; 0 for none. Without `value`, the one that it can show. */
+export function signOf(name: string, value: { toString(): string } = 'true'): number {
+  const sign = SIGNS.get(name) ?? 0;
+  return sign === Sign.TRANSACTION && value.toString().toLowerCase() !== 'true' ? 0 : sign;
+}
+
+export function typeOfSigns(signs: number): MessageTypeName {
+  return signs === 0 ? 'NORMAL' : TYPES[31 - Math.clz32(signs & -signs)]!;
+}
 
 export function typeOf(properties: ReadonlyMap<string, string>): MessageTypeName {
-  if (properties.get(PropertyName.TRAN_MSG)?.toLowerCase() === 'true') return 'TRANSACTION';
-  for (const [name, type] of SIGNS) if (properties.has(name)) return type;
-  return 'NORMAL';
+  let signs = 0;
+  for (const [name, value] of properties) signs |= signOf(name, value);
+  return typeOfSigns(signs);
 }
 
 /** Whether a topic's messages must have its type. Retry and dead-letter topics accept any type. */

@@ -24,13 +24,18 @@ const SYSTEM_TOPICS: ReadonlySet<string> = new Set([
   'RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC',
 ]);
 
+/** The last valid names. Calls come in runs. */
+let lastTopic: string | undefined;
+let lastGroup: string | undefined;
+
 /**
  * Validates a topic and returns its name. The namespace is ignored, as in RocketMQ. @throws ProxyError ILLEGAL_TOPIC
  */
 export function topicName(topic: Resource | null | undefined): string {
   const name = topic?.name ?? '';
-  const fault = topicFault(name);
+  const fault = name === lastTopic ? undefined : topicFault(name);
   if (fault !== undefined) throw new ProxyError(Code.ILLEGAL_TOPIC, fault);
+  lastTopic = name;
   return name;
 }
 
@@ -47,8 +52,9 @@ function topicFault(name: string): string | undefined {
 /** @throws ProxyError ILLEGAL_CONSUMER_GROUP */
 export function groupName(group: Resource | null | undefined): string {
   const name = group?.name ?? '';
-  const fault = groupFault(name);
+  const fault = name === lastGroup ? undefined : groupFault(name);
   if (fault !== undefined) throw new ProxyError(Code.ILLEGAL_CONSUMER_GROUP, fault);
+  lastGroup = name;
   return name;
 }
 

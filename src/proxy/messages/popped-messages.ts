@@ -1,22 +1,12 @@
 // Reads the messages of a pop's answer and builds their receipt handles. RocketMQ: MQClientAPIImpl#processPopResponse.
 
-import {
-  decodeMessages,
-  innerMessages,
-  isInnerBatch,
-  PropertyName,
-  parseNumberInfo,
-  parseReceiptHandle,
-  type ReceiptHandle,
-  retryFlagOf,
-  type StoredMessage,
-} from '../../message/index.ts';
+import { parseNumberInfo, parseReceiptHandle, retryFlagOf } from '../../message/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
-import { plainBody } from './bodies.ts';
-import { type ProxyHandle, proxyHandle } from './receipt-handles.ts';
+import { type ProxyHandle, proxyHandle, QueueHandles } from './receipt-handles.ts';
+import { Slot, type StoredRecord, storedRecords } from './stored-records.ts';
 
 export interface PoppedMessage {
-  readonly message: StoredMessage;
+  readonly message: StoredRecord;
   readonly handle: ProxyHandle;
 }
 
@@ -32,49 +22,64 @@ export function poppedMessages({ body, ext }: RemotingResponse, brokerName: stri
   const starts: Counts = parseNumberInfo(ext['startOffsetInfo']) ?? new Map();
   const counts: Counts = parseNumberInfo(ext['orderCountInfo']) ?? new Map();
   const messages: PoppedMessage[] = [];
-  for (const record of decodeMessages(body, { shareBodies: true })) {
-    for (const message of isInnerBatch(record) ? innerMessages(record, plainBody(record)) : [record]) {
-      const { properties, queueId, queueOffset, topic } = message;
+  let last: StoredRecord | undefined;
+  let handles: QueueHandles | undefined;
+  for (const message of storedRecords(body, true)) {
+    const { physicalOffset, queueId, queueOffset, topic } = message;
+    if (last?.queueId !== queueId || last.topic !== topic) {
       const retryFlag = retryFlagOf(topic);
-      const where = `${retryFlag}@${queueId}`;
-      // The broker itself writes the handle of this pop into messages of retry topics and of light queues.
-      const ownText = properties.get(PropertyName.POP_CK);
-      const own = ownText === undefined ? '' : parseReceiptHandle(ownText);
-      const startOffset = starts.get(where);
-      const handle =
-        typeof own !== 'string' && own.popTime === popTime
-          ? own
-          : startOffset === undefined
-            ? undefined
-            : { startOffset, popTime, invisibleTimeMs, reviveQueueId, retryFlag, brokerName, queueId, queueOffset };
-      if (handle === undefined) continue;
-      const count = counts.size && (counts.get(`${retryFlag}@qo${queueId}%${queueOffset}`) ?? counts.get(where) ?? 0);
-      if (count > 0) message.reconsumeTimes = count;
-      messages.push(withHandle(message, handle));
+      const startOffset = starts.get(`${retryFlag}@${queueId}`);
+      handles =
+        startOffset === undefined
+          ? undefined
+          : new QueueHandles({
+              startOffset,
+              popTime,
+              invisibleTimeMs,
+              reviveQueueId,
+              retryFlag,
+              brokerName,
+              queueId,
+              queueOffset: undefined,
+            });
     }
+    last = message;
+    const handle = ownHandle(message, popTime) ?? handles?.of(queueOffset, physicalOffset);
+    if (handle === undefined) continue;
+    if (counts.size > 0) countDeliveries(message, counts);
+    messages.push({ message, handle });
   }
   return messages;
+}
+
+/** The broker itself writes the handle of this pop into messages of retry topics and of light queues. */
+function ownHandle({ physicalOffset, system }: StoredRecord, popTime: number): ProxyHandle | undefined {
+  const text = system[Slot.POP_CK];
+  const own = text === undefined ? '' : parseReceiptHandle(text.toString());
+  return typeof own !== 'string' && own.popTime === popTime ? proxyHandle(own, physicalOffset) : undefined;
+}
+
+function countDeliveries(message: StoredRecord, counts: Counts): void {
+  const { queueId, queueOffset, topic } = message;
+  const retryFlag = retryFlagOf(topic);
+  const count = counts.get(`${retryFlag}@qo${queueId}%${queueOffset}`) ?? counts.get(`${retryFlag}@${queueId}`) ?? 0;
+  if (count > 0) message.reconsumeTimes = count;
 }
 
 /** The same for a lite pop. A handle names the message's place in its lite topic, not in the parent's queue. */
 export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
   const counts = (ext['orderCountInfo'] ?? '').split(';');
   const common = { ...timesOf(ext), startOffset: 0, brokerName, queueId: 0 };
-  const messages = decodeMessages(body);
+  const messages = storedRecords(body, false);
   return messages.flatMap((message, i) => {
-    const queueOffset = Number(message.properties.get(PropertyName.INNER_MULTI_QUEUE_OFFSET));
+    const queueOffset = Number(message.system[Slot.INNER_MULTI_QUEUE_OFFSET]?.toString());
     if (!Number.isInteger(queueOffset)) return [];
     const handle = { ...common, retryFlag: retryFlagOf(message.topic), queueOffset };
     // An entry is a count, optionally preceded by a key for the message's position.
-    const reconsumeTimes = counts.length === messages.length ? Number(counts[i]!.split(' ').at(-1)) || 0 : 0;
-    return withHandle({ ...message, queueOffset, reconsumeTimes }, handle);
+    message.reconsumeTimes = counts.length === messages.length ? Number(counts[i]!.split(' ').at(-1)) || 0 : 0;
+    message.queueOffset = queueOffset;
+    return { message, handle: proxyHandle(handle, message.physicalOffset) };
   });
-}
-
-function withHandle(message: StoredMessage, ofBroker: ReceiptHandle): PoppedMessage {
-  const handle = proxyHandle(ofBroker, message.physicalOffset);
-  message.properties.set(PropertyName.POP_CK, handle.text);
-  return { message, handle };
 }
 
 function timesOf(ext: RemotingResponse['ext']): { popTime: number; invisibleTimeMs: number; reviveQueueId: number } {

@@ -16,25 +16,76 @@ export interface ProxyHandle extends ReceiptHandle {
   readonly text: string;
 }
 
+/** The handles of the messages that one pop took from one queue. They differ only in their last two words. */
+export class QueueHandles {
+  readonly #common: ReceiptHandle;
+  readonly #start: string;
+
+  /** `common` has no queueOffset. */
+  constructor(common: ReceiptHandle) {
+    this.#common = common;
+    // A joined string lies in one piece, which is faster to copy and to compare.
+    this.#start = [receiptHandleText(common), ''].join(' ');
+  }
+
+  of(queueOffset: number, commitLogOffset: number): ProxyHandle {
+    return proxyHandle(this.#common, commitLogOffset, `${this.#start}${queueOffset} ${commitLogOffset}`, queueOffset);
+  }
+
+  /** Undefined unless `text` is one of these handles. */
+  read(text: string): ProxyHandle | undefined {
+    const from = this.#start.length;
+    if (text.slice(0, from) !== this.#start) return undefined;
+    const space = text.indexOf(' ', from);
+    const queueOffset = digitsIn(text, from, space);
+    const commitLogOffset = digitsIn(text, space + 1, text.length);
+    return queueOffset < 0 || commitLogOffset < 0
+      ? undefined
+      : proxyHandle(this.#common, commitLogOffset, text, queueOffset);
+  }
+}
+
+/** The value of 1 to 15 digits; -1 for anything else. */
+function digitsIn(text: string, start: number, end: number): number {
+  if (end <= start || end - start > 15) return -1;
+  let value = 0;
+  for (let at = start; at < end; at++) {
+    const digit = text.charCodeAt(at) - 0x30;
+    if (digit < 0 || digit > 9) return -1;
+    value = 10 * value + digit;
+  }
+  return value;
+}
+
+/** Consumers acknowledge the messages of a pop one after the other. */
+let lastRead: QueueHandles | undefined;
+
 /**
  * RocketMQ: answers an invalid handle with INTERNAL_SERVER_ERROR, which its Java client retries for ever.
  * @throws ProxyError INVALID_RECEIPT_HANDLE
  */
 export function readHandle(text: string): ProxyHandle {
+  return lastRead?.read(text) ?? parseHandle(text);
+}
+
+function parseHandle(text: string): ProxyHandle {
   const handle = parseReceiptHandle(text);
   if (typeof handle === 'string') throw invalid(handle);
   const { queueId, queueOffset, retryFlag } = handle;
   if (queueId < 0 || queueOffset === undefined || realTopicOf('', '', retryFlag) === undefined) {
     throw invalid(`it names no message: ${text.slice(0, 256)}`);
   }
-  return proxyHandle(handle, Number(NINTH_WORD.exec(text)?.[1] ?? -1), text);
+  handle.queueOffset = undefined;
+  lastRead = new QueueHandles(handle);
+  return proxyHandle(handle, Number(NINTH_WORD.exec(text)?.[1] ?? -1), text, queueOffset);
 }
 
-/** `handle` must name a message. The fields are copied one by one, because a spread is slow here. */
+/** The fields are copied one by one, because a spread is slow here. */
 export function proxyHandle(
   handle: ReceiptHandle,
   commitLogOffset: number,
   text: string = proxyHandleText(handle, commitLogOffset),
+  queueOffset: number = handle.queueOffset!,
 ): ProxyHandle {
   return {
     startOffset: handle.startOffset,
@@ -44,7 +95,7 @@ export function proxyHandle(
     retryFlag: handle.retryFlag,
     brokerName: handle.brokerName,
     queueId: handle.queueId,
-    queueOffset: handle.queueOffset!,
+    queueOffset,
     commitLogOffset,
     text,
   };

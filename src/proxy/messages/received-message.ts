@@ -1,67 +1,128 @@
-// From a stored message to the one that a client receives. RocketMQ: GrpcConverter.
+// From a stored message to the one that a client receives. Field numbers are those of protocol/definition.ts.
+// RocketMQ: GrpcConverter.
 
 import { hash } from 'node:crypto';
-import { setOwn } from '../../common/index.ts';
-import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import { indexOfByte } from '../../common/index.ts';
+import type { StoredMessage } from '../../message/index.ts';
+import { codecOf } from '../protocol/codec.ts';
 import { DigestType, Encoding, MessageType } from '../protocol/codes.ts';
-import type { Message, SystemProperties, Timestamp } from '../protocol/types.ts';
-import { isGzipped, plainBody } from './bodies.ts';
-import { typeOf } from './message-type.ts';
+import { Text } from '../protocol/text.ts';
+import type { Message } from '../protocol/types.ts';
+import { WireWriter } from '../protocol/wire-writer.ts';
+import { typeOfSigns } from './message-type.ts';
 import { resourceOf } from './names.ts';
-import { HIDDEN_PROPERTIES, RESERVED_PROPERTIES } from './reserved-properties.ts';
+import { Slot, StoredRecord } from './stored-records.ts';
 import { timeOf } from './times.ts';
 
-/** `topic` is the topic to show. For a retried message, it is the original topic. */
-export function toProtocolMessage(stored: StoredMessage, topic: string): Message {
-  const userProperties: Record<string, string> = {};
-  for (const [name, value] of stored.properties) {
-    if (RESERVED_PROPERTIES.has(name) || HIDDEN_PROPERTIES.has(name)) continue;
-    setOwn(userProperties, name, value);
+const SPACE = 0x20;
+
+/** Writes the messages of one topic. */
+export class MessageWriter {
+  readonly #out: WireWriter;
+  readonly #namespace: string | undefined;
+  readonly #topic: Text;
+
+  /** `topic` is the topic to show. For a retried message, it is the original topic. */
+  constructor(out: WireWriter, topic: string) {
+    const { name, resourceNamespace } = resourceOf(topic);
+    this.#out = out;
+    this.#namespace = resourceNamespace;
+    this.#topic = Text.of(name);
   }
-  const isGzip = isGzipped(stored);
-  const body = isGzip ? stored.body : plainBody(stored);
-  const systemProperties = systemPropertiesOf(stored, body, isGzip);
-  return { topic: resourceOf(topic), userProperties, systemProperties, body };
+
+  /** A whole response of ReceiveMessage or PullMessage. */
+  response(record: StoredRecord, receiptHandle?: string): void {
+    const out = this.#out;
+    const response = out.beginMessage();
+    const message = out.begin(2);
+    this.fields(record, receiptHandle);
+    out.end(message);
+    out.endMessage(response);
+  }
+
+  /** The fields of a Message. */
+  fields(record: StoredRecord, receiptHandle?: string): void {
+    const out = this.#out;
+    const topic = out.begin(1);
+    out.string(1, this.#namespace);
+    out.text(2, this.#topic);
+    out.end(topic);
+    for (let i = 0; i < record.user.length; i += 2) writePair(out, 2, record.user[i], record.user[i + 1]);
+    const system = out.begin(3);
+    writeSystemProperties(out, record, receiptHandle);
+    out.end(system);
+    out.text(4, record.body);
+  }
 }
 
-function systemPropertiesOf(stored: StoredMessage, body: Uint8Array, isGzip: boolean): SystemProperties {
-  const { properties } = stored;
-  const keys = properties.get(PropertyName.KEYS);
-  const dlqTopic = properties.get(PropertyName.DLQ_ORIGIN_TOPIC);
-  const dlqMessageId = properties.get(PropertyName.DLQ_ORIGIN_MESSAGE_ID);
-  const isDead = dlqTopic !== undefined && dlqMessageId !== undefined;
-  const priority = Number(properties.get(PropertyName.PRIORITY) ?? -1);
-  return {
-    tag: properties.get(PropertyName.TAGS) ?? null,
-    keys: keys === undefined ? [] : keys.split(' ').filter((key) => key !== ''),
-    messageId: stored.messageId,
-    // Clients throw without a digest. We use MD5, because clients format the other checksums differently.
-    bodyDigest: { type: DigestType.MD5, checksum: md5(body) },
-    bodyEncoding: isGzip ? Encoding.GZIP : Encoding.IDENTITY,
-    messageType: MessageType[typeOf(properties)],
-    bornTimestamp: timeOf(stored.bornTimestamp),
-    bornHost: properties.get('__BORNHOST') ?? stored.bornHost,
-    storeTimestamp: timeOf(stored.storeTimestamp),
-    storeHost: stored.storeHost,
-    deliveryTimestamp: deliveryOf(properties),
-    receiptHandle: properties.get(PropertyName.POP_CK) ?? null,
-    queueId: stored.queueId,
-    queueOffset: stored.queueOffset,
-    deliveryAttempt: stored.reconsumeTimes + 1,
-    messageGroup: properties.get(PropertyName.SHARDING_KEY) ?? null,
-    traceContext: properties.get('TRACE_CONTEXT') ?? null,
-    deadLetterQueue: isDead ? { topic: dlqTopic, messageId: dlqMessageId } : null,
-    liteTopic: properties.get(PropertyName.LITE_TOPIC) ?? null,
-    priority: priority >= 0 ? priority : null,
-  };
+/** The message as an object, for the commands of the telemetry stream. */
+export function toProtocolMessage(stored: StoredMessage, topic: string): Message {
+  const out = new WireWriter();
+  new MessageWriter(out, topic).fields(StoredRecord.of(stored));
+  return codecOf<Message>('Message').decode(out.view());
 }
 
-function deliveryOf(properties: ReadonlyMap<string, string>): Timestamp | null {
-  const ms = Number(properties.get(PropertyName.TIMER_DELIVER_MS) ?? Number.NaN);
-  return Number.isSafeInteger(ms) ? timeOf(ms) : null;
+function writeSystemProperties(out: WireWriter, record: StoredRecord, receiptHandle: string | undefined): void {
+  const { system } = record;
+  const deliveryMs = numberIn(system[Slot.TIMER_DELIVER_MS]);
+  const priority = numberIn(system[Slot.PRIORITY]);
+  out.text(1, system[Slot.TAGS]);
+  writeKeys(out, 2, system[Slot.KEYS]);
+  out.text(3, record.messageId);
+  writeDigest(out, 4, record.body);
+  out.int(5, record.isGzip ? Encoding.GZIP : Encoding.IDENTITY);
+  out.int(6, MessageType[typeOfSigns(record.signs)]);
+  writeTime(out, 7, record.bornTimestamp);
+  out.text(8, record.bornHost);
+  writeTime(out, 9, record.storeTimestamp);
+  out.text(10, record.storeHost);
+  if (Number.isSafeInteger(deliveryMs)) writeTime(out, 11, deliveryMs);
+  if (receiptHandle === undefined) out.text(12, system[Slot.POP_CK]);
+  else out.string(12, receiptHandle);
+  out.int(13, record.queueId || undefined);
+  out.int(14, record.queueOffset);
+  out.int(16, (record.reconsumeTimes + 1) | 0);
+  out.text(17, system[Slot.SHARDING_KEY]);
+  out.text(18, system[Slot.TRACE_CONTEXT]);
+  writePair(out, 20, system[Slot.DLQ_ORIGIN_TOPIC], system[Slot.DLQ_ORIGIN_MESSAGE_ID]);
+  out.text(21, system[Slot.LITE_TOPIC]);
+  if (priority >= 0) out.int(22, priority | 0);
 }
 
-/** Upper-case hex. */
-function md5(body: Uint8Array): string {
-  return hash('md5', body).toUpperCase();
+function numberIn(text: Text | undefined): number {
+  return text === undefined ? Number.NaN : Number(text.toString());
+}
+
+/** A message of two texts, if there are both. */
+function writePair(out: WireWriter, field: number, first: Text | undefined, second: Text | undefined): void {
+  if (first === undefined || second === undefined) return;
+  const start = out.begin(field);
+  out.text(1, first);
+  out.text(2, second);
+  out.end(start);
+}
+
+function writeKeys(out: WireWriter, field: number, keys: Text | undefined): void {
+  if (keys === undefined) return;
+  for (let at = keys.start; at < keys.end; ) {
+    const end = indexOfByte(keys.bytes, SPACE, at, keys.end);
+    if (end > at) out.text(field, new Text(keys.bytes, at, end));
+    at = end + 1;
+  }
+}
+
+/** Clients throw without a digest. We use MD5, because clients format the other checksums differently. */
+function writeDigest(out: WireWriter, field: number, { bytes, end, start }: Text): void {
+  const digest = out.begin(field);
+  out.int(1, DigestType.MD5);
+  out.string(2, hash('md5', bytes.subarray(start, end)).toUpperCase());
+  out.end(digest);
+}
+
+export function writeTime(out: WireWriter, field: number, ms: number): void {
+  const { nanos, seconds } = timeOf(ms);
+  const start = out.begin(field);
+  out.int(1, seconds || undefined);
+  out.int(2, nanos || undefined);
+  out.end(start);
 }

@@ -1,18 +1,46 @@
 // Converts a client's message to a remoting send. Checks and error texts follow RocketMQ's SendMessageActivity. They
 // also keep the separator characters out of properties.
 
+import { type Clock, indexOfByte } from '../../common/index.ts';
 import { PropertyName, SysFlag } from '../../message/index.ts';
 import { Code, Encoding, MessageType } from '../protocol/codes.ts';
-import type { Message, SystemProperties } from '../protocol/types.ts';
+import type { SentMessage } from '../protocol/hot-requests.ts';
+import { Text } from '../protocol/text.ts';
+import type { WireWriter } from '../protocol/wire-writer.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import { ProxyError } from '../proxy-error.ts';
 import { delayLevelOf } from './delay-levels.ts';
+import { type MessageTypeName, signOf, typeOfSigns } from './message-type.ts';
 import { checkLiteTopic } from './names.ts';
 import { RESERVED_PROPERTIES } from './reserved-properties.ts';
 import { msOf } from './times.ts';
 
-const BORN_HOST = '__BORNHOST';
-const TRACE_CONTEXT = 'TRACE_CONTEXT';
+const NAME_END = 0x01;
+const PAIR_END = 0x02;
+const SPACE = 0x20;
+const BAR = 0x7c;
+
+interface Name {
+  readonly text: Text;
+  readonly sign: number;
+}
+
+const named = (name: string): Name => ({ text: Text.of(name), sign: signOf(name) });
+const TAGS = named(PropertyName.TAGS);
+const KEYS = named(PropertyName.KEYS);
+const UNIQ_KEY = named(PropertyName.UNIQ_KEY);
+const TRAN_MSG = named(PropertyName.TRAN_MSG);
+const CHECK_IMMUNITY_TIME = named(PropertyName.CHECK_IMMUNITY_TIME);
+const DELAY = named(PropertyName.DELAY);
+const TIMER_DELIVER_MS = named(PropertyName.TIMER_DELIVER_MS);
+const PRIORITY = named(PropertyName.PRIORITY);
+const RECONSUME_TIME = named(PropertyName.RECONSUME_TIME);
+const PGROUP = named(PropertyName.PGROUP);
+const SHARDING_KEY = named(PropertyName.SHARDING_KEY);
+const LITE_TOPIC = named(PropertyName.LITE_TOPIC);
+const BORN_TIMESTAMP = named(PropertyName.BORN_TIMESTAMP);
+const BORN_HOST = named('__BORNHOST');
+const TRACE_CONTEXT = named('TRACE_CONTEXT');
 
 function refuse(code: number, text: string): never {
   throw new ProxyError(code, text);
@@ -28,141 +56,163 @@ export function checkBody(config: ProxyConfig, { length }: Uint8Array): void {
 }
 
 /** Flags of the record: how the body is encoded, and whether it is half of a transaction. */
-export function sysFlagOf(system: SystemProperties): number {
-  const compressed = system.bodyEncoding === Encoding.GZIP ? SysFlag.COMPRESSED : 0;
-  const prepared = system.messageType === MessageType.TRANSACTION ? SysFlag.TRANSACTION_PREPARED : 0;
+export function sysFlagOf({ bodyEncoding, messageType }: SentMessage): number {
+  const compressed = bodyEncoding === Encoding.GZIP ? SysFlag.COMPRESSED : 0;
+  const prepared = messageType === MessageType.TRANSACTION ? SysFlag.TRANSACTION_PREPARED : 0;
   return compressed | prepared;
 }
 
-/**
- * The properties to store. `remoteAddress` is the born host if the client names none.
- * @throws ProxyError if they are invalid
- */
-export function storedProperties(
-  config: ProxyConfig,
-  { systemProperties, userProperties }: Message,
-  topic: string,
-  remoteAddress: string,
-  nowMs: number,
-): Map<string, string> {
-  const properties = new Map<string, string>();
-  const system = systemProperties ?? refuse(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty');
-  let bytes = addUserProperties(config, userProperties, properties);
-  const { keys = [], tag } = system;
-  if (tag) {
-    checkTag(tag);
-    properties.set(PropertyName.TAGS, tag);
-    bytes += Buffer.byteLength(tag);
-  }
-  for (const key of keys) {
-    checkText(key, Code.ILLEGAL_MESSAGE_KEY, 'key');
-    bytes += Buffer.byteLength(key);
-  }
-  if (keys.length > 0) properties.set(PropertyName.KEYS, keys.join(' '));
-  if (bytes > config.maxUserPropertySize) {
-    const text = `the total size of user property is too large, max is ${config.maxUserPropertySize}`;
-    refuse(Code.MESSAGE_PROPERTIES_TOO_LARGE, text);
-  }
-  const { messageId } = system;
-  if (messageId.trim() === '') refuse(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty');
-  if (hasControlCharacter(messageId)) refuse(Code.ILLEGAL_MESSAGE_ID, 'message id cannot contain control character');
-  properties.set(PropertyName.UNIQ_KEY, messageId);
-  if (system.messageType === MessageType.TRANSACTION) addTransaction(config, system, properties);
-  if (system.deliveryTimestamp) addDelivery(config, msOf(system.deliveryTimestamp), nowMs, properties);
-  if (typeof system.priority === 'number') {
-    if (system.priority < 0) refuse(Code.INTERNAL_SERVER_ERROR, 'The priority must be greater than or equal to 0');
-    properties.set(PropertyName.PRIORITY, String(system.priority));
-  }
-  properties.set(PropertyName.RECONSUME_TIME, String(system.deliveryAttempt ?? 0));
-  // The topic's name serves as the producer group for transaction checks.
-  properties.set(PropertyName.PGROUP, topic);
-  if (system.messageGroup) {
-    checkMessageGroup(system.messageGroup, config.maxMessageGroupSize);
-    properties.set(PropertyName.SHARDING_KEY, system.messageGroup);
-  }
-  if (system.liteTopic) {
-    checkLiteTopic(system.liteTopic, config.maxLiteTopicSize);
-    properties.set(PropertyName.LITE_TOPIC, system.liteTopic);
-  }
-  addPlain(properties, TRACE_CONTEXT, system.traceContext ?? '');
-  addPlain(properties, BORN_HOST, system.bornHost.trim() === '' ? remoteAddress : system.bornHost);
-  properties.set(PropertyName.BORN_TIMESTAMP, String(msOf(system.bornTimestamp)));
-  return properties;
-}
+/** Checks the properties of one message, and writes them as a record has them. */
+export class PropertiesWriter {
+  readonly #config: ProxyConfig;
+  readonly #clock: Clock;
+  readonly #out: WireWriter;
+  #signs = 0;
 
-function addUserProperties(
-  config: ProxyConfig,
-  own: Message['userProperties'],
-  properties: Map<string, string>,
-): number {
-  const names = Object.keys(own);
-  const most = config.userPropertyMaxNum;
-  if (names.length > most) refuse(Code.MESSAGE_PROPERTIES_TOO_LARGE, `too many user properties, max is ${most}`);
-  let bytes = 0;
-  for (const name of names) {
-    const value = own[name]!;
-    if (RESERVED_PROPERTIES.has(name)) refuse(Code.ILLEGAL_MESSAGE_PROPERTY_KEY, `property is used by system: ${name}`);
-    for (const [what, text] of [['key', name] as const, ['value', value] as const]) {
-      if (!hasControlCharacter(text)) continue;
-      refuse(Code.ILLEGAL_MESSAGE_PROPERTY_KEY, `the ${what} of property cannot contain control character`);
+  constructor(config: ProxyConfig, clock: Clock, out: WireWriter) {
+    this.#config = config;
+    this.#clock = clock;
+    this.#out = out;
+  }
+
+  /** The type that the written properties show. */
+  get type(): MessageTypeName {
+    return typeOfSigns(this.#signs);
+  }
+
+  /** Returns their text. `remoteAddress` is the born host if the client names none. @throws ProxyError */
+  write(message: SentMessage, topic: string, remoteAddress: string): Buffer {
+    const start = this.#out.length;
+    const { bornHost, deliveryTimestamp, messageId, priority } = message;
+    if (!message.hasSystemProperties) refuse(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty');
+    const most = this.#config.maxUserPropertySize;
+    if (this.#userProperties(message) + this.#tag(message.tag) + this.#keys(message.keys) > most) {
+      refuse(Code.MESSAGE_PROPERTIES_TOO_LARGE, `the total size of user property is too large, max is ${most}`);
     }
-    properties.set(name, value);
-    bytes += Buffer.byteLength(name) + Buffer.byteLength(value);
+    if (isBlank(messageId)) refuse(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty');
+    checkCharacters(messageId, Code.ILLEGAL_MESSAGE_ID, 'message id');
+    this.#add(UNIQ_KEY, messageId);
+    if (message.messageType === MessageType.TRANSACTION) this.#transaction(message);
+    if (deliveryTimestamp !== null) this.#delivery(msOf(deliveryTimestamp));
+    if (priority !== null) {
+      if (priority < 0) refuse(Code.INTERNAL_SERVER_ERROR, 'The priority must be greater than or equal to 0');
+      this.#add(PRIORITY, priority);
+    }
+    this.#add(RECONSUME_TIME, message.deliveryAttempt);
+    // The topic's name serves as the producer group for transaction checks.
+    this.#add(PGROUP, topic);
+    if (message.messageGroup.length > 0) this.#messageGroup(message.messageGroup);
+    if (message.liteTopic.length > 0) {
+      checkLiteTopic(message.liteTopic.toString(), this.#config.maxLiteTopicSize);
+      this.#add(LITE_TOPIC, message.liteTopic);
+    }
+    if (message.traceContext.length > 0) this.#addUnchecked(TRACE_CONTEXT, message.traceContext);
+    if (isBlank(bornHost)) this.#add(BORN_HOST, remoteAddress);
+    else this.#addUnchecked(BORN_HOST, bornHost);
+    this.#add(BORN_TIMESTAMP, msOf(message.bornTimestamp));
+    return this.#out.view(start);
   }
-  return bytes;
-}
 
-function addTransaction(config: ProxyConfig, system: SystemProperties, properties: Map<string, string>): void {
-  properties.set(PropertyName.TRAN_MSG, 'true');
-  const recovery = system.orphanedTransactionRecoveryDuration;
-  if (!recovery) return;
-  const most = config.maxTransactionRecoverySecond;
-  if (most > 0 && recovery.seconds > most) {
-    refuse(Code.BAD_REQUEST, `the max transaction recovery time of message is too large, max is ${most}`);
+  /** This and the next two return the bytes that count towards maxUserPropertySize. */
+  #userProperties({ userProperties }: SentMessage): number {
+    if (userProperties === undefined) return 0;
+    const most = this.#config.userPropertyMaxNum;
+    if (userProperties.size > most)
+      refuse(Code.MESSAGE_PROPERTIES_TOO_LARGE, `too many user properties, max is ${most}`);
+    let bytes = 0;
+    for (const [key, { name, value }] of userProperties) {
+      if (RESERVED_PROPERTIES.has(key)) refuse(Code.ILLEGAL_MESSAGE_PROPERTY_KEY, `property is used by system: ${key}`);
+      checkCharacters(name, Code.ILLEGAL_MESSAGE_PROPERTY_KEY, 'the key of property');
+      checkCharacters(value, Code.ILLEGAL_MESSAGE_PROPERTY_KEY, 'the value of property');
+      this.#add({ text: name, sign: signOf(key, value) }, value);
+      bytes += name.length + value.length;
+    }
+    return bytes;
   }
-  properties.set(PropertyName.CHECK_IMMUNITY_TIME, String(recovery.seconds));
-}
 
-function addDelivery(config: ProxyConfig, atMs: number, nowMs: number, properties: Map<string, string>): void {
-  const most = config.maxDelayTimeMills;
-  if (most > 0 && atMs - nowMs > most) {
-    refuse(Code.ILLEGAL_DELIVERY_TIME, `the max delay time of message is too large, max is ${most}`);
+  #tag(tag: Text): number {
+    if (tag.length === 0) return 0;
+    checkText(tag, Code.ILLEGAL_MESSAGE_TAG, 'tag');
+    if (indexOfByte(tag.bytes, BAR, tag.start, tag.end) < tag.end)
+      refuse(Code.ILLEGAL_MESSAGE_TAG, "tag cannot contain '|'");
+    this.#add(TAGS, tag);
+    return tag.length;
   }
-  if (config.useDelayLevel) {
-    properties.set(PropertyName.DELAY, String(delayLevelOf(config.messageDelayLevel, atMs - nowMs)));
+
+  #keys(keys: readonly Text[]): number {
+    if (keys.length === 0) return 0;
+    const out = this.#out;
+    let bytes = 0;
+    let separator = NAME_END;
+    out.putText(KEYS.text);
+    for (const key of keys) {
+      checkText(key, Code.ILLEGAL_MESSAGE_KEY, 'key');
+      out.putByte(separator);
+      out.putText(key);
+      separator = SPACE;
+      bytes += key.length;
+    }
+    out.putByte(PAIR_END);
+    return bytes;
   }
-  properties.set(PropertyName.TIMER_DELIVER_MS, String(atMs));
-}
 
-/** Adds a value that RocketMQ doesn't validate. */
-function addPlain(properties: Map<string, string>, name: string, value: string): void {
-  if (value === '') return;
-  if (hasControlCharacter(value)) refuse(Code.BAD_REQUEST, `${name} cannot contain control character`);
-  properties.set(name, value);
-}
+  #transaction({ orphanedTransactionRecoveryDuration: recovery }: SentMessage): void {
+    this.#add(TRAN_MSG, 'true');
+    if (recovery === null) return;
+    const most = this.#config.maxTransactionRecoverySecond;
+    if (most > 0 && recovery.seconds > most) {
+      refuse(Code.BAD_REQUEST, `the max transaction recovery time of message is too large, max is ${most}`);
+    }
+    this.#add(CHECK_IMMUNITY_TIME, recovery.seconds);
+  }
 
-function checkTag(tag: string): void {
-  checkText(tag, Code.ILLEGAL_MESSAGE_TAG, 'tag');
-  if (tag.includes('|')) refuse(Code.ILLEGAL_MESSAGE_TAG, "tag cannot contain '|'");
-}
+  #delivery(atMs: number): void {
+    const { maxDelayTimeMills: most, messageDelayLevel, useDelayLevel } = this.#config;
+    const delayMs = atMs - this.#clock.now();
+    if (most > 0 && delayMs > most) {
+      refuse(Code.ILLEGAL_DELIVERY_TIME, `the max delay time of message is too large, max is ${most}`);
+    }
+    if (useDelayLevel) this.#add(DELAY, delayLevelOf(messageDelayLevel, delayMs));
+    this.#add(TIMER_DELIVER_MS, atMs);
+  }
 
-function checkMessageGroup(group: string, most: number): void {
-  checkText(group, Code.ILLEGAL_MESSAGE_GROUP, 'message group');
-  if (most > 0 && Buffer.byteLength(group) >= most) {
-    refuse(Code.ILLEGAL_MESSAGE_GROUP, `message group exceed the max size ${most}`);
+  #messageGroup(group: Text): void {
+    const most = this.#config.maxMessageGroupSize;
+    checkText(group, Code.ILLEGAL_MESSAGE_GROUP, 'message group');
+    if (most > 0 && group.length >= most)
+      refuse(Code.ILLEGAL_MESSAGE_GROUP, `message group exceed the max size ${most}`);
+    this.#add(SHARDING_KEY, group);
+  }
+
+  /** Adds a value that RocketMQ doesn't validate. */
+  #addUnchecked(name: Name, value: Text): void {
+    checkCharacters(value, Code.BAD_REQUEST, name.text);
+    this.#add(name, value);
+  }
+
+  #add({ sign, text }: Name, value: Text | string | number): void {
+    const out = this.#out;
+    this.#signs |= sign;
+    out.putText(text);
+    out.putByte(NAME_END);
+    if (typeof value === 'number') out.putDigits(value);
+    else if (typeof value === 'string') out.putString(value);
+    else out.putText(value);
+    out.putByte(PAIR_END);
   }
 }
 
-function checkText(text: string, code: number, what: string): void {
-  if (text !== '' && text.trim() === '') refuse(code, `${what} cannot be the char sequence of whitespace`);
-  if (hasControlCharacter(text)) refuse(code, `${what} cannot contain control character`);
+function isBlank(text: Text): boolean {
+  if (text.length === 0) return true;
+  return !(text.isPlain && text.bytes[text.start] !== SPACE) && text.toString().trim() === '';
+}
+
+function checkText(text: Text, code: number, what: string): void {
+  if (text.length > 0 && isBlank(text)) refuse(code, `${what} cannot be the char sequence of whitespace`);
+  checkCharacters(text, code, what);
 }
 
 /** RocketMQ: CharMatcher.javaIsoControl. */
-export function hasControlCharacter(text: string): boolean {
-  for (let i = 0; i < text.length; i++) {
-    const unit = text.charCodeAt(i);
-    if (unit < 0x20 || (unit >= 0x7f && unit < 0xa0)) return true;
-  }
-  return false;
+function checkCharacters(text: Text, code: number, what: string | Text): void {
+  if (!text.isPlain && /\p{Cc}/u.test(text.toString())) refuse(code, `${what} cannot contain control character`);
 }

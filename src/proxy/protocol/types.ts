@@ -77,9 +77,6 @@ export interface QueryAssignmentResponse {
   assignments?: ReadonlyArray<{ messageQueue: MessageQueue }>;
 }
 
-export interface SendMessageRequest {
-  messages: readonly Message[];
-}
 export interface SendResultEntry {
   status: Status;
   messageId?: string;
@@ -126,11 +123,6 @@ export interface AckMessageEntry {
   messageId: string;
   receiptHandle: string;
   liteTopic: string | null;
-}
-export interface AckMessageRequest {
-  group: Resource | null;
-  topic: Resource | null;
-  entries: readonly AckMessageEntry[];
 }
 export interface AckMessageResponse {
   status: Status;

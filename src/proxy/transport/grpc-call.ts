@@ -1,8 +1,8 @@
 // One gRPC call. What comes in goes to `onMessage`, `onEnd` and `onCancel`; what goes out is `write` and `end`.
 
-import { escapeStatusText, GrpcStatus } from './grpc-status.ts';
+import { escapeStatusText, GrpcStatus, timeoutMs } from './grpc-status.ts';
 import type { Headers } from './header-decoder.ts';
-import { type MessageReader, StreamFault } from './message-reader.ts';
+import { framed, HEAD_BYTES, isOneMessage, MessageReader, StreamFault } from './message-reader.ts';
 
 /** The other end of a connection. */
 export interface GrpcPeer {
@@ -17,8 +17,8 @@ export interface CallOutput {
   readonly unsentBytes: number;
   /** Ends the connection without a word. */
   destroy(): void;
-  /** Sends a message, and behind the last one the status. */
-  send(call: GrpcCall, message: Uint8Array | undefined, status: StatusLine | undefined): void;
+  /** Sends the messages in `frames[0, length)`, and behind the last ones the status. The bytes are copied. */
+  send(call: GrpcCall, frames: Uint8Array, length: number, status: StatusLine | undefined): void;
 }
 
 export interface StatusLine {
@@ -28,23 +28,25 @@ export interface StatusLine {
 }
 
 const OK: StatusLine = { status: GrpcStatus.OK, text: '' };
+const NO_FRAMES = Buffer.alloc(0);
+const ignore = (): void => {};
+
+/** Gets the message `bytes[start, end)`. These bytes never change. */
+export type MessageHandler = (call: GrpcCall, bytes: Buffer, start: number, end: number) => void;
 
 export class GrpcCall {
   readonly id: number;
   readonly headers: Headers;
   readonly peer: GrpcPeer;
-  /** Monotonic time at which the client stops waiting; Infinity if it does not say. */
-  readonly deadline: number;
-  onMessage: (message: Buffer) => void = () => {};
+  onMessage: MessageHandler = ignore;
   /** The client has sent its last message. */
-  onEnd: () => void = () => {};
+  onEnd: () => void = ignore;
   /** The client has gone, or does not want the answer any more. Not called after `end`. */
-  onCancel: () => void = () => {};
+  onCancel: () => void = ignore;
   /** Called when the proxy stops. A call that is only waiting should end. */
-  onStop: () => void = () => {};
+  onStop: () => void = ignore;
 
   // The connection's notes.
-  readonly reader: MessageReader;
   /** The flow-control window: bytes that may be sent before the client's next window update. */
   window: number;
   /** Bytes received since we said so. */
@@ -57,24 +59,28 @@ export class GrpcCall {
   last: StatusLine | undefined;
 
   readonly #output: CallOutput;
+  readonly #beganAt: number;
+  /** Only for messages that are compressed, or don't come one to a frame. */
+  #reader: MessageReader | undefined;
   #open = true;
 
-  constructor(
-    id: number,
-    headers: Headers,
-    peer: GrpcPeer,
-    deadline: number,
-    reader: MessageReader,
-    window: number,
-    output: CallOutput,
-  ) {
+  constructor(id: number, headers: Headers, peer: GrpcPeer, beganAt: number, window: number, output: CallOutput) {
     this.id = id;
     this.headers = headers;
     this.peer = peer;
-    this.deadline = deadline;
-    this.reader = reader;
+    this.#beganAt = beganAt;
     this.window = window;
     this.#output = output;
+  }
+
+  /** Monotonic time at which the client stops waiting; Infinity if it does not say. */
+  get deadline(): number {
+    return this.#beganAt + timeoutMs(this.headers['grpc-timeout']);
+  }
+
+  /** Buffered bytes of an incomplete message. */
+  get carried(): number {
+    return this.#reader?.carried ?? 0;
   }
 
   /** Whether somebody waits for an answer. */
@@ -89,14 +95,21 @@ export class GrpcCall {
 
   /** Sends one message. */
   write(message: Uint8Array): void {
-    if (this.#open) this.#output.send(this, message, undefined);
+    if (this.#open) this.#output.send(this, framed(message), HEAD_BYTES + message.length, undefined);
   }
 
   /** Sends the last message, if there is one, and the status. */
   end(message?: Uint8Array, status: number = GrpcStatus.OK, text = ''): void {
+    const line = status === GrpcStatus.OK ? OK : { status, text: escapeStatusText(text) };
+    const frames = message === undefined ? NO_FRAMES : framed(message);
+    this.endWith(frames, frames.length, line);
+  }
+
+  /** As `end`, with any number of messages that have their heads already: `frames[0, length)`. */
+  endWith(frames: Uint8Array, length: number, status: StatusLine = OK): void {
     if (!this.#open) return;
     this.#open = false;
-    this.#output.send(this, message, status === GrpcStatus.OK ? OK : { status, text: escapeStatusText(text) });
+    this.#output.send(this, frames, length, status);
   }
 
   /** Ends the connection that the call came by. */
@@ -104,11 +117,18 @@ export class GrpcCall {
     this.#output.destroy();
   }
 
-  /** Takes bytes of the client. */
-  input(bytes: Buffer): void {
-    if (!this.#open) return;
+  /** Takes `bytes[start, end)` of the client. `limit` is the length of the longest message. */
+  input(bytes: Buffer, start: number, end: number, limit: number): void {
+    if (!this.#open || start === end) return;
+    if (this.carried === 0 && isOneMessage(bytes, start, end, limit))
+      this.onMessage(this, bytes, start + HEAD_BYTES, end);
+    else this.#assemble(bytes.subarray(start, end), limit);
+  }
+
+  #assemble(bytes: Buffer, limit: number): void {
+    this.#reader ??= new MessageReader(limit, this.headers['grpc-encoding']);
     try {
-      this.reader.read(bytes, (message) => this.onMessage(message));
+      this.#reader.read(bytes, (message) => this.onMessage(this, message, 0, message.length));
     } catch (error) {
       if (!(error instanceof StreamFault)) throw error;
       this.end(undefined, error.status, error.message);

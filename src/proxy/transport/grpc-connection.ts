@@ -4,13 +4,13 @@
 //   length, 3 bytes | type | flags | stream, 4 bytes | payload
 
 import type { Duplex } from 'node:stream';
-import type { Clock } from '../../common/index.ts';
+import { type Clock, IdTable } from '../../common/index.ts';
+import { RateLimit } from '../rate-limit.ts';
 import { type CallOutput, GrpcCall, type GrpcPeer, type StatusLine } from './grpc-call.ts';
-import { GrpcStatus, timeoutMs } from './grpc-status.ts';
+import { GrpcStatus } from './grpc-status.ts';
 import { HeaderDecoder, HeaderFault, type Headers, MOST_HEADER_BYTES } from './header-decoder.ts';
 import { Http2Output } from './http2-output.ts';
 import { Fault, Flag, FRAME_HEAD, FrameType, PREFACE, SETTING } from './http2-protocol.ts';
-import { framed, MessageReader } from './message-reader.ts';
 
 export interface ConnectionOptions {
   readonly clock: Clock;
@@ -19,6 +19,7 @@ export interface ConnectionOptions {
   readonly method: (path: string) => ((call: GrpcCall) => void) | undefined;
 }
 
+const CONTENT_TYPE = 'application/grpc';
 /** Our maximum frame size, and our flow-control windows for a call and for the connection. */
 const MOST_FRAME_BYTES = 64 * 1024;
 const CALL_WINDOW = 1024 * 1024;
@@ -42,7 +43,7 @@ class ConnectionFault extends Error {
 
 export class GrpcConnection implements CallOutput {
   readonly peer: GrpcPeer;
-  readonly calls: Map<number, GrpcCall> = new Map();
+  readonly calls: IdTable<GrpcCall> = new IdTable();
   /** Monotonic time at which it last had a call. */
   activeAt: number;
   readonly #options: ConnectionOptions;
@@ -55,6 +56,10 @@ export class GrpcConnection implements CallOutput {
   #lastId = 0;
   /** Header block of a stream that goes on in the next frame. */
   #block: { id: number; flags: number; parts: Buffer[]; bytes: number } | undefined;
+  /** Monotonic time at which the bytes at hand arrived; undefined between two reads. */
+  #readAt: number | undefined;
+  /** Calls that were answered before their request ended. Its end usually follows in the same read. */
+  readonly #unended = new Set<number>();
   #received = 0;
   /** Buffered bytes of incomplete messages. */
   #carried = 0;
@@ -62,8 +67,7 @@ export class GrpcConnection implements CallOutput {
   #waiting = 0;
   #window = DEFAULT_WINDOW;
   #callWindow = DEFAULT_WINDOW;
-  #cancels = CANCELS;
-  #cancelsAt: number;
+  readonly #cancels: RateLimit;
   #isEnding = false;
   #pong: (() => void) | undefined;
 
@@ -73,7 +77,7 @@ export class GrpcConnection implements CallOutput {
     this.#options = options;
     this.#socket = socket;
     this.activeAt = options.clock.monotonic();
-    this.#cancelsAt = this.activeAt;
+    this.#cancels = new RateLimit(options.clock, CANCELS_PER_SECOND, CANCELS);
     this.#output = new Http2Output(socket, options.clock);
     this.#output.settings([
       [SETTING.MAX_CONCURRENT_STREAMS, options.callLimit],
@@ -107,7 +111,7 @@ export class GrpcConnection implements CallOutput {
     if (this.#isEnding) return;
     this.#isEnding = true;
     this.#output.goAway(this.#lastId, Fault.NO_ERROR, '');
-    for (const call of [...this.calls.values()]) call.onStop();
+    for (const call of this.calls.values()) call.onStop();
     this.#endIfQuiet();
   }
 
@@ -142,7 +146,10 @@ export class GrpcConnection implements CallOutput {
         this.#hasPreface = true;
         bytes = bytes.subarray(PREFACE.length);
       }
+      this.#readAt = this.#options.clock.monotonic();
       const at = this.#frames(bytes);
+      this.#readAt = undefined;
+      this.#resetUnended();
       if (at < bytes.length) this.#rest = bytes.subarray(at);
     } catch (error) {
       const isKnown = error instanceof ConnectionFault || error instanceof HeaderFault;
@@ -166,23 +173,30 @@ export class GrpcConnection implements CallOutput {
       const start = at + FRAME_HEAD;
       if (start + length > bytes.length) break;
       const id = bytes.readUInt32BE(at + 5) & 0x7fff_ffff;
-      this.#frame(bytes[at + 3]!, bytes[at + 4]!, id, bytes.subarray(start, start + length));
+      this.#frame(bytes[at + 3]!, bytes[at + 4]!, id, bytes, start, start + length);
       at = start + length;
     }
     return at;
   }
 
-  #frame(type: number, flags: number, id: number, payload: Buffer): void {
+  #frame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): void {
     if (this.#block !== undefined && (type !== FrameType.CONTINUATION || id !== this.#block.id)) {
       throw new ConnectionFault(Fault.PROTOCOL_ERROR, 'headers are not ended');
     }
+    if (type !== FrameType.DATA && type !== FrameType.HEADERS) {
+      this.#rareFrame(type, flags, id, bytes.subarray(start, end));
+      return;
+    }
+    const isPadded = (flags & Flag.PADDED) !== 0;
+    const from = isPadded ? start + 1 : start;
+    const to = isPadded ? end - (bytes[start] ?? 0) : end;
+    if (to < from) throw new ConnectionFault(Fault.PROTOCOL_ERROR, 'more padding than frame');
+    if (type === FrameType.DATA) this.#data(flags, id, bytes, from, to, end - start);
+    else this.#beginHeaders(flags, id, bytes, (flags & Flag.PRIORITY) === 0 ? from : Math.min(from + 5, to), to);
+  }
+
+  #rareFrame(type: number, flags: number, id: number, payload: Buffer): void {
     switch (type) {
-      case FrameType.DATA:
-        this.#data(flags, id, payload);
-        break;
-      case FrameType.HEADERS:
-        this.#beginHeaders(flags, id, payload);
-        break;
       case FrameType.CONTINUATION:
         this.#continueHeaders(flags, payload);
         break;
@@ -205,10 +219,9 @@ export class GrpcConnection implements CallOutput {
     }
   }
 
-  #beginHeaders(flags: number, id: number, payload: Buffer): void {
-    const block = unpadded(flags, payload).subarray((flags & Flag.PRIORITY) === 0 ? 0 : 5);
-    this.#block = { id, flags, parts: [], bytes: 0 };
-    this.#continueHeaders(flags, block);
+  #beginHeaders(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
+    if ((flags & Flag.END_HEADERS) !== 0) this.#headers(flags, id, this.#decoder.decode(bytes, start, end));
+    else this.#block = { id, flags, parts: [bytes.subarray(start, end)], bytes: end - start };
   }
 
   #continueHeaders(flags: number, part: Buffer): void {
@@ -219,53 +232,59 @@ export class GrpcConnection implements CallOutput {
     block.parts.push(part);
     if ((flags & Flag.END_HEADERS) === 0) return;
     this.#block = undefined;
-    const headers = this.#decoder.decode(block.parts.length === 1 ? part : Buffer.concat(block.parts));
-    const isLast = (block.flags & Flag.END_STREAM) !== 0;
-    const known = this.calls.get(block.id);
-    if (known !== undefined && isLast) known.endInput();
-    else if (block.id > this.#lastId && block.id % 2 === 1) this.#open(block.id, headers, isLast);
+    this.#headers(block.flags, block.id, this.#decoder.decode(Buffer.concat(block.parts), 0, block.bytes));
+  }
+
+  #headers(flags: number, id: number, headers: Headers): void {
+    const isLast = (flags & Flag.END_STREAM) !== 0;
+    if (id > this.#lastId && id % 2 === 1) this.#open(id, headers, isLast);
+    else if (isLast) this.calls.get(id)?.endInput();
   }
 
   #open(id: number, headers: Headers, isLast: boolean): void {
-    const { callLimit, clock, messageLimit, method } = this.#options;
+    const { callLimit, method } = this.#options;
     if (this.#isEnding || this.calls.size >= callLimit) {
       if (!this.#isEnding) this.#lastId = id;
       this.#output.reset(id, Fault.REFUSED_STREAM);
       return;
     }
     this.#lastId = id;
-    const timeout = timeoutMs(headers['grpc-timeout']);
-    const deadline = timeout === Number.POSITIVE_INFINITY ? timeout : clock.monotonic() + timeout;
-    const reader = new MessageReader(messageLimit, headers['grpc-encoding']);
-    const call = new GrpcCall(id, headers, this.peer, deadline, reader, this.#callWindow, this);
-    this.calls.set(id, call);
+    const call = new GrpcCall(id, headers, this.peer, this.#readAt!, this.#callWindow, this);
+    this.calls.add(call);
     const path = headers[':path'] ?? '';
-    const isGrpc = headers[':method'] === 'POST' && headers['content-type']?.startsWith('application/grpc') === true;
+    const type = headers['content-type'] ?? '';
+    const isGrpc = headers[':method'] === 'POST' && (type === CONTENT_TYPE || type.startsWith(CONTENT_TYPE));
     const handler = isGrpc ? method(path) : undefined;
     if (handler === undefined) call.end(undefined, GrpcStatus.UNIMPLEMENTED, `Method not found: ${path.slice(1)}`);
     else handler(call);
     if (isLast) call.endInput();
   }
 
-  #data(flags: number, id: number, payload: Buffer): void {
-    this.#received += payload.length;
+  /** `counted`: the frame's length with its padding. */
+  #data(flags: number, id: number, bytes: Buffer, start: number, end: number, counted: number): void {
+    this.#received += counted;
     if (this.#received >= CONNECTION_WINDOW / 4) {
       this.#output.windowUpdate(0, this.#received);
       this.#received = 0;
     }
     const call = this.calls.get(id);
-    if (call === undefined) return;
-    const before = call.reader.carried;
-    call.input(unpadded(flags, payload));
-    this.#carried += call.reader.carried - before;
+    const isLast = (flags & Flag.END_STREAM) !== 0;
+    if (call === undefined) {
+      if (isLast) this.#unended.delete(id);
+      return;
+    }
+    call.inputEnded ||= isLast;
+    const before = call.carried;
+    call.input(bytes, start, end, this.#options.messageLimit);
+    this.#carried += call.carried - before;
     if (this.#carried > this.#options.messageLimit + CONNECTION_WINDOW) {
       call.end(undefined, GrpcStatus.RESOURCE_EXHAUSTED, 'too many long messages at once');
     }
-    if ((flags & Flag.END_STREAM) !== 0) {
+    if (isLast) {
       call.endInput();
       return;
     }
-    call.received += payload.length;
+    call.received += counted;
     if (call.received < CALL_WINDOW / 2) return;
     this.#output.windowUpdate(id, call.received);
     call.received = 0;
@@ -274,24 +293,22 @@ export class GrpcConnection implements CallOutput {
   #cancelled(id: number): void {
     const call = this.calls.get(id);
     if (call === undefined) return;
-    const now = this.#options.clock.monotonic();
-    this.#cancels = Math.min(CANCELS, this.#cancels + ((now - this.#cancelsAt) / 1000) * CANCELS_PER_SECOND) - 1;
-    this.#cancelsAt = now;
-    if (this.#cancels < 0) throw new ConnectionFault(Fault.ENHANCE_YOUR_CALM, 'too many calls are given up');
+    if (!this.#cancels.allows()) throw new ConnectionFault(Fault.ENHANCE_YOUR_CALM, 'too many calls are given up');
     this.#forget(call);
     call.cancel();
   }
 
   #settings(payload: Buffer): void {
+    const before = this.#callWindow;
     for (let at = 0; at + 6 <= payload.length; at += 6) {
       const value = payload.readUInt32BE(at + 2);
       const setting = payload.readUInt16BE(at);
       if (setting === SETTING.MAX_FRAME_SIZE) this.#output.mostFrameBytes = Math.min(value, MOST_FRAME_BYTES);
       if (setting !== SETTING.INITIAL_WINDOW_SIZE) continue;
       if (value > MOST_WINDOW) throw new ConnectionFault(Fault.FLOW_CONTROL_ERROR, 'a window is too wide');
-      for (const call of this.calls.values()) call.window += value - this.#callWindow;
       this.#callWindow = value;
     }
+    if (this.#callWindow !== before) for (const call of this.calls.values()) call.window += this.#callWindow - before;
     this.#output.frame(FrameType.SETTINGS, Flag.ACK, 0, Buffer.alloc(0));
     this.#goOn();
   }
@@ -315,9 +332,9 @@ export class GrpcConnection implements CallOutput {
     return this.#waiting + this.#output.unsentBytes;
   }
 
-  send(call: GrpcCall, message: Uint8Array | undefined, status: StatusLine | undefined): void {
-    if (!this.calls.has(call.id)) return;
-    if (!call.hasHeaders && message === undefined && status !== undefined) {
+  send(call: GrpcCall, frames: Uint8Array, length: number, status: StatusLine | undefined): void {
+    if (this.calls.get(call.id) === undefined) return;
+    if (!call.hasHeaders && length === 0 && status !== undefined) {
       this.#output.onlyStatus(call.id, status);
       this.#finish(call);
       return;
@@ -326,8 +343,9 @@ export class GrpcConnection implements CallOutput {
       call.hasHeaders = true;
       this.#output.headers(call.id);
     }
-    if (message !== undefined) {
-      const bytes = framed(message);
+    const sent = call.waitingBytes === 0 ? this.#sendData(call, frames, length) : 0;
+    if (sent < length) {
+      const bytes = Buffer.from(frames.subarray(sent, length));
       call.waiting.push(bytes);
       call.waitingBytes += bytes.length;
       this.#waiting += bytes.length;
@@ -336,16 +354,24 @@ export class GrpcConnection implements CallOutput {
     this.#pump(call);
   }
 
-  /** Sends what there is room for. */
+  /** Sends as much of `bytes[0, length)` as there is room for, and returns how much that was. */
+  #sendData(call: GrpcCall, bytes: Uint8Array, length: number): number {
+    for (let at = 0; ; ) {
+      const count = Math.min(length - at, this.#window, call.window, this.#output.mostFrameBytes);
+      if (count <= 0) return at;
+      this.#output.frame(FrameType.DATA, 0, call.id, bytes, at, at + count);
+      this.#window -= count;
+      call.window -= count;
+      at += count;
+    }
+  }
+
+  /** Goes on with what waits for room. */
   #pump(call: GrpcCall): void {
     while (call.waiting.length > 0) {
       const [bytes] = call.waiting as [Buffer];
-      const room = Math.min(this.#window, call.window, this.#output.mostFrameBytes);
-      if (room <= 0) return;
-      const count = Math.min(room, bytes.length);
-      this.#output.frame(FrameType.DATA, 0, call.id, count === bytes.length ? bytes : bytes.subarray(0, count));
-      this.#window -= count;
-      call.window -= count;
+      const count = this.#sendData(call, bytes, bytes.length);
+      if (count === 0) return;
       call.waitingBytes -= count;
       this.#waiting -= count;
       if (count === bytes.length) call.waiting.shift();
@@ -357,28 +383,28 @@ export class GrpcConnection implements CallOutput {
   }
 
   #goOn(): void {
+    if (this.#waiting === 0) return;
     for (const call of this.calls.values()) if (call.waiting.length > 0) this.#pump(call);
   }
 
   #finish(call: GrpcCall): void {
-    // If the client is still sending, tell it to stop.
-    if (!call.inputEnded) this.#output.reset(call.id, Fault.NO_ERROR);
+    if (!call.inputEnded) this.#unended.add(call.id);
+    if (this.#readAt === undefined) this.#resetUnended();
     this.#forget(call);
+  }
+
+  /** Tells clients that are still sending to stop. */
+  #resetUnended(): void {
+    if (this.#unended.size === 0) return;
+    for (const id of this.#unended) this.#output.reset(id, Fault.NO_ERROR);
+    this.#unended.clear();
   }
 
   #forget(call: GrpcCall): void {
     this.calls.delete(call.id);
-    this.#carried -= call.reader.carried;
+    this.#carried -= call.carried;
     this.#waiting -= call.waitingBytes;
     if (this.calls.size === 0) this.activeAt = this.#options.clock.monotonic();
     this.#endIfQuiet();
   }
-}
-
-/** @throws ConnectionFault */
-function unpadded(flags: number, payload: Buffer): Buffer {
-  if ((flags & Flag.PADDED) === 0) return payload;
-  const end = payload.length - (payload[0] ?? 0);
-  if (end < 1) throw new ConnectionFault(Fault.PROTOCOL_ERROR, 'more padding than frame');
-  return payload.subarray(1, end);
 }

@@ -10,12 +10,38 @@ import { decodeHuffman } from './huffman.ts';
 /** An invalid header block. Nothing after it on that connection can be decoded. */
 export class HeaderFault extends Error {}
 
-export type Headers = Record<string, string>;
+/** The headers that the proxy reads. The values of others, such as the request id, never become strings. */
+const WANTED = [
+  ':method',
+  ':path',
+  'content-type',
+  'grpc-encoding',
+  'grpc-timeout',
+  'authorization',
+  'x-mq-client-id',
+  'x-mq-client-version',
+  'x-mq-date-time',
+  'x-mq-language',
+] as const;
+
+export type Headers = Readonly<Record<(typeof WANTED)[number], string | undefined>>;
+
+interface Name {
+  /** Its index in WANTED, or -1. */
+  readonly slot: number;
+  readonly length: number;
+}
 
 interface Header {
-  readonly name: string;
+  readonly name: Name;
   readonly value: string;
+  /** What it counts in the table. */
+  readonly bytes: number;
 }
+
+/** What an entry counts beside its texts. */
+const ENTRY_BYTES = 32;
+const LONGEST_CODE_BYTES = 4;
 
 /** RFC 7541, appendix A: `name=value`, in order from 1 on. */
 const STATIC: readonly Header[] = (
@@ -29,15 +55,14 @@ const STATIC: readonly Header[] = (
   .split(' ')
   .map((text) => {
     const [name, value = ''] = text.split('=');
-    return { name: name!, value: value.replace('_', ' ') };
+    return { name: nameOf(name!), value: value.replace('_', ' '), bytes: name!.length + value.length + ENTRY_BYTES };
   });
 
 /** The default table size. We never ask for more. */
 const TABLE_BYTES = 4096;
-/** What an entry counts beside its texts. */
-const ENTRY_BYTES = 32;
-/** Of all headers of a call, so counted. */
+/** Of all headers of a call, counted as entries. */
 export const MOST_HEADER_BYTES: number = 64 * 1024;
+const DECODED = Buffer.allocUnsafeSlow(2 * MOST_HEADER_BYTES);
 
 export class HeaderDecoder {
   /** The newest last. */
@@ -48,33 +73,38 @@ export class HeaderDecoder {
   #limit = TABLE_BYTES;
   #block: Buffer = Buffer.alloc(0);
   #at = 0;
+  #end = 0;
+  /** Of the last text that was read. */
+  #textLength = 0;
 
-  /** @throws HeaderFault */
-  decode(block: Buffer): Headers {
+  /** Decodes `block[start, end)`, at most MOST_HEADER_BYTES. @throws HeaderFault */
+  decode(block: Buffer, start: number, end: number): Headers {
     this.#block = block;
-    this.#at = 0;
-    const headers: Headers = Object.create(null);
+    this.#at = start;
+    this.#end = end;
+    const values = new Array<string | undefined>(WANTED.length);
     let total = 0;
-    while (this.#at < block.length) {
+    while (this.#at < end) {
       const byte = block[this.#at]!;
       if (byte >= 0x20 && byte < 0x40) {
         this.#resize(this.#integer(5));
         continue;
       }
-      const { name, value } = this.#header(byte);
-      total += name.length + value.length + ENTRY_BYTES;
+      const { bytes, name, value } = this.#header(byte);
+      total += bytes;
       if (total > MOST_HEADER_BYTES) throw new HeaderFault(`more than ${MOST_HEADER_BYTES} bytes of headers`);
-      headers[name] = value;
+      if (name.slot >= 0) values[name.slot] = value;
     }
-    return headers;
+    return headersOf(values);
   }
 
   #header(byte: number): Header {
     if (byte >= 0x80) return this.#entry(this.#integer(7));
     const joins = byte >= 0x40;
     const index = this.#integer(joins ? 6 : 4);
-    const name = index === 0 ? this.#text() : this.#entry(index).name;
-    const header = { name, value: this.#text() };
+    const name = index === 0 ? nameOf(this.#text(true)) : this.#entry(index).name;
+    const value = this.#text(name.slot >= 0);
+    const header = { name, value, bytes: name.length + this.#textLength + ENTRY_BYTES };
     if (joins) this.#add(header);
     return header;
   }
@@ -88,7 +118,7 @@ export class HeaderDecoder {
   }
 
   #add(header: Header): void {
-    this.#bytes += header.name.length + header.value.length + ENTRY_BYTES;
+    this.#bytes += header.bytes;
     this.#table.push(header);
     this.#evict();
   }
@@ -100,10 +130,7 @@ export class HeaderDecoder {
   }
 
   #evict(): void {
-    while (this.#bytes > this.#limit) {
-      const { name, value } = this.#table[this.#first++]!;
-      this.#bytes -= name.length + value.length + ENTRY_BYTES;
-    }
+    while (this.#bytes > this.#limit) this.#bytes -= this.#table[this.#first++]!.bytes;
     if (this.#first < 256) return;
     this.#table = this.#table.slice(this.#first);
     this.#first = 0;
@@ -122,21 +149,49 @@ export class HeaderDecoder {
     throw new HeaderFault('a number is too long');
   }
 
-  #text(): string {
+  /**
+   * A text that is not wanted is not decoded, and counts with the least length that it can have. So our table may keep
+   * entries that the client's has dropped, which does no harm: indexes count from the newest.
+   */
+  #text(isWanted: boolean): string {
     const isHuffman = (this.#block[this.#at] ?? 0) >= 0x80;
     const length = this.#integer(7);
     const start = this.#at;
     this.#at += length;
-    if (this.#at > this.#block.length) throw new HeaderFault('a text does not end');
-    if (!isHuffman) return this.#block.toString('latin1', start, this.#at);
-    const text = decodeHuffman(this.#block, start, this.#at);
-    if (text === undefined) throw new HeaderFault('a text cannot be read');
-    return text;
+    if (this.#at > this.#end) throw new HeaderFault('a text does not end');
+    if (!isWanted) {
+      this.#textLength = isHuffman ? Math.floor(length / LONGEST_CODE_BYTES) : length;
+      return '';
+    }
+    this.#textLength = isHuffman ? decodeHuffman(this.#block, start, this.#at, DECODED) : length;
+    if (this.#textLength < 0) throw new HeaderFault('a text cannot be read');
+    return isHuffman
+      ? DECODED.toString('latin1', 0, this.#textLength)
+      : this.#block.toString('latin1', start, this.#at);
   }
 
   #byte(): number {
-    const byte = this.#block[this.#at++];
-    if (byte === undefined) throw new HeaderFault('a header does not end');
-    return byte;
+    if (this.#at >= this.#end) throw new HeaderFault('a header does not end');
+    return this.#block[this.#at++]!;
   }
+}
+
+function nameOf(text: string): Name {
+  return { slot: (WANTED as readonly string[]).indexOf(text), length: text.length };
+}
+
+/** `values` are in the order of WANTED. A literal is several times faster than fields set by name. */
+function headersOf(values: ReadonlyArray<string | undefined>): Headers {
+  return {
+    ':method': values[0],
+    ':path': values[1],
+    'content-type': values[2],
+    'grpc-encoding': values[3],
+    'grpc-timeout': values[4],
+    authorization: values[5],
+    'x-mq-client-id': values[6],
+    'x-mq-client-version': values[7],
+    'x-mq-date-time': values[8],
+    'x-mq-language': values[9],
+  };
 }

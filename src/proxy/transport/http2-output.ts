@@ -2,6 +2,8 @@
 
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../common/index.ts';
+import { copy } from '../../message/index.ts';
+import { SlabPool } from '../../remoting/index.ts';
 import type { StatusLine } from './grpc-call.ts';
 import { Flag, FRAME_HEAD, FrameType } from './http2-protocol.ts';
 
@@ -11,7 +13,8 @@ const HEADERS = Buffer.concat([STATUS_200, literal('content-type', 'application/
 const EMPTY = Buffer.alloc(0);
 const STATUS_OK = literal('grpc-status', '0');
 const FIRST_BYTES = 4096;
-const SHORT = 64;
+/** Shared by all connections, so that an idle one holds no buffer. */
+const SLABS = new SlabPool(2 * 1024 * 1024);
 
 export class Http2Output {
   mostFrameBytes: number = 16_384;
@@ -33,9 +36,9 @@ export class Http2Output {
     return this.#length + this.#socket.writableLength;
   }
 
-  frame(type: number, flags: number, id: number, payload: Uint8Array): void {
-    this.#head(payload.length, type, flags, id);
-    this.#append(payload);
+  frame(type: number, flags: number, id: number, payload: Uint8Array, start = 0, end: number = payload.length): void {
+    this.#head(end - start, type, flags, id);
+    this.#length = copy(payload, start, end, this.#bytes, this.#length);
   }
 
   headers(id: number): void {
@@ -101,18 +104,12 @@ export class Http2Output {
     this.#queue();
   }
 
-  #append(payload: Uint8Array): void {
-    const { length } = payload;
-    if (length <= SHORT) for (let i = 0; i < length; i++) this.#bytes[this.#length + i] = payload[i]!;
-    else this.#bytes.set(payload, this.#length);
-    this.#length += length;
-  }
-
   #ensure(size: number): void {
     const needed = this.#length + size;
     if (needed <= this.#bytes.length) return;
-    const grown = Buffer.allocUnsafe(Math.max(needed, this.#length === 0 ? this.#hint : 2 * this.#bytes.length));
+    const grown = SLABS.take(Math.max(needed, this.#length === 0 ? this.#hint : 2 * this.#bytes.length));
     this.#bytes.copy(grown, 0, 0, this.#length);
+    SLABS.give(this.#bytes);
     this.#bytes = grown;
   }
 
@@ -124,12 +121,13 @@ export class Http2Output {
 
   #flush(): void {
     this.#isQueued = false;
-    const bytes = this.#bytes.subarray(0, this.#length);
+    const slab = this.#bytes;
+    const bytes = slab.subarray(0, this.#length);
     this.#hint = Math.max(FIRST_BYTES, Math.min(this.#length, 256 * 1024));
     this.#bytes = EMPTY;
     this.#length = 0;
     if (this.#socket.destroyed || this.#socket.writableEnded) return;
-    if (bytes.length > 0) this.#socket.write(bytes);
+    if (bytes.length > 0) this.#socket.write(bytes, () => SLABS.give(slab));
     if (this.#ends) this.#socket.end();
   }
 }

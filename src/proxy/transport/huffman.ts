@@ -13,57 +13,68 @@ const LENGTHS: readonly number[] = [
   27, 27, 27, 26,
 ];
 
-/**
- * The decoding tree. Each node has entries for bit 0 and bit 1: the next node, -1 - byte for a leaf, or 0 if invalid.
- */
-const TREE: Int16Array = buildTree();
-
-function buildTree(): Int16Array {
-  const tree = new Int16Array(1024);
-  const order = [...LENGTHS.keys()].sort((a, b) => LENGTHS[a]! - LENGTHS[b]! || a - b);
-  let nodes = 1;
+/** The code of each byte, as a text of 0 and 1. */
+export function huffmanCodes(): string[] {
+  const codes: string[] = [];
   let code = 0;
   let last = 0;
-  for (const byte of order) {
-    const length = LENGTHS[byte]!;
-    code *= 2 ** (length - last);
-    last = length;
-    let node = 0;
-    for (let bit = length - 1; bit > 0; bit--) {
-      const at = 2 * node + ((code >>> bit) & 1);
-      if (tree[at] === 0) tree[at] = nodes++;
-      node = tree[at]!;
-    }
-    tree[2 * node + (code & 1)] = -1 - byte;
-    code++;
+  for (const byte of [...LENGTHS.keys()].sort((a, b) => LENGTHS[a]! - LENGTHS[b]! || a - b)) {
+    code *= 2 ** (LENGTHS[byte]! - last);
+    last = LENGTHS[byte]!;
+    codes[byte] = (code++).toString(2).padStart(last, '0');
   }
+  return codes;
+}
+
+/** The decoding tree has 256 nodes. This one more stands for an invalid code, and is never left. */
+const INVALID = 256;
+/** Each node has entries for bit 0 and bit 1: the next node, or -1 - byte for a leaf. */
+const TREE: Int16Array = buildTree();
+/** For each node and four bits: the next node << 9 | 256 if they complete a byte | that byte. */
+const STEPS: Int32Array = new Int32Array(16 * (INVALID + 1)).map((_, i) => stepOf(i >> 4, i & 15));
+/** 1 for the nodes at which a text may end. Valid padding is fewer than 8 bits, all of them 1. */
+const MAY_END = new Uint8Array(INVALID + 1);
+for (let ones = 0, node = 0; ones < 8; ones++, node = TREE[2 * node + 1]!) MAY_END[node] = 1;
+
+function buildTree(): Int16Array {
+  const tree = new Int16Array(2 * (INVALID + 1)).fill(INVALID);
+  let nodes = 1;
+  huffmanCodes().forEach((code, byte) => {
+    let at = Number(code[0]);
+    for (let i = 1; i < code.length; i++) {
+      if (tree[at] === INVALID) tree[at] = nodes++;
+      at = 2 * tree[at]! + Number(code[i]);
+    }
+    tree[at] = -1 - byte;
+  });
   return tree;
 }
 
-let scratch = Buffer.alloc(1024);
+/** The shortest codes have five bits, so four complete at most one. */
+function stepOf(from: number, bits: number): number {
+  let node = from;
+  let completed = 0;
+  for (let bit = 3; bit >= 0; bit--) {
+    node = TREE[2 * node + ((bits >> bit) & 1)]!;
+    if (node >= 0) continue;
+    completed = 256 | (-1 - node);
+    node = 0;
+  }
+  return (node << 9) | completed;
+}
 
-/** Decodes `source[start, end)`; undefined if it is invalid. */
-export function decodeHuffman(source: Uint8Array, start: number, end: number): string | undefined {
-  // The shortest codes have 5 bits.
-  if (scratch.length < 2 * (end - start)) scratch = Buffer.alloc(2 * (end - start));
+/** Decodes `source[start, end)` into `target`, which needs twice as much room. Returns the length; -1 if it is invalid. */
+export function decodeHuffman(source: Uint8Array, start: number, end: number, target: Uint8Array): number {
   let length = 0;
-  let node = 0;
-  /** Bits since the last decoded byte, as long as all are 1. Valid padding is fewer than 8 such bits. */
-  let ones = 0;
+  let step = 0;
   for (let at = start; at < end; at++) {
     const byte = source[at]!;
-    for (let bit = 7; bit >= 0; bit--) {
-      const isOne = (byte >>> bit) & 1;
-      const next = TREE[2 * node + isOne]!;
-      if (next > 0) {
-        node = next;
-        ones = isOne === 1 ? ones + 1 : 8;
-      } else if (next < 0) {
-        scratch[length++] = -1 - next;
-        node = 0;
-        ones = 0;
-      } else return undefined;
-    }
+    step = STEPS[((step >> 9) << 4) | (byte >> 4)]!;
+    target[length] = step;
+    length += (step >> 8) & 1;
+    step = STEPS[((step >> 9) << 4) | (byte & 15)]!;
+    target[length] = step;
+    length += (step >> 8) & 1;
   }
-  return ones < 8 ? scratch.toString('latin1', 0, length) : undefined;
+  return MAY_END[step >> 9] === 1 ? length : -1;
 }

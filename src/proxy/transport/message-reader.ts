@@ -3,7 +3,7 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { GrpcStatus } from './grpc-status.ts';
 
-const HEAD_BYTES = 5;
+export const HEAD_BYTES = 5;
 
 /** Why a stream cannot be read on. */
 export class StreamFault extends Error {
@@ -81,6 +81,12 @@ export class MessageReader {
     }
     throw new StreamFault(GrpcStatus.UNIMPLEMENTED, `Can't find decompressor for ${this.#encoding ?? 'no encoding'}`);
   }
+}
+
+/** Whether `bytes[start, end)` is one whole message that is not compressed, with its head. */
+export function isOneMessage(bytes: Buffer, start: number, end: number, limit: number): boolean {
+  const length = end - start - HEAD_BYTES;
+  return length >= 0 && length <= limit && bytes[start] === 0 && bytes.readUInt32BE(start + 1) === length;
 }
 
 /** A message with its head. */

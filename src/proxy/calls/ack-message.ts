@@ -1,0 +1,83 @@
+// AckMessage. Each entry is one request to its broker, unless enableBatchAck is on. Gantry's broker stores the requests
+// of a loop turn together. RocketMQ: AckMessageActivity.
+
+import { type AnswerListener, ResponseCode } from '../../remoting/index.ts';
+import { groupName, topicName } from '../messages/names.ts';
+import { checkNotExpired, readHandle } from '../messages/receipt-handles.ts';
+import { Code } from '../protocol/codes.ts';
+import type { AckEntry, AckRequest } from '../protocol/hot-requests.ts';
+import type { Status } from '../protocol/types.ts';
+import type { WireWriter } from '../protocol/wire-writer.ts';
+import { OK, ProxyError, status, statusOf } from '../proxy-error.ts';
+import type { Caller, ProxyParts } from '../proxy-parts.ts';
+import { EntriesAnswer, type ResultEntry, writeStatus } from './answers.ts';
+import { BatchAcks } from './batch-acks.ts';
+import { ackMessage as ackHeld, ackRequest } from './held-messages.ts';
+
+const ACK_FAILED = status(Code.INTERNAL_SERVER_ERROR, 'ack failed: status is abnormal');
+
+export function ackMessage(parts: ProxyParts, { call, session }: Caller, request: AckRequest): undefined {
+  const topic = topicName(request.topic);
+  const group = groupName(request.group);
+  const { entries } = request;
+  if (entries.length === 0) throw new ProxyError(Code.INTERNAL_SERVER_ERROR, 'ack message result is empty');
+  const answer = new EntriesAnswer(call, entries.length);
+  const batches = parts.config.enableBatchAck && entries.length > 1 ? new BatchAcks(session.link) : undefined;
+  const now = parts.clock.now();
+  for (let index = 0; index < entries.length; index++) {
+    const entry = entries[index]!;
+    const ack = new Ack(answer, index, entry);
+    try {
+      const { liteTopic, messageId, receiptHandle } = entry;
+      const handle = readHandle(receiptHandle.toString());
+      const taken = parts.renewal.take(session, { group, topic, messageId, handle, liteTopic });
+      if (taken instanceof Promise) {
+        ack.follow(taken.then(({ held }) => ackHeld(parts, session, held)));
+        continue;
+      }
+      checkNotExpired(taken.held.handle, now);
+      if (batches?.add(taken.held, ack) !== true) session.link.call(ackRequest(taken.held), ack);
+    } catch (error) {
+      ack.failed(error);
+    }
+  }
+  batches?.send();
+}
+
+/** One acknowledgement on its way to a broker, and then its AckMessageResultEntry. */
+class Ack implements AnswerListener, ResultEntry {
+  status: Status = OK;
+  readonly #answer: EntriesAnswer;
+  readonly #index: number;
+  readonly #entry: AckEntry;
+
+  constructor(answer: EntriesAnswer, index: number, entry: AckEntry) {
+    this.#answer = answer;
+    this.#index = index;
+    this.#entry = entry;
+  }
+
+  follow(response: Promise<{ code: number }>): void {
+    response.then(
+      ({ code }) => this.answered(code),
+      (error: unknown) => this.failed(error),
+    );
+  }
+
+  answered(code: number): void {
+    this.status = code === ResponseCode.SUCCESS ? OK : ACK_FAILED;
+    this.#answer.settle(this.#index, this);
+  }
+
+  failed(error: unknown): void {
+    this.status = statusOf(error);
+    this.#answer.settle(this.#index, this);
+  }
+
+  /** Echoes the handle from the request: the client knows no other. */
+  writeTo(out: WireWriter): void {
+    out.text(1, this.#entry.messageId);
+    out.text(2, this.#entry.receiptHandle);
+    writeStatus(out, 3, this.status);
+  }
+}

@@ -1,0 +1,80 @@
+// What the calls share that write their responses themselves. Field numbers are those of protocol/definition.ts.
+
+import { Code } from '../protocol/codes.ts';
+import { Text } from '../protocol/text.ts';
+import type { Status } from '../protocol/types.ts';
+import { WireWriter } from '../protocol/wire-writer.ts';
+import { OK, status } from '../proxy-error.ts';
+import type { GrpcCall } from '../transport/grpc-call.ts';
+
+const OUT = new WireWriter();
+const OK_TEXT = Text.of(OK.message);
+
+/** All answers share one writer. So no broker may be called between this and `endAnswer`. */
+export function beginAnswer(): WireWriter {
+  return OUT.clear();
+}
+
+export function endAnswer(call: GrpcCall, out: WireWriter): void {
+  call.endWith(out.bytes, out.length);
+  out.clear();
+}
+
+/** Begins an answer with a response that has only a status. That is field 1 in all responses. */
+export function beginWithStatus(status: Status): WireWriter {
+  const out = beginAnswer();
+  const start = out.beginMessage();
+  writeStatus(out, 1, status);
+  out.endMessage(start);
+  return out;
+}
+
+export function writeStatus(out: WireWriter, field: number, status: Status): void {
+  const start = out.begin(field);
+  out.int(1, status.code);
+  if (status === OK) out.text(2, OK_TEXT);
+  else out.string(2, status.message);
+  out.end(start);
+}
+
+/** What became of one message of a request. */
+export interface ResultEntry {
+  readonly status: Status;
+  writeTo(out: WireWriter): void;
+}
+
+/** The response to SendMessage or AckMessage. It is sent when the last of its entries is settled. */
+export class EntriesAnswer {
+  readonly call: GrpcCall;
+  readonly count: number;
+  readonly entries: ResultEntry[];
+  #settled = 0;
+
+  constructor(call: GrpcCall, count: number) {
+    this.call = call;
+    this.count = count;
+    this.entries = new Array(count);
+  }
+
+  /** `overall` replaces the status that the entries have in common. */
+  settle(index: number, entry: ResultEntry, overall?: Status): void {
+    this.entries[index] = entry;
+    if (++this.#settled < this.count) return;
+    const out = beginAnswer();
+    const response = out.beginMessage();
+    writeStatus(out, 1, overall ?? this.#commonStatus());
+    for (const one of this.entries) {
+      const start = out.begin(2);
+      one.writeTo(out);
+      out.end(start);
+    }
+    out.endMessage(response);
+    endAnswer(this.call, out);
+  }
+
+  #commonStatus(): Status {
+    const { code } = this.entries[0]!.status;
+    for (const entry of this.entries) if (entry.status.code !== code) return status(Code.MULTIPLE_RESULTS);
+    return code === Code.OK ? OK : status(code);
+  }
+}

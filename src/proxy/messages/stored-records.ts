@@ -1,0 +1,161 @@
+// Reads what a client is told about stored messages. Bodies and texts stay in the bytes of their records.
+
+import { isUtf8 } from 'node:buffer';
+import { bufferOf, viewOf } from '../../common/index.ts';
+import {
+  hostText,
+  innerMessages,
+  isInnerBatch,
+  PropertyName,
+  propertiesText,
+  RecordOutcome,
+  RecordView,
+  readRecord,
+  type StoredMessage,
+  SysFlag,
+  toMessage,
+  Verify,
+} from '../../message/index.ts';
+import { NO_TEXT, Repeated, Text } from '../protocol/text.ts';
+import { isGzipped, plainBody } from './bodies.ts';
+import { signOf } from './message-type.ts';
+import { HIDDEN_PROPERTIES, RESERVED_PROPERTIES } from './reserved-properties.ts';
+
+const NAME_END = 0x01;
+const PAIR_END = 0x02;
+
+/** The system properties that the proxy reads, and their places in `StoredRecord.system`. */
+export const Slot = {
+  UNIQ_KEY: 0,
+  TAGS: 1,
+  KEYS: 2,
+  BORN_HOST: 3,
+  TIMER_DELIVER_MS: 4,
+  POP_CK: 5,
+  SHARDING_KEY: 6,
+  TRACE_CONTEXT: 7,
+  DLQ_ORIGIN_TOPIC: 8,
+  DLQ_ORIGIN_MESSAGE_ID: 9,
+  LITE_TOPIC: 10,
+  PRIORITY: 11,
+  INNER_MULTI_QUEUE_OFFSET: 12,
+} as const;
+
+const STORED_NAMES = { ...PropertyName, BORN_HOST: '__BORNHOST', TRACE_CONTEXT: 'TRACE_CONTEXT' };
+const SLOT_NAMES = Object.keys(Slot).map((key) => STORED_NAMES[key as keyof typeof Slot]);
+
+const ROLES = new Repeated((bytes) => {
+  const name = bytes.toString();
+  const isUsers = !RESERVED_PROPERTIES.has(name) && !HIDDEN_PROPERTIES.has(name);
+  return { name, isUsers, slot: SLOT_NAMES.indexOf(name), showsType: signOf(name) !== 0 };
+});
+const TOPICS = new Repeated(String);
+const HOSTS = new Repeated((bytes) => Text.of(hostText(bytes)));
+
+export class StoredRecord {
+  topic = '';
+  readonly queueId: number;
+  queueOffset: number;
+  readonly physicalOffset: number;
+  readonly bornTimestamp: number;
+  readonly storeTimestamp: number;
+  reconsumeTimes: number;
+  bornHost: Text = NO_TEXT;
+  storeHost: Text = NO_TEXT;
+  messageId: Text = NO_TEXT;
+  /** Any bytes. */
+  body: Text = NO_TEXT;
+  isGzip = false;
+  readonly system: Array<Text | undefined> = new Array(SLOT_NAMES.length);
+  /** Name, value, name, value, ... */
+  readonly user: Text[] = [];
+  /** For `typeOfSigns`. */
+  signs = 0;
+
+  private constructor(numbers: RecordView | StoredMessage) {
+    this.queueId = numbers.queueId;
+    this.queueOffset = numbers.queueOffset;
+    this.physicalOffset = numbers.physicalOffset;
+    this.bornTimestamp = numbers.bornTimestamp;
+    this.storeTimestamp = numbers.storeTimestamp;
+    this.reconsumeTimes = numbers.reconsumeTimes;
+  }
+
+  /** Undefined if the record must be decoded first: it is packed, has no id, or has properties that are not UTF-8. */
+  static inPlace(bytes: Buffer, view: RecordView): StoredRecord | undefined {
+    if ((view.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) !== 0) return undefined;
+    const record = new StoredRecord(view);
+    const isAscii = record.#readProperties(bytes, view.propertiesStart, view.propertiesEnd);
+    const id = record.system[Slot.UNIQ_KEY];
+    if (id === undefined || !(isAscii || isUtf8(bytes.subarray(view.propertiesStart, view.propertiesEnd))))
+      return undefined;
+    record.messageId = id;
+    record.topic = TOPICS.of(bytes, view.topicStart, view.topicEnd);
+    record.bornHost = record.system[Slot.BORN_HOST] ?? HOSTS.of(bytes, view.bornHostStart, view.bornHostEnd);
+    record.storeHost = HOSTS.of(bytes, view.storeHostStart, view.storeHostEnd);
+    record.body = new Text(bytes, view.bodyStart, view.bodyEnd);
+    return record;
+  }
+
+  static of(message: StoredMessage): StoredRecord {
+    const record = new StoredRecord(message);
+    const properties = Buffer.from(propertiesText(message.properties));
+    record.#readProperties(properties, 0, properties.length);
+    record.messageId = Text.of(message.messageId);
+    record.topic = message.topic;
+    record.bornHost = record.system[Slot.BORN_HOST] ?? Text.of(message.bornHost);
+    record.storeHost = Text.of(message.storeHost);
+    record.isGzip = isGzipped(message);
+    const body = bufferOf(record.isGzip ? message.body : plainBody(message));
+    record.body = new Text(body, 0, body.length);
+    return record;
+  }
+
+  /** Finds the pairs that `parseProperties` finds. Returns whether all bytes are ASCII. */
+  #readProperties(bytes: Buffer, start: number, end: number): boolean {
+    let bits = 0;
+    for (let at = start; at < end; at++) {
+      const pairStart = at;
+      let nameEnd = -1;
+      for (; at < end; at++) {
+        const byte = bytes[at]!;
+        bits |= byte;
+        if (byte > PAIR_END) continue;
+        if (byte === PAIR_END) break;
+        if (byte === NAME_END && nameEnd < 0) nameEnd = at;
+      }
+      if (nameEnd > pairStart && at > nameEnd + 1) this.#addProperty(bytes, pairStart, nameEnd, at);
+    }
+    return bits < 0x80;
+  }
+
+  #addProperty(bytes: Buffer, start: number, nameEnd: number, end: number): void {
+    const { isUsers, name, showsType, slot } = ROLES.of(bytes, start, nameEnd);
+    if (!isUsers && slot < 0 && !showsType) return;
+    const value = new Text(bytes, nameEnd + 1, end);
+    if (isUsers) this.user.push(new Text(bytes, start, nameEnd), value);
+    if (slot >= 0) this.system[slot] = value;
+    if (showsType) this.signs |= signOf(name, value);
+  }
+}
+
+/** Reads consecutive records up to the first invalid one. With `unpack`, a batch's record gives one for each message. */
+export function storedRecords(body: Uint8Array, unpack: boolean): StoredRecord[] {
+  const bytes = bufferOf(body);
+  const words = viewOf(bytes);
+  const view = new RecordView();
+  const records: StoredRecord[] = [];
+  let at = 0;
+  while (readRecord(bytes, words, at, bytes.length, Verify.STRUCTURE, view) === RecordOutcome.RECORD) {
+    at += view.totalSize;
+    const record = StoredRecord.inPlace(bytes, view);
+    if (record !== undefined) {
+      records.push(record);
+      continue;
+    }
+    const message = toMessage(bytes, view);
+    const messages = unpack && isInnerBatch(message) ? innerMessages(message, plainBody(message)) : [message];
+    for (const one of messages) records.push(StoredRecord.of(one));
+  }
+  return records;
+}
