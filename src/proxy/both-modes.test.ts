@@ -8,7 +8,8 @@ import { RequestCode } from '../remoting/index.ts';
 import { RawClient } from './grpc-client.test.support.ts';
 import { codecOf } from './protocol/codec.ts';
 import { ClientType, Code } from './protocol/codes.ts';
-import type { ReceiveMessageResponse, TelemetryCommand } from './protocol/types.ts';
+import type { ReceiveMessageResponse, StatusResponse, TelemetryCommand } from './protocol/types.ts';
+import type { ProxyConfig } from './proxy-config.ts';
 import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxy-world.test.support.ts';
 import { framed, MessageReader } from './transport/message-reader.ts';
 
@@ -16,11 +17,11 @@ const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const topic = 'orders';
 const consumerGroup = 'readers';
 
-async function open(t: TestContext, mode: string, messageType: string) {
+async function open(t: TestContext, mode: string, messageType: string, config: Partial<ProxyConfig> = {}) {
   const nameServer = await nameServerOf(t);
-  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+  const world = await openProxyWorld(t, config, {}, false, nameServer.address);
   await world.createTopic(topic, messageType);
-  const proxy = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer);
+  const proxy = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer, config);
   const options = { endpoints: `127.0.0.1:${proxy.port}`, namespace: '', requestTimeout: 30_000, logger };
   const producer = new Producer({ ...options, topic });
   await producer.startup();
@@ -52,6 +53,42 @@ for (const mode of ['local', 'cluster']) {
     const messages: MessageView[] = [];
     while (messages.length < 4) messages.push(...(await consumer.receive(1, 600_000)));
     assert.equal(messages.map(({ body }) => body).join(), '3,2,1,1');
+  });
+
+  test(`with enableBatchAck the valid entries of a call are stored, and each has its status (${mode} mode)`, async (t) => {
+    const { world, options, producer } = await open(t, mode, 'NORMAL', { enableBatchAck: true });
+    const consumer = new SimpleConsumer({ ...options, consumerGroup, subscriptions: new Map([[topic, '*']]) });
+    const client = new RawClient(options.endpoints);
+    world.clients.push(producer, consumer, client);
+    for (let n = 0; n < 9; n++) await producer.send({ topic, body: Buffer.from('x') });
+    await consumer.startup();
+    const held: MessageView[] = [];
+    while (held.length < 9) held.push(...(await consumer.receive(9, 600_000)));
+    const stored = t.mock.method(world.broker.context.pop.revive, 'batchAck');
+    const entries = [{ receiptHandle: 'forged' }, ...held.map(({ receiptHandle }) => ({ receiptHandle }))];
+    const request = { topic: { name: topic }, group: { name: consumerGroup }, entries };
+    const { messages } = await client.call<StatusResponse & { entries: StatusResponse[] }>('AckMessage', request);
+    assert.deepEqual(
+      [messages[0]!, ...messages[0]!.entries].map(({ status }) => status.code),
+      [Code.MULTIPLE_RESULTS, Code.INVALID_RECEIPT_HANDLE, ...held.map(() => Code.OK)],
+    );
+    assert.deepEqual(
+      stored.mock.calls
+        .flatMap(({ arguments: [ack] }) => ack.ackOffsets!.map((offset) => `${ack.queueId} ${offset}`))
+        .sort(),
+      held.map(({ receiptHandle }) => receiptHandle.split(' ').slice(6, 8).join(' ')).sort(),
+    );
+  });
+
+  test(`maxSyncLiteSubscriptionRate refuses a burst of subscriptions (${mode} mode)`, async (t) => {
+    const { world, options, producer } = await open(t, mode, 'LITE', { maxSyncLiteSubscriptionRate: 1 });
+    await world.createGroup(consumerGroup, { attributes: { '+lite.bind.topic': topic } });
+    const client = new RawClient(options.endpoints);
+    world.clients.push(producer, client);
+    const request = { topic: { name: topic }, group: { name: consumerGroup }, liteTopicSet: ['anna'] };
+    const calls = Array.from({ length: 20 }, () => client.call<StatusResponse>('SyncLiteSubscription', request));
+    const codes = (await Promise.all(calls)).map(({ messages }) => messages[0]!.status.code);
+    assert.deepEqual(new Set(codes), new Set([Code.OK, Code.TOO_MANY_REQUESTS]));
   });
 
   test(`a lite consumer gets only its lite topic, and hears when another takes it over (${mode} mode)`, async (t) => {
