@@ -192,7 +192,7 @@ async function load(
     kinds,
     multiDispatch: config.enableMultiDispatch,
     index,
-    livesFrom: (topic) => deleted.endOf(topic),
+    livesFrom: (topic) => (kinds.isBlocked(topic) ? Number.POSITIVE_INFINITY : deleted.endOf(topic)),
     delayLevels,
     onArrival: (topic, queueId, maxOffset, tagsCode, bytes, propertiesStart, propertiesEnd) =>
       arrival(topic, queueId, maxOffset, tagsCode, bytes, propertiesStart, propertiesEnd),
@@ -283,6 +283,7 @@ async function findQueues(
   await loader.load();
   const kinds = openQueueKinds(loader.queues, config, { fs, clock, logger, cache }, isBatchTopic);
   opened.push(() => kinds.close());
+  kinds.isBlocked = loader.isBlocked;
   // A replica may have built queues before it had their topic's config. Only Gantry's saved bounds bring them back.
   const mayRebuild = isOurs && (config.brokerRole === 'SLAVE' || isConfirmedByOthers(config));
   kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);

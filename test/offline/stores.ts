@@ -37,7 +37,7 @@ export function golden(name: string): Golden {
   if (!manifest.messages.some(({ topic }) => topic === 'rmq_sys_wheel_timer')) files.delete('timerwheel');
   const defaults = defaultSettings(ROOT);
   const conf = Object.entries(manifest.brokerConf).filter(
-    ([key, value]) => key in defaults && /^(\d+|true|false)$/.test(value),
+    ([key, value]) => key in defaults && key !== 'haListenPort' && /^(\d+|true|false)$/.test(value),
   );
   const settings = Object.fromEntries(conf.map(([key, value]) => [key, JSON.parse(value)]));
   const isChecked = /^(commitlog|\w*consumequeue\w*|index|timer\w+|config\/.*json$|checkpoint$)/;

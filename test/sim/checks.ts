@@ -5,6 +5,7 @@ import { type MemoryFileSystem, readWhole } from '../../src/io/index.ts';
 import { GetMessageStatus, type MessageStore, type MessageStoreConfig } from '../../src/store/index.ts';
 import { dispatched, drain, INDEX_SLOTS, openStore, pull, query, ROOT } from './engine.ts';
 import { indexHashes, type Model, sameMessage, tagsCode } from './model.ts';
+import { readSide, wholeSides } from './queue-layouts.ts';
 import { readConsumeQueue, readIndex, readLog, segmentNames } from './store-files.ts';
 import type { World } from './world.ts';
 
@@ -129,7 +130,7 @@ export function checkClosedFiles(fs: MemoryFileSystem, model: Model, withIndex: 
   assert.equal(fs.stat(`${ROOT}/abort`), undefined, 'abort is gone after a clean stop');
   const found = readLog(fs, LOG);
   assert.equal(found.records.length, model.live().length, 'records in the log');
-  checkConsumeQueueFiles(fs, model);
+  for (const side of wholeSides(fs)) checkSide(fs, model, side);
   if (!withIndex) return;
   const live = model.live();
   const torn = new Set(live.filter((entry) => entry.torn).map((entry) => entry.position));
@@ -142,9 +143,9 @@ export function checkClosedFiles(fs: MemoryFileSystem, model: Model, withIndex: 
   assert.deepEqual(actual, expected, 'entries of the index files');
 }
 
-function checkConsumeQueueFiles(fs: MemoryFileSystem, model: Model): void {
+function checkSide(fs: MemoryFileSystem, model: Model, side: string): void {
   for (const [key, entries] of model.queues()) {
-    const units = readConsumeQueue(fs, `${ROOT}/consumequeue/${key}`);
+    const units = readSide(fs, side, key);
     const first = model.firstOf(entries);
     // Units before the queue's beginning may be there still: expired ones, or fillers.
     const before = units.findIndex((unit) => unit.queueOffset >= first);
@@ -160,7 +161,8 @@ function checkConsumeQueueFiles(fs: MemoryFileSystem, model: Model): void {
       );
     }
   }
-  for (const topic of fs.list(`${ROOT}/consumequeue`)) {
+  for (const topic of side === 'default' ? fs.list(`${ROOT}/consumequeue`) : []) {
+    if (!fs.stat(`${ROOT}/consumequeue/${topic}`)!.isDirectory) continue;
     for (const queueId of fs.list(`${ROOT}/consumequeue/${topic}`)) {
       const folder = `${ROOT}/consumequeue/${topic}/${queueId}`;
       const last = readConsumeQueue(fs, folder).at(-1);
@@ -182,6 +184,7 @@ export async function checkRebuild(world: World, model: Model, config: MessageSt
   await checkKeys(world, store, model);
   await world.settle(store.close(), 'the rebuilt store closes');
   checkClosedFiles(copy, model, true);
+  if (![world.fs, copy].every((fs) => wholeSides(fs).includes('default'))) return;
   for (const [key, entries] of model.queues()) {
     // With no message left the file that ends at the queue's end is as right as the one that begins there.
     if (model.firstOf(entries) === entries.length) continue;

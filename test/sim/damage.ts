@@ -74,7 +74,8 @@ function removeQueues(fs: MemoryFileSystem, path: string | undefined): string | 
  * like retention. All the queue's files are removed then.
  */
 function removeQueueFile(fs: MemoryFileSystem, path: string | undefined): string | undefined {
-  if (path === undefined) return undefined;
+  // The simulated RocksDB needs its WAL, although that of the queues is empty.
+  if (path === undefined || path.endsWith('/WAL')) return undefined;
   const folder = path.slice(0, path.lastIndexOf('/'));
   const alone = filesBelow(fs, folder).length === 1;
   const start = Number(segmentNames(fs, `${ROOT}/commitlog`)[0] ?? 0);

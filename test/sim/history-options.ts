@@ -25,6 +25,8 @@ export interface HistoryOptions {
   damage?: DamagedRecordPolicy;
   /** Kind of segments; default buffered. */
   segments?: SegmentsUnderTest;
+  /** A name in QUEUE_LAYOUTS, or `switching`; default files. */
+  queues?: string;
   /** Old files are removed now and then; without it, also on a full disk none is. */
   retention?: boolean;
   /** Tells each event, to follow a failing seed. */

@@ -2,6 +2,7 @@
 // each event. `--flush SYNC_FLUSH` or `ASYNC_FLUSH` instead of what the seed draws; `--segments mapped` (or another name in SEGMENTS).
 // `--damage refuse`, `cut` or `skip`: bits of durable records flip, too (implies --plain). `--kinds`: histories of all kinds of queues
 // instead, `--pop`: of pops, `--compaction`: of a compaction topic, `--raft`: of a Raft group.
+// `--queues rocksdb`: another name in QUEUE_LAYOUTS, or `switching`.
 // `--cluster`: of a master, two slaves and a controller.
 // Ends with exit code 1 if any seed fails, after naming each.
 // `--dledger`: of a DLedger group on real stores.
@@ -14,6 +15,7 @@ import { type HistoryOptions, SEGMENTS, type SegmentsUnderTest } from './history
 import { runKindsHistory } from './kinds-history.ts';
 import { runPopHistory } from './pop-history.ts';
 import { runHistory } from './power-cut.ts';
+import { QUEUE_LAYOUTS } from './queue-layouts.ts';
 import { runRaftHistory } from './raft/history.ts';
 
 const { values } = parseArgs({
@@ -32,12 +34,14 @@ const { values } = parseArgs({
     'first-failure': { type: 'boolean', default: false },
     damage: { type: 'string' },
     segments: { type: 'string', default: 'buffered' },
+    queues: { type: 'string', default: 'files' },
     retention: { type: 'boolean', default: false },
     'sync-lies': { type: 'boolean', default: false },
   },
 });
 const { flush } = values;
 if (!(values.segments in SEGMENTS)) throw new Error(`--segments ${values.segments}`);
+if (!(values.queues in QUEUE_LAYOUTS) && values.queues !== 'switching') throw new Error(`--queues ${values.queues}`);
 const segments = values.segments as SegmentsUnderTest;
 if (flush !== undefined && flush !== 'SYNC_FLUSH' && flush !== 'ASYNC_FLUSH') throw new Error(`--flush ${flush}`);
 const { damage } = values;
@@ -47,6 +51,7 @@ const options: HistoryOptions = {
   syncLies: values['sync-lies'],
   plain: values.plain,
   segments,
+  queues: values.queues,
   retention: values.retention,
   ...(flush === undefined ? {} : { flushDiskType: flush }),
   ...(damage === undefined ? {} : { damage }),
@@ -54,6 +59,7 @@ const options: HistoryOptions = {
 const flags =
   (flush === undefined ? '' : ` --flush ${flush}`) +
   (damage === undefined ? '' : ` --damage ${damage}`) +
+  (values.queues === 'files' ? '' : ` --queues ${values.queues}`) +
   (segments === 'buffered' ? '' : ` --segments ${segments}`) +
   `${options.syncLies ? ' --sync-lies' : ''}${options.plain ? ' --plain' : ''}${options.retention ? ' --retention' : ''}` +
   (values.cluster ? ' --cluster' : '') +

@@ -40,6 +40,7 @@ import { type Draft, draft, longDraft, QUEUES, requestOf, uniformDraft } from '.
 import { type Entry, Model, TornTopic } from './model.ts';
 import { PlainOffsets } from './plain-offsets.ts';
 import { checkProgress } from './progress.ts';
+import { advisedLayout, layoutOfLife } from './queue-layouts.ts';
 import { Readers } from './readers.ts';
 import { type Ending, type FlushDiskType, SettingsDraw } from './settings.ts';
 import { readLog } from './store-files.ts';
@@ -61,6 +62,7 @@ class History {
   readonly report: HistoryReport = emptyReport();
   readonly #world: World;
   readonly #model = new Model(LOG_FILE_BYTES);
+  readonly #queues: string;
   readonly #segments: SegmentsUnderTest;
   /** What the history began with, and what the present life has. */
   readonly #usualFlush: FlushDiskType;
@@ -104,6 +106,7 @@ class History {
     const tell = (text: string): void => trace(`  store: ${text}`);
     this.#logger = { debug: tell, info: tell, warn: tell, error: tell };
     const drawn = this.#world.random.int(4) > 0 ? 'SYNC_FLUSH' : 'ASYNC_FLUSH';
+    this.#queues = options.queues ?? 'files';
     this.#segments = options.segments ?? 'buffered';
     this.#usualFlush = options.flushDiskType ?? drawn;
     this.#readers = new Readers(this.#world);
@@ -202,6 +205,7 @@ class History {
     world.newLife();
     this.#readers.forget();
     this.#troubles = new Troubles(this.#world, this.#trace);
+    const layout = layoutOfLife(this.#queues, this.#starts);
     this.#config = smallConfig({
       flushDiskType: this.#usualFlush,
       messageIndexEnable: true,
@@ -215,7 +219,9 @@ class History {
       ...retentionOf(this.#retention),
       ...settings,
       ...SEGMENTS[this.#segments],
+      ...layout,
     });
+    if (this.#queues !== 'files') this.#trace(JSON.stringify(layout));
     this.#trace(`start, promised to ${this.#model.durableTo} of ${this.#model.end}`);
     this.#cold = this.#extra?.int(3) === 0;
     const store = await this.#open();
@@ -241,10 +247,16 @@ class History {
   }
 
   /** Opens the store. One whose queues have files of another size refuses; then the operator removes what can be built again. */
-  async #open(): Promise<MessageStore> {
+  async #open(mayAsk = true): Promise<MessageStore> {
     try {
       return await openStore(this.#world, this.#config, { logger: this.#logger });
     } catch (error) {
+      const advised = this.#queues === 'switching' && mayAsk ? advisedLayout(String(error)) : undefined;
+      if (advised !== undefined) {
+        this.#trace(`refused: ${error}`);
+        Object.assign(this.#config, advised);
+        return await this.#open(false);
+      }
       if (!(error instanceof GantryError) || error.code !== 'STORE_FILE_SIZE' || this.#settings === undefined)
         throw error;
       assert.match(error.message, /mappedFileSizeConsumeQueue/, error.message);

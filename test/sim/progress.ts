@@ -5,7 +5,8 @@ import assert from 'node:assert/strict';
 import { type FileSystem, readWhole } from '../../src/io/index.ts';
 import { ROOT } from './engine.ts';
 import { type Model, tagsCode } from './model.ts';
-import { type ConsumeQueueUnit, readConsumeQueue, readLog } from './store-files.ts';
+import { readSide, wholeSides } from './queue-layouts.ts';
+import { type ConsumeQueueUnit, readLog } from './store-files.ts';
 
 interface Claims {
   physicMsgTimestamp: number;
@@ -25,7 +26,7 @@ function readCheckpoint(fs: FileSystem): Claims {
 
 /** Requires that the machine has just come back, and that nothing was damaged since the last clean stop. @throws AssertionError */
 export function checkProgress(fs: FileSystem, model: Model): void {
-  const { physicMsgTimestamp, logicsMsgTimestamp, logicsPhysicalOffset } = readCheckpoint(fs);
+  const { physicMsgTimestamp } = readCheckpoint(fs);
   const found = readLog(fs, `${ROOT}/commitlog`);
   const last = found.records.at(-1);
   const logEnd = last === undefined ? found.start : last.position + last.size;
@@ -37,9 +38,14 @@ export function checkProgress(fs: FileSystem, model: Model): void {
       `I5: the checkpoint says that the log is durable to time ${physicMsgTimestamp}; message ${entry.id} of ${entry.storeTimestamp} is gone`,
     );
   }
+  for (const side of wholeSides(fs)) checkClaimedUnits(fs, model, side);
+}
+
+function checkClaimedUnits(fs: FileSystem, model: Model, side: string): void {
+  const { logicsMsgTimestamp, logicsPhysicalOffset } = readCheckpoint(fs);
   const units = new Map<string, ConsumeQueueUnit[]>();
   const unitsOf = (key: string): ConsumeQueueUnit[] => {
-    if (!units.has(key)) units.set(key, readConsumeQueue(fs, `${ROOT}/consumequeue/${key}`));
+    if (!units.has(key)) units.set(key, readSide(fs, side, key));
     return units.get(key)!;
   };
   for (const [key, entries] of model.queues()) {

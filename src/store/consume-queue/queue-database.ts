@@ -4,6 +4,7 @@ import { type Clock, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { type Compression, type Database, openDatabase } from '../../rocksdb/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import { queueLayout } from './queue-layout.ts';
 import { BOUND_FAMILY, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';
 
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
@@ -37,6 +38,11 @@ export function checkedDatabasePath(fs: FileSystem, config: MessageStoreConfig):
   if (hasQueueDatabase(fs, other)) refuse(`the database of the queues is in ${other}`);
   const clash = fs.list(path).find((name) => clashesWithDatabase(name) && fs.stat(`${path}/${name}`)?.isDirectory);
   if (clash !== undefined) refuse(`RocksDB needs the name of the topic folder ${path}/${clash}`);
+  // Such units hold an address in place of their tagsCode, and a row needs the tagsCode.
+  if (queueLayout(config).sides.length > 1 && fs.list(`${root}/consumequeue_ext`).length > 0) {
+    const advice = 'run gantry store migrate on the stopped store';
+    throw new GantryError('CONFIG_VALUE', `queues with extended units cannot be written twice: ${advice}`);
+  }
   return path;
 }
 

@@ -272,12 +272,15 @@ export class MessageAppender {
   #queueOf(request: PutRequest): AnyQueue | undefined {
     const { topic, queueId } = request;
     const queue = request.queues?.[queueId] ?? this.#queues.find(topic, queueId);
+    // A pull that waits creates an empty queue, too.
+    if ((queue === undefined || queue.nextOffset === 0) && this.#kinds.isBlocked(topic)) return undefined;
     if (queue !== undefined || !canBeFolder(topic)) return queue;
     return this.#kinds.findOrCreate(topic, queueId);
   }
 
   #illegalTopic({ topic }: PutRequest, result: PutResult): PutMessageStatus {
     result.reason = `the topic ${JSON.stringify(topic)} cannot be the name of a folder`;
+    if (this.#kinds.isBlocked(topic)) result.reason += ' beside the files of RocksDB';
     return PutMessageStatus.MESSAGE_ILLEGAL;
   }
 

@@ -10,6 +10,7 @@ import {
   CombinedQueues,
   ConsumeQueueStore,
   checkedDatabasePath,
+  clashesWithDatabase,
   FILES,
   hasQueueDatabase,
   isLightQueue,
@@ -109,7 +110,22 @@ export class QueueLoader {
       sides.length === 1
         ? (rocksDb ?? this.#files)
         : new CombinedQueues({ default: this.#files, defaultRocksDB: rocksDb! }, this.#layout);
+    const blocked = [...bounds.queues.keys(), ...Array.from(rocksDb?.all() ?? [], ({ topic }) => topic)].find(
+      this.isBlocked,
+    );
+    if (blocked === undefined) return;
+    const advice = 'run gantry store migrate on the stopped store';
+    throw new GantryError(
+      'CONFIG_VALUE',
+      `the topic ${blocked} can have no folder beside the files of RocksDB: ${advice}`,
+    );
   }
+
+  /** Whether the folder of a topic would have the name of a file of the database. */
+  readonly isBlocked = (topic: string): boolean => {
+    const sharesFolder = this.#isSeparate === false || this.#rocksDb?.path === this.#folder;
+    return sharesFolder && this.#layout.sides.includes(FILES) && clashesWithDatabase(topic);
+  };
 
   /** False for a store that has only ever had files. */
   get #knowsRocksDb(): boolean {
@@ -132,7 +148,9 @@ export class QueueLoader {
     const surveyed = needsSurvey ? await this.#survey(present) : undefined;
     const state = this.#saved ?? surveyed ?? { whole: present, inUse: [], filesLackLight: false };
     const whole = state.whole.filter((side) => exists[side]);
-    if (hasLog) this.#refuseEarlySwitch({ ...state, whole });
+    // A side that has led before is built again, even if the lack of a checkpoint makes the note doubtful.
+    const inUse = [...state.inUse, ...(readQueueSides(fs, this.#options.root)?.inUse ?? [])];
+    if (hasLog) this.#refuseEarlySwitch({ ...state, whole, inUse });
     const keeps = (side: QueueSide): boolean =>
       // After a crash, no checkpoint tells which of the units that were copied into files are sound.
       whole.includes(side) ||

@@ -61,7 +61,6 @@ export class TopicDeletion {
         appender.queuesRemoved();
         for (const { queueId } of watched) kinds.findOrCreate(topic, queueId).watched = true;
       }
-      await kinds.queues.syncCuts?.();
     } finally {
       for (const topic of doomed) guard.deleting.delete(topic);
     }

@@ -296,7 +296,7 @@ export const COMMANDS: readonly Command[] = [
     note: 'The broker has nothing to convert: topics, groups and offsets are JSON files.',
   }),
   works('checkRocksdbCqWriteProgress', ['-c {cluster} -t AdminTopic'], {
-    note: 'There is one kind of ConsumeQueue, so nothing to compare.',
+    note: 'As in Java, the result comes in the log of the broker.',
   }),
   cannotApply('exportMetadataInRocksDB', NO_ROCKSDB, ['-p {dir}/none -t topics']),
   // Static topics. (RocketMQ's own exportMetadata fails where there are any.)

@@ -1,0 +1,136 @@
+// Queues in RocksDB and in both kinds, through the store's door. test/sim/queue-layouts.test.ts has the power cuts.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { FakeClock, SeededRandom } from '../../common/index.ts';
+import { MemoryFileSystem, writeWhole } from '../../io/index.ts';
+import { readRows } from '../../rocksdb/rows.test.support.ts';
+import { MessageStore, PutResult, verifyStore } from '../index.ts';
+import { putRequest } from '../put/put-request.test.support.ts';
+
+const ROOT = '/store';
+const BASE = {
+  storePathRootDir: ROOT,
+  mappedFileSizeCommitLog: 16_384,
+  mappedFileSizeConsumeQueue: 1000,
+  maxHashSlotNum: 100,
+  maxIndexNum: 400,
+  enableLmq: true,
+  enableMultiDispatch: true,
+};
+const ROCKSDB = { storeType: 'defaultRocksDB' };
+const BOTH = { rocksdbCQDoubleWriteEnable: true };
+const READS_ROCKSDB = { ...BOTH, combineCQPreferCQType: 'defaultRocksDB' };
+const LIGHT_APART = { ...BOTH, combineCQUseRocksdbForLmq: true };
+
+class Disk {
+  readonly fs = new MemoryFileSystem({ directories: [ROOT] });
+  #clock = new FakeClock();
+
+  open(settings: object): Promise<MessageStore> {
+    this.#clock = new FakeClock(this.#clock.now() + 1000);
+    return MessageStore.open({ ...BASE, ...settings }, { fs: this.fs, clock: this.#clock });
+  }
+
+  /** Opens the store, and sends messages that also go to the topic's light queue. */
+  async send(settings: object, topic: string, count: number): Promise<MessageStore> {
+    const store = await this.open(settings);
+    const properties = Buffer.from(`INNER_MULTI_DISPATCH\x01%LMQ%${topic}\x02`);
+    for (let i = 0; i < count; i++) {
+      store.put(
+        Object.assign(putRequest(topic, 'x'), { properties, propertiesEnd: properties.length }),
+        new PutResult(),
+      );
+      await setImmediate();
+    }
+    while (store.watermarks.dispatched < store.watermarks.wrote || store.doubleWrite?.progress.isComplete === false) {
+      this.#clock.advance(10);
+      await setImmediate();
+    }
+    return store;
+  }
+
+  async closeAndVerify(store: MessageStore): Promise<void> {
+    await store.close();
+    const { faults, lag } = await verifyStore(this.fs, ROOT, { ...store.config, timerPrecisionMs: 1000 });
+    assert.deepEqual({ faults, lag }, { faults: [], lag: 0 });
+  }
+}
+
+const endsOf = (store: MessageStore, topic: string): number[] =>
+  [topic, `%LMQ%${topic}`].map((name) => store.maxOffsetInQueue(name, 0));
+
+test('double writes that begin later get the first record too, and light queues do not stop them', async () => {
+  const disk = new Disk();
+  await (await disk.send({}, 'T', 3)).close();
+  await assert.rejects(disk.open(READS_ROCKSDB), /RocksDB are not complete yet, and cannot serve reads/);
+  await assert.rejects(disk.open({ ...BOTH, combineAssignOffsetCQType: 'defaultRocksDB' }), /cannot give out offsets/);
+  for (const settings of [BOTH, READS_ROCKSDB]) await disk.closeAndVerify(await disk.send(settings, 'T', 2));
+  assert.equal((await readRows(disk.fs, `${ROOT}/consumequeue`))['default']!.length, 14);
+});
+
+test('settings that contradict each other or the disk are named', async () => {
+  const disk = new Disk();
+  await (await disk.send(ROCKSDB, 'T', 1)).close();
+  const cases: Array<[object, RegExp]> = [
+    [{ storeType: 'tape' }, /storeType=tape must be/],
+    [{ ...READS_ROCKSDB, combineCQLoadingCQTypes: 'default' }, /combineCQPreferCQType=defaultRocksDB is not among/],
+    [{ ...LIGHT_APART, combineAssignOffsetCQType: 'defaultRocksDB' }, /combineCQUseRocksdbForLmq=true needs/],
+    [{ ...ROCKSDB, useSeparateStorePathForRocksdbCQ: true }, /set useSeparateStorePathForRocksdbCQ=false/],
+  ];
+  for (const [settings, text] of cases) await assert.rejects(disk.open(settings), text);
+});
+
+for (const ending of ['a stop', 'a kill', 'a stop that leaves no notes, like that of Java']) {
+  test(`after ${ending}, a start of another kind keeps all offsets, also of light and expired queues`, async () => {
+    const disk = new Disk();
+    await (await disk.send({}, 'Old', 5)).close();
+    await (await disk.send({}, 'T', 150)).close();
+    disk.fs.remove(`${ROOT}/commitlog/${'0'.repeat(20)}`);
+    const lives = [ROCKSDB, ROCKSDB, {}, LIGHT_APART, LIGHT_APART, BOTH, LIGHT_APART, ROCKSDB, {}, LIGHT_APART, {}];
+    for (const [i, settings] of lives.entries()) {
+      const store = await disk.send(settings, 'T', 30);
+      assert.deepEqual(
+        [endsOf(store, 'Old'), endsOf(store, 'T')],
+        [
+          [5, 5],
+          [180 + 30 * i, 180 + 30 * i],
+        ],
+        `life ${i}`,
+      );
+      if (ending === 'a kill') disk.fs.kill(new SeededRandom(i));
+      else await disk.closeAndVerify(store);
+      if (ending.endsWith('Java')) disk.fs.removeTree(`${ROOT}/gantry`);
+    }
+    await disk.closeAndVerify(await disk.open({}));
+  });
+}
+
+test('a damaged database is built again by the start that meets it', async () => {
+  for (const settings of [ROCKSDB, READS_ROCKSDB, LIGHT_APART]) {
+    const disk = new Disk();
+    await (await disk.send(settings, 'T', 150)).close();
+    writeWhole(disk.fs, `${ROOT}/consumequeue/TABLE`, 'rubbish');
+    const store = await disk.send(settings, 'T', 1);
+    assert.deepEqual(endsOf(store, 'T'), [151, 151]);
+    await disk.closeAndVerify(store);
+  }
+});
+
+test('a topic that is named like a file of RocksDB never shares its folder', async () => {
+  const disk = new Disk();
+  const both = await disk.send(BOTH, 'T', 1);
+  const result = new PutResult();
+  both.put(putRequest('CURRENT', 'x'), result);
+  assert.match(result.reason, /beside the files of RocksDB/);
+  await disk.closeAndVerify(both);
+  await disk.closeAndVerify(await disk.send(ROCKSDB, 'CURRENT', 1));
+  await assert.rejects(disk.open({}), /the topic CURRENT can have no folder/);
+});
+
+test('queues with extended units are not written twice', async () => {
+  const disk = new Disk();
+  await (await disk.send({ enableConsumeQueueExt: true, mappedFileSizeConsumeQueueExt: 4096 }, 'T', 1)).close();
+  await assert.rejects(disk.open(BOTH), /extended units cannot be written twice/);
+});

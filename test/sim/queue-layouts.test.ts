@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { runHistory } from './power-cut.ts';
+
+const SEEDS = 40;
+
+for (const queues of ['rocksdb', 'both', 'rocksdb-leads', 'switching']) {
+  test(`${SEEDS} seeded histories with the queue layout ${queues} lose nothing that was promised`, async () => {
+    let powerCuts = 0;
+    for (let seed = 0; seed < SEEDS; seed++) {
+      const retention = seed % 2 === 1;
+      const report = await runHistory(seed, { queues, retention }).catch((cause) => {
+        throw new Error(
+          `replay it with: npm run sim -- --seed ${seed} --queues ${queues}${retention ? ' --retention' : ''}`,
+          { cause },
+        );
+      });
+      powerCuts += report.powerCuts;
+    }
+    assert.ok(powerCuts > SEEDS);
+  });
+}
