@@ -48,7 +48,8 @@ export async function measureGrpc(
       await call(broker.brokerAddr, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group);
       const target = { grpcAddr: broker.grpcAddr!, pid: broker.pid, backlog: 0 };
       targets.set(system.kind, target);
-      const seconds = system.kind === 'java' ? effort.jvmWarmSeconds : effort.warmup;
+      // V8 compiles for some seconds too.
+      const seconds = effort.jvmWarmSeconds / (system.kind === 'java' ? 1 : 3);
       for (const [, measure] of steps) await measure(target, { warmup: 0, seconds });
     }
     for (let round = 1; round <= effort.rounds; round++) {

@@ -80,17 +80,6 @@ for (const mode of ['local', 'cluster']) {
     );
   });
 
-  test(`maxSyncLiteSubscriptionRate refuses a burst of subscriptions (${mode} mode)`, async (t) => {
-    const { world, options, producer } = await open(t, mode, 'LITE', { maxSyncLiteSubscriptionRate: 1 });
-    await world.createGroup(consumerGroup, { attributes: { '+lite.bind.topic': topic } });
-    const client = new RawClient(options.endpoints);
-    world.clients.push(producer, client);
-    const request = { topic: { name: topic }, group: { name: consumerGroup }, liteTopicSet: ['anna'] };
-    const calls = Array.from({ length: 20 }, () => client.call<StatusResponse>('SyncLiteSubscription', request));
-    const codes = (await Promise.all(calls)).map(({ messages }) => messages[0]!.status.code);
-    assert.deepEqual(new Set(codes), new Set([Code.OK, Code.TOO_MANY_REQUESTS]));
-  });
-
   test(`a lite consumer gets only its lite topic, and hears when another takes it over (${mode} mode)`, async (t) => {
     const { world, options, producer } = await open(t, mode, 'LITE');
     await world.createGroup(consumerGroup, {

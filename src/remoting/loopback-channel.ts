@@ -50,12 +50,14 @@ interface WrittenHeader extends Pick<RemotingResponse, 'code' | 'remark'> {
 }
 
 const NOTHING = Buffer.alloc(0);
+/** Keeps nothing, so all channels can share it. */
+const NO_POOL = new SlabPool(0);
 const NO_FIELDS: ExtFields = Object.freeze({});
 
 export class LoopbackChannel implements ServedChannel, AnswerWriter {
   readonly local: AnswerWriter = this;
   readonly id: number;
-  readonly slabs: SlabPool = new SlabPool(0);
+  readonly slabs: SlabPool = NO_POOL;
   inFlight = 0;
   languageCode: number;
   version: number;

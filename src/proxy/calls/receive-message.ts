@@ -138,14 +138,15 @@ async function receive(parts: ProxyParts, caller: Caller, request: ReceiveMessag
   }
   const out = beginWithStatus(OK);
   const writer = new MessageWriter(out, wish.topic);
-  for (const { handle, message } of wanted) writer.response(message, handle.text);
+  for (const one of wanted) writer.response(one.message, one);
   endStream(parts, caller, out);
   if (wish.isRenewed)
     for (const one of wanted) parts.renewal.add(session, heldBy(wish, one), one.message.reconsumeTimes);
   return undefined;
 }
 
-function heldBy({ group, topic }: Wish, { handle, message }: PoppedMessage): Held {
+function heldBy({ group, topic }: Wish, { handles, message, queueOffset }: PoppedMessage): Held {
+  const handle = handles.of(queueOffset, message.physicalOffset);
   const liteTopic = message.system[Slot.LITE_TOPIC]?.toString() ?? null;
   return { group, topic, messageId: message.messageId.toString(), handle, liteTopic };
 }

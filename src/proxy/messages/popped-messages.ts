@@ -2,12 +2,14 @@
 
 import { parseNumberInfo, parseReceiptHandle, retryFlagOf } from '../../message/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
-import { type ProxyHandle, proxyHandle, QueueHandles } from './receipt-handles.ts';
+import { QueueHandles } from './receipt-handles.ts';
 import { Slot, type StoredRecord, storedRecords } from './stored-records.ts';
 
 export interface PoppedMessage {
   readonly message: StoredRecord;
-  readonly handle: ProxyHandle;
+  readonly handles: QueueHandles;
+  /** As in its handle. For a retried message that is its place in the retry topic. */
+  readonly queueOffset: number;
 }
 
 /** RocketMQ: the delivery counts of an ordered pop, for a queue or for one of its offsets. */
@@ -25,7 +27,7 @@ export function poppedMessages({ body, ext }: RemotingResponse, brokerName: stri
   let last: StoredRecord | undefined;
   let handles: QueueHandles | undefined;
   for (const message of storedRecords(body, true)) {
-    const { physicalOffset, queueId, queueOffset, topic } = message;
+    const { queueId, queueOffset, topic } = message;
     if (last?.queueId !== queueId || last.topic !== topic) {
       const retryFlag = retryFlagOf(topic);
       const startOffset = starts.get(`${retryFlag}@${queueId}`);
@@ -44,19 +46,21 @@ export function poppedMessages({ body, ext }: RemotingResponse, brokerName: stri
             });
     }
     last = message;
-    const handle = ownHandle(message, popTime) ?? handles?.of(queueOffset, physicalOffset);
-    if (handle === undefined) continue;
+    const popped = withOwnHandle(message, popTime) ?? (handles && { message, handles, queueOffset });
+    if (popped === undefined) continue;
     if (counts.size > 0) countDeliveries(message, counts);
-    messages.push({ message, handle });
+    messages.push(popped);
   }
   return messages;
 }
 
 /** The broker itself writes the handle of this pop into messages of retry topics and of light queues. */
-function ownHandle({ physicalOffset, system }: StoredRecord, popTime: number): ProxyHandle | undefined {
-  const text = system[Slot.POP_CK];
+function withOwnHandle(message: StoredRecord, popTime: number): PoppedMessage | undefined {
+  const text = message.system[Slot.POP_CK];
   const own = text === undefined ? '' : parseReceiptHandle(text.toString());
-  return typeof own !== 'string' && own.popTime === popTime ? proxyHandle(own, physicalOffset) : undefined;
+  if (typeof own === 'string' || own.popTime !== popTime) return undefined;
+  const { queueOffset = message.queueOffset } = own;
+  return { message, handles: new QueueHandles(own), queueOffset };
 }
 
 function countDeliveries(message: StoredRecord, counts: Counts): void {
@@ -78,7 +82,7 @@ export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: 
     // An entry is a count, optionally preceded by a key for the message's position.
     message.reconsumeTimes = counts.length === messages.length ? Number(counts[i]!.split(' ').at(-1)) || 0 : 0;
     message.queueOffset = queueOffset;
-    return { message, handle: proxyHandle(handle, message.physicalOffset) };
+    return { message, handles: new QueueHandles(handle), queueOffset };
   });
 }
 

@@ -5,8 +5,11 @@
 
 import { parseReceiptHandle, type ReceiptHandle, realTopicOf, receiptHandleText } from '../../message/index.ts';
 import { Code } from '../protocol/codes.ts';
+import { Text } from '../protocol/text.ts';
+import type { WireWriter } from '../protocol/wire-writer.ts';
 import { ProxyError } from '../proxy-error.ts';
 
+const SPACE = 0x20;
 const NINTH_WORD = /^(?:[^ ]* ){8}(\d{1,15})(?: |$)/;
 
 export interface ProxyHandle extends ReceiptHandle {
@@ -20,12 +23,23 @@ export interface ProxyHandle extends ReceiptHandle {
 export class QueueHandles {
   readonly #common: ReceiptHandle;
   readonly #start: string;
+  #startBytes: Text | undefined;
 
-  /** `common` has no queueOffset. */
+  /** Removes the queueOffset of `common`. */
   constructor(common: ReceiptHandle) {
+    common.queueOffset = undefined;
     this.#common = common;
     // A joined string lies in one piece, which is faster to copy and to compare.
     this.#start = [receiptHandleText(common), ''].join(' ');
+  }
+
+  /** Writes the text of `of(…)`, without making a string. */
+  write(out: WireWriter, queueOffset: number, commitLogOffset: number): void {
+    this.#startBytes ??= Text.of(this.#start);
+    out.putText(this.#startBytes);
+    out.putDigits(queueOffset);
+    out.putByte(SPACE);
+    out.putDigits(commitLogOffset);
   }
 
   of(queueOffset: number, commitLogOffset: number): ProxyHandle {
@@ -75,18 +89,12 @@ function parseHandle(text: string): ProxyHandle {
   if (queueId < 0 || queueOffset === undefined || realTopicOf('', '', retryFlag) === undefined) {
     throw invalid(`it names no message: ${text.slice(0, 256)}`);
   }
-  handle.queueOffset = undefined;
   lastRead = new QueueHandles(handle);
   return proxyHandle(handle, Number(NINTH_WORD.exec(text)?.[1] ?? -1), text, queueOffset);
 }
 
 /** The fields are copied one by one, because a spread is slow here. */
-export function proxyHandle(
-  handle: ReceiptHandle,
-  commitLogOffset: number,
-  text: string = proxyHandleText(handle, commitLogOffset),
-  queueOffset: number = handle.queueOffset!,
-): ProxyHandle {
+function proxyHandle(handle: ReceiptHandle, commitLogOffset: number, text: string, queueOffset: number): ProxyHandle {
   return {
     startOffset: handle.startOffset,
     popTime: handle.popTime,

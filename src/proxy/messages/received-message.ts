@@ -11,6 +11,7 @@ import type { Message } from '../protocol/types.ts';
 import { WireWriter } from '../protocol/wire-writer.ts';
 import { typeOfSigns } from './message-type.ts';
 import { resourceOf } from './names.ts';
+import type { PoppedMessage } from './popped-messages.ts';
 import { Slot, StoredRecord } from './stored-records.ts';
 import { timeOf } from './times.ts';
 
@@ -31,17 +32,17 @@ export class MessageWriter {
   }
 
   /** A whole response of ReceiveMessage or PullMessage. */
-  response(record: StoredRecord, receiptHandle?: string): void {
+  response(record: StoredRecord, popped?: PoppedMessage): void {
     const out = this.#out;
     const response = out.beginMessage();
     const message = out.begin(2);
-    this.fields(record, receiptHandle);
+    this.fields(record, popped);
     out.end(message);
     out.endMessage(response);
   }
 
   /** The fields of a Message. */
-  fields(record: StoredRecord, receiptHandle?: string): void {
+  fields(record: StoredRecord, popped?: PoppedMessage): void {
     const out = this.#out;
     const topic = out.begin(1);
     out.string(1, this.#namespace);
@@ -49,7 +50,7 @@ export class MessageWriter {
     out.end(topic);
     for (let i = 0; i < record.user.length; i += 2) writePair(out, 2, record.user[i], record.user[i + 1]);
     const system = out.begin(3);
-    writeSystemProperties(out, record, receiptHandle);
+    writeSystemProperties(out, record, popped);
     out.end(system);
     out.text(4, record.body);
   }
@@ -62,7 +63,7 @@ export function toProtocolMessage(stored: StoredMessage, topic: string): Message
   return codecOf<Message>('Message').decode(out.view());
 }
 
-function writeSystemProperties(out: WireWriter, record: StoredRecord, receiptHandle: string | undefined): void {
+function writeSystemProperties(out: WireWriter, record: StoredRecord, popped: PoppedMessage | undefined): void {
   const { system } = record;
   const deliveryMs = numberIn(system[Slot.TIMER_DELIVER_MS]);
   const priority = numberIn(system[Slot.PRIORITY]);
@@ -77,8 +78,8 @@ function writeSystemProperties(out: WireWriter, record: StoredRecord, receiptHan
   writeTime(out, 9, record.storeTimestamp);
   out.text(10, record.storeHost);
   if (Number.isSafeInteger(deliveryMs)) writeTime(out, 11, deliveryMs);
-  if (receiptHandle === undefined) out.text(12, system[Slot.POP_CK]);
-  else out.string(12, receiptHandle);
+  if (popped === undefined) out.text(12, system[Slot.POP_CK]);
+  else writeHandle(out, 12, popped);
   out.int(13, record.queueId || undefined);
   out.int(14, record.queueOffset);
   out.int(16, (record.reconsumeTimes + 1) | 0);
@@ -87,6 +88,12 @@ function writeSystemProperties(out: WireWriter, record: StoredRecord, receiptHan
   writePair(out, 20, system[Slot.DLQ_ORIGIN_TOPIC], system[Slot.DLQ_ORIGIN_MESSAGE_ID]);
   out.text(21, system[Slot.LITE_TOPIC]);
   if (priority >= 0) out.int(22, priority | 0);
+}
+
+function writeHandle(out: WireWriter, field: number, { handles, message, queueOffset }: PoppedMessage): void {
+  const start = out.begin(field);
+  handles.write(out, queueOffset, message.physicalOffset);
+  out.end(start);
 }
 
 function numberIn(text: Text | undefined): number {
