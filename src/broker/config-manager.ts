@@ -9,6 +9,8 @@
 // before it returns; it is for rare changes by administrators. `persistInSlices` builds the text in slices and writes it in the
 // background; it is for frequent saves and long tables. `saved` waits for such a save.
 //
+// Topics, groups and offsets may lie in RocksDB instead (store/tables). Then the same calls write the rows that have changed.
+//
 // RocketMQ: ConfigManager accepts any file that starts with valid JSON, starts with empty tables if both files are empty, and for
 // a moment during each save only `.bak` exists.
 
@@ -19,13 +21,16 @@ import {
   GantryError,
   type JsonObject,
   type Kept,
+  keptOf,
   type Logger,
   type PrettyDocument,
   prettyDocument,
   silentLogger,
   withKept,
 } from '../common/index.ts';
-import { type FileHandle, type FileSystem, findSaved, loadSaved, saveDurably } from '../io/index.ts';
+import { type FileSystem, findSaved, loadSaved, saveDurably } from '../io/index.ts';
+import type { OpenTable, OpenTables, TableName } from '../store/index.ts';
+import { asIoError, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
 export interface ConfigEnvironment {
   readonly fs: FileSystem;
@@ -33,6 +38,8 @@ export interface ConfigEnvironment {
   readonly logger: Logger;
   /** `<storePathRootDir>/config`; created if missing. */
   readonly folder: string;
+  /** Without it, all tables are JSON files. */
+  readonly tables?: OpenTables | undefined;
 }
 
 /** What to take of another broker's progress: all of it, or only where it is further than this broker's. */
@@ -41,9 +48,12 @@ export type Adoption = 'all' | 'further';
 /** Where `load` has found the table. */
 export type ConfigSource = 'file' | 'backup' | 'defaults';
 
-/** A sliced save lets other work run after this many ms, or after this many characters. */
-const SLICE_MS = 2;
-const SLICE_CHARS = 64 * 1024;
+/** What a table says of itself if it can also lie in RocksDB. */
+export interface MovableTable {
+  readonly name: TableName;
+  /** @throws on content that `decode` would refuse, beyond what store/tables checks. */
+  readonly check?: (json: JsonObject) => void;
+}
 
 export abstract class ConfigManager {
   readonly path: string;
@@ -51,17 +61,21 @@ export abstract class ConfigManager {
   /** Increases with every change. A save covers all changes up to the value at its start. */
   #changes = 0;
   #saved = 0;
-  #sliced: SlicedSave | undefined;
+  #sliced: SlicedSave | SlicedRowSave | undefined;
   /** Called when the current sliced save has ended. */
   readonly #waiting: Array<(failure: GantryError | undefined) => void> = [];
   /** Fields of the file that the table doesn't know. */
   #kept: Kept | undefined;
   /** True after the last save was requested. */
   #isClosed = false;
+  readonly #movable: MovableTable | undefined;
+  readonly #inRocksDb: OpenTable | undefined;
 
-  constructor(environment: ConfigEnvironment, fileName: string) {
+  constructor(environment: ConfigEnvironment, fileName: string, movable?: MovableTable) {
     this.environment = environment;
-    this.path = `${environment.folder}/${fileName}`;
+    this.#movable = movable;
+    this.#inRocksDb = movable && environment.tables?.table(movable.name);
+    this.path = this.#inRocksDb?.path ?? `${environment.folder}/${fileName}`;
   }
 
   /** The content of the file. Its tables may change while they are being read. */
@@ -86,9 +100,18 @@ export abstract class ConfigManager {
   /** Called when all changes up to that number are on disk. */
   protected savedTo(_change: number): void {}
 
+  protected get isInRocksDb(): boolean {
+    return this.#inRocksDb !== undefined;
+  }
+
+  /** What a save writes. */
+  protected toSave(): PrettyDocument {
+    return withKept(this.document(), this.#kept);
+  }
+
   /** The text of the file, in small pieces. */
   protected encode(): Iterable<string> {
-    return this.format(withKept(this.document(), this.#kept));
+    return this.format(this.toSave());
   }
 
   protected format(document: PrettyDocument): Iterable<string> {
@@ -105,6 +128,7 @@ export abstract class ConfigManager {
    * @throws GantryError CONFIG_FILE if files exist but none is valid; the error names them.
    */
   load(): ConfigSource {
+    if (this.#inRocksDb !== undefined) return this.#loadRows(this.#inRocksDb);
     const { fs, logger } = this.environment;
     const { source, kept } = loadSaved(fs, logger, this.path, (json) => {
       this.decode(json);
@@ -112,6 +136,23 @@ export abstract class ConfigManager {
     });
     this.#kept = kept;
     return source === 'none' ? 'defaults' : source;
+  }
+
+  #loadRows(table: OpenTable): ConfigSource {
+    const json = table.load(this.#movable!.check);
+    // As in RocketMQ, the entries that every broker has get rows too.
+    this.markChanged();
+    if (json === undefined) return 'defaults';
+    this.decode(json);
+    this.#kept = keptOf(json, this.document());
+    return 'file';
+  }
+
+  /** Brings the JSON file of a table in RocksDB up to date. @throws GantryError IO or DISK_FULL. */
+  async exportToJson(): Promise<void> {
+    if (this.#inRocksDb === undefined) return;
+    await this.saved();
+    this.#inRocksDb.exportToJson();
   }
 
   /** Takes the table of a master, in the form of the file. @throws on invalid content, and changes nothing then. */
@@ -122,6 +163,11 @@ export abstract class ConfigManager {
 
   /** Reads like `load`, without changing anything on disk. @throws GantryError CONFIG_FILE, as `load`. */
   check(): void {
+    const { tables } = this.environment;
+    if (this.#movable !== undefined && tables?.involvesRocksDb) {
+      this.decode(tables.preview(this.#movable.name, this.#movable.check) ?? {});
+      return;
+    }
     findSaved(this.environment.fs, silentLogger, this.path, (json) => {
       this.decode(json);
       return undefined;
@@ -133,7 +179,8 @@ export abstract class ConfigManager {
     this.#sliced?.cancel();
     const covered = this.#changes;
     this.#makeFolder();
-    saveDurably(this.environment.fs, this.path, this.text());
+    if (this.#inRocksDb === undefined) saveDurably(this.environment.fs, this.path, this.text());
+    else this.#inRocksDb.rows.saveSync(this.toSave());
     this.#saved = covered;
     this.savedTo(covered);
   }
@@ -194,9 +241,14 @@ export abstract class ConfigManager {
       finished(asIoError(error), false);
       return;
     }
-    const save = new SlicedSave(this.environment, this.path, this.encode()[Symbol.iterator](), finished);
-    this.#sliced = save;
-    save.start();
+    this.#sliced = this.#newSave(finished);
+    this.#sliced.start();
+  }
+
+  #newSave(done: SliceDone): SlicedSave | SlicedRowSave {
+    const rows = this.#inRocksDb?.rows;
+    if (rows === undefined) return new SlicedSave(this.environment, this.path, this.encode()[Symbol.iterator](), done);
+    return new SlicedRowSave(this.environment.clock, rows, rows.compare(this.toSave()), done);
   }
 
   /** Must be called after every change of the table. */
@@ -220,97 +272,4 @@ export abstract class ConfigManager {
 /** Saves changed tables one after the other, between other work. Never rejects; failures are logged. */
 export async function saveInTurn(tables: readonly ConfigManager[]): Promise<void> {
   for (const table of tables) await new Promise((resolve) => table.persistInSlices(resolve));
-}
-
-function asIoError(error: unknown): GantryError {
-  return error instanceof GantryError ? error : new GantryError('IO', errorText(error), { cause: error });
-}
-
-type SliceDone = (error: GantryError | undefined, overtaken: boolean) => void;
-
-/**
- * One save, spread over several event-loop turns. It has its own temporary file, so that `persist` may overtake it. `done` is
- * called exactly once.
- */
-class SlicedSave {
-  readonly #environment: ConfigEnvironment;
-  readonly #path: string;
-  readonly #pieces: Iterator<string>;
-  readonly #done: SliceDone;
-  #file: FileHandle | undefined;
-  #position = 0;
-  #cancelled = false;
-
-  constructor(environment: ConfigEnvironment, path: string, pieces: Iterator<string>, done: SliceDone) {
-    this.#environment = environment;
-    this.#path = path;
-    this.#pieces = pieces;
-    this.#done = done;
-  }
-
-  start(): void {
-    try {
-      this.#file = this.#environment.fs.open(this.#fresh, 'create');
-      this.#file.truncateSync(0);
-    } catch (error) {
-      this.#written(asIoError(error));
-      return;
-    }
-    this.#next();
-  }
-
-  /** The temporary file stays and will be overwritten. */
-  cancel(): void {
-    this.#cancelled = true;
-  }
-
-  get #fresh(): string {
-    return `${this.#path}.next`;
-  }
-
-  #next(): void {
-    const { clock } = this.#environment;
-    const until = clock.monotonic() + SLICE_MS;
-    let text = '';
-    let ended = false;
-    try {
-      while (!ended && text.length < SLICE_CHARS) {
-        const piece = this.#pieces.next();
-        if (piece.done === true) ended = true;
-        else text += piece.value;
-        if (clock.monotonic() > until) break;
-      }
-    } catch (error) {
-      this.#written(asIoError(error));
-      return;
-    }
-    const file = this.#file!;
-    const bytes = Buffer.from(text, 'utf8');
-    file.write(bytes, 0, bytes.length, this.#position, (error) => {
-      this.#position += bytes.length;
-      if (error !== undefined || this.#cancelled) this.#written(error);
-      else if (ended) file.sync((syncError) => this.#written(syncError));
-      else clock.soon(() => this.#next());
-    });
-  }
-
-  /** Puts the complete new file in place, unless the save has failed or was overtaken. */
-  #written(error: GantryError | undefined): void {
-    this.#file?.close();
-    this.#file = undefined;
-    if (error !== undefined || this.#cancelled) {
-      this.#done(this.#cancelled ? undefined : error, this.#cancelled);
-      return;
-    }
-    const { fs, folder } = this.#environment;
-    try {
-      if (fs.stat(this.#path) !== undefined) fs.rename(this.#path, `${this.#path}.bak`);
-      fs.rename(this.#fresh, this.#path);
-    } catch (thrown) {
-      this.#done(asIoError(thrown), false);
-      return;
-    }
-    // If `persist` overtakes the save during this sync, its own sync covers these renames too.
-    fs.syncDirectoryLater(folder, (failure) => this.#done(failure, this.#cancelled));
-  }
 }

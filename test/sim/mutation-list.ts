@@ -178,9 +178,9 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'persist consumer offsets without rename: in slices',
     changes: [
-      { file: 'broker/config-manager.js', find: '.next`', replace: '`' },
-      { file: 'broker/config-manager.js', find: 'if (fs.stat(this.#path) !== undefined)', replace: 'if (false)' },
-      { file: 'broker/config-manager.js', find: 'fs.rename(this.#fresh, this.#path);', replace: '' },
+      { file: 'broker/sliced-save.js', find: '.next`', replace: '`' },
+      { file: 'broker/sliced-save.js', find: 'if (fs.stat(this.#path) !== undefined)', replace: 'if (false)' },
+      { file: 'broker/sliced-save.js', find: 'fs.rename(this.#fresh, this.#path);', replace: '' },
     ],
   },
   {
@@ -197,7 +197,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: "forget the directory's fsync: of a table that is saved in slices",
     changes: [
       {
-        file: 'broker/config-manager.js',
+        file: 'broker/sliced-save.js',
         find: 'fs.syncDirectoryLater(folder, (failure) => this.#done(failure, this.#cancelled));',
         replace: 'this.#done(undefined, this.#cancelled);',
       },

@@ -5,12 +5,12 @@
 // loaded. The other holds pending resets by an administrator: a reset overrides every commit until the next pull has received it.
 //
 // With enableLmq the file is config/lmqConsumerOffset.json. Its `lmqOffsetTable` holds the offsets of groups named like a light
-// queue (LMQ), one per topic.
+// queue (LMQ), one per topic. In RocksDB they are rows like all others.
 //
 // RocketMQ: ConsumerOffsetManager, LmqConsumerOffsetManager.
 
 import { type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
-import { isLightQueue, type MessageStore } from '../../store/index.ts';
+import { BROADCAST_SUFFIX, groupAt, isLightQueue, type MessageStore, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Adoption, type ConfigEnvironment, ConfigManager, type ConfigSource } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
@@ -58,7 +58,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** @param lightQueues the setting enableLmq */
   constructor(environment: ConfigEnvironment, config: BrokerConfig, lightQueues = false) {
-    super(environment, lightQueues ? 'lmqConsumerOffset.json' : 'consumerOffset.json');
+    super(environment, tableFileName('consumerOffsets', lightQueues), { name: 'consumerOffsets' });
     this.#config = config;
     this.#lightQueues = lightQueues;
     this.dataVersion = new DataVersion(environment.clock.now());
@@ -70,7 +70,7 @@ export class ConsumerOffsetManager extends ConfigManager {
    */
   override load(): ConfigSource {
     const source = super.load();
-    if (!this.#lightQueues || source !== 'defaults') return source;
+    if (!this.#lightQueues || this.isInRocksDb || source !== 'defaults') return source;
     const before = new ConsumerOffsetManager(this.environment, this.#config);
     const earlier = before.load();
     for (const { topic, group, committed } of before.entries()) {
@@ -280,9 +280,9 @@ export class ConsumerOffsetManager extends ConfigManager {
     for (const topics of this.#byGroup.values()) yield* topics.values();
   }
 
-  protected override encode(): Iterable<string> {
+  protected override toSave(): PrettyDocument {
     if (this.beforeSave()) this.markChanged();
-    return super.encode();
+    return super.toSave();
   }
 
   protected override document(): PrettyDocument {
@@ -368,7 +368,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   #isLight(group: string): boolean {
-    return this.#lightQueues && isLightQueue(group);
+    return this.#lightQueues && !this.isInRocksDb && isLightQueue(group);
   }
 
   *#lightOffsets(): Generator<[string, number] | undefined> {
@@ -399,21 +399,13 @@ function durableOf({ committed, unsaved }: GroupOffsets): ReadonlyMap<number, nu
   return durable;
 }
 
-const BROADCAST = '@broadcast';
-
 /** The group name that holds the lowest offsets of a broadcasting group's clients. No real group can have it. */
 export function broadcastGroup(group: string): string {
-  return `${group}${BROADCAST}`;
+  return `${group}${BROADCAST_SUFFIX}`;
 }
 
 export function isBroadcast(group: string): boolean {
-  return group.endsWith(BROADCAST);
-}
-
-/** Position of the "@" between topic and group. Names of light queues are chosen by clients and may contain more of them. */
-function groupAt(key: string): number {
-  if (!isLightQueue(key)) return key.indexOf('@');
-  return key.lastIndexOf('@', isBroadcast(key) ? key.length - BROADCAST.length - 1 : key.length);
+  return group.endsWith(BROADCAST_SUFFIX);
 }
 
 /** Skips keys without "@". RocketMQ: splits at every "@" and skips keys that don't give two parts; valid names contain none. */

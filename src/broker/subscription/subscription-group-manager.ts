@@ -5,7 +5,7 @@
 // groups come back. Here only requests that consume create a group (`findOrCreate`); other requests use `find`.
 
 import { type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
-import { isLightQueue } from '../../store/index.ts';
+import { isLightQueue, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
@@ -47,7 +47,7 @@ export class SubscriptionGroupManager extends ConfigManager {
   #saveWaits = false;
 
   constructor(environment: ConfigEnvironment, config: BrokerConfig) {
-    super(environment, 'subscriptionGroup.json');
+    super(environment, tableFileName('subscriptionGroups'), { name: 'subscriptionGroups', check: readGroups });
     this.#config = config;
     this.dataVersion = new DataVersion(environment.clock.now());
     for (const group of PREDEFINED) this.#table.set(group, defaultGroupConfig(group));
@@ -181,8 +181,7 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   protected override decode(json: JsonObject, alone = false): void {
-    const loaded = readTable(json, 'subscriptionGroupTable', readGroupConfig);
-    const forbidden = readForbidden(json);
+    const { loaded, forbidden } = readGroups(json);
     const version = readDataVersion(json);
     if (alone) {
       this.#table.clear();
@@ -214,6 +213,10 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 }
 
+function readGroups(json: JsonObject) {
+  return { loaded: readTable(json, 'subscriptionGroupTable', readGroupConfig), forbidden: readForbidden(json) };
+}
+
 function readForbidden(json: JsonObject): Map<string, Map<string, number>> {
   const table = new Map<string, Map<string, number>>();
   const groups = readObject(json, 'forbiddenTable') ?? {};
@@ -221,7 +224,7 @@ function readForbidden(json: JsonObject): Map<string, Map<string, number>> {
     const topics = readObject(groups, group) ?? {};
     const bits = new Map<string, number>();
     for (const topic of Object.keys(topics)) bits.set(topic, readInteger(topics, topic) ?? 0);
-    table.set(group, bits);
+    if (bits.size > 0) table.set(group, bits);
   }
   return table;
 }

@@ -7,12 +7,13 @@
 //
 // RocketMQ: TopicConfigManager saves the whole table before it continues, and reports success even if the save failed.
 
-import { errorText, GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
-import { isLightQueue } from '../../store/index.ts';
+import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
+import { isLightQueue, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readTable } from '../json-fields.ts';
+import { asIoError } from '../sliced-save.ts';
 import { alterAttributes, TOPIC_ATTRIBUTES } from './attributes.ts';
 import { isInherited, Perm, TopicConfig } from './topic-config.ts';
 import { readTopicConfig, topicFields } from './topic-json.ts';
@@ -54,7 +55,7 @@ export class TopicConfigManager extends ConfigManager {
   #saving = false;
 
   constructor(environment: ConfigEnvironment, config: BrokerConfig, changed: TopicsChanged, created?: TopicCreated) {
-    super(environment, 'topics.json');
+    super(environment, tableFileName('topics'), { name: 'topics', check: readTopics });
     this.#config = config;
     this.#changed = changed;
     this.#created = created;
@@ -255,7 +256,7 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   protected override decode(json: JsonObject, alone = false): void {
-    const loaded = readTable(json, 'topicConfigTable', readTopicConfig);
+    const loaded = readTopics(json);
     const version = readDataVersion(json);
     if (alone) {
       const kept = new Set(loaded.map(([name]) => name));
@@ -289,7 +290,7 @@ export class TopicConfigManager extends ConfigManager {
       const until = this.lastChange;
       this.saved().then(
         () => this.#saveEnded(until, undefined),
-        (error: unknown) => this.#saveEnded(until, asSaveError(error)),
+        (error: unknown) => this.#saveEnded(until, asIoError(error)),
       );
     });
   }
@@ -367,6 +368,6 @@ export class TopicConfigManager extends ConfigManager {
   }
 }
 
-function asSaveError(error: unknown): GantryError {
-  return error instanceof GantryError ? error : new GantryError('IO', errorText(error), { cause: error });
+function readTopics(json: JsonObject): Array<[string, TopicConfig]> {
+  return readTable(json, 'topicConfigTable', readTopicConfig);
 }

@@ -62,7 +62,7 @@ export function readCopy(
   if (!hasDatabase(env.fs, databasePath(root, layout, name))) return undefined;
   const database = openTableDatabase(env, root, layout, name, true);
   try {
-    return new TableRows(database, layout, name).read(check);
+    return new TableRows(database, layout, name, env.logger).read(check);
   } finally {
     void database.close();
   }
@@ -90,9 +90,9 @@ export async function writeTable(
   }
   const database = openTableDatabase(env, root, layout, name);
   try {
-    const rows = new TableRows(database, layout, name);
+    const rows = new TableRows(database, layout, name, env.logger);
     keepDamaged(env.fs, rows.read());
-    rows.saveSync(json as PrettyDocument, (text) => env.logger.error(text));
+    rows.saveSync(json as PrettyDocument);
     database.flushSync();
   } finally {
     await database.close();

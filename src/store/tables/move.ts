@@ -83,7 +83,7 @@ export async function moveTables(
   env: TableEnvironment,
   root: string,
   settings: TableSettings,
-  checks: Partial<Record<TableName, CheckEntry>> = {},
+  checks: Partial<Record<TableName, CheckEntry | undefined>> = {},
 ): Promise<string | undefined> {
   const { fs, logger } = env;
   const others = layoutsIn(fs, root).filter((layout) => layout !== settings.layout);

@@ -21,7 +21,7 @@ export interface OpenTable {
   readonly path: string;
   readonly rows: TableRows;
   /** Logs and keeps damaged rows, and returns the others. Undefined if there are no rows. */
-  load(check: CheckEntry): JsonObject | undefined;
+  load(check?: CheckEntry): JsonObject | undefined;
   /** Writes what is saved into the table's JSON file. */
   exportToJson(): void;
 }
@@ -30,7 +30,7 @@ export class OpenTables {
   readonly #env: TableEnvironment;
   readonly #root: string;
   readonly #settings: TableSettings;
-  readonly #checks: Partial<Record<TableName, CheckEntry>> = {};
+  readonly #checks: Partial<Record<TableName, CheckEntry | undefined>> = {};
   readonly #databases = new Map<string, Database>();
   readonly #tables = new Map<TableName, OpenTable>();
   #flushing: Timer | undefined;
@@ -47,7 +47,7 @@ export class OpenTables {
   }
 
   /** What the table will hold after `open`, which uses the same check. Changes nothing. */
-  preview(name: TableName, check: CheckEntry): JsonObject | undefined {
+  preview(name: TableName, check?: CheckEntry): JsonObject | undefined {
     this.#checks[name] = check;
     return readTable({ ...this.#env, logger: silentLogger }, this.#root, name, this.#settings, check)?.json;
   }
@@ -78,7 +78,7 @@ export class OpenTables {
     const path = databasePath(this.#root, layout, name);
     const database = this.#databases.get(path) ?? openTableDatabase(this.#env, this.#root, layout, name);
     this.#databases.set(path, database);
-    const rows = new TableRows(database, layout, name);
+    const rows = new TableRows(database, layout, name, logger);
     return {
       path,
       rows,
@@ -90,7 +90,7 @@ export class OpenTables {
         return copy?.json;
       },
       exportToJson: () => {
-        const json = new TableRows(database, layout, name).read(this.#checks[name])?.json ?? {};
+        const json = new TableRows(database, layout, name, logger).read(this.#checks[name])?.json ?? {};
         exportTable(fs, this.#root, name, json, this.#settings.enableLmq ?? false);
       },
     };

@@ -3,7 +3,14 @@
 // A change stays pending until a batch with it has succeeded. So a save may fail, or overtake another, and nothing is left out.
 // A damaged row is not remembered, and so it is never deleted.
 
-import { errorText, type JsonObject, type PrettyDocument, PrettyTable, setOwn } from '../../common/index.ts';
+import {
+  errorText,
+  type JsonObject,
+  type Logger,
+  type PrettyDocument,
+  PrettyTable,
+  setOwn,
+} from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { DamagedRow, RowLayout, TableCopy, TableName } from './layouts.ts';
 import { type RowFormat, rowFormats, VERSION_FIELD } from './row-formats.ts';
@@ -33,13 +40,15 @@ interface Section {
 
 export class TableRows {
   readonly #database: Database;
+  readonly #logger: Logger;
   readonly #layout: RowLayout;
   readonly #sections: Section[];
   /** The row of each topic and group. Their objects are never modified, so the same object needs no new text. */
   readonly #rowOf = new WeakMap<object, KnownRow>();
   #round = 0;
 
-  constructor(database: Database, layout: RowLayout, name: TableName) {
+  constructor(database: Database, layout: RowLayout, name: TableName, logger: Logger) {
+    this.#logger = logger;
     this.#database = database;
     this.#layout = layout;
     this.#sections = rowFormats(layout, name).flatMap((format) => {
@@ -87,9 +96,9 @@ export class TableRows {
 
   /**
    * Finds what has changed, in quick steps. A comparison must not be continued once another has begun.
-   * @param refused is told of an entry that the layout has no row for; the others are saved all the same
+   * An entry that the layout has no row for, such as one with an overlong name, is logged and left out.
    */
-  *compare(document: PrettyDocument, refused: (text: string) => void): Generator<void> {
+  *compare(document: PrettyDocument): Generator<void> {
     const round = ++this.#round;
     for (const section of this.#sections) {
       const table = tableOf(document, section.format.field);
@@ -97,7 +106,7 @@ export class TableRows {
         try {
           if (entry !== undefined) this.#compareEntry(section, table, entry[0], entry[1] as object);
         } catch (error) {
-          refused(`${this.#place(entry![0], section.format)} cannot be written (${errorText(error)})`);
+          this.#logger.error(`${this.#place(entry![0], section.format)} cannot be written (${errorText(error)})`);
         }
         yield;
       }
@@ -139,8 +148,8 @@ export class TableRows {
   }
 
   /** Compares and writes before it returns. */
-  saveSync(document: PrettyDocument, refused: (text: string) => void): void {
-    for (const _ of this.compare(document, refused));
+  saveSync(document: PrettyDocument): void {
+    for (const _ of this.compare(document));
     const batch = this.#batch();
     if (batch.count > 0) this.#database.writeSync(batch, 'synced');
     this.#written(this.#round);

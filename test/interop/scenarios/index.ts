@@ -39,6 +39,7 @@ import { security } from './security.ts';
 import { storeMigrate, storeMigrateLong } from './store-migrate.ts';
 import { storeDamage, storeTools } from './store-tools.ts';
 
+import { tableRows } from './table-rows.ts';
 import { timers } from './timers.ts';
 import { topicKinds } from './topic-kinds.ts';
 import { transactions } from './transactions.ts';
@@ -82,6 +83,7 @@ export const suites: readonly Suite[] = [
   pop,
   popKv,
   popKvLong,
+  tableRows,
   configFiles,
   storeTools,
   storeDamage,

@@ -167,3 +167,19 @@ test('a row waits while its message is in the log but not readable', async (t) =
   behind.mock.restore();
   assert.deepEqual(await revivedAfter(w, 1000), ['m0']);
 });
+
+test('a group that has offsets but was never saved counts as deleted, except with configManagerVersion=v2', async () => {
+  for (const [configManagerVersion, back] of [
+    ['v1', []],
+    ['v2', ['m0']],
+  ] as const) {
+    const w = await opened(1, { configManagerVersion });
+    await pop(w);
+    await w.pass(1000);
+    w.context.offsets.persist();
+    w.context.groups.delete('G');
+    await w.kill();
+    w.context.revive.start();
+    assert.deepEqual(await revivedAfter(w, 6000), back);
+  }
+});

@@ -14,21 +14,23 @@ export const DONE = -3;
 export class MessageReviver {
   readonly #state: ReviveState;
   readonly #put: RetryPut;
+  readonly #startMs: number;
   readonly #at: MessageAt;
 
   constructor(state: ReviveState, put: RetryPut) {
     this.#state = state;
     this.#put = put;
+    this.#startMs = state.parts.clock.now();
     this.#at = new MessageAt(state.parts.store);
   }
 
   /** Returns why a check point is no longer valid, or undefined. `physicalOffset`: its place, if it is in the log. */
   whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
-    const { config, groups, store, topics } = this.#state.parts;
+    const { config, store, topics } = this.#state.parts;
     if (this.#isForeign(ck)) return undefined;
     const normal = normalTopicOf(ck.topic, ck.group);
     if (!topics.has(normal)) return `topic ${normal} is deleted`;
-    if (config.popReviveSkipIfGroupAbsent && !groups.has(ck.group)) return 'the group is deleted';
+    if (config.popReviveSkipIfGroupAbsent && !this.#hasGroup(ck)) return 'the group is deleted';
     if (physicalOffset < store.deletedBelow(ck.topic)) return 'its topic was deleted and made again since';
     return undefined;
   }
@@ -58,6 +60,13 @@ export class MessageReviver {
     const end = this.#put.revive(ck, message);
     if (end > 0 && parts.config.enablePopLog) parts.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
     return end;
+  }
+
+  /** With configManagerVersion=v2, RocketMQ doesn't save a group that a client has created. Only its offsets tell of it. */
+  #hasGroup({ group, popTime, queueId, topic }: PopCheckPoint): boolean {
+    const { config, groups, offsets } = this.#state.parts;
+    if (groups.has(group)) return true;
+    return config.configManagerVersion === 'v2' && popTime < this.#startMs && offsets.query(group, topic, queueId) >= 0;
   }
 
   /** Without enableSlaveActingMaster, another name is an earlier name of this broker. */
