@@ -78,6 +78,10 @@ export interface BrokerConfig extends LiteSettings, RoleSettings {
   /** Number of commits after which the DataVersion of the offsets increases. */
   consumerOffsetUpdateVersionStep: number;
   delayOffsetUpdateVersionStep: number;
+  /** With `storeType`, these two choose where topics, groups and offsets lie. */
+  configManagerVersion: string;
+  useSingleRocksDBForAllConfigs: boolean;
+  memTableFlushIntervalMs: number;
   /** Whether deliveries from delay levels are counted. */
   enableScheduleMessageStats: boolean;
   /** Whether a delay level continues to read while its deliveries wait for the disk. */
@@ -285,6 +289,9 @@ export function defaultBrokerConfig(): BrokerConfig {
     flushDelayOffsetInterval: 10_000,
     consumerOffsetUpdateVersionStep: 500,
     delayOffsetUpdateVersionStep: 200,
+    configManagerVersion: 'v1',
+    useSingleRocksDBForAllConfigs: false,
+    memTableFlushIntervalMs: 3_600_000,
     enableScheduleMessageStats: true,
     enableScheduleAsyncDeliver: false,
     scheduleAsyncDeliverMaxPendingLimit: 2000,

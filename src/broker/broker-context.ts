@@ -5,7 +5,7 @@ import { readBrokerSettings, type Settings } from '../common/config/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { hostText } from '../message/index.ts';
-import type { MessageStore } from '../store/index.ts';
+import type { MessageStore, OpenTables } from '../store/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import { BrokerStats } from './broker-stats.ts';
@@ -97,6 +97,8 @@ export interface BrokerContextOptions {
   /** An open store. Its root directory contains the folder `config`. */
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
+  /** Where topics, groups and offsets lie. Default: in JSON files. */
+  readonly tables?: OpenTables;
   /** The filters from which the store writes filter bits. Default: a table of its own. */
   readonly filters?: ConsumerFilterManager;
   /** The settings that the broker was started with. Default: RocketMQ's defaults. */
@@ -118,10 +120,16 @@ const NOBODY: NameServers = {
 
 /** Creates all tables and services. Files are not read yet, and nothing runs. */
 export function createBrokerContext(options: BrokerContextOptions): BrokerContext {
-  const { config, fs, clock, random, logger, store, storeHost } = options;
+  const { config, fs, clock, random, logger, store, storeHost, tables } = options;
   const { peerClock = clock, reach = NOBODY } = options;
   const { enableLmq } = store.config;
-  const environment: ConfigEnvironment = { fs, clock, logger, folder: `${store.config.storePathRootDir}/config` };
+  const environment: ConfigEnvironment = {
+    fs,
+    clock,
+    logger,
+    tables,
+    folder: `${store.config.storePathRootDir}/config`,
+  };
   const topics = new TopicConfigManager(environment, config, options.registerTopics, options.spreadTopic);
   const mappings = new TopicQueueMappingManager(environment, config.brokerName, () => topics.version++);
   const peers = new BrokerPeers({ clock, ...reach });

@@ -36,8 +36,10 @@ import {
 import {
   checkTimerFiles,
   type FilterBits,
+  layoutOf,
   MessageStore,
   type MessageStoreConfig,
+  OpenTables,
   refuseHalfChangedStore,
 } from '../store/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
@@ -119,6 +121,7 @@ type Environment = BrokerDependencies &
 interface BrokerParts {
   readonly access: AccessControl;
   readonly context: BrokerContext;
+  readonly tables: OpenTables;
   readonly server: RemotingServer;
   readonly client: RemotingClient;
   readonly registration: NameServerRegistration;
@@ -209,8 +212,10 @@ export class Broker {
       const port = early ?? config.listenPort;
       // All parts share this object, so that a change at run time reaches them.
       const shared: BrokerConfig = { ...config, listenPort: options.advertisedPort ?? port };
-      const { store, filters, useTopics } = await openStore(options.storeConfig, shared, environment);
+      const { store, tables, filters, useTopics } = await openStore(options.storeConfig, shared, environment);
       undo.push(() => store.close());
+      undo.push(() => tables.close());
+      await tables.open(config.memTableFlushIntervalMs);
 
       // Context and registration need each other: the context gets functions that look the registration up when they are called.
       let registration: NameServerRegistration | undefined;
@@ -223,6 +228,7 @@ export class Broker {
         ...environment,
         config: shared,
         store,
+        tables,
         storeHost: hostField(shared.brokerIP1, shared.listenPort),
         filters,
         ...(options.settings === undefined ? {} : { settings: options.settings }),
@@ -258,7 +264,7 @@ export class Broker {
       const serving = await serveRequests(server, context, nameServers, environment.processId ?? process.pid);
       replication?.register(server);
 
-      const parts = { access, context, server, client, registration, replication, ledger, spread, ...serving };
+      const parts = { access, context, tables, server, client, registration, replication, ledger, spread, ...serving };
       const broker = new Broker(port, parts);
       context.watch.haInfo = () => replication?.ha.runtimeInfo();
       context.watch.network = () => ({
@@ -352,6 +358,7 @@ export class Broker {
     const { topics, mappings, groups, offsets, filters, requestModes, orders } = context;
     const tables = [topics, mappings, groups, offsets, filters, requestModes, orders];
     await Promise.all(tables.map((table) => table.persistLast()));
+    await this.#parts.tables.close();
     await client.close();
   }
 
@@ -405,6 +412,7 @@ function completed(deps: BrokerDependencies): Environment {
 
 interface OpenedStore {
   readonly store: MessageStore;
+  readonly tables: OpenTables;
   readonly filters: ConsumerFilterManager;
   /** From now on the store asks this table about its topics. */
   readonly useTopics: (topics: TopicConfigManager) => void;
@@ -420,7 +428,9 @@ async function openStore(
   environment: Environment,
 ): Promise<OpenedStore> {
   const { fs, clock, logger } = environment;
-  let topics = checkTables(storeConfig, config, fs, clock);
+  const { storePathRootDir: root, enableLmq = false } = storeConfig;
+  const tables = new OpenTables(environment, root, { layout: layoutOf({ ...storeConfig, ...config }), enableLmq });
+  let topics = checkTables(storeConfig, config, fs, clock, tables);
   const filters = new ConsumerFilterManager(
     { fs, clock, logger, folder: `${storeConfig.storePathRootDir}/config` },
     config,
@@ -438,6 +448,7 @@ async function openStore(
   });
   return {
     store,
+    tables,
     filters,
     useTopics: (table) => {
       topics = table;
@@ -551,8 +562,9 @@ function checkTables(
   config: BrokerConfig,
   fs: FileSystem,
   clock: Clock,
+  tables: OpenTables,
 ): TopicConfigManager {
-  const environment = { fs, clock, logger: silentLogger, folder: `${storeConfig.storePathRootDir}/config` };
+  const environment = { fs, clock, logger: silentLogger, tables, folder: `${storeConfig.storePathRootDir}/config` };
   const topics = new TopicConfigManager(environment, config, () => {});
   const groups = new SubscriptionGroupManager(environment, config);
   const offsets = new ConsumerOffsetManager(environment, config, storeConfig.enableLmq);

@@ -60,7 +60,7 @@ export function registerProcessors(server: HandlerRegistry, context: BrokerConte
   registerBrokerAdmin(registry, context);
   registerColdDataAdmin(registry, context);
   registerReplicaAdmin(registry, context);
-  registerRocksDbAdmin(registry);
+  registerRocksDbAdmin(registry, context);
   registerMissingAdmin(registry);
   registerResumeCheck(registry, context);
   registerLite(registry, context);

@@ -1,18 +1,24 @@
-// Admin requests about RocksDB, answered like a Java broker that keeps everything in files.
+// Admin requests about RocksDB.
 
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
-import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
-/** RocketMQ: any case is taken. */
-const CONFIG_TYPES = ['topics', 'subscriptiongroups', 'consumeroffsets'];
+type Context = Pick<BrokerContext, 'topics' | 'groups' | 'offsets'>;
 
-export function registerRocksDbAdmin(registry: HandlerRegistry): void {
+export function registerRocksDbAdmin(registry: HandlerRegistry, { topics, groups, offsets }: Context): void {
+  const tables = new Map(Object.entries({ topics, subscriptiongroups: groups, consumeroffsets: offsets }));
+  const tableOf = (type: string) => tables.get(type.trim().toLowerCase());
   registry.register(RequestCode.EXPORT_ROCKSDB_CONFIG_TO_JSON, (request) => {
-    for (const type of request.header.required('configType').split(';')) {
-      if (type === '' || CONFIG_TYPES.includes(type.trim().toLowerCase())) continue;
-      request.respond(ResponseCode.SYSTEM_ERROR, `Unknown config type: ${type}`);
+    const types = request.header.required('configType').split(';');
+    const unknown = types.find((type) => type !== '' && tableOf(type) === undefined);
+    if (unknown !== undefined) {
+      request.respond(ResponseCode.SYSTEM_ERROR, `Unknown config type: ${unknown}`);
       return;
     }
-    request.respond(ResponseCode.SUCCESS, 'export done.');
+    answerLater(request, async (responder) => {
+      for (const table of new Set(types.map(tableOf))) await table?.exportToJson();
+      responder.respond(ResponseCode.SUCCESS, 'export done.');
+    });
   });
 }

@@ -324,12 +324,12 @@ export const SENDS_AND_PULLS: readonly Setting[] = [
     },
   ),
   later('flushConsumerOffsetHistoryInterval', 'int', 60_000, 'ms', 'RocketMQ does not use this setting.'),
-  later(
+  moot(
     'persistConsumerOffsetIncrementally',
     'bool',
     false,
     '',
-    'Whether only changed consumer offsets are saved. It needs offsets in RocksDB.',
+    'Whether only changed consumer offsets are written to RocksDB. Gantry always does that.',
   ),
   honoured(
     'consumerOffsetUpdateVersionStep',

@@ -1,6 +1,5 @@
 // Every key of RocketMQ 5.5.0's BrokerConfig, plus Gantry's own (`gantry*`). Grouped by subject, basics first.
 
-import { IF_NEW_STORE, NO_ROCKSDB } from './advice.ts';
 import { SENDS_AND_PULLS } from './broker-client-settings.ts';
 import { POP } from './broker-pop-settings.ts';
 import { honoured, later, moot, must, mustBeEmpty, type SettingTable } from './setting.ts';
@@ -354,22 +353,20 @@ export const BROKER_SETTINGS: SettingTable = {
       '',
       'Give the retry topic of pop consumers as many queues as its topic has. With false all retries share one queue.',
     ),
-    later(
+    honoured(
       'configManagerVersion',
       'text',
       'v1',
       '',
-      'How topics, groups and offsets are stored: v1 means JSON files, v2 means RocksDB.',
-      {
-        ...must((value) => value === 'v1', NO_ROCKSDB, IF_NEW_STORE),
-      },
+      'Where topics, groups and offsets are stored. v1: in JSON files, or in RocksDB with storeType=defaultRocksDB. v2: always in RocksDB, with one row for each offset. After a change, the next start moves them.',
+      must((value) => value === 'v1' || value === 'v2', 'there is no such version', 'write v1 or v2'),
     ),
-    later(
+    honoured(
       'useSingleRocksDBForAllConfigs',
       'bool',
       false,
       '',
-      'Whether one RocksDB database holds topics, groups and offsets together.',
+      'Whether one RocksDB database holds topics, groups and offsets instead of three. It counts only with storeType=defaultRocksDB and configManagerVersion=v1.',
     ),
 
     ...SENDS_AND_PULLS,

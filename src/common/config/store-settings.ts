@@ -355,13 +355,20 @@ export const STORE_SETTINGS: SettingTable = {
       'Time between two clean-ups of consume queues in RocksDB.',
     ),
     later('statRocksDBCQIntervalSec', 'long', 10, 's', 'Time between two reports about consume queues in RocksDB.'),
-    later('memTableFlushIntervalMs', 'long', 3_600_000, 'ms', 'Time between two flushes of RocksDB to disk.'),
-    later(
+    honoured(
+      'memTableFlushIntervalMs',
+      'long',
+      3_600_000,
+      'ms',
+      'Time between two flushes of topics, groups and offsets in RocksDB. A flush shortens the log that a start reads; changes are safe without it.',
+      { min: 1 },
+    ),
+    moot(
       'realTimePersistRocksDBConfig',
       'bool',
       true,
       '',
-      'Whether changed topics and groups in RocksDB are saved at once.',
+      'Whether changed topics and groups in RocksDB are saved at once. Gantry always does that.',
     ),
     later('enableRocksDBLog', 'bool', false, '', 'Whether RocksDB writes its own log.'),
     honoured(
@@ -372,19 +379,19 @@ export const STORE_SETTINGS: SettingTable = {
       'How RocksDB compresses the oldest data of consume queues.',
     ),
     honoured('rocksdbCompressionType', 'text', 'lz4', '', 'How RocksDB compresses its other data.'),
-    later(
+    moot(
       'rocksdbFlushWalFrequency',
       'int',
       1024,
       'writes',
-      'Number of writes after which RocksDB flushes its own log.',
+      'Number of writes after which RocketMQ flushes the log of config/rdb. Gantry syncs it with every save.',
     ),
-    later(
+    moot(
       'rocksdbWalFileRollingThreshold',
       'long',
       1_073_741_824,
       'bytes',
-      'Size at which RocksDB begins a new file of its own log.',
+      'Size at which RocketMQ begins a new log of config/rdb. In Gantry a full write buffer does that.',
     ),
     honoured(
       'useSeparateStorePathForRocksdbCQ',

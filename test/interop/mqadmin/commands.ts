@@ -47,7 +47,7 @@ function cannotApply(name: string, note: string, runs: readonly Words[]): Comman
 
 const LIVE = '-g G-AdminLive';
 const BROKER = '-b {broker}';
-const NO_ROCKSDB = 'It reads a RocksDB folder on its own disk; Gantry keeps such data in JSON files.';
+const NO_ROCKSDB = 'It reads a RocksDB folder on its own disk, and asks no broker.';
 
 /** What a monitor asks of a broker that has just been started. */
 export const FRESH: readonly Command[] = [
@@ -293,7 +293,7 @@ export const COMMANDS: readonly Command[] = [
   works('deleteUser', [`${BROKER} -u ann`]),
   // RocksDB.
   works('rocksDBConfigToJson', ['-c {cluster}'], {
-    note: 'The broker has nothing to convert: topics, groups and offsets are JSON files.',
+    note: 'Writes the JSON files of tables that lie in RocksDB.',
   }),
   works('checkRocksdbCqWriteProgress', ['-c {cluster} -t AdminTopic'], {
     note: 'As in Java, the result comes in the log of the broker.',
