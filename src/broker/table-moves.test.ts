@@ -123,3 +123,15 @@ test('a leftover that cannot be read is named, and stays where it is', async () 
   assert.match(world.logger.texts('warn')[0]!, /topics.json is used. Another copy may be newer.*config\/rdb/);
   assert.deepEqual(layoutsIn(world.fs, ROOT), ['json', 'v2']);
 });
+
+test('a leftover that cannot be read refuses the start only if no table has a file', async () => {
+  const world = await new TableWorld().start('json');
+  world.fs.makeDirectory(`${ROOT}/config/rdb`);
+  writeWhole(world.fs, `${ROOT}/config/rdb/000009.sst`, 'rows');
+  await assert.rejects(new TableWorld(world.fs.clone()).start('json'), { code: 'STORE_DAMAGED' });
+  await world.putTopic('T');
+  await world.restart('json');
+  assert.ok(world.topics.has('T'));
+  assert.match(world.logger.texts('warn').join(), /consumerOffsets has no file/);
+  assert.deepEqual(layoutsIn(world.fs, ROOT), ['json', 'v2']);
+});

@@ -14,6 +14,7 @@ import {
   type TableLayout,
   type TableName,
   type TableSettings,
+  tableFileName,
   tablePaths,
   versionOf,
 } from './layouts.ts';
@@ -56,6 +57,13 @@ export function readTable(
   copies.sort((a, b) => versionOf(a.json).timestamp - versionOf(b.json).timestamp);
   const own = copies.find(({ layout }) => layout === settings.layout) ?? copies.at(-1);
   const isNamed = own !== undefined && own.layout === (settings.layout ?? own.layout);
+  if (found.length === 0 && failures.size > 0 && !failures.has('json') && livesInFiles(env, root, settings)) {
+    const notes = [...failures.values()].map(
+      (error) => `the table ${name} has no file, and begins empty. Another copy cannot be read: ${errorText(error)}`,
+    );
+    const path = `${root}/config/${tableFileName(name, settings.enableLmq)}`;
+    return { layout: 'json', path, json: {}, damaged: [], copies: [], unreadable: [...failures.keys()], notes };
+  }
   if (failures.size > 0 && !isNamed) throw [...failures.values()].at(-1);
   if (own === undefined) return undefined;
   const { json, notes } = mergeCopies(
@@ -73,6 +81,11 @@ export function readTable(
     unreadable: [...failures.keys()],
     notes,
   };
+}
+
+/** Whether a broker has run on the JSON files. It writes no file for a table that has never changed. */
+function livesInFiles(env: TableEnvironment, root: string, { layout }: Partial<TableSettings>): boolean {
+  return layout === 'json' && TABLE_NAMES.some((name) => readCopy(env, root, name, { layout })?.isExport === false);
 }
 
 /**
