@@ -14,23 +14,21 @@
 // Written and dispatched chunks stay in memory for readers, within a budget.
 
 import { assert, type Clock, type GantryError, type Logger } from '../../common/index.ts';
-import type { Done, FileSystem, SyncLane } from '../../io/index.ts';
+import type { FileSystem, SyncLane } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import {
-  type Block,
   BufferedMemory,
   type Chunk,
   cutSegments,
   type ReadCache,
-  ReadLane,
-  type Ready,
+  type ReadLane,
   SegmentFile,
   type SegmentMemory,
   segmentAt,
-  shortRead,
   type WarmFiles,
   zeroBytes,
 } from '../segment/index.ts';
+import { LogReads } from './log-reads.ts';
 import { LogSync } from './log-sync.ts';
 import { NewFiles } from './new-files.ts';
 import { Tail } from './tail.ts';
@@ -38,8 +36,6 @@ import { Tail } from './tail.ts';
 /** After a write that took longer than this, writes go through a thread for a while. */
 const SLOW_WRITE_MS = 25;
 const ASYNC_AFTER_SLOW_MS = 10_000;
-/** Bytes that `readUnpaced` may ask of the disk at the same time. */
-const UNPACED_BYTES = 2 * 1024 * 1024;
 
 export interface CommitLogOptions {
   fs: FileSystem;
@@ -100,6 +96,7 @@ export class CommitLog {
   readonly #clock: Clock;
   readonly fileSize: number;
   readonly files: SegmentFile[];
+  readonly reads: LogReads;
   readonly #memory: SegmentMemory;
   readonly #tail: Tail;
   #writing = false;
@@ -109,11 +106,7 @@ export class CommitLog {
   #isCut = false;
   readonly #newFiles: NewFiles;
   readonly #sync: LogSync;
-  readonly #unpaced: ReadLane;
   #ownFrom: number;
-  /** The block of the read cache that was copied from last, and its offset in the log. */
-  lastBlock: Block | undefined;
-  lastStart = 0;
 
   constructor(options: CommitLogOptions) {
     this.#options = options;
@@ -127,7 +120,7 @@ export class CommitLog {
     this.wrote = options.end;
     this.committed = options.end;
     this.#sync = new LogSync(options, this);
-    this.#unpaced = new ReadLane({ clock: options.clock, maxBytes: UNPACED_BYTES, bytesPerSecond: 0 });
+    this.reads = new LogReads(options, this);
     this.dispatched = options.end;
     this.#ownFrom = options.end;
     if (this.files.length === 0) {
@@ -247,61 +240,6 @@ export class CommitLog {
   /** The chunk that holds `offset`; undefined if it is not in memory. A chunk covers [chunk.start, chunk.start + used). */
   chunkAt(offset: number): Chunk | undefined {
     return this.#tail.at(offset);
-  }
-
-  /** Copies [offset, offset + length), which must be below `committed`, to `target[at...]`. Returns as ReadCache.copy does. */
-  copy(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
-    const chunk = this.chunkAt(offset);
-    if (chunk !== undefined) {
-      const from = offset - chunk.start;
-      assert(from + length <= chunk.used, 'a record runs over its chunk');
-      target.set(chunk.bytes.subarray(from, from + length), at);
-      return length;
-    }
-    return this.copyStored(offset, length, target, at, ready);
-  }
-
-  /** As `copy`, for bytes that are not in memory. */
-  copyStored(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
-    const file = this.#fileOf(offset, length);
-    const limit = Math.min(this.committed, file.end) - file.base;
-    const { cache } = this.#options;
-    const copied = cache.copy(file, offset - file.base, length, limit, target, at, ready);
-    if (copied === length) {
-      this.lastBlock = cache.lastBlock;
-      this.lastStart = file.base + cache.lastStart;
-    }
-    return copied;
-  }
-
-  /** Reads [offset, offset + length), which must be below `committed`, without the cache: for single look-ups. */
-  read(offset: number, length: number, target: Uint8Array, done: (error: GantryError | undefined) => void): void {
-    const chunk = this.chunkAt(offset);
-    if (chunk !== undefined) {
-      const from = offset - chunk.start;
-      target.set(chunk.bytes.subarray(from, Math.min(chunk.used, from + length)));
-      return done(undefined);
-    }
-    this.#readFile(this.#options.reads, offset, length, target, done);
-  }
-
-  /** Reads from the file without the rate limit of old messages, for those who must keep up with the senders. */
-  readUnpaced(offset: number, length: number, target: Uint8Array, done: Done): void {
-    this.#readFile(this.#unpaced, offset, length, target, done);
-  }
-
-  #readFile(lane: ReadLane, offset: number, length: number, target: Uint8Array, done: Done): void {
-    const file = this.#fileOf(offset, length);
-    const position = offset - file.base;
-    lane.read(file, target, length, position, (error, got) => {
-      done(error ?? (got < length ? shortRead(file, position, length, got) : undefined));
-    });
-  }
-
-  #fileOf(offset: number, length: number): SegmentFile {
-    const file = segmentAt(this.files, offset);
-    assert(file !== undefined && offset + length <= file.end, 'a read of the log runs over a file');
-    return file;
   }
 
   /** Writes new bytes to the files. Called once in each turn of the event loop that appended something. */

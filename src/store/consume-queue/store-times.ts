@@ -42,7 +42,7 @@ export class StoreTimes {
     if (this.#window.byteLength < length) this.#window = new DataView(new ArrayBuffer(length));
     this.#end = 0;
     await new Promise<void>((resolve, reject) => {
-      this.#log.readUnpaced(offset, length, new Uint8Array(this.#window.buffer), (error) =>
+      this.#log.reads.readUnpaced(offset, length, new Uint8Array(this.#window.buffer), (error) =>
         error ? reject(error) : resolve(),
       );
     });

@@ -64,7 +64,7 @@ export class LogWindow {
     };
     this.#reading = true;
     this.#cuts = log.cuts;
-    log.readUnpaced(start, bytes.length, bytes, (error) => {
+    log.reads.readUnpaced(start, bytes.length, bytes, (error) => {
       if (this.#cuts !== log.cuts || log.isClosed) return end();
       this.hasFailed = error !== undefined;
       if (error !== undefined) {

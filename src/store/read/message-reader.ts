@@ -190,7 +190,7 @@ export class MessageReader {
     }
     const target = new Uint8Array(length);
     return new Promise((resolve, reject) => {
-      this.#log.read(offset, length, target, (error) => (error === undefined ? resolve(target) : reject(error)));
+      this.#log.reads.read(offset, length, target, (error) => (error === undefined ? resolve(target) : reject(error)));
     });
   }
 

@@ -13,8 +13,10 @@ test('a replica gets nothing that was cut while it was read', () => {
       fileSize: 4096,
       cuts: 0,
       chunkAt: () => undefined,
-      read: (_offset: number, _length: number, _target: Uint8Array, done: typeof end) => {
-        end = done;
+      reads: {
+        read: (_offset: number, _length: number, _target: Uint8Array, done: typeof end) => {
+          end = done;
+        },
       },
     };
     let told: [string | undefined, number] | undefined;

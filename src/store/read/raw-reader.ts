@@ -52,7 +52,7 @@ export class RawReader {
       const reason = isCut ? new GantryError('REMOVED', `the log was cut while it was read at ${offset}`) : error;
       done(reason, reason === undefined ? length : 0);
     };
-    if (isPaced) log.read(offset, length, target, ended);
-    else log.readUnpaced(offset, length, target, ended);
+    if (isPaced) log.reads.read(offset, length, target, ended);
+    else log.reads.readUnpaced(offset, length, target, ended);
   }
 }

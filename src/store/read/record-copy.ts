@@ -79,7 +79,7 @@ export class RecordCopy {
    * index behind them. All are checked before one is copied, so that their misses of the CPU cache overlap.
    */
   #copyCached(result: GetResult, index: number, hotFrom: number, target: Uint8Array, at: number): number {
-    const { lastBlock: block, lastStart } = this.#log;
+    const { lastBlock: block, lastStart } = this.#log.reads;
     if (block === undefined) return index;
     const { positions, sizes, count, queueId } = result;
     const { view, buffer } = block;
@@ -143,7 +143,7 @@ export class RecordCopy {
       return Look.FAILS;
     }
     const part = result.copiedPart;
-    const got = this.#log.copyStored(position + part, size - part, target, to + part, ready);
+    const got = this.#log.reads.copyStored(position + part, size - part, target, to + part, ready);
     if (part + got === size) return Look.PASSES;
     result.copied = index;
     result.copiedPart = part + got;

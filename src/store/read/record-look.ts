@@ -55,11 +55,11 @@ export class RecordLook {
     }
     if (!this.#log.isInOneFile(position, size)) return Look.PASSES;
     const headBytes = Math.min(HEAD_BYTES, size);
-    if (this.#log.copy(position, headBytes, this.#head, 0, ready) < headBytes) return Look.WAIT;
+    if (this.#log.reads.copy(position, headBytes, this.#head, 0, ready) < headBytes) return Look.WAIT;
     const bodyEnd = bodyEndOf(this.#headView, 0, size);
     const rest = size - bodyEnd;
     if (bodyEnd < 0 || rest > END_BYTES) return Look.PASSES;
-    if (this.#log.copy(position + bodyEnd, rest, this.#end, 0, ready) < rest) return Look.WAIT;
+    if (this.#log.reads.copy(position + bodyEnd, rest, this.#end, 0, ready) < rest) return Look.WAIT;
     return judge(filter, this.#end, this.#endView, 0, rest, this.#headView.getInt32(4));
   }
 
@@ -72,7 +72,7 @@ export class RecordLook {
     const chunk = this.#log.chunkAt(position);
     if (chunk !== undefined)
       return peekI64(chunk.view, position - chunk.start + QUEUE_OFFSET_AT) === ordinal ? look : Look.FAILS;
-    if (this.#log.copyStored(position, HEAD_BYTES_OF_ORDINAL, this.#head, 0, ready) < HEAD_BYTES_OF_ORDINAL)
+    if (this.#log.reads.copyStored(position, HEAD_BYTES_OF_ORDINAL, this.#head, 0, ready) < HEAD_BYTES_OF_ORDINAL)
       return Look.WAIT;
     return peekI64(this.#headView, QUEUE_OFFSET_AT) === ordinal ? look : Look.FAILS;
   }
@@ -83,7 +83,7 @@ export class RecordLook {
     const chunk = this.#log.chunkAt(position);
     const at = chunk === undefined ? 0 : position - chunk.start;
     if (chunk !== undefined && at + size > chunk.used) return Look.FAILS;
-    if (chunk === undefined && this.#log.copyStored(position, 4, this.#head, 0, ready) < 4) return Look.WAIT;
+    if (chunk === undefined && this.#log.reads.copyStored(position, 4, this.#head, 0, ready) < 4) return Look.WAIT;
     return (chunk?.view ?? this.#headView).getInt32(at) === size ? Look.PASSES : Look.FAILS;
   }
 }

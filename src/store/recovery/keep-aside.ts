@@ -75,7 +75,7 @@ export async function copyAside(
     for (let at = offset; at < log.committed; ) {
       if (at < log.minimum) throw new GantryError('REMOVED', `the log at ${at} has expired while it was copied`);
       const length = Math.min(step.length, log.committed - at, log.fileSize - (at % log.fileSize));
-      await finished((done) => log.readUnpaced(at, length, step, done));
+      await finished((done) => log.reads.readUnpaced(at, length, step, done));
       await finished((done) => out.write(step, 0, length, at - offset, done));
       at += length;
     }

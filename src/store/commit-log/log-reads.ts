@@ -1,0 +1,95 @@
+// Reads committed bytes of the log: from its chunks in memory, from the read cache, or from its files.
+
+import { assert, type Clock, type GantryError } from '../../common/index.ts';
+import type { Done } from '../../io/index.ts';
+import {
+  type Block,
+  type Chunk,
+  type ReadCache,
+  ReadLane,
+  type Ready,
+  type SegmentFile,
+  segmentAt,
+  shortRead,
+} from '../segment/index.ts';
+
+/** Bytes that `readUnpaced` may ask of the disk at the same time. */
+const UNPACED_BYTES = 2 * 1024 * 1024;
+
+interface ReadLog {
+  readonly committed: number;
+  readonly files: SegmentFile[];
+  chunkAt(offset: number): Chunk | undefined;
+}
+
+export class LogReads {
+  /** The block of the read cache that was copied from last, and its offset in the log. */
+  lastBlock: Block | undefined;
+  lastStart = 0;
+  readonly #log: ReadLog;
+  readonly #cache: ReadCache;
+  readonly #paced: ReadLane;
+  readonly #unpaced: ReadLane;
+
+  constructor({ cache, clock, reads }: { cache: ReadCache; clock: Clock; reads: ReadLane }, log: ReadLog) {
+    this.#log = log;
+    this.#cache = cache;
+    this.#paced = reads;
+    this.#unpaced = new ReadLane({ clock, maxBytes: UNPACED_BYTES, bytesPerSecond: 0 });
+  }
+
+  /** Copies [offset, offset + length), which must be below `committed`, to `target[at...]`. Returns as ReadCache.copy does. */
+  copy(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
+    const chunk = this.#log.chunkAt(offset);
+    if (chunk !== undefined) {
+      const from = offset - chunk.start;
+      assert(from + length <= chunk.used, 'a record runs over its chunk');
+      target.set(chunk.bytes.subarray(from, from + length), at);
+      return length;
+    }
+    return this.copyStored(offset, length, target, at, ready);
+  }
+
+  /** As `copy`, for bytes that are not in memory. */
+  copyStored(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
+    const file = this.#fileOf(offset, length);
+    const limit = Math.min(this.#log.committed, file.end) - file.base;
+    const cache = this.#cache;
+    const copied = cache.copy(file, offset - file.base, length, limit, target, at, ready);
+    if (copied === length) {
+      this.lastBlock = cache.lastBlock;
+      this.lastStart = file.base + cache.lastStart;
+    }
+    return copied;
+  }
+
+  /** Reads [offset, offset + length), which must be below `committed`, without the cache: for single look-ups. */
+  read(offset: number, length: number, target: Uint8Array, done: (error: GantryError | undefined) => void): void {
+    const chunk = this.#log.chunkAt(offset);
+    if (chunk !== undefined) {
+      const from = offset - chunk.start;
+      target.set(chunk.bytes.subarray(from, Math.min(chunk.used, from + length)));
+      return done(undefined);
+    }
+    this.#readFile(this.#paced, offset, length, target, done);
+  }
+
+  /** Reads from the file without the rate limit of old messages, for those who must keep up with the senders. */
+  readUnpaced(offset: number, length: number, target: Uint8Array, done: Done): void {
+    this.#readFile(this.#unpaced, offset, length, target, done);
+  }
+
+  #readFile(lane: ReadLane, offset: number, length: number, target: Uint8Array, done: Done): void {
+    const file = this.#fileOf(offset, length);
+    const position = offset - file.base;
+    lane.read(file, target, length, position, (error, got) => {
+      done(error ?? (got < length ? shortRead(file, position, length, got) : undefined));
+    });
+  }
+
+  #fileOf(offset: number, length: number): SegmentFile {
+    const file = segmentAt(this.#log.files, offset);
+    assert(file !== undefined && offset + length <= file.end, 'a read of the log runs over a file');
+    return file;
+  }
+}
