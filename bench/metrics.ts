@@ -18,19 +18,10 @@ import { type DrivenFigures, drive } from './drive.ts';
 import { cpuMicros } from './process-figures.ts';
 import { spread } from './report.ts';
 import { createTopic } from './requests.ts';
+import { SEND } from './workloads.ts';
 
 const GROUPS = Array.from({ length: 1000 }, (_, i) => `group-${i}`);
-const SHAPE = {
-  topic: 'Bench',
-  topics: 1,
-  queues: 8,
-  conns: 8,
-  window: 64,
-  size: 128,
-  batch: 1,
-  keys: false,
-  mixQueues: true,
-};
+const SHAPE = { ...SEND, mixQueues: true };
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '9' }, seconds: { type: 'string', default: '2' } },

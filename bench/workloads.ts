@@ -41,7 +41,7 @@ export interface Workload {
   run(target: Target, effort: Effort): Promise<Figures>;
 }
 
-const SEND = {
+export const SEND: Omit<SendOptions, 'addr' | 'pid' | 'seconds' | 'warmup'> = {
   topic: 'BenchSend',
   topics: 1,
   queues: 8,

@@ -18,8 +18,8 @@ import {
 } from './system.ts';
 import { InteropError } from './wait.ts';
 
-/** The command line of this build. */
-export const GANTRY_ENTRY: string = join(import.meta.dirname, '../../src/bin/gantry.js');
+/** The command line of this build, bundled as users run it. */
+export const GANTRY_ENTRY: string = join(import.meta.dirname, '../../lib/gantry.js');
 
 /** Starts Gantry servers below `dir`. */
 export class GantrySystem implements System {
