@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { GantryError } from '../errors.ts';
 import { BROKER_TABLES, NAMESRV_TABLES, readBrokerSettings } from './roles.ts';
 import type { Setting } from './setting.ts';
 
@@ -67,28 +66,13 @@ interface GoldenConf {
 
 const golden: GoldenConf = JSON.parse(readFileSync(`${fixtures}/golden-broker-conf.json`, 'utf8'));
 
-/** Which setting refuses the configuration of a golden store; those not named here are accepted. */
-const REFUSED: Readonly<Record<string, string>> = {
-  '550-rdbv2-popkv': 'configManagerVersion',
-};
-
 for (const [name, difference] of Object.entries(golden.differences)) {
-  const expected = REFUSED[name];
-  test(`the configuration of the Java store ${name} is ${expected === undefined ? 'read' : `refused by ${expected}`}`, () => {
+  test(`the configuration of the Java store ${name} is read`, () => {
     const conf = { ...golden.plain, ...difference };
     const text = Object.entries(conf)
       .map(([key, value]) => `${key}=${value}`)
       .join('\n');
-    const read = (): ReturnType<typeof readBrokerSettings> =>
-      readBrokerSettings({ file: { path: 'broker.conf', text } });
-    if (expected !== undefined) {
-      assert.throws(
-        read,
-        (e) => e instanceof GantryError && e.code === 'CONFIG_UNSUPPORTED' && e.message.startsWith(`${expected}=`),
-      );
-      return;
-    }
-    const settings = read();
+    const settings = readBrokerSettings({ file: { path: 'broker.conf', text } });
     assert.ok(!settings.warnings.some((warning) => warning.includes('unknown settings')));
     for (const [key, value] of Object.entries(conf)) assert.equal(String(settings.value(key)), value, key);
   });
