@@ -135,7 +135,7 @@ export class ChangeInvisibleTimeProcessor {
     const { logEnd } = revive;
     traffic.checkPointed(topic, group, 1);
     traffic.acknowledged(topic, group, 1);
-    this.#ackOrigin(change);
+    revive.replace(handle, () => this.#ackOrigin(change));
     if (request.oneway) return;
     request.takeOver();
     const writer = this.#answers.writerOf(request.channel, Math.max(logEnd, revive.logEnd));

@@ -18,6 +18,7 @@ import {
   encodeBatchAckMsg,
   encodeCheckPoint,
   type PopCheckPoint,
+  type ReceiptHandle,
   reviveTimeOf,
   reviveTopic,
 } from '../../message/index.ts';
@@ -80,6 +81,11 @@ export class RevivePut {
   /** Records a pop, or a change of its invisible time. Returns false if that fails; see `reason`. */
   checkPoint(ck: PopCheckPoint, reviveQueueId: number, _origin?: PopOrigin): boolean {
     return this.checkPointInLog(ck, reviveQueueId);
+  }
+
+  /** Calls `end`, which acknowledges the old pop, once a crash can't keep that and lose the last check point. */
+  replace(_old: ReceiptHandle, end: () => void): void {
+    end();
   }
 
   /** Lets the group's offset move over the pop that was just recorded. `logEnd` is 0 for one that needs no record. */

@@ -4,7 +4,13 @@
 // may have it. RocketMQ: follows only the current setting, and so delivers the messages of earlier pops again.
 
 import { errorText } from '../../../common/index.ts';
-import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../message/index.ts';
+import {
+  type AckMsg,
+  type BatchAckMsg,
+  type PopCheckPoint,
+  type ReceiptHandle,
+  retryFlagOf,
+} from '../../../message/index.ts';
 import { isDatabase } from '../../../rocksdb/index.ts';
 import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../store/index.ts';
 import { OwnLog } from '../../own-log.ts';
@@ -108,6 +114,25 @@ export class KvPut extends RevivePut {
     this.rows.put(rowOf(ck, retryFlag, origin?.attemptId?.slice(0, LONGEST_TEXT)), offsets);
     this.#tell('popped', ck, offsets);
     return true;
+  }
+
+  /** Log and rows are synced apart. If the sync fails, the old pop stays, and its message comes back early. */
+  override replace({ popTime, invisibleTimeMs }: ReceiptHandle, end: () => void): void {
+    if (this.#usesRows && popTime <= Math.max(this.#loggedMs, this.exportedMs)) this.rows.whenSynced(end);
+    else if (!this.#usesRows && this.isMaster && popTime + invisibleTimeMs <= this.rows.latestMs)
+      this.syncLog().then(end, () => {});
+    else end();
+  }
+
+  /** Syncs all records so far, also those of this loop turn. */
+  async syncLog(): Promise<void> {
+    const { store } = this.#parts;
+    await new Promise<void>((resolve, reject) =>
+      store.whenDurable(store.watermarks.wrote, false, (status, reason) =>
+        status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(reason)),
+      ),
+    );
+    await store.flushLog();
   }
 
   override commit(queue: PopQueue, range: PoppedRange, logEnd?: number): void {

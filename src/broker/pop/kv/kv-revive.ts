@@ -2,7 +2,6 @@
 // A row is deleted only when that record is synced. RocketMQ: PopConsumerService, which doesn't wait for the sync.
 
 import { errorText, type Timer } from '../../../common/index.ts';
-import { PutMessageStatus } from '../../../store/index.ts';
 import { DONE, GONE, MessageReviver, nameOf } from '../revive/message-reviver.ts';
 import { LATER, NEVER, type RetryPut } from '../revive/retry-put.ts';
 import type { ReviveState } from '../revive/revive-state.ts';
@@ -121,21 +120,11 @@ export class KvRevive {
       if (end === LATER || end > this.#state.parts.store.watermarks.wrote) break;
       this.#moved.push({ key, end });
     }
-    if (this.#moved.length > 0) await this.#syncLog();
+    if (this.#moved.length > 0) await this.#put.syncLog();
     for (const { key } of this.#moved) this.#put.rows.delete(key);
     const isAll = this.#moved.splice(0).length === found.length;
     await this.#put.rows.written();
     return isAll;
-  }
-
-  async #syncLog(): Promise<void> {
-    const { store } = this.#state.parts;
-    await new Promise<void>((resolve, reject) =>
-      store.whenDurable(store.watermarks.wrote, false, (status, reason) =>
-        status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(reason)),
-      ),
-    );
-    await store.flushLog();
   }
 
   #setAside(key: Buffer): number {

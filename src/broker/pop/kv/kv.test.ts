@@ -90,6 +90,35 @@ test('receipt handles stay valid over both switches and an export', async () => 
   assert.deepEqual(await revivedAfter(w, 15_000), ['m1', 'm5', 'm6']);
 });
 
+test('a change ends a pop in the log only when its new row is durable', async () => {
+  const w = await opened(1, { popConsumerKVServiceEnable: false });
+  const [first] = await pop(w);
+  await w.pass(1000);
+  w.context.config.popConsumerKVServiceEnable = true;
+  const fault = w.fs.fail({ operation: 'write', path: PATH, times: ALWAYS, code: 'DISK_FULL' });
+  assert.notEqual((await w.change(first!, 6000)).code, 0);
+  w.die((fs) => fs.kill(w.random));
+  fault.clear();
+  await w.start();
+  w.context.revive.start();
+  assert.deepEqual(await revivedAfter(w, 15_000), ['m0']);
+});
+
+test('a change deletes a row only when its new check point in the log is synced', async () => {
+  const w = await opened(1);
+  const [first] = await pop(w);
+  await w.pass(1000);
+  w.context.config.popConsumerKVServiceEnable = false;
+  const syncs = w.fs.hold('sync', 'commitlog');
+  assert.equal((await w.change(first!, 6000)).code, 0);
+  await w.pass(100);
+  assert.equal((await rows(w)).length, 1);
+  syncs.end();
+  await w.pass(100);
+  assert.deepEqual(await rows(w), []);
+  assert.deepEqual(await revivedAfter(w, 15_000), ['m0']);
+});
+
 test('a late acknowledgement ends a pop that is still in the merge buffer', async () => {
   const w = await opened(2, { enablePopBufferMerge: true });
   const [first] = await pop(w);
