@@ -135,3 +135,46 @@ test('a leftover that cannot be read refuses the start only if no table has a fi
   assert.match(world.logger.texts('warn').join(), /consumerOffsets has no file/);
   assert.deepEqual(layoutsIn(world.fs, ROOT), ['json', 'v2']);
 });
+
+for (const [from, to] of [
+  ['json', 'v2'],
+  ['v2', 'json'],
+] as const) {
+  test(`from ${from} to ${to}: after a power cut, no table begins empty beside a database that cannot be read`, async () => {
+    const origin = await used(from);
+    await origin.stop();
+    for (let point = 0, isDone = false; !isDone; point++) {
+      const fs = origin.fs.clone();
+      fs.powerOffAfter(point);
+      await new TableWorld(fs).start(to).catch((error) => assert.ok(fs.isDown, error));
+      isDone = !fs.isDown;
+      fs.powerCut(new SeededRandom(point));
+      const world = new TableWorld(fs.clone());
+      world.fs.fail({ operation: 'read', path: 'config/rdb', times: Infinity });
+      await world.start('json').then(
+        () => assert.deepEqual(world.state(), origin.state(), `point ${point}`),
+        (error) => assert.match(error.message, /config\/rdb/),
+      );
+    }
+  });
+}
+
+test('an export does not bring old offsets back when enableLmq is turned on again', async () => {
+  const world = await used('v2');
+  await world.offsets.exportToJson();
+  await world.stop();
+  await world.start('json', false);
+  await world.add('A', 20);
+  await world.restart('json');
+  assert.equal(world.offsets.query('A', 'A', 3), 20);
+});
+
+test('the least offset that a client can commit does not take the other queues with it', async () => {
+  const world = await new TableWorld().start('json');
+  for (const layout of ['v1', 'v1', 'v2'] as const) {
+    world.offsets.commit('', 'G', 'T', 0, -(2 ** 63));
+    world.offsets.commit('', 'G', 'T', 1, 7);
+    await world.restart(layout);
+    assert.equal(world.offsets.query('G', 'T', 1), 7);
+  }
+});

@@ -107,8 +107,8 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Same as `commit`, for a caller that keeps the entry. */
   commitTo(offsets: GroupOffsets, clientAddress: string, queueId: number, wanted: number): void {
-    // Larger numbers would be rounded, and a rounded Long.MAX_VALUE could not be loaded by a Java broker.
-    const offset = Math.min(wanted, Number.MAX_SAFE_INTEGER);
+    // Larger numbers would be rounded, and a rounded Long.MAX_VALUE or MIN_VALUE is no i64 when it is read again.
+    const offset = Math.max(Number.MIN_SAFE_INTEGER, Math.min(wanted, Number.MAX_SAFE_INTEGER));
     const before = offsets.committed.get(queueId);
     if (before === offset) return;
     offsets.committed.set(queueId, offset);

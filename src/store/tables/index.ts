@@ -16,6 +16,6 @@ export {
   tableFileName,
   tablePaths,
 } from './layouts.ts';
-export { type FoundTable, importable, moveTables, PLACES, readTable } from './move.ts';
+export { type FoundTable, importable, PLACES, readTable } from './move.ts';
 export { type OpenTable, OpenTables } from './open-tables.ts';
 export type { TableRows } from './table-rows.ts';

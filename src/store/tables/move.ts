@@ -21,6 +21,9 @@ import {
 import { mergeCopies } from './merge.ts';
 import type { CheckEntry } from './table-rows.ts';
 
+/** This file exists during a move. A table without a JSON file may then have its only copy in RocksDB. */
+const MOVING = 'config/gantry-moving';
+
 /** `layout` and `path` are those of the copy that the settings name, or else of the newest one. */
 export interface FoundTable extends TableCopy {
   /** The copies that it was made of. */
@@ -85,25 +88,37 @@ export function readTable(
 
 /** Whether a broker has run on the JSON files. It writes no file for a table that has never changed. */
 function livesInFiles(env: TableEnvironment, root: string, { layout }: Partial<TableSettings>): boolean {
-  return layout === 'json' && TABLE_NAMES.some((name) => readCopy(env, root, name, { layout })?.isExport === false);
+  if (layout !== 'json' || env.fs.stat(`${root}/${MOVING}`) !== undefined) return false;
+  return TABLE_NAMES.some((name) => readCopy(env, root, name, { layout })?.isExport === false);
 }
 
-/**
- * Brings all tables into the layout of the settings, and logs what it does. The caller holds the store's lock.
- * @returns the folder with the old copies; undefined if there was nothing to move
- */
+/** Brings all tables into the layout of the settings, and logs what it does. The caller holds the store's lock. */
 export async function moveTables(
   env: TableEnvironment,
   root: string,
   settings: TableSettings,
-  checks: Partial<Record<TableName, CheckEntry | undefined>> = {},
-): Promise<string | undefined> {
+  checks: Partial<Record<TableName, CheckEntry | undefined>>,
+): Promise<void> {
+  await moveAll(env, root, settings, checks);
+  if (env.fs.stat(`${root}/${MOVING}`) !== undefined) {
+    env.fs.remove(`${root}/${MOVING}`);
+    env.fs.syncDirectory(`${root}/config`);
+  }
+}
+
+async function moveAll(
+  env: TableEnvironment,
+  root: string,
+  settings: TableSettings,
+  checks: Partial<Record<TableName, CheckEntry | undefined>>,
+): Promise<void> {
   const { fs, logger } = env;
   const others = layoutsIn(fs, root).filter((layout) => layout !== settings.layout);
-  if (others.length === 0) return undefined;
+  if (others.length === 0) return;
   const tables = TABLE_NAMES.map((name) => ({ name, table: readTable(env, root, name, settings, checks[name]) }));
   const aside = asideFolder(fs, root);
   const staying = new Set<string>();
+  const outdated: string[] = [];
   for (const { name, table } of tables) {
     if (table === undefined) continue;
     for (const note of table.notes) logger.warn(note);
@@ -112,10 +127,14 @@ export async function moveTables(
       for (const path of tablePaths(root, layout, name)) staying.add(path);
     }
     await moveTable(env, root, name, table, settings, aside);
+    // A later start with enableLmq would prefer its own file, such as an old export, to the one just written.
+    const isFromRows = settings.layout === 'json' && table.copies.some(({ layout }) => layout !== 'json');
+    if (name === 'consumerOffsets' && isFromRows && settings.enableLmq === false)
+      outdated.push(...['.bak', ''].map((ending) => `${root}/config/${tableFileName(name, true)}${ending}`));
   }
   const paths = new Set(others.flatMap((layout) => TABLE_NAMES.flatMap((name) => tablePaths(root, layout, name))));
-  const old = [...paths].filter((path) => !staying.has(path) && fs.stat(path) !== undefined);
-  if (old.length === 0) return undefined;
+  const old = [...outdated, ...[...paths].filter((path) => !staying.has(path))].filter((path) => fs.stat(path));
+  if (old.length === 0) return;
   // The files that were read go last. After a kill, a backup or the other file of offsets must not stand in for them.
   const read = tables.flatMap(({ table }) => table?.copies.flatMap(({ path }) => [`${path}.bak`, path]) ?? []);
   old.sort((a, b) => read.indexOf(a) - read.indexOf(b));
@@ -123,7 +142,6 @@ export async function moveTables(
   logger.warn(
     `topics, groups and offsets now lie only in ${PLACES[settings.layout]}; their other copies were moved to ${aside}`,
   );
-  return aside;
 }
 
 export const PLACES: Record<TableLayout, string> = {
@@ -144,6 +162,7 @@ async function moveTable(
   const own = table.copies.find(({ layout }) => layout === settings.layout);
   const others = table.copies.filter((copy) => copy !== own);
   if (others.length === 0) return;
+  if (env.fs.stat(`${root}/${MOVING}`) === undefined) saveDurably(env.fs, `${root}/${MOVING}`, '');
   for (const { text } of others.flatMap((copy) => copy.damaged)) env.logger.error(`${text}; it stays in the old copy`);
   if (own !== undefined) {
     keepDamaged(env.fs, own);
