@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import { brokerSnapshot } from '../../src/broker/index.ts';
@@ -104,7 +104,7 @@ test('stores of three Java versions are ready to move, and what is not ready is 
   }
   mkdirSync(`${store}/kvStore`);
   writeFileSync(`${store}/kvStore/CURRENT`, '');
-  writeFileSync(conf, 'storeType=defaultRocksDB\n');
+  appendFileSync(conf, 'storeType=defaultRocksDB\n');
   assert.match(
     await gantry.run(`migrate --check ${store} -c ${conf}`, 1),
     /builds the other kind.*pops under way in RocksDB/s,
