@@ -1,7 +1,14 @@
 // Calls that the other tests do not make, by a client that shows every field.
 
 import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import type { TLSSocket } from 'node:tls';
+import { RequestCode, selfSignedCertificate } from '../remoting/index.ts';
 import { outcomeOf, RawClient } from './grpc-client.test.support.ts';
 import { codecOf } from './protocol/codec.ts';
 import {
@@ -229,4 +236,85 @@ test('a load balancer may say who the client is', async (t) => {
     const known = world.broker.context.consumers.find('readers')!.findClient(`proxied-${tls}`);
     assert.equal(known!.channel.remoteAddress, '10.1.2.3:777');
   }
+});
+
+test('texts in any script come back as they were sent, and a system property wins over a user property', async (t) => {
+  const { world, client } = await open(t);
+  await world.createTopic('orders', 'FIFO');
+  const texts = { tag: '标签', keys: ['ключ', '🔑'], messageId: 'é'.repeat(200), bornHost: 'büro' };
+  const system = { ...texts, messageGroup: '组', traceContext: '\ufefftrace' };
+  const own = { 名字: '值 😀', ['__proto__']: 'x'.repeat(300), 7: ' ' };
+  const userProperties = { ...own, __SHARDINGKEY: 'other', TRACE_CONTEXT: 'other' };
+  const message = { topic: { name: 'orders' }, userProperties, systemProperties: system, body: Buffer.from('x') };
+  const { entries } = await ask<SendMessageResponse>(client, 'SendMessage', { messages: [message] });
+  assert.equal(entries![0]!.messageId, system.messageId);
+  const [received] = await receive(client, 'orders');
+  assert.deepEqual(Object.entries(received!.userProperties).sort(), Object.entries(own).sort());
+  for (const [name, value] of Object.entries(system)) {
+    assert.deepEqual(received!.systemProperties![name as keyof typeof system], value);
+  }
+  const { body } = await world.order(RequestCode.VIEW_MESSAGE_BY_ID, { topic: 'orders', offset: 0 });
+  assert.ok(!Buffer.from(body).includes('other'), 'the record has each property once');
+});
+
+test('a message that is forwarded becomes a dead letter', async (t) => {
+  const { world, client } = await open(t);
+  await world.createTopic('jobs');
+  await send(client, 'jobs', 'x', { tag: 'tag' });
+  const [message] = await receive(client, 'jobs');
+  const { messageId, receiptHandle } = message!.systemProperties!;
+  await ask(client, 'ForwardMessageToDeadLetterQueue', { group, topic: { name: 'jobs' }, messageId, receiptHandle });
+  const messageQueue = { topic: { name: '%DLQ%readers' }, id: 0, broker: { name: 'broker-a' } };
+  const pull = { group, messageQueue, offset: 0, batchSize: 1, longPollingTimeout: { seconds: 5 } };
+  const { messages } = await client.call<PullMessageResponse>('PullMessage', pull);
+  const { body, systemProperties } = messages[1]!.message!;
+  assert.deepEqual(
+    [Buffer.from(body).toString(), systemProperties!.tag, systemProperties!.messageId],
+    ['x', 'tag', 'id-x'],
+  );
+});
+
+test('a receive waits no longer than its deadline, and one without time to wait is refused', async (t) => {
+  const world = await openProxyWorld(t, {
+    grpcClientConsumerMinLongPollingTimeoutMillis: 500,
+    grpcClientConsumerMaxLongPollingTimeoutMillis: 3_600_000,
+  });
+  const client = new RawClient(world.endpoints);
+  world.clients.push(client);
+  await world.createTopic('orders');
+  const request = {
+    group,
+    messageQueue: { topic: { name: 'orders' }, id: -1 },
+    batchSize: 1,
+    invisibleDuration: { seconds: 30 },
+    longPollingTimeout: { seconds: 3600 },
+  };
+  const codeOf = async (headers: Record<string, string>): Promise<number> =>
+    (await client.call<StatusResponse>('ReceiveMessage', request, headers)).messages[0]!.status.code;
+  assert.equal(await codeOf({ 'grpc-timeout': '400m' }), Code.ILLEGAL_POLLING_TIME);
+  assert.equal(await codeOf({ 'grpc-timeout': '400m', 'x-mq-client-version': '5.0.2' }), Code.BAD_REQUEST);
+  assert.equal(await codeOf({ 'grpc-timeout': '2S' }), Code.MESSAGE_NOT_FOUND);
+});
+
+test('a client that keeps no table of headers is answered', { timeout: 20_000 }, async (t) => {
+  const { client } = await open(t);
+  await ask(client, 'Heartbeat', {});
+  client.session.settings({ headerTableSize: 0 });
+  await once(client.session, 'localSettings');
+  for (let i = 0; i < 2; i++) await ask(client, 'Heartbeat', {});
+});
+
+test('clients see the certificate that the settings name', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'gantry-proxy-tls-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const { cert, key } = selfSignedCertificate(Date.now());
+  const [tlsCertPath, tlsKeyPath] = [join(folder, 'cert.pem'), join(folder, 'key.pem')];
+  writeFileSync(tlsCertPath, cert);
+  writeFileSync(tlsKeyPath, key);
+  const world = await openProxyWorld(t, { tlsTestModeEnable: false, tlsCertPath, tlsKeyPath });
+  const client = new RawClient(world.endpoints, 'secure', { tls: true });
+  world.clients.push(client);
+  await ask(client, 'Heartbeat', {});
+  const shown = (client.session.socket as TLSSocket).getPeerCertificate();
+  assert.equal(shown.fingerprint256, new X509Certificate(cert).fingerprint256);
 });

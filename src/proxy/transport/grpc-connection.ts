@@ -10,7 +10,7 @@ import { type CallOutput, GrpcCall, type GrpcPeer, type StatusLine } from './grp
 import { GrpcStatus } from './grpc-status.ts';
 import { HeaderDecoder, HeaderFault, type Headers, MOST_HEADER_BYTES } from './header-decoder.ts';
 import { Http2Output } from './http2-output.ts';
-import { Fault, Flag, FRAME_HEAD, FrameType, PREFACE, SETTING } from './http2-protocol.ts';
+import { DEFAULT_FRAME_BYTES, Fault, Flag, FRAME_HEAD, FrameType, PREFACE, SETTING } from './http2-protocol.ts';
 
 export interface ConnectionOptions {
   readonly clock: Clock;
@@ -24,6 +24,8 @@ const CONTENT_TYPE = 'application/grpc';
 const MOST_FRAME_BYTES = 64 * 1024;
 const CALL_WINDOW = 1024 * 1024;
 const CONNECTION_WINDOW = 16 * 1024 * 1024;
+/** Of one header block. Without a limit, empty frames could go on for ever. */
+const MOST_HEADER_FRAMES = 128;
 const DEFAULT_WINDOW = 65_535;
 const MOST_WINDOW = 2 ** 31 - 1;
 /** Reading pauses while the peer has more unread bytes than this. */
@@ -228,8 +230,9 @@ export class GrpcConnection implements CallOutput {
     const block = this.#block;
     if (block === undefined) throw new ConnectionFault(Fault.PROTOCOL_ERROR, 'headers go on that were not begun');
     block.bytes += part.length;
-    if (block.bytes > MOST_HEADER_BYTES) throw new ConnectionFault(Fault.ENHANCE_YOUR_CALM, 'too many headers');
-    block.parts.push(part);
+    if (block.bytes > MOST_HEADER_BYTES || block.parts.push(part) > MOST_HEADER_FRAMES) {
+      throw new ConnectionFault(Fault.ENHANCE_YOUR_CALM, 'too many headers');
+    }
     if ((flags & Flag.END_HEADERS) === 0) return;
     this.#block = undefined;
     this.#headers(block.flags, block.id, this.#decoder.decode(Buffer.concat(block.parts), 0, block.bytes));
@@ -303,7 +306,11 @@ export class GrpcConnection implements CallOutput {
     for (let at = 0; at + 6 <= payload.length; at += 6) {
       const value = payload.readUInt32BE(at + 2);
       const setting = payload.readUInt16BE(at);
-      if (setting === SETTING.MAX_FRAME_SIZE) this.#output.mostFrameBytes = Math.min(value, MOST_FRAME_BYTES);
+      if (setting === SETTING.HEADER_TABLE_SIZE) this.#output.owesTableSize = true;
+      if (setting === SETTING.MAX_FRAME_SIZE) {
+        if (value < DEFAULT_FRAME_BYTES) throw new ConnectionFault(Fault.PROTOCOL_ERROR, `frames of ${value} bytes`);
+        this.#output.mostFrameBytes = Math.min(value, MOST_FRAME_BYTES);
+      }
       if (setting !== SETTING.INITIAL_WINDOW_SIZE) continue;
       if (value > MOST_WINDOW) throw new ConnectionFault(Fault.FLOW_CONTROL_ERROR, 'a window is too wide');
       this.#callWindow = value;

@@ -5,11 +5,13 @@ import type { Clock } from '../../common/index.ts';
 import { copy } from '../../message/index.ts';
 import { SlabPool } from '../../remoting/index.ts';
 import type { StatusLine } from './grpc-call.ts';
-import { Flag, FRAME_HEAD, FrameType } from './http2-protocol.ts';
+import { DEFAULT_FRAME_BYTES, Flag, FRAME_HEAD, FrameType } from './http2-protocol.ts';
 
 /** HPACK: entry 8 of the static table, and literals that are not added to the dynamic table. */
 const STATUS_200 = Buffer.from([0x88]);
 const HEADERS = Buffer.concat([STATUS_200, literal('content-type', 'application/grpc')]);
+/** HPACK: our dynamic table has the size 0. */
+const NO_TABLE = Buffer.from([0x20]);
 const EMPTY = Buffer.alloc(0);
 const STATUS_OK = literal('grpc-status', '0');
 const FIRST_BYTES = 4096;
@@ -17,7 +19,9 @@ const FIRST_BYTES = 4096;
 const SLABS = new SlabPool(2 * 1024 * 1024);
 
 export class Http2Output {
-  mostFrameBytes: number = 16_384;
+  mostFrameBytes: number = DEFAULT_FRAME_BYTES;
+  /** The peer has set the size of our header table. It may insist that the next headers confirm that (RFC 7541, 4.2). */
+  owesTableSize = false;
   readonly #socket: Duplex;
   readonly #clock: Clock;
   #bytes: Buffer = EMPTY;
@@ -42,17 +46,16 @@ export class Http2Output {
   }
 
   headers(id: number): void {
-    this.frame(FrameType.HEADERS, Flag.END_HEADERS, id, HEADERS);
+    this.#headerBlock(0, id, HEADERS);
   }
 
   trailers(id: number, line: StatusLine): void {
-    this.frame(FrameType.HEADERS, Flag.END_HEADERS | Flag.END_STREAM, id, statusBlock(line));
+    this.#headerBlock(Flag.END_STREAM, id, statusBlock(line));
   }
 
   /** An answer without a message. */
   onlyStatus(id: number, line: StatusLine): void {
-    const block = Buffer.concat([HEADERS, statusBlock(line)]);
-    this.frame(FrameType.HEADERS, Flag.END_HEADERS | Flag.END_STREAM, id, block);
+    this.#headerBlock(Flag.END_STREAM, id, Buffer.concat([HEADERS, statusBlock(line)]));
   }
 
   reset(id: number, code: number): void {
@@ -85,6 +88,12 @@ export class Http2Output {
   /** Writes out what there is without waiting for the end of the turn. */
   flush(): void {
     this.#flush();
+  }
+
+  #headerBlock(flags: number, id: number, block: Buffer): void {
+    const payload = this.owesTableSize ? Buffer.concat([NO_TABLE, block]) : block;
+    this.owesTableSize = false;
+    this.frame(FrameType.HEADERS, Flag.END_HEADERS | flags, id, payload);
   }
 
   #head(length: number, type: number, flags: number, id: number): void {

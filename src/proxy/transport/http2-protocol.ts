@@ -3,6 +3,8 @@
 export const PREFACE: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 /** Bytes in front of a frame's payload. */
 export const FRAME_HEAD = 9;
+/** Every peer must take frames of this size. */
+export const DEFAULT_FRAME_BYTES = 16_384;
 
 export const FrameType = {
   DATA: 0,
@@ -18,6 +20,7 @@ export const FrameType = {
 export const Flag = { ACK: 1, END_STREAM: 1, END_HEADERS: 4, PADDED: 8, PRIORITY: 0x20 } as const;
 
 export const SETTING = {
+  HEADER_TABLE_SIZE: 1,
   MAX_CONCURRENT_STREAMS: 3,
   INITIAL_WINDOW_SIZE: 4,
   MAX_FRAME_SIZE: 5,
