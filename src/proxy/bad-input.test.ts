@@ -1,12 +1,13 @@
 // What clients should not send: each is told so in the way that RocketMQ's clients understand, and everybody else goes on.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { RawClient } from './grpc-client.test.support.ts';
+import { outcomeOf, RawClient } from './grpc-client.test.support.ts';
 import { codecOf } from './protocol/codec.ts';
-import { Code, MessageType } from './protocol/codes.ts';
-import type { AckMessageResponse, SendMessageResponse, StatusResponse } from './protocol/types.ts';
+import { Code, MessageType, QueryOffsetPolicy } from './protocol/codes.ts';
+import type { AckMessageResponse, OffsetResponse, SendMessageResponse, StatusResponse } from './protocol/types.ts';
 import type { ProxyConfig } from './proxy-config.ts';
 import { openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
 import { GrpcStatus } from './transport/grpc-status.ts';
@@ -121,4 +122,56 @@ test('a message of the longest body goes through, with TLS and without', async (
     const { messages } = await client.call<SendMessageResponse>('SendMessage', request);
     assert.equal(messages[0]!.status.code, Code.OK, messages[0]!.status.message);
   }
+});
+
+test('a call that ends before its request is whole is refused, and not left open', { timeout: 20_000 }, async (t) => {
+  const { client } = await clientOf(t);
+  const whole = framed(codecOf('SendMessageRequest').encode(message()));
+  for (const method of ['SendMessage', 'ReceiveMessage', 'QueryRoute']) {
+    for (const length of [0, 3, whole.length - 1]) {
+      const { grpcMessage, grpcStatus } = await client.send(method, whole.subarray(0, length));
+      assert.deepEqual([grpcStatus, grpcMessage], [GrpcStatus.INTERNAL, 'Half-closed without a request']);
+    }
+  }
+});
+
+test('a second request in one call is not carried out, since it would get no answer', async (t) => {
+  const { client } = await clientOf(t);
+  const bytes = framed(codecOf('SendMessageRequest').encode(message()));
+  const stream = client.open('SendMessage');
+  const outcome = outcomeOf<SendMessageResponse>(stream, 'SendMessage');
+  stream.end(Buffer.concat([bytes, bytes]));
+  assert.equal((await outcome).messages[0]!.status.code, Code.OK);
+  let stored = 0;
+  for (let id = 0; id < 4; id++) {
+    const messageQueue = { topic: { name: 'topic' }, id, broker: { name: 'broker-a' } };
+    const query = { messageQueue, queryOffsetPolicy: QueryOffsetPolicy.END };
+    stored += (await client.call<OffsetResponse>('QueryOffset', query)).messages[0]!.offset ?? 0;
+  }
+  assert.equal(stored, 1);
+});
+
+test('a request of countless empty parts is refused before it fills the memory', async (t) => {
+  const { client } = await clientOf(t);
+  /** So many empty fields with this tag. */
+  const empties = (tag: number, count: number): Buffer => Buffer.alloc(2 * count, Buffer.from([tag, 0]));
+  const sendOf = (messages: object[]): Uint8Array => codecOf('SendMessageRequest').encode({ messages });
+  const withKeys = (count: number): object => ({ systemProperties: { keys: new Array(count).fill('') } });
+  const userProperties = Object.fromEntries(Array.from({ length: 200_001 }, (_, i) => [`p${i}`, '']));
+  const cases: Array<[method: string, request: Uint8Array]> = [
+    ['SendMessage', empties(0x0a, 200_001)],
+    ['SendMessage', sendOf([withKeys(200_001)])],
+    ['SendMessage', sendOf(new Array(21).fill(withKeys(10_000)))],
+    ['SendMessage', sendOf([{ userProperties }])],
+    ['AckMessage', empties(0x1a, 200_001)],
+    ['QueryRoute', empties(0x0a, 2_100_000)],
+    ['Telemetry', empties(0x0a, 2_100_000)],
+  ];
+  for (const [method, request] of cases) {
+    const stream = client.open(method);
+    stream.resume().end(framed(request));
+    const [headers] = await once(stream, 'response');
+    assert.equal(headers['grpc-status'], String(GrpcStatus.RESOURCE_EXHAUSTED), method);
+  }
+  assert.equal(await codeOf(client, 'SendMessage', message()), Code.OK);
 });

@@ -23,6 +23,10 @@ import { isUnexpected, ProxyError, statusOf } from './proxy-error.ts';
 import type { Caller, ProxyParts } from './proxy-parts.ts';
 import type { GrpcCall, MessageHandler } from './transport/grpc-call.ts';
 import { GrpcStatus } from './transport/grpc-status.ts';
+import { StreamFault } from './transport/message-reader.ts';
+
+/** Of requests other than sends and acks. Every two bytes can become an object, so the limit for bodies is too wide. */
+const MOST_REQUEST_BYTES = 4 * 1024 * 1024;
 
 export type CallHandler = (call: GrpcCall) => void;
 
@@ -101,6 +105,7 @@ export class MessagingService {
     const run = (call: GrpcCall, request: Request) => handle(this.#parts, this.#callerOf(call), request);
     const guard = this.#guard;
     const onMessage: MessageHandler = (call, bytes, start, end) => {
+      call.ignoreInput();
       const request = decode(call, read, bytes, start, end);
       if (request === undefined) return;
       try {
@@ -113,6 +118,7 @@ export class MessagingService {
     };
     this.#handlers.set(pathOf(name), (call) => {
       call.onMessage = onMessage;
+      call.onEnd = endWithoutRequest;
     });
   }
 
@@ -170,16 +176,25 @@ function pathOf(name: string): string {
   return `/${SERVICE_NAME}/${name}`;
 }
 
+function endWithoutRequest(call: GrpcCall): void {
+  call.end(undefined, GrpcStatus.INTERNAL, 'Half-closed without a request');
+}
+
 function decoderOf<T>(type: string): Decoder<T> {
   const codec = codecOf<T>(type);
-  return (bytes, start, end) => codec.decode(bytes.subarray(start, end));
+  return (bytes, start, end) => {
+    if (end - start <= MOST_REQUEST_BYTES) return codec.decode(bytes.subarray(start, end));
+    const text = `gRPC message exceeds maximum size ${MOST_REQUEST_BYTES}: ${end - start}`;
+    throw new StreamFault(GrpcStatus.RESOURCE_EXHAUSTED, text);
+  };
 }
 
 function decode<T>(call: GrpcCall, read: Decoder<T>, bytes: Buffer, start: number, end: number): T | undefined {
   try {
     return read(bytes, start, end);
   } catch (error) {
-    call.end(undefined, GrpcStatus.INTERNAL, `Invalid protobuf byte sequence: ${errorText(error)}`);
+    if (error instanceof StreamFault) call.end(undefined, error.status, error.message);
+    else call.end(undefined, GrpcStatus.INTERNAL, `Invalid protobuf byte sequence: ${errorText(error)}`);
     return undefined;
   }
 }

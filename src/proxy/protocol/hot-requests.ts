@@ -1,9 +1,14 @@
 // SendMessageRequest and AckMessageRequest, read in place. The numbers are those of definition.ts, with a minus for
 // varints. A message field that comes twice is merged, as protobuf demands. Unused fields are checked all the same.
 
+import { GrpcStatus } from '../transport/grpc-status.ts';
+import { StreamFault } from '../transport/message-reader.ts';
 import { NO_TEXT, type Text } from './text.ts';
 import type { Duration, Resource, Timestamp } from './types.ts';
 import type { WireReader } from './wire-reader.ts';
+
+/** Messages, keys, properties and entries of one request. Each is an object here, and can be two bytes on the wire. */
+const MOST_PARTS = 200_000;
 
 /** A Message together with its SystemProperties. */
 export class SentMessage {
@@ -45,8 +50,21 @@ export interface AckRequest {
 
 export function readSendRequest(reader: WireReader): SendRequest {
   const messages: SentMessage[] = [];
-  while (reader.next()) if (reader.field === 1) messages.push(readMessage(reader.message()));
+  let parts = 0;
+  while (reader.next()) {
+    if (reader.field !== 1) continue;
+    const message = readMessage(reader.message());
+    parts += 1 + message.keys.length + (message.userProperties?.size ?? 0);
+    checkParts(parts);
+    messages.push(message);
+  }
   return { messages };
+}
+
+function checkParts(count: number): void {
+  if (count <= MOST_PARTS) return;
+  const text = `a request may have at most ${MOST_PARTS} messages, keys, properties and entries`;
+  throw new StreamFault(GrpcStatus.RESOURCE_EXHAUSTED, text);
 }
 
 function readMessage(reader: WireReader): SentMessage {
@@ -71,7 +89,7 @@ function readUserProperty(reader: WireReader, message: SentMessage): void {
     } else if (reader.field === 2) property.value = reader.text();
   }
   message.userProperties ??= new Map();
-  message.userProperties.set(key, property);
+  checkParts(message.userProperties.set(key, property).size);
 }
 
 function readSystemProperties(reader: WireReader, to: SentMessage): void {
@@ -79,7 +97,7 @@ function readSystemProperties(reader: WireReader, to: SentMessage): void {
   while (reader.next()) {
     const { field } = reader;
     if (field === 1) to.tag = reader.text();
-    else if (field === 2) to.keys.push(reader.text());
+    else if (field === 2) checkParts(to.keys.push(reader.text()));
     else if (field === 3) to.messageId = reader.text();
     else if (field === -5) to.bodyEncoding = reader.int32;
     else if (field === -6) to.messageType = reader.int32;
@@ -111,7 +129,7 @@ export function readAckRequest(reader: WireReader): AckRequest {
   while (reader.next()) {
     if (reader.field === 1) request.group = readResource(reader.message(), request.group);
     else if (reader.field === 2) request.topic = readResource(reader.message(), request.topic);
-    else if (reader.field === 3) request.entries.push(readAckEntry(reader.message()));
+    else if (reader.field === 3) checkParts(request.entries.push(readAckEntry(reader.message())));
   }
   return request;
 }

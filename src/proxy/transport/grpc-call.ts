@@ -40,7 +40,7 @@ export class GrpcCall {
   readonly peer: GrpcPeer;
   onMessage: MessageHandler = ignore;
   /** The client has sent its last message. */
-  onEnd: () => void = ignore;
+  onEnd: (call: GrpcCall) => void = ignore;
   /** The client has gone, or does not want the answer any more. Not called after `end`. */
   onCancel: () => void = ignore;
   /** Called when the proxy stops. A call that is only waiting should end. */
@@ -93,6 +93,12 @@ export class GrpcCall {
     return this.#output.unsentBytes;
   }
 
+  /** From now on, drops what the client sends. */
+  ignoreInput(): void {
+    this.onMessage = ignore;
+    this.onEnd = ignore;
+  }
+
   /** Sends one message. */
   write(message: Uint8Array): void {
     if (this.#open) this.#output.send(this, framed(message), HEAD_BYTES + message.length, undefined);
@@ -137,7 +143,7 @@ export class GrpcCall {
 
   endInput(): void {
     this.inputEnded = true;
-    if (this.#open) this.onEnd();
+    if (this.#open) this.onEnd(this);
   }
 
   /** The client has gone. */
