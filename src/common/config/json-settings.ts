@@ -6,8 +6,9 @@ import type { PropertyEntry } from './properties.ts';
 /** Matches a string, or non-JSON syntax between strings. */
 const TOKENS = /"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*[\s\S]*?\*\/|,(?=\s*[}\]])/g;
 
-export function isJsonSettings(text: string): boolean {
-  return /^\uFEFF?\s*(\/\/|\/\*|\{)/.test(text);
+/** The name counts too: read as properties, an object with other text before it would set nothing. */
+export function isJsonSettings(text: string, path: string): boolean {
+  return /^\uFEFF?\s*(\/\/|\/\*|\{)/.test(text) || (/\.json$/i.test(path) && text.includes('{'));
 }
 
 /** All entries, with their values as texts. @throws GantryError CONFIG_FILE; `name` is the file in that text. */

@@ -39,3 +39,13 @@ test('rmq-proxy.json is read as it is: comments, a comma too many, numbers and t
     (error) => error instanceof GantryError && error.code === 'CONFIG_FILE',
   );
 });
+
+test('a JSON file with text before its object is refused, and not read as lines of key=value', () => {
+  const object = '{\n  "authenticationEnabled": true\n}\n';
+  for (const text of [`\`\`\`json\n${object}\`\`\`\n`, `# ours\n${object}`, `[${object}]`]) {
+    assert.throws(() => readProxySettings({ file: { path: 'conf/rmq-proxy.json', text } }), {
+      code: 'CONFIG_FILE',
+      message: /^conf\/rmq-proxy\.json is not (a )?JSON/,
+    });
+  }
+});

@@ -158,7 +158,7 @@ export class Settings {
   #readFile(file: SettingsFile, strict: boolean): void {
     const notes = new FileNotes();
     const last = new Map<string, PropertyEntry>();
-    const parse = isJsonSettings(file.text) ? parseJsonSettings : parseProperties;
+    const parse = isJsonSettings(file.text, file.path) ? parseJsonSettings : parseProperties;
     for (const entry of parse(file.text, file.path)) {
       const earlier = last.get(entry.key);
       if (earlier !== undefined) notes.add('repeated', `${entry.key} (lines ${earlier.line} and ${entry.line})`);
