@@ -80,6 +80,22 @@ for (const mode of ['local', 'cluster']) {
     );
   });
 
+  test(`with enableBatchAck a group in order goes on after its acknowledgements (${mode} mode)`, async (t) => {
+    const { world, options, producer } = await open(t, mode, 'FIFO', { enableBatchAck: true });
+    await world.createGroup(consumerGroup, { consumeMessageOrderly: true });
+    const client = new RawClient(options.endpoints);
+    world.clients.push(producer, client);
+    for (const body of 'abcd') await producer.send({ topic, messageGroup: 'g', body: Buffer.from(body) });
+    const names = { topic: { name: topic }, group: { name: consumerGroup } };
+    const receive = { ...names, messageQueue: { ...names, id: -1 }, batchSize: 2, invisibleDuration: { seconds: 600 } };
+    for (const wanted of ['a,b', 'c,d']) {
+      const { messages } = await client.call<ReceiveMessageResponse>('ReceiveMessage', receive);
+      const got = messages.flatMap(({ message }) => message ?? []);
+      assert.equal(got.map(({ body }) => Buffer.from(body)).join(), wanted);
+      await client.call('AckMessage', { ...names, entries: got.map(({ systemProperties }) => systemProperties) });
+    }
+  });
+
   test(`a lite consumer gets only its lite topic, and hears when another takes it over (${mode} mode)`, async (t) => {
     const { world, options, producer } = await open(t, mode, 'LITE');
     await world.createGroup(consumerGroup, {

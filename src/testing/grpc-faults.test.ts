@@ -52,6 +52,18 @@ test('a broker that is busy, drops requests or answers, or refuses connections i
   assert.equal(await stored(), 'a b c');
 });
 
+test('sends that a slow broker holds back keep their own properties', async (t) => {
+  const broker = await started(t);
+  broker.faults.slow = 20;
+  const bodies = ['a', 'bb', 'c', 'dddd'];
+  assert.deepEqual(await Promise.all(bodies.map((body) => send(t, broker, body))), [OK, OK, OK, OK]);
+  const stored = (await broker.messages('Orders')).map((message) => `${message.text()} ${message.msgId}`);
+  assert.deepEqual(
+    stored.sort(),
+    bodies.map((body) => `${body} id-${body}`),
+  );
+});
+
 for (const kind of [undefined, 'kill', 'power cut'] as const) {
   test(`a restart (${kind ?? 'in order'}) ends the connections of gRPC clients, and new ones find the broker`, async (t) => {
     const broker = await started(t);

@@ -142,6 +142,14 @@ describe('a start fails with one line', { concurrency: 3 }, () => {
     await fails(where, ['broker', '-c', where.folder], [escaped(where.folder), /is a directory/]);
   });
 
+  test('the configuration file cannot be read', {
+    skip: process.getuid?.() === 0 ? 'root may read anything' : false,
+  }, async () => {
+    const where = newCase();
+    fs.chmodSync(where.conf, 0o200);
+    await fails(where, ['broker', '-c', where.conf], [/broker\.conf: no permission/], { except: /broker\.conf/ });
+  });
+
   test('the configuration file has a malformed escape', async () => {
     const where = newCase({ regionId: '\\u12' });
     await fails(where, ['broker', '-c', where.conf], [/broker\.conf line 11/, /hexadecimal/]);

@@ -1,0 +1,81 @@
+// Does without an image builder what the Dockerfile says: only the files that it copies, its command and its health check.
+
+import assert from 'node:assert/strict';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { test } from 'node:test';
+import { inspect } from 'node:util';
+import { parse } from 'yaml';
+import { AdminClient } from '../src/client/index.ts';
+import { silentLogger } from '../src/common/index.ts';
+import { startBroker } from '../src/testing/index.ts';
+
+const root = join(import.meta.dirname, '../..');
+const read = (path: string): string => readFileSync(join(root, path), 'utf8');
+const image = read('Dockerfile')
+  .replaceAll('\\\n', '')
+  .split(/^FROM .*$/m)
+  .at(-1)!;
+const instruction = (name: string): string => new RegExp(`^${name} (.*)$`, 'm').exec(image)![1]!;
+const wordsOf = (name: string): string[] => JSON.parse(/\[.*\]/.exec(instruction(name))![0]);
+
+function copyImageFiles(folder: string): void {
+  for (const [, path] of image.matchAll(/^COPY --from=build \/gantry\/(\S+)/gm)) {
+    if (path !== 'node_modules') cpSync(join(root, path!), join(folder, path!), { recursive: true });
+  }
+  // As after npm prune --omit=dev.
+  for (const name of Object.keys(JSON.parse(read('package.json')).dependencies)) {
+    const link = join(folder, 'node_modules', name);
+    mkdirSync(dirname(link), { recursive: true });
+    symlinkSync(join(root, 'node_modules', name), link);
+  }
+}
+
+test('the image starts from its own files, and advertises the address and port of its environment', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'gantry-image-'));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  copyImageFiles(folder);
+  const here: Record<string, string> = { '0.0.0.0': '127.0.0.1', [instruction('VOLUME')]: join(folder, 'data') };
+  const command = [...wordsOf('ENTRYPOINT').slice(1), ...wordsOf('CMD').map((word) => here[word] ?? word)];
+  const freePorts = ['--port', '--namesrv-port', '--proxy-port', '--dashboard-port'].flatMap((name) => [name, '0']);
+  const child = spawn(process.execPath, [...command, ...freePorts, '--json'], {
+    cwd: folder,
+    env: { GANTRY_ADVERTISE: '127.0.0.1:20911' },
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  t.after(() => child.kill('SIGKILL'));
+  const { value: ready } = await createInterface(child.stdout)[Symbol.asyncIterator]().next();
+  assert.ok(ready, 'it starts');
+  const admin = new AdminClient({ namesrvAddr: JSON.parse(ready).namesrvAddr, logger: silentLogger });
+  t.after(() => admin.close());
+  await admin.start();
+  assert.match(inspect(await admin.clusterInfo(), { depth: null }), /'127\.0\.0\.1:20911'/);
+  child.kill('SIGTERM');
+  assert.deepEqual(await once(child, 'exit'), [0, null]);
+});
+
+test('the health check passes while the port of the broker is open, and fails afterwards', async () => {
+  const broker = await startBroker();
+  const port = broker.address.split(':')[1]!;
+  const words = wordsOf('HEALTHCHECK').map((word) => word.replace('10911', port));
+  const check = (): number | null => spawnSync(process.execPath, words.slice(1)).status;
+  const running = check();
+  await broker.stop();
+  assert.deepEqual([running, check()], [0, 1]);
+});
+
+test('the image runs without privileges, and compose.yaml has its ports and its volume', () => {
+  const { ports, volumes } = parse(read('compose.yaml')).services.gantry;
+  assert.equal(instruction('USER'), 'node');
+  assert.deepEqual(
+    ports,
+    instruction('EXPOSE')
+      .split(' ')
+      .map((port) => `${port}:${port}`),
+  );
+  assert.deepEqual(volumes, [`data:${instruction('VOLUME')}`]);
+});
