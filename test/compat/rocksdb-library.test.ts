@@ -5,8 +5,9 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { type TestContext, test } from 'node:test';
-import { nodeFileSystem as fs } from '../../src/io/index.ts';
-import { type Database, openDatabase, WriteBatch } from '../../src/rocksdb/index.ts';
+import { nodeFileSystem as fs, loadKoffi } from '../../src/io/index.ts';
+import { type Database, openDatabase, requireRocksDbLibrary, WriteBatch } from '../../src/rocksdb/index.ts';
+import type { Koffi } from '../../src/rocksdb/native/c-api.ts';
 import { libraryFiles } from '../../src/rocksdb/native/library.ts';
 import { type HexRows, readRows, rowsOf, withLibrary } from '../../src/rocksdb/rows.test.support.ts';
 import { goldenFiles, goldenManifest, unpack } from './golden.ts';
@@ -67,6 +68,26 @@ test('a damaged or missing file is named as damage', withLibrary(), async (t) =>
   assert.throws(() => open(path), { code: 'STORE_DAMAGED', message: /000011/ });
   rmSync(`${path}/CURRENT`);
   assert.throws(() => open(path), { code: 'STORE_DAMAGED', message: /CURRENT is missing/ });
+});
+
+test('a flush ends only when it is durable, even if RocksDB does not wait for it', withLibrary(), async (t) => {
+  // RocksDB 7.8 acts like this after a full disk. Options of zeros say `wait = false`.
+  const library = requireRocksDbLibrary('this test');
+  const { flushAll } = library;
+  const options = new ArrayBuffer(128);
+  t.mock.method(library, 'flushAll', (...args: Parameters<typeof flushAll>) => {
+    const call = flushAll(...args);
+    call.args[1] = (loadKoffi() as Koffi).address(options);
+    return call;
+  });
+  for (const flush of ['flush', 'flushSync'] as const) {
+    const path = folderOf(t);
+    const db = open(path);
+    await db.write(new WriteBatch().put(db.families[0]!, Buffer.from('key'), Buffer.alloc(8 << 20)), 'no-wal');
+    await db[flush]();
+    await db.close();
+    assert.equal((await readRows(fs, path))['default']!.length, 1, flush);
+  }
 });
 
 test('a process may exit while it writes, flushes and compacts', withLibrary(), (t) => {

@@ -78,6 +78,7 @@ const SIGNATURES = {
   options_destroy: 'void ptr',
   options_set_block_based_table_factory: 'void ptr ptr',
   options_set_env: 'void ptr ptr',
+  property_int_cf: 'int ptr ptr str mem',
   readoptions_create: 'ptr',
   readoptions_destroy: 'void ptr',
   readoptions_set_background_purge_on_iterator_cleanup: 'void ptr byte',
@@ -113,6 +114,7 @@ export function pointerArray(pointers: readonly Pointer[]): BigUint64Array {
 
 export class CApi {
   readonly c: Record<keyof typeof SIGNATURES, CFunction>;
+  readonly usleep: CFunction;
   readonly #koffi: Koffi;
   readonly #memcpy: CFunction;
 
@@ -121,7 +123,9 @@ export class CApi {
     const bound = Object.entries(SIGNATURES).map(([name, types]) => [name, bind(file, `rocksdb_${name}`, types)]);
     this.c = Object.fromEntries(bound);
     this.#koffi = koffi;
-    this.#memcpy = bind(koffi.load(null), 'memcpy', 'void mem ptr size');
+    const libc = koffi.load(null);
+    this.#memcpy = bind(libc, 'memcpy', 'void mem ptr size');
+    this.usleep = bind(libc, 'usleep', 'int uint');
   }
 
   bytesAt(address: Pointer, length: number): Buffer {

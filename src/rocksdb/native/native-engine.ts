@@ -2,14 +2,19 @@
 
 import { assert } from '../../common/index.ts';
 import type { DatabaseOptions, Family, KeyRange } from '../database.ts';
-import type { Engine, RowIterator } from '../engine.ts';
+import { databaseError, type Engine, type RowIterator } from '../engine.ts';
 import { changesOf } from '../write-batch.ts';
 import { newSlot, type Pointer, pointerArray, slotValue } from './c-api.ts';
+import type { PreparedCall } from './flush-all.ts';
 import { lanes, offLoop } from './lanes.ts';
 import type { Library } from './library.ts';
 import { NativeIterator } from './native-iterator.ts';
 import { NativeWrite } from './native-write.ts';
 import { databaseSettings, familySettings } from './options.ts';
+
+/** A flush that RocksDB did not wait for gets 20 s. */
+const LOOK_MICROSECONDS = 5000;
+const MOST_LOOKS = 4000;
 
 export class NativeEngine implements Engine {
   readonly families: readonly Family[];
@@ -103,13 +108,35 @@ export class NativeEngine implements Engine {
   }
 
   async flush(): Promise<void> {
-    const { fn, args, check } = this.#library.flushAll(this.#path, this.#db, [...this.#handles.values()]);
-    check(await lanes.flushes.call(fn, ...args));
+    for (const { fn, args, check } of this.#flushCalls()) check(await lanes.flushes.call(fn, ...args));
   }
 
   flushSync(): void {
-    const { fn, args, check } = this.#library.flushAll(this.#path, this.#db, [...this.#handles.values()]);
-    check(fn(...args));
+    for (const { fn, args, check } of this.#flushCalls()) check(fn(...args));
+  }
+
+  /** Once RocksDB 7.8 has recovered from a full disk, its flushes report success without waiting. So we look for ourselves. */
+  *#flushCalls(): Generator<PreparedCall> {
+    const library = this.#library;
+    let unflushed = [...this.#handles.values()];
+    // The default family counts them for the whole database.
+    const errors = (): number => this.#property(this.#handles.get(0)!, 'background-errors');
+    const errorsBefore = errors();
+    yield library.flushAll(this.#path, this.#db, unflushed);
+    for (let looks = 0; ; looks++) {
+      unflushed = unflushed.filter((handle) => this.#property(handle, 'num-immutable-mem-table') > 0);
+      if (unflushed.length === 0) return;
+      if (looks === MOST_LOOKS || errors() > errorsBefore)
+        throw databaseError('IO', this.#path, 'a flush did not end; its file LOG may tell why');
+      yield { fn: library.usleep, args: [LOOK_MICROSECONDS], check() {} };
+    }
+  }
+
+  #property(family: Pointer, name: string): number {
+    const value = newSlot();
+    const status = this.#library.c.property_int_cf(this.#db, family, `rocksdb.${name}`, value);
+    assert(status === 0, 'RocksDB knows the property');
+    return slotValue(value);
   }
 
   async compact(family: Family, { from, to }: KeyRange = {}): Promise<void> {
