@@ -94,6 +94,16 @@ test('a wrong unit on the following side blocks the switch, and is copied again'
   await broker.context.store.close();
 });
 
+test('a topic that is deleted during the comparison is no difference', async () => {
+  const broker = await open(BOTH, await filled(BOTH));
+  const { doubleWriteCheck: check, store } = broker.context;
+  check.begin({});
+  store.doubleWrite!.remove('T');
+  await until(broker, () => check.comparison!.checkStatus !== CheckStatus.IN_PROGRESS);
+  assert.equal(check.objection, undefined);
+  await store.close();
+});
+
 test('the self check finds a wrong unit on the leading side, and does not spread it', async () => {
   const broker = await open({ ...BOTH, combineCQEnableCheckSelf: true }, await filled(BOTH));
   const { doubleWriteCheck: check, store } = broker.context;

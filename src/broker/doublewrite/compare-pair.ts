@@ -38,6 +38,8 @@ export async function comparePair(
 ): Promise<PairResult> {
   const { leader, follower } = store.doubleWrite!;
   const [queue, twin] = [pair[leader], pair[follower]];
+  const exists = (): boolean => store.doubleWrite!.find(queue.topic, queue.queueId) === queue;
+  if (!exists()) return { units: 0 };
   if (twin.minOffset > queue.minOffset || twin.maxOffset !== queue.maxOffset) {
     const range = (side: QueueSide): string =>
       `${pair[side].minOffset} to ${pair[side].maxOffset} in ${SIDE_NAMES[side]}`;
@@ -51,9 +53,7 @@ export async function comparePair(
     signal.throwIfAborted();
     const difference = await compareRun(store, pair, from, to);
     // The units may have expired meanwhile, or their topic was deleted.
-    const areThere =
-      store.doubleWrite!.find(queue.topic, queue.queueId) === queue && from >= queue.minOffset && to <= queue.maxOffset;
-    if (!areThere) continue;
+    if (!exists() || from < queue.minOffset || to > queue.maxOffset) continue;
     if (difference !== undefined) return { units, difference };
     units += to - from;
   }
