@@ -10,7 +10,7 @@ const HEADER_BYTES = 12;
 const MOST_FRAMING_BYTES = 16;
 
 /** Each change has one tag for the default family, and one that a family's id follows. */
-export const BatchTag = {
+const BatchTag = {
   DELETE: 0x0,
   PUT: 0x1,
   FAMILY_DELETE: 0x4,

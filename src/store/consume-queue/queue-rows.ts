@@ -16,6 +16,7 @@ const BOUND_BYTES = 16;
 /** Bytes of a bound's key beside the topic. */
 const BOUND_KEY_BYTES = 14;
 const TOPIC_AT = 5;
+const CHECKPOINT_TOPIC = 'CHECKPOINT_TOPIC';
 
 export interface BoundRow {
   topic: string;
@@ -60,7 +61,12 @@ export function ordinalOfKey(key: Buffer): number {
   return key.readInt32BE(key.length - 8) * 2 ** 32 + key.readUInt32BE(key.length - 4);
 }
 
+/** RocketMQ: clients may send to CHECKPOINT_TOPIC, whose `max` row is the checkpoint. Here that one bound is called `end`. */
 export function boundKey(topic: string, queueId: number, bound: BoundRow['bound']): Buffer {
+  return keyNamed(topic, queueId, topic === CHECKPOINT_TOPIC && queueId === 0 && bound === 'max' ? 'end' : bound);
+}
+
+function keyNamed(topic: string, queueId: number, bound: string): Buffer {
   const key = keyOf(topic, 8);
   key.write(bound, key.length - 8);
   key.writeInt32BE(queueId, key.length - 4);
@@ -79,7 +85,7 @@ export function boundValue(physicalOffset: number, ordinal: number): Buffer {
 export function parseBoundRow(key: Buffer, value: Buffer): BoundRow | undefined {
   const length = key.length - BOUND_KEY_BYTES;
   if (length <= 0 || value.length !== BOUND_BYTES || key.readInt32BE(0) !== length) return undefined;
-  const bound = key.toString('latin1', key.length - 8, key.length - 5);
+  const bound = key.toString('latin1', key.length - 8, key.length - 5).replace('end', 'max');
   if (bound !== 'min' && bound !== 'max') return undefined;
   const view = viewOf(value);
   return {
@@ -91,7 +97,7 @@ export function parseBoundRow(key: Buffer, value: Buffer): BoundRow | undefined 
   };
 }
 
-export const CHECKPOINT_KEY: Buffer = boundKey('CHECKPOINT_TOPIC', 0, 'max');
+export const CHECKPOINT_KEY: Buffer = keyNamed(CHECKPOINT_TOPIC, 0, 'max');
 
 export function checkpointValue(physicalEnd: number): Buffer {
   return boundValue(physicalEnd, 0).subarray(0, 8);

@@ -6,6 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import { FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../../io/index.ts';
 import { readRows } from '../../rocksdb/rows.test.support.ts';
+import { SimulatedEngine } from '../../rocksdb/simulated/simulated-engine.ts';
 import { MessageStore, PutResult, verifyStore } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
 
@@ -45,10 +46,14 @@ class Disk {
       await setImmediate();
     }
     while (store.watermarks.dispatched < store.watermarks.wrote || store.doubleWrite?.progress.isComplete === false) {
-      this.#clock.advance(10);
-      await setImmediate();
+      await this.pass(10);
     }
     return store;
+  }
+
+  pass(ms: number): Promise<void> {
+    this.#clock.advance(ms);
+    return setImmediate();
   }
 
   async closeAndVerify(store: MessageStore): Promise<void> {
@@ -127,6 +132,58 @@ test('a topic that is named like a file of RocksDB never shares its folder', asy
   await disk.closeAndVerify(both);
   await disk.closeAndVerify(await disk.send(ROCKSDB, 'CURRENT', 1));
   await assert.rejects(disk.open({}), /the topic CURRENT can have no folder/);
+});
+
+/** The 5 messages of `topic` have expired. No notes of Gantry are left, as after a Java broker. */
+async function expiredDisk(topic: string): Promise<Disk> {
+  const disk = new Disk();
+  await (await disk.send(ROCKSDB, topic, 5)).close();
+  await (await disk.send(ROCKSDB, 'T', 150)).close();
+  disk.fs.remove(`${ROOT}/commitlog/${'0'.repeat(20)}`);
+  disk.fs.removeTree(`${ROOT}/gantry`);
+  return disk;
+}
+
+test('a topic that is named like the checkpoint row keeps its queue', async () => {
+  const disk = await expiredDisk('CHECKPOINT_TOPIC');
+  const store = await disk.open(ROCKSDB);
+  assert.deepEqual(endsOf(store, 'CHECKPOINT_TOPIC'), [5, 5]);
+  await disk.closeAndVerify(store);
+});
+
+test('expired rows that Java has left are deleted, all but the newest of each queue', async () => {
+  const disk = await expiredDisk('Old');
+  const store = await disk.open(ROCKSDB);
+  const live = 150 - store.minOffsetInQueue('T', 0);
+  await disk.closeAndVerify(store);
+  assert.equal((await readRows(disk.fs, `${ROOT}/consumequeue`))['default']!.length, 2 * live + 4);
+});
+
+test('retention deletes the rows of expired messages, and a compaction follows', async (t) => {
+  const compact = t.mock.method(SimulatedEngine.prototype, 'compact');
+  const disk = new Disk();
+  const store = await disk.send({ ...ROCKSDB, fileReservedTime: 0 }, 'T', 300);
+  for (const name of disk.fs.list(`${ROOT}/commitlog`)) disk.fs.setModified(`${ROOT}/commitlog/${name}`, 0);
+  store.retention.request();
+  for (let minutes = 0; compact.mock.callCount() === 0; minutes++) {
+    assert.ok(minutes < 200);
+    await disk.pass(60_000);
+  }
+  const live = 300 - store.minOffsetInQueue('T', 0);
+  await disk.closeAndVerify(store);
+  assert.ok(live < 150);
+  assert.equal((await readRows(disk.fs, `${ROOT}/consumequeue`))['default']!.length, 2 * live + 2);
+});
+
+test('a flush does not vouch for a queue that was emptied meanwhile to be copied again', async () => {
+  const disk = new Disk();
+  const store = await disk.send(BOTH, 'T', 3);
+  const rows = store.doubleWrite!.sides.defaultRocksDB;
+  const flushed = new Promise((resolve) => rows.flush(resolve));
+  store.doubleWrite!.refill('T', 0);
+  await flushed;
+  assert.equal(rows.checkpoint, 0);
+  await store.close();
 });
 
 test('queues with extended units are not written twice', async () => {

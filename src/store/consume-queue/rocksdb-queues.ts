@@ -52,6 +52,8 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   readonly #oldEnds = new Map<ConsumeQueue, number>();
   /** Number of batches that are durable. */
   #flushed = 0;
+  /** What the flush under way will vouch for. */
+  #nextCheckpoint = 0;
   #hasCuts = false;
   #isSweeping = false;
   #deletedRows = 0;
@@ -82,7 +84,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     this.#open(false, (database) => {
       this.#writer = new RowWriter(database, (queue) => this.trimWritten(queue));
     });
-    for (const queue of this.#corrected.splice(0)) this.#beginRowsAt(queue, queue.firstRow);
+    for (const queue of this.#corrected.splice(0)) this.#expireBelow(queue, queue.firstRow);
     this.#timer = clock.every(config.cleanRocksDBDirtyCQIntervalMin * MINUTE_MS, () => this.#compact());
     return this;
   }
@@ -167,9 +169,9 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   async #flush(): Promise<void> {
-    const reached = this.isWhole ? highestEnd(this) : 0;
+    this.#nextCheckpoint = this.isWhole ? highestEnd(this) : 0;
     await this.#writer.writeAll();
-    if (reached > this.checkpoint && this.isWhole) this.#setCheckpoint(reached);
+    if (this.#nextCheckpoint > this.checkpoint) this.#setCheckpoint(this.#nextCheckpoint);
     const queues = [...this.all()].filter((queue) => queue.synced < queue.written);
     const ends = queues.map((queue) => queue.written);
     await this.#sync();
@@ -263,6 +265,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   doubtFrom(physicalOffset: number): void {
+    this.#nextCheckpoint = Math.min(this.#nextCheckpoint, physicalOffset);
     if (physicalOffset < this.checkpoint) this.#setCheckpoint(physicalOffset);
   }
 
@@ -288,10 +291,14 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   async removeExpired(queue: ConsumeQueue): Promise<number> {
     const first = Math.min(queue.minOffset, queue.written);
     this.#deletedRows += first - queue.firstRow;
+    this.#expireBelow(queue, first);
+    return 0;
+  }
+
+  #expireBelow(queue: ConsumeQueue, first: number): void {
     // The newest expired unit stays. It tells whether the queue is older than a deletion of its topic.
     if (first > 1) this.#writer.deleteUnits(queue, 0, first - 1);
     this.#beginRowsAt(queue, first);
-    return 0;
   }
 
   removeQueue(queue: ConsumeQueue): void {

@@ -24,7 +24,7 @@ const BATCH_ROWS = 8192;
 /** Writing begins when the waiting queues have so many units on average, or all together MOST_WAITING_UNITS (56 MiB). */
 const RUN_UNITS = 64;
 const MOST_WAITING_UNITS = 2 * 1024 * 1024;
-/** Dispatch pauses if writing is behind by so many units. */
+/** Recovery, rebuilds and the back-fill pause if writing is behind by so many units. */
 const BACKLOG_UNITS = 512 * 1024;
 
 export class RowWriter {

@@ -52,6 +52,6 @@ export class StoreTimes {
 }
 
 /** The store time of the record at `at`. */
-export function timeIn(view: DataView, at: number): number {
+function timeIn(view: DataView, at: number): number {
   return peekI64(view, at + (view.getInt32(at + 36) & SysFlag.BORNHOST_V6 ? 68 : 56));
 }
