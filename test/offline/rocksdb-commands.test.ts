@@ -7,9 +7,11 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { silentLogger } from '../../src/common/index.ts';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { migrateStore } from '../../src/offline/index.ts';
 import { withLibrary } from '../../src/rocksdb/rows.test.support.ts';
+import { MessageStore } from '../../src/store/index.ts';
 import { confLines } from '../interop/system.ts';
 import { assertStarts, contentOf, rangesOf } from './rocksdb-stores.ts';
 import { assertSound, fingerprint, flip, golden } from './stores.ts';
@@ -49,6 +51,20 @@ for (const name of ['550-rocksdb-crash', '550-combine-crash', '550-rdbv2-popkv']
     const { settings } = await migrateStore(store, { to: 'file', write: true });
     assert.deepEqual(contentOf(store).queues, rangesOf(source.manifest.javaAfterStart!.queues));
     await assertStarts(store, settings);
+  });
+}
+
+for (const [name, settings] of [
+  ['550-rocksdb-crash', { storeType: 'defaultRocksDB' }],
+  ['550-combine-crash', { rocksdbCQDoubleWriteEnable: true }],
+] as const) {
+  test(`a start on ${name} recovers the queues that Java recovers`, withLibrary(), async () => {
+    const source = golden(name);
+    const store = source.open(nodeFileSystem, `${base}/started-${name}`);
+    const config = { ...store.given, ...settings, storePathRootDir: store.root };
+    await (await MessageStore.open(config, { fs: nodeFileSystem, logger: silentLogger })).close();
+    assert.deepEqual(contentOf(store).queues, rangesOf(source.manifest.javaAfterStart!.queues));
+    await assertSound(store);
   });
 }
 
