@@ -1,8 +1,4 @@
-// Finds and loads the system's librocksdb, at the first use.
-//
-// No binding from npm fits. RocketMQ compresses its queues with LZ4, which the builds of rocksdb-native 3.18 and
-// @nxtedition/rocksdb 12.2 can't read, and @harperfast/rocksdb-js needs Node 22. The system's library is also kept up to
-// date by its distribution, and a whole batch costs only three calls through koffi.
+// Finds and loads the system's librocksdb, at the first use. docs/design/store.md says why it is no binding from npm.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { loadKoffi, nodeFileSystem } from '../../io/index.ts';
