@@ -3,6 +3,7 @@
 // Each names the database's folder. A read is sure to see a write only once that has resolved. A failed write also
 // fails those that wait behind it.
 
+import type { Logger } from '../common/index.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 export type Compression = 'none' | 'snappy' | 'zlib' | 'bzip2' | 'lz4' | 'lz4hc' | 'zstd';
@@ -20,6 +21,11 @@ export interface DatabaseOptions {
   families: Record<string, FamilyOptions>;
   /** Changes nothing in the folder, and takes no lock. */
   readOnly?: boolean;
+  /**
+   * For rows that nothing can rebuild. A damaged part of the WAL is then skipped and named here, and the WAL is kept.
+   * Without it, the WAL silently ends at the damage.
+   */
+  damageLogger?: Logger;
 }
 
 export interface Family {

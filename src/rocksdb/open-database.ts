@@ -1,8 +1,15 @@
-import type { Clock } from '../common/index.ts';
-import { type FileSystem, MemoryFileSystem, makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
+import { type Clock, GantryError } from '../common/index.ts';
+import {
+  type FileSystem,
+  MemoryFileSystem,
+  makeDirectoryDurably,
+  nodeFileSystem,
+  readWhole,
+  saveDurably,
+} from '../io/index.ts';
 import type { Database, DatabaseOptions } from './database.ts';
 import { databaseError } from './engine.ts';
-import { requireRocksDbLibrary } from './native/library.ts';
+import { type Library, requireRocksDbLibrary } from './native/library.ts';
 import { NativeEngine } from './native/native-engine.ts';
 import { OrderedDatabase } from './ordered-database.ts';
 import { SimulatedEngine } from './simulated/simulated-engine.ts';
@@ -26,8 +33,34 @@ export function openDatabase(
     if (options.readOnly) throw databaseError('IO', path, 'there is no such database');
     makeDirectoryDurably(fs, path);
   }
-  const engine = library ? new NativeEngine(library, path, options, exists) : new SimulatedEngine(fs, path, options);
+  const engine = library ? openNative(fs, library, path, options, exists) : new SimulatedEngine(fs, path, options);
   return new OrderedDatabase(path, engine, options);
+}
+
+function openNative(
+  fs: FileSystem,
+  library: Library,
+  path: string,
+  options: DatabaseOptions,
+  exists: boolean,
+): NativeEngine {
+  const { damageLogger, readOnly } = options;
+  if (damageLogger === undefined) return new NativeEngine(library, path, options, exists, 'kPointInTimeRecovery');
+  try {
+    return new NativeEngine(library, path, options, exists, 'kTolerateCorruptedTailRecords');
+  } catch (error) {
+    if (!(error instanceof GantryError) || error.code !== 'STORE_DAMAGED') throw error;
+    // This throws if the damage is not in the WAL.
+    const reader = new NativeEngine(library, path, { ...options, readOnly: true }, exists, 'kSkipAnyCorruptedRecords');
+    const text = `${error.message}, in its write-ahead log. The changes in the damaged block are lost`;
+    damageLogger.error(readOnly ? text : `${text}; the log is kept in ${path}.damaged-wal`, { code: error.code });
+    if (readOnly) return reader;
+    void reader.close();
+    makeDirectoryDurably(fs, `${path}.damaged-wal`);
+    for (const name of fs.list(path).filter((file) => file.endsWith('.log')))
+      saveDurably(fs, `${path}.damaged-wal/${name}`, readWhole(fs, `${path}/${name}`)!);
+    return new NativeEngine(library, path, options, exists, 'kSkipAnyCorruptedRecords');
+  }
 }
 
 export function isDatabase(fs: FileSystem, path: string): boolean {

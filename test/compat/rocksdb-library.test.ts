@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { type TestContext, test } from 'node:test';
+import { CollectingLogger } from '../../src/common/index.ts';
 import { nodeFileSystem as fs, loadKoffi } from '../../src/io/index.ts';
 import { type Database, openDatabase, requireRocksDbLibrary, WriteBatch } from '../../src/rocksdb/index.ts';
 import type { Koffi } from '../../src/rocksdb/native/c-api.ts';
@@ -68,6 +69,29 @@ test('a damaged or missing file is named as damage', withLibrary(), async (t) =>
   assert.throws(() => open(path), { code: 'STORE_DAMAGED', message: /000011/ });
   rmSync(`${path}/CURRENT`);
   assert.throws(() => open(path), { code: 'STORE_DAMAGED', message: /CURRENT is missing/ });
+});
+
+test('a damaged WAL is named and costs one block; a torn end is no damage', withLibrary(), async (t) => {
+  for (const isTorn of [false, true]) {
+    const [path, damageLogger] = [`${folderOf(t)}/db`, new CollectingLogger()];
+    const db = open(path);
+    for (let i = 0; i < 200; i++)
+      await db.write(new WriteBatch().put(db.families[0]!, Buffer.from([i]), Buffer.alloc(1000, 1)), 'wal');
+    await db.syncWal();
+    await db.close();
+    const name = readdirSync(path).find((file) => file.endsWith('.log'))!;
+    const whole = readFileSync(`${path}/${name}`);
+    const wal = isTorn ? whole.subarray(0, -500) : whole.fill(7, 20_000, 20_001);
+    writeFileSync(`${path}/${name}`, wal);
+    for (const readOnly of [true, false, false]) {
+      const again = openDatabase({ fs }, path, { families: {}, readOnly, damageLogger, neededBy: 'this test' });
+      assert.equal(rowsOf(again)['default']!.length, isTorn ? 199 : 187);
+      await again.close();
+    }
+    const named = damageLogger.texts('error').map((text) => /db: .*checksum.*write-ahead log/.test(text));
+    assert.deepEqual(named, isTorn ? [] : [true, true]);
+    if (!isTorn) assert.deepEqual(readFileSync(`${path}.damaged-wal/${name}`), wal);
+  }
 });
 
 test('a flush ends only when it is durable, even if RocksDB does not wait for it', withLibrary(), async (t) => {

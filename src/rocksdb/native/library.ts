@@ -42,10 +42,14 @@ export class Library extends CApi {
   tryCompression(compression: 'lz4' | 'zstd'): void {
     const memory = this.c.create_mem_env();
     try {
-      this.withOptions('memory', [{ ...databaseSettings(false), ...familySettings({ compression }) }], ([options]) => {
-        this.c.options_set_env(options, memory);
-        this.c.close(this.call('memory', this.c.open, options, '/probe'));
-      });
+      this.withOptions(
+        'memory',
+        [{ ...databaseSettings(false, 'kPointInTimeRecovery'), ...familySettings({ compression }) }],
+        ([options]) => {
+          this.c.options_set_env(options, memory);
+          this.c.close(this.call('memory', this.c.open, options, '/probe'));
+        },
+      );
     } finally {
       this.c.env_destroy(memory);
     }

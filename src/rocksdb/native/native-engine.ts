@@ -10,7 +10,7 @@ import { lanes, offLoop } from './lanes.ts';
 import type { Library } from './library.ts';
 import { NativeIterator } from './native-iterator.ts';
 import { NativeWrite } from './native-write.ts';
-import { databaseSettings, familySettings } from './options.ts';
+import { databaseSettings, familySettings, type WalRecovery } from './options.ts';
 
 /** A flush that RocksDB did not wait for gets 20 s. */
 const LOOK_MICROSECONDS = 5000;
@@ -25,7 +25,13 @@ export class NativeEngine implements Engine {
   readonly #handles = new Map<number, Pointer>();
   #write: NativeWrite | undefined;
 
-  constructor(library: Library, path: string, { families, readOnly = false }: DatabaseOptions, exists: boolean) {
+  constructor(
+    library: Library,
+    path: string,
+    { families, readOnly = false }: DatabaseOptions,
+    exists: boolean,
+    recovery: WalRecovery,
+  ) {
     const { c } = library;
     this.#library = library;
     this.#path = path;
@@ -33,7 +39,7 @@ export class NativeEngine implements Engine {
       ...new Set(['default', ...(exists ? this.#savedNames() : []), ...(readOnly ? [] : Object.keys(families))]),
     ];
     const handles = Buffer.alloc(8 * names.length);
-    const settings = [databaseSettings(readOnly), ...names.map((name) => familySettings(families[name]))];
+    const settings = [databaseSettings(readOnly, recovery), ...names.map((name) => familySettings(families[name]))];
     this.#db = library.withOptions(path, settings, ([options, ...ofFamilies]) => {
       const args = [options, path, names.length, names, pointerArray(ofFamilies), handles];
       if (readOnly) return library.call(path, c.open_for_read_only_column_families, ...args, 0);

@@ -21,13 +21,16 @@ const COMPRESSIONS: Record<Compression, string> = {
 
 export type Settings = Record<string, string | number | boolean>;
 
-export function databaseSettings(readOnly: boolean): Settings {
+/** What an open does at a bad record of the WAL: it ends there, fails unless that is a torn last one, or goes on behind it. */
+export type WalRecovery = 'kPointInTimeRecovery' | 'kTolerateCorruptedTailRecords' | 'kSkipAnyCorruptedRecords';
+
+export function databaseSettings(readOnly: boolean, recovery: WalRecovery): Settings {
   return {
     create_if_missing: !readOnly,
     create_missing_column_families: !readOnly,
     atomic_flush: true,
     avoid_flush_during_shutdown: true,
-    wal_recovery_mode: 'kPointInTimeRecovery',
+    wal_recovery_mode: recovery,
     max_total_wal_size: 128 * MIB,
     max_manifest_file_size: 16 * MIB,
     // A reader holds all tables open, because a running broker may remove them.

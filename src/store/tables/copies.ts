@@ -44,7 +44,7 @@ export function openTableDatabase(
   const formats = readOnly ? [] : (layout === 'v1' ? [name] : TABLE_NAMES).flatMap((one) => rowFormats(layout, one));
   const families = Object.fromEntries(formats.map(({ family }) => [family, FAMILY_OPTIONS]));
   const setting = layout === 'v2' ? 'configManagerVersion=v2' : 'storeType=defaultRocksDB';
-  return openDatabase(env, path, { families, readOnly, neededBy: readOnly ? path : setting });
+  return openDatabase(env, path, { families, readOnly, damageLogger: env.logger, neededBy: readOnly ? path : setting });
 }
 
 /** Changes nothing. Undefined if the layout doesn't have the table. @throws GantryError if it has, and it can't be read. */

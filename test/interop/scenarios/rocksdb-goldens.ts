@@ -67,7 +67,7 @@ export const rocksDbGoldens: Suite = {
   name: 'rocksdb-goldens',
   needs: ['java'],
   shared: 'none',
-  scenarios: [bothWays('550-rocksdb', ROCKSDB), bothWays('550-combine', BOTH)],
+  scenarios: [bothWays('550-rocksdb', ROCKSDB), bothWays('550-combine', BOTH), bothWays('550-rocksmessage', {})],
 };
 
 export const rocksDbGoldensLong: Suite = {

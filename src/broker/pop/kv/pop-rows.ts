@@ -41,7 +41,11 @@ export class PopRows {
     const families = { default: { compactionStyle: 'universal' }, popState: { compactionStyle: 'universal' } } as const;
     this.#clock = env.clock;
     this.#seldom = new SeldomWarning(env.clock, env.logger);
-    this.#database = openDatabase(env, path, { families, neededBy: 'popConsumerKVServiceInit=true' });
+    this.#database = openDatabase(env, path, {
+      families,
+      damageLogger: env.logger,
+      neededBy: 'popConsumerKVServiceInit=true',
+    });
     this.#family = this.#database.family('popState');
   }
 
