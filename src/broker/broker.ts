@@ -82,6 +82,8 @@ export interface BrokerOptions {
   vipPort?: boolean;
   /** Port that slaves copy the log from; 0: any free one. Without it, the broker is alone in its group. */
   haPort?: number;
+  /** Called before the broker serves clients and before its services start. */
+  beforeServing?: (broker: Broker) => Promise<void>;
   deps?: BrokerDependencies;
 }
 
@@ -273,6 +275,7 @@ export class Broker {
         nameServers: broker.registration.states(),
         exposure,
       });
+      await options.beforeServing?.(broker);
       broker.#startServices();
       undo.push(() => broker.#stopServices());
       if (early === undefined) await server.listen(host, port);

@@ -25,6 +25,7 @@ export class Monitoring {
   readonly #logger: Logger;
   readonly #servers: Server[] = [];
   #whyNotReady: () => string | undefined = () => 'starting';
+  #source: MetricSource | undefined;
   #page: (() => Promise<string>) | undefined;
   /** Scrapes that come at the same time share one collection. */
   #scrape: Promise<string> | undefined;
@@ -52,12 +53,16 @@ export class Monitoring {
     }
   }
 
+  /** Begins to count what the broker does. */
+  async count(broker: Broker): Promise<void> {
+    if (this.#config.metricsExporterType === 'DISABLE') return;
+    this.#source ??= (await import('./broker-source.ts')).brokerSource(broker, this.#config);
+  }
+
   /** A broker that refuses sends is still ready: consumers must reach it. */
   async watchBroker(broker: Broker): Promise<void> {
-    if (this.#config.metricsExporterType !== 'DISABLE') {
-      const { brokerSource } = await import('./broker-source.ts');
-      await this.watch(brokerSource(broker, this.#config));
-    }
+    await this.count(broker);
+    if (this.#source !== undefined) await this.watch(this.#source);
     this.#whyNotReady = () => {
       const states = broker.registration.states();
       return states.length > 0 && !states.some(({ registered }) => registered)

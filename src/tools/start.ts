@@ -305,7 +305,7 @@ async function openBroker(
     deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger },
   };
   const monitoring = await openMonitoring(settings, host, running, logger);
-  const broker = await Broker.start(options);
+  const broker = await Broker.start({ ...options, beforeServing: (starting) => monitoring.count(starting) });
   running.push(() => broker.stop());
   running.broker = () => broker.stopState;
   running.push(() => monitoring.unwatch());

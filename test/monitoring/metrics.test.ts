@@ -6,7 +6,10 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
+import { createTopic } from '../../bench/requests.ts';
+import { Broker } from '../../src/broker/index.ts';
 import { type Logger, silentLogger, systemClock } from '../../src/common/index.ts';
+import { MemoryFileSystem } from '../../src/io/index.ts';
 import { Buckets, counter, gauge, histogram } from '../../src/metrics/family.ts';
 import { defaultMetricsConfig, type MetricsConfig, Monitoring } from '../../src/metrics/index.ts';
 import { SdkProducer } from '../../src/metrics/sdk-data.ts';
@@ -56,6 +59,21 @@ test('every kind of traffic is counted as in Java, and the Grafana file finds it
     [...asked].filter((name) => page.sum(name) === undefined && !onlyWithTrouble.test(name)),
     [],
   );
+});
+
+test('what clients do before the start has ended is counted', async (t) => {
+  const { monitoring, scrape } = await open(t);
+  const broker = await Broker.start({
+    config: { listenPort: 0 },
+    storeConfig: { storePathRootDir: '/store' },
+    host: '127.0.0.1',
+    deps: { fs: new MemoryFileSystem(), logger: silentLogger },
+    beforeServing: (starting) => monitoring.count(starting),
+  });
+  t.after(() => broker.stop());
+  await createTopic(`127.0.0.1:${broker.port}`, 'early', 1);
+  await monitoring.watchBroker(broker);
+  assert.equal((await scrape()).sum('rocketmq_topic_create_execution_time_milliseconds_count'), 1);
 });
 
 test('what is unknown, switched off or deleted is absent', async (t) => {
