@@ -112,3 +112,18 @@ test('a log that cannot be read is told, harms no other pop, and the queue is op
   assert.match(w.broker.logger.texts('error').join(), /a pop of G from T queue 0 failed/);
   assert.deepEqual(bodies((await w.pop()).popped), numbered(10));
 });
+
+test('the queues of a backlog stay close to each other in the log, so that they share its reads', async () => {
+  const w = await PopWorld.open({
+    queues: 4,
+    store: { mappedFileSizeCommitLog: 64 * 1024 * 1024, gantryColdReadBytesPerSecond: 0 },
+  });
+  for (let i = 0; i < 600; i++) await w.send(['.'.repeat(70_000)], { queueId: i % 4 });
+  const taken = [0, 0, 0, 0];
+  let widest = 0;
+  for (let pops = 0; pops < 500; pops++) {
+    for (const { message } of (await w.pop({ maxMsgNums: 1 })).popped) taken[message.queueId]!++;
+    widest = Math.max(widest, Math.max(...taken) - Math.min(...taken));
+  }
+  assert.ok(Math.min(...taken) > 100 && widest <= 10, `${taken} were taken, up to ${widest} apart`);
+});

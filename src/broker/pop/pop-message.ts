@@ -42,6 +42,9 @@ const SPARE_RESULTS = 32;
 const SPARE_BODIES = 8;
 const LONGEST_SPARE = 1024 * 1024;
 const HUNDRED = 100;
+/** A queue gives way to another if it is ahead in the log by so many bytes. Further apart, they share no reads anyway. */
+const LEAST_LEAD = 256 * 1024;
+const MOST_LEAD = 64 * 1024 * 1024;
 /** Describes the outcome of a pop that found nothing, indexed by Polling. */
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
 /** A pop that waited for the disk and found nothing retries this often before it waits for a message. */
@@ -129,10 +132,24 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     const reviveQueueId = isOrder ? POP_ORDER_REVIVE_QUEUE : this.#pops++ % config.reviveQueueNum;
     if (pop.body.length === 0) pop.body = this.#bodies.pop() ?? pop.body;
     // RocketMQ: queues are priorities then, and the highest one always comes first.
-    const turn = byPriority ? 0 : chance;
+    const turn = byPriority ? 0 : this.#turnOf(pop, topic, chance);
     const retryChance = byPriority ? config.popFromRetryProbabilityForPriority : config.popFromRetryProbability;
     pop.begin(clock.now(), reviveQueueId, turn, this.#stages(pop, topic, chance, chance < retryChance));
     this.goOn(pop);
+  }
+
+  /**
+   * Where a pop begins: at a random queue, or at a second one that is a little behind it in the log. By chance alone
+   * the queues of a backlog drift apart, and each reads the whole log from disk.
+   */
+  #turnOf(pop: Pop, topic: TopicConfig, chance: number): number {
+    const { queues } = this.context.pop;
+    if (pop.queueId >= 0 || topic.readQueueNums < 2) return chance;
+    const positionOf = (turn: number): number =>
+      queues.of(pop.topic, pop.group, this.#queueAt(0, turn, topic.readQueueNums)).lastPosition;
+    const other = this.#pops % HUNDRED;
+    const lead = positionOf(chance) - positionOf(other);
+    return lead > LEAST_LEAD && lead < MOST_LEAD ? other : chance;
   }
 
   /** RocketMQ: a pop reads one kind of retry topic. Here it also reads the other kind if it finds nothing else. */
@@ -177,11 +194,14 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     this.#end(pop);
   }
 
-  /** RocketMQ: visits the queues from the highest priority down, rotated by `pop.turn`. */
   #queueOf(pop: Pop, { only, queues }: PopStage): number {
     const visit = pop.visit++;
-    if (only >= 0) return only;
-    return ((this.context.config.priorityOrderAsc ? queues - 1 - visit : visit) + pop.turn) % queues;
+    return only >= 0 ? only : this.#queueAt(visit, pop.turn, queues);
+  }
+
+  /** RocketMQ: visits the queues from the highest priority down, rotated by `turn`. */
+  #queueAt(visit: number, turn: number, queues: number): number {
+    return ((this.context.config.priorityOrderAsc ? queues - 1 - visit : visit) + turn) % queues;
   }
 
   #visit(pop: Pop, stage: PopStage, queueId: number): boolean {

@@ -40,6 +40,8 @@ export class PopQueue {
   /** Start offset and time of the last check point. Two check points with equal values could not be told apart. */
   lastStart = -1;
   lastPopTime = -1;
+  /** Physical offset of the last message that was popped. */
+  lastPosition = -1;
   /** Changes when earlier knowledge about the queue becomes invalid: its topic or group was deleted, or its offset was reset. */
   #life = 0;
   #isLocked = false;

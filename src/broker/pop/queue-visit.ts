@@ -259,6 +259,7 @@ export class QueueVisit {
     this.#queue.inFlight += count;
     const messages = count + result.batched;
     this.#queue.usedMs = pop.popTime;
+    this.#queue.lastPosition = result.positions[count - 1]!;
     const entry = context.offsets.of(group, topic);
     entry.got ??= context.traffic.gets.of(context.traffic.groupKey(entry.topic, entry.group));
     entry.got.messages += messages;
