@@ -102,7 +102,8 @@ class Send implements AnswerListener, ResultEntry {
   /** Messages with the same key go to the same queue. Empty for any queue. */
   get queueKey(): string {
     const { liteTopic, messageGroup } = this.#message;
-    return (messageGroup.length > 0 ? messageGroup : liteTopic).toString();
+    const key = messageGroup.length > 0 ? messageGroup : liteTopic;
+    return key.length === 0 ? '' : key.toString();
   }
 
   start(link: BrokerLink, topic: string, { brokerName, queueId }: Queue): void {

@@ -23,6 +23,8 @@ import { HIDDEN_PROPERTIES, RESERVED_PROPERTIES } from './reserved-properties.ts
 
 const NAME_END = 0x01;
 const PAIR_END = 0x02;
+const ABOVE_ENDS = 0x03030303;
+const HIGH_BITS = 0x80808080 | 0;
 
 /** The system properties that the proxy reads, and their places in `StoredRecord.system`. */
 export const Slot = {
@@ -82,10 +84,10 @@ export class StoredRecord {
   }
 
   /** Undefined if the record must be decoded first: it is packed, has no id, or has properties that are not UTF-8. */
-  static inPlace(bytes: Buffer, view: RecordView): StoredRecord | undefined {
+  static inPlace(bytes: Buffer, words: DataView, view: RecordView): StoredRecord | undefined {
     if ((view.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) !== 0) return undefined;
     const record = new StoredRecord(view);
-    const isAscii = record.#readProperties(bytes, view.propertiesStart, view.propertiesEnd);
+    const isAscii = record.#readProperties(bytes, words, view.propertiesStart, view.propertiesEnd);
     const id = record.system[Slot.UNIQ_KEY];
     if (id === undefined || !(isAscii || isUtf8(bytes.subarray(view.propertiesStart, view.propertiesEnd))))
       return undefined;
@@ -100,7 +102,7 @@ export class StoredRecord {
   static of(message: StoredMessage): StoredRecord {
     const record = new StoredRecord(message);
     const properties = Buffer.from(propertiesText(message.properties));
-    record.#readProperties(properties, 0, properties.length);
+    record.#readProperties(properties, viewOf(properties), 0, properties.length);
     record.messageId = Text.of(message.messageId);
     record.topic = message.topic;
     record.bornHost = record.system[Slot.BORN_HOST] ?? Text.of(message.bornHost);
@@ -112,21 +114,28 @@ export class StoredRecord {
   }
 
   /** Finds the pairs that `parseProperties` finds. Returns whether all bytes are ASCII. */
-  #readProperties(bytes: Buffer, start: number, end: number): boolean {
+  #readProperties(bytes: Buffer, words: DataView, start: number, end: number): boolean {
     let bits = 0;
-    for (let at = start; at < end; at++) {
-      const pairStart = at;
-      let nameEnd = -1;
-      for (; at < end; at++) {
-        const byte = bytes[at]!;
-        bits |= byte;
-        if (byte > PAIR_END) continue;
-        if (byte === PAIR_END) break;
-        if (byte === NAME_END && nameEnd < 0) nameEnd = at;
+    let pairStart = start;
+    let nameEnd = -1;
+    for (let at = start; at <= end; at++) {
+      // Four bytes at a time, up to the next one that is as low as the separators.
+      while (at + 4 <= end) {
+        const four = words.getInt32(at, true);
+        const low = (four - ABOVE_ENDS) & ~four & HIGH_BITS;
+        bits |= four;
+        at += low === 0 ? 4 : (31 - Math.clz32(low & -low)) >> 3;
+        if (low !== 0) break;
       }
+      const byte = at < end ? bytes[at]! : PAIR_END;
+      bits |= byte;
+      if (byte === NAME_END && nameEnd < 0) nameEnd = at;
+      if (byte !== PAIR_END) continue;
       if (nameEnd > pairStart && at > nameEnd + 1) this.#addProperty(bytes, pairStart, nameEnd, at);
+      pairStart = at + 1;
+      nameEnd = -1;
     }
-    return bits < 0x80;
+    return (bits & HIGH_BITS) === 0;
   }
 
   #addProperty(bytes: Buffer, start: number, nameEnd: number, end: number): void {
@@ -148,7 +157,7 @@ export function storedRecords(body: Uint8Array, unpack: boolean): StoredRecord[]
   let at = 0;
   while (readRecord(bytes, words, at, bytes.length, Verify.STRUCTURE, view) === RecordOutcome.RECORD) {
     at += view.totalSize;
-    const record = StoredRecord.inPlace(bytes, view);
+    const record = StoredRecord.inPlace(bytes, words, view);
     if (record !== undefined) {
       records.push(record);
       continue;
