@@ -383,6 +383,9 @@ async function run(
     logger.drop();
     throw error;
   }
+  // V8 may take the objects of open requests for long-lived ones. Collecting them then costs a seventh of the CPU.
+  // Set after the start, because a changed flag makes Node compile its own modules anew.
+  process.getBuiltinModule('node:v8').setFlagsFromString('--no-allocation-site-pretenuring');
   logger.info(`stopping, because of ${await signal}`);
   const watch = new StopWatch(() => running.state, logger);
   const timer = setInterval(() => {
