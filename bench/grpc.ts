@@ -16,6 +16,7 @@ import {
 } from './grpc-load.ts';
 import type { WorkloadResult } from './report.ts';
 import { createTopic } from './requests.ts';
+import { alone } from './workloads.ts';
 
 const QUEUES = 8;
 
@@ -50,12 +51,12 @@ export async function measureGrpc(
       targets.set(system.kind, target);
       // V8 compiles for some seconds too.
       const seconds = effort.jvmWarmSeconds / (system.kind === 'java' ? 1 : 3);
-      for (const [, measure] of steps) await measure(target, { warmup: 0, seconds });
+      for (const [, measure] of steps) await alone(target, brokers, () => measure(target, { warmup: 0, seconds }));
     }
     for (let round = 1; round <= effort.rounds; round++) {
       for (const [kind, target] of targets) {
         for (const [result, measure] of steps) {
-          const figures = await measure(target, effort);
+          const figures = await alone(target, brokers, () => measure(target, effort));
           result[kind].push(figures);
           say(`${result.name} round ${round} ${kind}: ${JSON.stringify(figures)}`);
         }

@@ -26,7 +26,7 @@ import { measureReplication } from './replication.ts';
 import { linesOf, table, type WorkloadResult } from './report.ts';
 import { startTimed } from './requests.ts';
 import { measureQueues, measureRestart } from './restart.ts';
-import { type Effort, type Figures, REFUSED, type Workload, workloads } from './workloads.ts';
+import { alone, type Effort, type Figures, REFUSED, type Workload, workloads } from './workloads.ts';
 
 const USAGE = `usage: npm run bench -- [options] [WORKLOAD…]
   --quick            2 s a run and one round, 100 topics: to see that it works
@@ -188,7 +188,7 @@ async function measureWorkload(
   }
   for (let round = 1; round <= effort.rounds; round++) {
     for (const { kind, target } of targets) {
-      const figures = await workload.run(target, effort);
+      const figures = await alone(target, brokers.values(), () => workload.run(target, effort));
       result[kind].push(figures);
       say(`${workload.name} round ${round} ${kind}: ${headline(figures)}`);
     }

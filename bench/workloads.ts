@@ -76,6 +76,21 @@ export function sendFigures(driven: DrivenFigures): Figures {
   };
 }
 
+/** Runs `work` while the other brokers are paused. An idle broker goes on with work that its last turn has left. */
+export async function alone<T>(
+  one: { pid: number },
+  all: Iterable<{ pid: number }>,
+  work: () => Promise<T>,
+): Promise<T> {
+  const others = [...all].filter(({ pid }) => pid !== one.pid);
+  for (const { pid } of others) process.kill(pid, 'SIGSTOP');
+  try {
+    return await work();
+  } finally {
+    for (const { pid } of others) process.kill(pid, 'SIGCONT');
+  }
+}
+
 /** The figure of requests that a broker refused because it was busy (code 2), warm-up included. */
 export const REFUSED = 'refused as busy';
 
