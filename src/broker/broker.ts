@@ -217,7 +217,7 @@ export class Broker {
       const { store, tables, filters, useTopics } = await openStore(options.storeConfig, shared, environment);
       undo.push(() => store.close());
       undo.push(() => tables.close());
-      await tables.open(config.memTableFlushIntervalMs);
+      await tables.open(Math.max(1000, config.memTableFlushIntervalMs));
 
       // Context and registration need each other: the context gets functions that look the registration up when they are called.
       let registration: NameServerRegistration | undefined;

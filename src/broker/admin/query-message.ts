@@ -22,7 +22,7 @@ function queryMessage(context: Context, request: Request): void {
   const end = header.long('endTimestamp');
   const { rows, config } = context.store;
   // RocketMQ: finds nothing in a longer range.
-  const earliest = Math.min(end, context.clock.now()) - config.maxRocksDBIndexQueryDays * DAY_MS;
+  const earliest = Math.min(end, context.clock.now()) - Math.max(1, config.maxRocksDBIndexQueryDays) * DAY_MS;
   const begin = rows?.answersQueries ? Math.max(asked, earliest) : asked;
   const lastKey = header.get('lastKey');
   const unique = header.bool('_UNIQUE_KEY_QUERY', false);

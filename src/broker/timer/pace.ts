@@ -12,7 +12,7 @@ export class Pace {
 
   constructor(state: TimerState, perSecond: number) {
     this.#state = state;
-    this.#stepMs = 1000 / perSecond;
+    this.#stepMs = 1000 / Math.max(1, perSecond);
   }
 
   /** How many messages may be handled at once. */

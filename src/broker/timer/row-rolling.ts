@@ -26,7 +26,7 @@ export class RowRolling {
 
   rollIfDue(): void {
     const { clock, store, timeline } = this.#state;
-    const intervalMs = store.config.timerRocksDBRollIntervalHours * HOUR_MS;
+    const intervalMs = Math.max(1, store.config.timerRocksDBRollIntervalHours) * HOUR_MS;
     if (timeline === undefined || !this.#mayRoll || clock.monotonic() - this.#lastMs < intervalMs) return;
     this.#lastMs = Number.POSITIVE_INFINITY;
     void this.#roll(timeline)
@@ -47,7 +47,7 @@ export class RowRolling {
     const state = this.#state;
     const { config, watermarks } = state.store;
     const newestFile = watermarks.wrote - (watermarks.wrote % config.mappedFileSizeCommitLog);
-    const fromMs = state.clock.now() + config.timerRocksDBRollRangeHours * HOUR_MS;
+    const fromMs = state.clock.now() + Math.max(1, config.timerRocksDBRollRangeHours) * HOUR_MS;
     const pace = new Pace(state, config.timerRocksDBRollMaxTps);
     for await (const message of messagesOfRows(state, timeline, fromMs, newestFile)) {
       if (!this.#mayRoll || this.#delivery.deliver(message, undefined, true) === RETRY) return;

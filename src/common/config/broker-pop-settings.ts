@@ -216,8 +216,8 @@ export const POP: readonly Setting[] = [
     'int',
     16_384,
     'messages',
-    'How many notes of fetched pop messages are read from kvStore at once.',
-    { live: true, min: 1 },
+    'How many notes of fetched pop messages are read from kvStore at once. Values below 1 count as 1.',
+    { live: true },
   ),
   moot(
     'popReviveConcurrency',

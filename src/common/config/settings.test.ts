@@ -29,6 +29,11 @@ test('an empty file gives the defaults, and where they come from', () => {
   assert.deepEqual(settings.warnings, []);
 });
 
+test('a setting of RocksDB that is 0 does not refuse a start', () => {
+  for (const key of ['memTableFlushIntervalMs', 'timerRocksDBRollMaxTps', 'popReviveMaxReturnSizePerRead'])
+    assert.equal(read(`${key}=0`).value(key), 0);
+});
+
 test('values are typed, and an override stands over the file', () => {
   const settings = read('listenPort=1234\ntraceOn = FALSE\ngantryDiskFullRatio=.5', [
     { key: 'listenPort', value: '4321', from: '--port' },

@@ -352,7 +352,7 @@ export const STORE_SETTINGS: SettingTable = {
       'long',
       60,
       'min',
-      'Time between two clean-ups of consume queues in RocksDB.',
+      'Time between two clean-ups of consume queues in RocksDB. Values below 1 count as 1.',
     ),
     later('statRocksDBCQIntervalSec', 'long', 10, 's', 'Time between two reports about consume queues in RocksDB.'),
     honoured(
@@ -360,8 +360,7 @@ export const STORE_SETTINGS: SettingTable = {
       'long',
       3_600_000,
       'ms',
-      'Time between two flushes of topics, groups and offsets in RocksDB. A flush shortens the log that a start reads; changes are safe without it.',
-      { min: 1 },
+      'Time between two flushes of topics, groups and offsets in RocksDB. A flush shortens the log that a start reads; changes are safe without it. Values below 1000 count as 1000.',
     ),
     moot(
       'realTimePersistRocksDBConfig',

@@ -85,7 +85,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
       this.#writer = new RowWriter(database, (queue) => this.trimWritten(queue));
     });
     for (const queue of this.#corrected.splice(0)) this.#expireBelow(queue, queue.firstRow);
-    this.#timer = clock.every(config.cleanRocksDBDirtyCQIntervalMin * MINUTE_MS, () => this.#compact());
+    this.#timer = clock.every(Math.max(1, config.cleanRocksDBDirtyCQIntervalMin) * MINUTE_MS, () => this.#compact());
     return this;
   }
 

@@ -52,21 +52,21 @@ export class KvRevive {
   /** Replaces the rows of all pops so far by check points in the log. @throws if some rows stay. */
   async export(): Promise<void> {
     const put = this.#put;
-    const { clock, config, logger } = this.#state.parts;
+    const { clock, logger } = this.#state.parts;
     const to = Buffer.concat([timeKey(put.rows.latestMs), Buffer.of(0xff)]);
     let count = 0;
     for (let isDone = false; !isDone; ) {
       await this.#inTurn(async () => {
         // From here on, acknowledgements also go to the log. Pops until the rows are read must count too.
         put.exportedMs = Number.POSITIVE_INFINITY;
-        const found = await put.rows.find({ to }, config.popReviveMaxReturnSizePerRead);
+        const found = await put.rows.find({ to }, this.#rowsPerRead);
         put.exportedMs = clock.now() + MOST_AHEAD_MS;
         if (!(await this.#move(found, (row) => this.#export(row)))) {
           const isRunning = this.#state.running && put.isMaster;
           throw new Error(`some pops stay in kvStore: ${isRunning ? put.reason : 'this broker is no running master'}`);
         }
         count += found.length;
-        isDone = found.length < config.popReviveMaxReturnSizePerRead;
+        isDone = found.length < this.#rowsPerRead;
         logger.info(`kvStore: ${count} popped messages are moved to the log${isDone ? '' : ' so far'}`);
       });
     }
@@ -89,17 +89,21 @@ export class KvRevive {
       this.#timer = this.#state.parts.clock.after(ms, () => void this.#inTurn(() => this.#round()));
   }
 
+  get #rowsPerRead(): number {
+    return Math.max(1, this.#state.parts.config.popReviveMaxReturnSizePerRead);
+  }
+
   async #round(): Promise<void> {
     const { rows } = this.#put;
-    const { clock, config } = this.#state.parts;
+    const { clock } = this.#state.parts;
     const [fromMs, toMs] = [rows.earliestMs, clock.now() - GRACE_MS];
     let [leftFromMs, pauseMs] = [fromMs, ROUND_MS];
     // Pops during the round may lower it again.
     rows.earliestMs = toMs;
     try {
-      const found = await rows.find({ from: timeKey(fromMs), to: timeKey(toMs) }, config.popReviveMaxReturnSizePerRead);
+      const found = await rows.find({ from: timeKey(fromMs), to: timeKey(toMs) }, this.#rowsPerRead);
       if (await this.#move(found, (row) => this.#revive(row))) {
-        const hasMore = found.length >= config.popReviveMaxReturnSizePerRead;
+        const hasMore = found.length >= this.#rowsPerRead;
         [leftFromMs, pauseMs] = hasMore ? [timeOfKey(found.at(-1)!.key), 0] : [toMs, ROUND_MS];
       }
     } catch (error) {
