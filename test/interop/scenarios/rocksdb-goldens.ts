@@ -29,7 +29,8 @@ function bothWays(name: string, settings: Conf): Scenario {
       const offsets = savedOffsets(store).filter(({ topic }) => topic.startsWith('Golden'));
       const originals = manifest.messages.filter(({ topic }) => TOPICS.includes(topic));
       const { addr: namesrv } = await env.startNamesrv(env.sutKind);
-      const conf = { ...(store.given as Conf), ...settings };
+      // After a kill Java deletes the newest index file. Only with this setting does it put all its keys back.
+      const conf = { ...(store.given as Conf), messageIndexSafe: true, ...settings };
       let before: Drained = new Map();
       assert.ok(offsets.length > 0);
       for (const [i, kind] of ([env.sutKind, 'java', env.sutKind] as const).entries()) {
