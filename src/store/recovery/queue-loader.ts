@@ -103,8 +103,9 @@ export class QueueLoader {
     for (const [topic, ends] of this.#surveyedEnds) bounds.queues.set(topic, ends);
     if (rocksDb !== undefined && this.#keepsDatabase) {
       rocksDb.load(logMinimum, this.#saved !== undefined);
-      if (leader === ROCKSDB && !bounds.known)
-        bounds.database = { checkpoint: rocksDb.checkpoint, isAlone: !isOurs && sides.length === 1 };
+      // Our checkpoint row can be durable before the log is. So it counts alone only if Gantry never ran here.
+      const isAlone = sides.length === 1 && !isOurs && readQueueSides(fs, root) === undefined;
+      if (leader === ROCKSDB && !bounds.known) bounds.database = { checkpoint: rocksDb.checkpoint, isAlone };
     }
     this.queues =
       sides.length === 1
