@@ -282,6 +282,9 @@ class History {
     const store = this.#store!;
     await this.#world.settle(store.close(), 'the store closes');
     this.#noteGivenUp();
+    const hasDatabase = store.config.storeType === 'defaultRocksDB' || store.config.rocksdbCQDoubleWriteEnable;
+    if (hasDatabase && this.#troubles.derivedFailed && this.#world.fs.stat(`${ROOT}/abort`) !== undefined)
+      throw new PowerLost('RocksDB remembers a failed write, so the stop is no clean one');
     this.#count(store);
     this.#store = undefined;
     this.#model.promise(this.#model.end, this.#model.end);
@@ -512,7 +515,12 @@ class History {
     this.#trace(`cut the log at ${position} of ${this.#model.end}`);
     this.#readers.forget();
     this.#model.cutting(position);
-    const done = await this.#world.settle(store.truncateTo(position), 'the log is cut');
+    const done = await this.#world.settle(store.truncateTo(position), 'the log is cut').catch((error: unknown) => {
+      // RocksDB remembers a failed write until it is opened again.
+      if (!this.#troubles.derivedFailed || !/consumequeue\w*\/(WAL|TABLE): EIO/.test(String(error))) throw error;
+      assert.ok(store.unwritableReason !== undefined, 'after half a cut the store takes nothing');
+      throw new PowerLost('the broker is restarted after half a cut');
+    });
     // Retention was quicker: nothing has changed.
     if (!done && store.watermarks.minimum > position) {
       this.#model.cutRefused();

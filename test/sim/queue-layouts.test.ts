@@ -20,3 +20,10 @@ for (const queues of ['rocksdb', 'both', 'rocksdb-leads', 'switching']) {
     assert.ok(powerCuts > SEEDS);
   });
 }
+
+for (const [seed, what] of [
+  [60_397, "a checkpoint row that is ahead of the durable log does not hide the log's torn part"],
+  [60_120, 'after a cut that RocksDB has refused, the store takes nothing'],
+] as const) {
+  test(what, async () => void (await runHistory(seed, { queues: 'rocksdb' })));
+}

@@ -1,7 +1,7 @@
 // Cuts the log while the store is open, and everything derived from it. The disk is changed in such an order that a start in
 // between never finds a saved position that claims something already cut.
 
-import type { Logger } from '../../common/index.ts';
+import { GantryError, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
@@ -65,6 +65,10 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     await kinds.queues.syncCuts?.();
     derived.saveBounds();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
+  } catch (error) {
+    // After half a cut, log and queues don't fit each other. The store takes nothing until a start has recovered it.
+    if (error instanceof GantryError) log.fail(error);
+    throw error;
   } finally {
     checkpoint.mark?.release();
     goOn();

@@ -169,7 +169,7 @@ export class Replication {
     const { fs, clock, config } = this.#parts;
     await this.settle();
     const path = await copyAside(fs, clock, this.#engine.log, offset, `${config.storePathRootDir}/gantry/cut`);
-    await this.#truncate(offset);
+    await truncate(this.#engine.truncation, offset);
     return path;
   }
 
@@ -181,16 +181,6 @@ export class Replication {
       if (clock.monotonic() > deadline) throw new GantryError('IO', 'the first files of the log are not made yet');
       await new Promise<void>((resolve) => clock.after(1, resolve));
     }
-    await this.#truncate(0, base);
-  }
-
-  /** After half a cut, log and queues don't fit each other. The store takes nothing until a start has recovered it. */
-  async #truncate(offset: number, base?: number): Promise<void> {
-    try {
-      await truncate(this.#engine.truncation, offset, base);
-    } catch (error) {
-      if (error instanceof GantryError) this.#engine.log.fail(error);
-      throw error;
-    }
+    await truncate(this.#engine.truncation, 0, base);
   }
 }
