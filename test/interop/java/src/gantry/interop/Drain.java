@@ -66,6 +66,10 @@ final class Drain {
                 throw new IllegalStateException(queue + " stays at " + next);
             }
             next = result.getNextBeginOffset();
+            if (next > max) {
+                // Delayed messages and retries may arrive during a drain. The broker must then count them too.
+                max = Math.min(next, consumer.maxOffset(queue));
+            }
         }
         Out.line(Out.row("queue", queue.getTopic() + ":" + queue.getQueueId(), "min", min, "max", max));
     }
