@@ -2,6 +2,7 @@
 // then acknowledges the old one. A crash in between can duplicate the message, but can't lose it. RocketMQ:
 // ChangeInvisibleTimeProcessor.
 
+import { errorText } from '../../common/index.ts';
 import { isOrderHandle, parseReceiptHandle, type ReceiptHandle } from '../../message/index.ts';
 import { type ExtFields, type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -20,6 +21,8 @@ type Context = Pick<
 
 /** RocketMQ: the fields of ChangeInvisibleTimeResponseHeader are there even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0 };
+
+const notStored = (reason: string): string => `the check point cannot be stored: ${reason}`;
 
 /** Whose time is to change. */
 interface Change {
@@ -40,7 +43,7 @@ export class ChangeInvisibleTimeProcessor {
     this.#context = context;
     const pool = new ConnectionAnswersPool((writer, old, status, reason) => {
       if (lacksOnlyReplicas(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());
-      writer.response(ResponseCode.SYSTEM_ERROR, old.opaque, `the check point cannot be stored: ${reason}`, NO_FIELDS);
+      writer.response(ResponseCode.SYSTEM_ERROR, old.opaque, notStored(reason), NO_FIELDS);
     });
     this.#answers = new TurnAnswers(context.store, pool, true, context.pop.revive.log);
   }
@@ -126,8 +129,7 @@ export class ChangeInvisibleTimeProcessor {
       suspend: change.suspend,
     };
     if (!revive.checkPoint(ck, handle.reviveQueueId)) {
-      const remark = `the check point cannot be stored: ${revive.reason}`;
-      request.respond(ResponseCode.SYSTEM_ERROR, remark, NO_FIELDS);
+      request.respond(ResponseCode.SYSTEM_ERROR, notStored(revive.reason), NO_FIELDS);
       return;
     }
     if (config.enablePopLog)
@@ -135,11 +137,19 @@ export class ChangeInvisibleTimeProcessor {
     const { logEnd } = revive;
     traffic.checkPointed(topic, group, 1);
     traffic.acknowledged(topic, group, 1);
-    revive.replace(handle, () => this.#ackOrigin(change));
+    const replaced = revive.replace(handle, () => this.#ackOrigin(change));
+    const fields = { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId };
+    if (replaced !== undefined) {
+      const responder = request.defer();
+      replaced.then(
+        () => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, fields),
+        (error) => responder.respond(ResponseCode.SYSTEM_ERROR, notStored(errorText(error)), NO_FIELDS),
+      );
+      return;
+    }
     if (request.oneway) return;
     request.takeOver();
     const writer = this.#answers.writerOf(request.channel, Math.max(logEnd, revive.logEnd));
-    const fields = { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId };
     writer.response(ResponseCode.SUCCESS, request.opaque, NO_REMARK_SET, fields);
   }
 

@@ -83,9 +83,13 @@ export class RevivePut {
     return this.checkPointInLog(ck, reviveQueueId);
   }
 
-  /** Calls `end`, which acknowledges the old pop, once a crash can't keep that and lose the last check point. */
-  replace(_old: ReceiptHandle, end: () => void): void {
+  /**
+   * Calls `end`, which acknowledges the old pop, once a crash can't keep that and lose the last check point. If that is
+   * not at once, the result tells when both are durable.
+   */
+  replace(_old: ReceiptHandle, end: () => void): Promise<void> | undefined {
     end();
+    return undefined;
   }
 
   /** Lets the group's offset move over the pop that was just recorded. `logEnd` is 0 for one that needs no record. */

@@ -117,11 +117,15 @@ export class KvPut extends RevivePut {
   }
 
   /** Log and rows are synced apart. If the sync fails, the old pop stays, and its message comes back early. */
-  override replace({ popTime, invisibleTimeMs }: ReceiptHandle, end: () => void): void {
-    if (this.#usesRows && popTime <= Math.max(this.#loggedMs, this.exportedMs)) this.rows.whenSynced(end);
-    else if (!this.#usesRows && this.isMaster && popTime + invisibleTimeMs <= this.rows.latestMs)
-      this.syncLog().then(end, () => {});
-    else end();
+  override replace(old: ReceiptHandle, end: () => void): Promise<void> | undefined {
+    const mayLieElsewhere = this.#usesRows
+      ? old.popTime <= Math.max(this.#loggedMs, this.exportedMs)
+      : this.isMaster && old.popTime + old.invisibleTimeMs <= this.rows.latestMs;
+    if (!mayLieElsewhere) return super.replace(old, end);
+    const syncBoth = async (): Promise<void> => {
+      await Promise.all([this.syncLog(), this.rows.written()]);
+    };
+    return syncBoth().then(end).then(syncBoth);
   }
 
   /** Syncs all records so far, also those of this loop turn. */
