@@ -101,7 +101,7 @@ export class KvRevive {
     // Pops during the round may lower it again.
     rows.earliestMs = toMs;
     try {
-      const found = await rows.find({ from: timeKey(fromMs), to: timeKey(toMs) }, this.#rowsPerRead);
+      const found = await rows.findDue(fromMs, toMs, this.#rowsPerRead);
       if (await this.#move(found, (row) => this.#revive(row))) {
         const hasMore = found.length >= this.#rowsPerRead;
         [leftFromMs, pauseMs] = hasMore ? [timeOfKey(found.at(-1)!.key), 0] : [toMs, ROUND_MS];

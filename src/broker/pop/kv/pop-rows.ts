@@ -4,7 +4,8 @@
 import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
 import { type Database, type Family, type KeyRange, openDatabase, WriteBatch } from '../../../rocksdb/index.ts';
-import { decodeRow, dueOf, keysOf, type PopRow } from './pop-row.ts';
+import { isDamagedBlock, readableAfter } from './damaged-blocks.ts';
+import { decodeRow, dueOf, keysOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
 
 const RETRY_MS = 1000;
 const MOST_WAITING_BYTES = 64 << 20;
@@ -28,6 +29,7 @@ export class PopRows {
   /** No row is due later. */
   latestMs: number = Number.NEGATIVE_INFINITY;
   readonly #clock: Clock;
+  readonly #logger: Logger;
   readonly #seldom: SeldomWarning;
   readonly #database: Database;
   readonly #family: Family;
@@ -40,6 +42,7 @@ export class PopRows {
   constructor(env: { fs: FileSystem; clock: Clock; logger: Logger }, path: string) {
     const families = { default: { compactionStyle: 'universal' }, popState: { compactionStyle: 'universal' } } as const;
     this.#clock = env.clock;
+    this.#logger = env.logger;
     this.#seldom = new SeldomWarning(env.clock, env.logger);
     this.#database = openDatabase(env, path, {
       families,
@@ -84,10 +87,26 @@ export class PopRows {
     if (stale.count > 0) this.#database.writeSync(stale, 'synced');
   }
 
-  /** The first rows of a range, after all earlier changes. */
-  async find(range: KeyRange, most: number): Promise<FoundRow[]> {
-    await this.written();
+  /** The first rows that are due in [fromMs, toMs). Those in a damaged block are passed over, and the log names them. */
+  async findDue(fromMs: number, toMs: number, most: number): Promise<FoundRow[]> {
     const found: FoundRow[] = [];
+    for (let atMs = fromMs; atMs < toMs; ) {
+      try {
+        return await this.find({ from: timeKey(atMs), to: timeKey(toMs) }, most, found);
+      } catch (error) {
+        if (!isDamagedBlock(error)) throw error;
+        const lostMs = Math.max(atMs, found.length === 0 ? 0 : timeOfKey(found.at(-1)!.key));
+        atMs = await readableAfter(this.#database, this.#family, lostMs, toMs);
+        const [from, to] = [lostMs, atMs].map((ms) => new Date(ms).toISOString());
+        this.#logger.error(`popped messages that were due from ${from} to ${to} may not come back: ${error.message}`);
+      }
+    }
+    return found;
+  }
+
+  /** Adds the first rows of a range to `found`, after all earlier changes. */
+  async find(range: KeyRange, most: number, found: FoundRow[] = []): Promise<FoundRow[]> {
+    await this.written();
     await this.#database.scan(
       this.#family,
       range,

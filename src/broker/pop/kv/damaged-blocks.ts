@@ -1,0 +1,38 @@
+// A damaged block of RocksDB ends every scan that reaches it, and the error doesn't say which keys the block has.
+// Keys begin with a deadline, so a search over deadlines finds where reading can go on.
+
+import { GantryError } from '../../../common/index.ts';
+import type { Database, Family } from '../../../rocksdb/index.ts';
+import { timeKey } from './pop-row.ts';
+
+export function isDamagedBlock(error: unknown): error is GantryError {
+  return error instanceof GantryError && error.code === 'STORE_DAMAGED';
+}
+
+/** The first deadline after `damagedMs` at which a scan can begin; `toMs` if there is none before that. */
+export async function readableAfter(
+  database: Database,
+  family: Family,
+  damagedMs: number,
+  toMs: number,
+): Promise<number> {
+  const isReadable = async (fromMs: number): Promise<boolean> => {
+    try {
+      await database.scan(family, { from: timeKey(fromMs), to: timeKey(toMs) }, () => false);
+      return true;
+    } catch (error) {
+      if (isDamagedBlock(error)) return false;
+      throw error;
+    }
+  };
+  // Growing steps first, so that sound rows between two damaged blocks are seldom passed over.
+  let [low, step] = [damagedMs, 1];
+  for (; low + step < toMs && !(await isReadable(low + step)); step *= 2) low += step;
+  let high = Math.min(low + step, toMs);
+  while (high - low > 1) {
+    const middle = low + Math.floor((high - low) / 2);
+    if (await isReadable(middle)) high = middle;
+    else low = middle;
+  }
+  return high;
+}
