@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type Logger, type Random, SeededRandom } from '../../src/common/index.ts';
+import { FILES, queueLayout } from '../../src/store/consume-queue/index.ts';
 import type { DamagedRecordPolicy, MessageStoreConfig } from '../../src/store/index.ts';
 import { damageDerived, rotQueue } from './damage.ts';
 import { openStore, smallConfig } from './engine.ts';
@@ -57,7 +58,9 @@ export class BetweenLives {
   damage(ending: Ending, config: MessageStoreConfig, tables: Tables | undefined): void {
     const extra = this.#extra;
     // Of what rots after any other end, or where there are too many queues to look at, a start looks at nothing but the end.
-    const isSummed = ending === 'clean' && this.claimsHold && config.gantryQueuesLookedAt > 0;
+    // Files that only follow RocksDB have no checksum.
+    const filesLed = queueLayout(config).leader === FILES;
+    const isSummed = ending === 'clean' && this.claimsHold && config.gantryQueuesLookedAt > 0 && filesLed;
     if (extra !== undefined && isSummed && this.#rotten.int(6) === 0) {
       const what = rotQueue(this.#world.fs, this.#rotten);
       if (what === undefined) return;

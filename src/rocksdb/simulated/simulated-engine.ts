@@ -145,7 +145,11 @@ export class SimulatedEngine implements Engine {
   }
 
   #apply(batch: Buffer, sequence: number): void {
-    for (const change of changesOf(batch)) this.#rows[change.familyId]!.apply(change);
+    for (const change of changesOf(batch)) {
+      const rows = this.#rows[change.familyId];
+      if (rows === undefined) throw databaseError('STORE_DAMAGED', this.#path, 'its file CURRENT lacks a family');
+      rows.apply(change);
+    }
     this.#sequence = sequence;
   }
 
