@@ -165,7 +165,9 @@ export class Engine {
       onWriteDelayed: segments.pool ? (error) => this.#writeDelayed(error) : undefined,
       reads: parts.reads,
       lane: this.lane,
-      mayCommitInto: (base) => this.derived.mayCommitInto(base),
+      // A stop or a cut must not wait for a checkpoint that may never come.
+      mayCommitInto: (base) =>
+        this.derived.mayCommitInto(base) || (this.turns.quietWaits > 0 && this.derived.trouble !== undefined),
       onCommitted: () => this.turns.committedLater(),
       onFlushed: () => this.turns.flushEnded(),
       onWriteFailed: (error) => this.#writeFailed(error),

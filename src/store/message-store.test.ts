@@ -186,6 +186,26 @@ test('a Java broker finds every message after a kill: the checkpoint never falls
   await store.close();
 });
 
+test('a stop ends although the log waits for a checkpoint that cannot be made, and keeps every message', async () => {
+  const disk = new MemoryFileSystem();
+  const config = { mappedFileSizeCommitLog: 4096, mappedFileSizeConsumeQueue: 20_000 };
+  const store = await open(disk, config);
+  const fault = disk.fail({ operation: 'write', path: 'consumequeue', times: Number.POSITIVE_INFINITY });
+  let count = 0;
+  for (; store.watermarks.wrote < 4096 * 9; count++) {
+    const result = new PutResult();
+    store.put(putRequest('T', 'x'.repeat(300)), result);
+    assert.equal(result.status, PutMessageStatus.PUT_OK);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  assert.ok(store.watermarks.committed <= 4096 * 8);
+  await store.close();
+  fault.clear();
+  const again = await open(disk, config);
+  assert.equal((await drain(again, 'T')).length, count);
+  await again.close();
+});
+
 test('the store is pressed while much waits to be written, tells of progress, and is not pressed when it refuses', async () => {
   const disk = new MemoryFileSystem();
   const clock = new FakeClock();

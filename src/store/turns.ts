@@ -50,6 +50,8 @@ export interface TurnsOptions {
 export class Turns {
   /** Called when the log has grown or memory may have become free. */
   listeners: ReadonlyArray<() => void> = [];
+  /** Number of calls of `quiet` that have not ended. */
+  quietWaits = 0;
   readonly #clock: Clock;
   readonly #config: MessageStoreConfig;
   readonly #times: StageTimes;
@@ -227,6 +229,7 @@ export class Turns {
   quiet(isLast: boolean): Promise<void> {
     // A disk that was full may have space again, so only a write that fails from now on counts.
     const before = isLast ? undefined : this.#log.writeDelayed;
+    this.quietWaits++;
     return new Promise((resolve) => {
       const step = (): void => {
         this.#asked = true;
@@ -237,8 +240,9 @@ export class Turns {
         const dispatched = this.#dispatcher.hasReached(this.confirmed);
         const { writeDelayed } = this.#log;
         const stuck = this.#log.syncFailure ?? (writeDelayed === before ? undefined : writeDelayed);
-        if ((settled && dispatched) || stuck !== undefined) resolve();
-        else this.#clock.soon(step);
+        if (!(settled && dispatched) && stuck === undefined) return this.#clock.soon(step);
+        this.quietWaits--;
+        resolve();
       };
       step();
     });
