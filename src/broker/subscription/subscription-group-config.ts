@@ -121,7 +121,8 @@ function readRetryPolicy(json: JsonObject | undefined): GroupRetryPolicy | undef
   const customized = readObject(json, 'customizedRetryPolicy');
   const next = customized === undefined ? undefined : readList(customized, 'next');
   return {
-    type: readText(json, 'type') ?? 'CUSTOMIZED',
+    // Java's JSON reader takes the name of a constant in any case.
+    type: readText(json, 'type')?.toUpperCase() ?? 'CUSTOMIZED',
     ...(exponential === undefined
       ? {}
       : {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
-import { MemoryFileSystem, readWhole } from '../../io/index.ts';
+import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from '../broker-config.ts';
 import { defaultGroupConfig, type GroupRetryPolicy } from './subscription-group-config.ts';
 import { FORBIDDEN_READ, SubscriptionGroupManager } from './subscription-group-manager.ts';
@@ -68,6 +68,10 @@ test('retry policies of a group last over a restart, in the form in which Rocket
   const again = manager({}, fs).groups;
   again.load();
   for (const [name, policy] of Object.entries(policies)) assert.deepEqual(again.find(name)!.groupRetryPolicy, policy);
+  writeWhole(fs, '/config/subscriptionGroup.json', text.replace('EXPONENTIAL', 'exponential'));
+  const edited = manager({}, fs).groups;
+  edited.load();
+  assert.deepEqual(edited.find('E')!.groupRetryPolicy, policies['E']);
 });
 
 test('an update merges attributes, a deletion lasts', () => {
