@@ -484,8 +484,7 @@ export class MessageStore {
     if (offset >= this.#log.wrote) return true;
     await this.replication.settle();
     if (offset < this.#log.minimum || !(await this.#reader.isBoundary(offset))) return false;
-    await truncate(this.#engine.truncation, offset);
-    return true;
+    return await truncate(this.#engine.truncation, offset);
   }
 
   /**

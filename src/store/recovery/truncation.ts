@@ -34,13 +34,16 @@ export interface TruncationOptions {
 /**
  * Cuts the log at a record boundary, durably. Everything must be written, synced and dispatched. @throws GantryError IO,
  * DISK_FULL: some of the end may be gone.
+ * Returns false, and changes nothing, if retention has removed the file of `offset` meanwhile.
  * With `base`, the log is empty and `offset` is 0: all that is known of earlier bytes goes, and the log moves to `base`.
  */
-export async function truncate(options: TruncationOptions, offset: number, base?: number): Promise<void> {
+export async function truncate(options: TruncationOptions, offset: number, base?: number): Promise<boolean> {
   const { logger, log, kinds, index, cutIdleIndex, checkpoint, derived, deleted, dispatcher, acks, onCut } = options;
   const { replicas } = options;
   const goOn = await derived.pause();
   try {
+    // From here on retention leaves that file alone, because `logCutTo` lowers what counts as durable.
+    if (base === undefined && offset < log.minimum) return false;
     // This comes first: no saved position may claim units or bytes that are about to go.
     checkpoint.mark?.lower(offset);
     if (replicas.isShared) {
@@ -65,6 +68,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     await kinds.queues.syncCuts?.();
     derived.saveBounds();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
+    return true;
   } catch (error) {
     // After half a cut, log and queues don't fit each other. The store takes nothing until a start has recovered it.
     if (error instanceof GantryError) log.fail(error);

@@ -169,8 +169,8 @@ export class Replication {
     const { fs, clock, config } = this.#parts;
     await this.settle();
     const path = await copyAside(fs, clock, this.#engine.log, offset, `${config.storePathRootDir}/gantry/cut`);
-    await truncate(this.#engine.truncation, offset);
-    return path;
+    if (await truncate(this.#engine.truncation, offset)) return path;
+    throw new GantryError('REMOVED', `the log cannot be cut at ${offset}: that file has expired`);
   }
 
   /** Lets an empty log begin at `base`, the start of one of the master's files. @throws GantryError IO, DISK_FULL. */
