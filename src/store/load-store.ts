@@ -277,7 +277,7 @@ async function findQueues(
   const { fs, clock, logger, config, opened } = around;
   const isOurs = durable !== undefined;
   const log = { hasLog: files.length > 0, logMinimum: files[0]?.base ?? 0, claim: checkpoint.logicsPhysicalOffset };
-  const loader = new QueueLoader({ ...around, ...log, cache, bounds, clean, isOurs });
+  const loader = new QueueLoader({ ...around, ...log, cache, bounds, deleted, clean, isOurs });
   around.loader = loader;
   opened.push(() => loader.close());
   await loader.load();

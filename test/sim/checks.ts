@@ -189,7 +189,8 @@ export async function checkRebuild(world: World, model: Model, config: MessageSt
     // With no message left the file that ends at the queue's end is as right as the one that begins there.
     if (model.firstOf(entries) === entries.length) continue;
     const folder = `${ROOT}/consumequeue/${key}`;
-    const names = segmentNames(world.fs, folder);
+    // A crash may leave an empty file that begins at the queue's end.
+    const names = segmentNames(world.fs, folder).filter((name) => Number(name) / 20 !== entries.length);
     const rebuilt = segmentNames(copy, folder);
     assert.deepEqual(rebuilt, names.slice(-rebuilt.length), `files of ${key}`);
     if (model.start === 0) assert.equal(rebuilt.length, names.length, `files of ${key}`);

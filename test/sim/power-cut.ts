@@ -165,6 +165,8 @@ class History {
         fs.powerOffAfter(Number.POSITIVE_INFINITY);
         if (random.int(2) === 0) return;
       }
+      // Promises that are already resolved must not act on the disk after their process has died.
+      await new Promise((resolve) => setImmediate(resolve));
       this.#die();
     } catch (error) {
       if (!(error instanceof PowerLost) && !fs.isDown) throw error;

@@ -27,3 +27,10 @@ for (const [seed, what] of [
 ] as const) {
   test(what, async () => void (await runHistory(seed, { queues: 'rocksdb' })));
 }
+
+for (const [seed, what] of [
+  [121_281, 'queues that are built again take no offsets from a deleted topic on the other side'],
+  [121_292, 'a cut is refused if retention removes its file meanwhile'],
+] as const) {
+  test(what, async () => void (await runHistory(seed, { queues: 'switching', retention: true })));
+}

@@ -30,6 +30,7 @@ import {
 import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { isSameBoot } from './boot.ts';
+import type { DeletedTopics } from './deleted-topics.ts';
 import type { QueueBounds } from './queue-bounds.ts';
 import { DamageNote, type QueueSides, readQueueSides, saveQueueSides } from './queue-sides.ts';
 import { QueueEnds } from './recover-queues.ts';
@@ -45,6 +46,7 @@ export interface QueueLoaderOptions {
   cache: ReadCache;
   /** Gets what the queues on disk tell recovery. */
   bounds: QueueBounds;
+  deleted: DeletedTopics;
   clean: boolean;
   /** Whether Gantry wrote the checkpoint last, and the checkpoint's logicsPhysicalOffset. */
   isOurs: boolean;
@@ -179,7 +181,7 @@ export class QueueLoader {
 
   /** Compares the sides on disk, through stores of its own. */
   async #survey(present: QueueSide[]): Promise<QueueSides> {
-    const { config, bounds, clean, claim, logMinimum, isOurs } = this.#options;
+    const { config, bounds, deleted, clean, claim, logMinimum, isOurs } = this.#options;
     const { leader, lightLeader, sides } = this.#layout;
     const files = this.#newFiles();
     const rocksDb = this.#newSurveyDatabase();
@@ -196,8 +198,10 @@ export class QueueLoader {
       const isBlind = !isRead && !isOurs && !sides.includes(ROCKSDB);
       const whole = isBlind ? [] : present.filter((side) => (isRead || side === FILES) && !lacks(side, false));
       const isAnew = !whole.includes(leader);
-      if (isAnew) found.default.addEnds(found.defaultRocksDB, false, this.#surveyedEnds);
-      if (isAnew || lacks(lightLeader, true)) found.default.addEnds(found.defaultRocksDB, true, this.#surveyedEnds);
+      const addEnds = (light: boolean): void =>
+        found.default.addEnds(found.defaultRocksDB, light, this.#surveyedEnds, deleted);
+      if (isAnew) addEnds(false);
+      if (isAnew || lacks(lightLeader, true)) addEnds(true);
       if (!bounds.known) bounds.logMinimum = logMinimum;
       // Light queues may have gone to the database only.
       if (config.enableLmq && !isOurs) bounds.database = { checkpoint: rocksDb.checkpoint, isAlone: false };

@@ -9,8 +9,9 @@ import {
   type QueueStore,
   unitOffset,
 } from '../consume-queue/index.ts';
+import type { DeletedTopics } from './deleted-topics.ts';
 import type { QueueBounds } from './queue-bounds.ts';
-import { recoverQueueStart } from './recover-queues.ts';
+import { isOfEarlierLife, recoverQueueStart } from './recover-queues.ts';
 import { differ } from './recover-twins.ts';
 
 export class SurveyedSide {
@@ -48,10 +49,13 @@ export class SurveyedSide {
   }
 
   /** Adds how far the queues had come by the newer side. Queues that are built again must go on from there. */
-  addEnds(other: SurveyedSide, light: boolean, ends: QueueBounds['queues']): void {
+  addEnds(other: SurveyedSide, light: boolean, ends: QueueBounds['queues'], deleted: DeletedTopics): void {
     const newest = Math.max(this.#highest, other.#highest);
     const sides = [this, other].filter((side) => light || side.#highest === newest || newest <= this.#logMinimum);
-    for (const queue of sides.flatMap((side) => side.#queues(light))) {
+    // A crash may have undone the removal of a deleted topic's queues.
+    const living = (side: SurveyedSide): ConsumeQueue[] =>
+      side.#queues(light).filter((queue) => !isOfEarlierLife(side.#store, queue, deleted.endOf(queue.topic)));
+    for (const queue of sides.flatMap(living)) {
       const { topic, queueId, maxOffset: bound, maxPhysicalEnd, minOffset, minPhysicalOffset } = queue;
       const ofTopic = ends.get(topic) ?? new Map();
       ends.set(topic, ofTopic);
