@@ -152,7 +152,8 @@ function checkSize(file: FileHandle, options: IndexOptions, header: IndexHeader)
   }
   throw new GantryError(
     'STORE_FILE_SIZE',
-    `${file.path} is ${size} bytes long; maxHashSlotNum ${layout.slots} and maxIndexNum ${layout.units} make ${layout.fileBytes}`,
+    `${file.path} is ${size} bytes long; maxHashSlotNum ${layout.slots} and maxIndexNum ${layout.units} make ${layout.fileBytes}. ` +
+      `Set them as the store was written, or remove ${options.path}, which is then built again`,
   );
 }
 
