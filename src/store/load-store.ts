@@ -183,8 +183,9 @@ async function load(
   // Nothing on disk has changed so far, and from here on files do.
   markRunning(around, clean, dependencies.processId ?? process.pid);
   await loader.beginChanges();
-  const lost = cutDamagedQueues(around, kinds, bounds, clean, files[0]?.base ?? 0);
-  removeDeletedQueues(kinds, deleted);
+  const logMinimum = files[0]?.base ?? 0;
+  const lost = cutDamagedQueues(around, kinds, bounds, clean, logMinimum);
+  removeDeletedQueues(kinds, deleted, logMinimum);
   let arrival: ArrivalListener = () => {};
   const dispatcher = new LogDispatcher({
     clock,
@@ -365,11 +366,11 @@ function cutDamagedQueues(
 }
 
 /** Removes queue files of deleted topics. They are there if the machine went down before their removal was durable. */
-function removeDeletedQueues(kinds: QueueKinds, deleted: DeletedTopics): void {
+function removeDeletedQueues(kinds: QueueKinds, deleted: DeletedTopics, logMinimum: number): void {
   for (const queue of [...kinds.all()]) {
     const deletedTo = deleted.endOf(queue.topic);
     const isOld = !queue.isBatch
-      ? isOfEarlierLife(kinds.queues, queue, deletedTo)
+      ? isOfEarlierLife(kinds.queues, queue, deletedTo, logMinimum)
       : queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deletedTo;
     if (isOld) kinds.removeQueue(queue);
   }

@@ -111,6 +111,10 @@ export class Model {
     return this.#cutTo !== Number.POSITIVE_INFINITY;
   }
 
+  isCutBelow(offset: number): boolean {
+    return this.#cutTo < offset;
+  }
+
   /** The cut was refused, and nothing has changed. What was promised before is not asked for again. */
   cutRefused(): void {
     this.#cutTo = Number.POSITIVE_INFINITY;

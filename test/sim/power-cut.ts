@@ -261,10 +261,10 @@ class History {
       }
       if (!(error instanceof GantryError) || error.code !== 'STORE_FILE_SIZE' || this.#settings === undefined)
         throw error;
-      assert.match(error.message, /mappedFileSizeConsumeQueue/, error.message);
+      assert.match(error.message, /mappedFileSizeConsumeQueue|maxHashSlotNum/, error.message);
       this.#trace(`refused: ${error.message}`);
       this.#between.claimsHold = false;
-      removeTree(this.#world.fs, `${ROOT}/consumequeue`);
+      removeTree(this.#world.fs, `${ROOT}/${error.message.includes('maxHashSlotNum') ? 'index' : 'consumequeue'}`);
       return await openStore(this.#world, this.#config, { logger: this.#logger });
     }
   }
@@ -340,7 +340,7 @@ class History {
   #noteRemoved(): void {
     const { minimum, wrote, dispatched: reached, flushed } = this.#store!.watermarks;
     // In the middle of a cut there may be no file at all.
-    if (this.#model.isBeingCut && minimum === wrote) return;
+    if (minimum === wrote && this.#model.isCutBelow(minimum)) return;
     if (minimum <= this.#model.start) return;
     assert.ok(minimum <= reached && minimum <= flushed, `what is neither dispatched nor durable stays`);
     this.#trace(`the log begins at ${minimum}`);

@@ -30,6 +30,8 @@ for (const [seed, what] of [
 
 for (const [seed, what] of [
   [121_281, 'queues that are built again take no offsets from a deleted topic on the other side'],
+  [123_878, 'an empty queue of a deleted topic does not come back'],
+  [127_109, 'a queue does not go on behind messages that were cut'],
   [121_292, 'a cut is refused if retention removes its file meanwhile'],
 ] as const) {
   test(what, async () => void (await runHistory(seed, { queues: 'switching', retention: true })));

@@ -52,11 +52,12 @@ test('a queue that a cut has emptied, its older messages gone, goes on where it 
   const { store } = queues();
   const queue = store.findOrCreate('T', 0);
   for (let n = 0; n < 13; n++) store.put(queue, 5000 + n * 1000, 100, 0, n);
-  assert.equal(isOfEarlierLife(store, queue, 4000), false);
-  assert.equal(isOfEarlierLife(store, queue, 20_000), true);
+  assert.equal(isOfEarlierLife(store, queue, 4000, 8000), false);
+  assert.equal(isOfEarlierLife(store, queue, 20_000, 8000), true);
   // Of a second file with nothing in it; the first is gone.
   queue.resetTo(10, -1);
-  assert.equal(isOfEarlierLife(store, queue, 4000), false);
+  assert.equal(isOfEarlierLife(store, queue, 4000, 8000), false);
+  assert.equal(isOfEarlierLife(store, queue, 8000, 8000), true, 'nothing of the present topic has expired');
 });
 
 /** A queue of five files that are on disk, the first so many of them zeros. */

@@ -214,9 +214,15 @@ function placeOf(view: DataView): number {
  * Whether the files of a queue belong to a topic that was deleted at `livesFrom`, and are there only because their removal was
  * not durable. The newest unit alone can't tell: after a cut of the log, old units may point to newer records.
  */
-export function isOfEarlierLife(store: QueueStore, queue: ConsumeQueue, livesFrom: number): boolean {
-  // A queue with fillers only tells where it continues: a cut has emptied it after its older messages were gone.
-  if (livesFrom === 0 || queue.maxPhysicalEnd < 0) return false;
+export function isOfEarlierLife(
+  store: QueueStore,
+  queue: ConsumeQueue,
+  livesFrom: number,
+  logMinimum: number,
+): boolean {
+  if (livesFrom === 0) return false;
+  // A queue without messages only tells where it continues. In the present topic that is 0 until some have expired.
+  if (queue.maxPhysicalEnd < 0) return queue.maxOffset > 0 && livesFrom >= logMinimum;
   if (queue.maxPhysicalEnd <= livesFrom) return true;
   const unit = new Uint8Array(CQ_UNIT_BYTES);
   const view = new DataView(unit.buffer);
@@ -279,11 +285,15 @@ export function continueExpiredQueues(
   bounds: QueueBounds,
   logMinimum: number,
   logger: Logger,
+  logEnd: number = Number.POSITIVE_INFINITY,
 ): void {
   const store = kinds.queues;
   for (const [topic, ofTopic] of bounds.queues) {
     if (!canBeFolder(topic) || kinds.isBatch(topic) === true) continue;
-    for (const [queueId, { bound, physicalEnd }] of ofTopic) {
+    for (const [queueId, saved] of ofTopic) {
+      const { physicalEnd } = saved;
+      // Messages behind the log's end were cut, and their offsets are given again.
+      const bound = saved.minPhysicalOffset >= logEnd ? saved.minOffset : saved.bound;
       const queue = store.findOrCreate(topic, queueId);
       if (queue.nextOffset >= bound) continue;
       // The remaining units are older than the lost ones.

@@ -175,7 +175,7 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
     if (!queue.isBatch) finishPlainQueue(input, queue, scan, start.dispatchFrom, minimum);
     else finishBatchQueue(input, queue, scan.end, minimum);
   }
-  if ((files[0]?.base ?? 0) > 0) continueExpiredQueues(kinds, input.bounds, minimum, logger);
+  if ((files[0]?.base ?? 0) > 0) continueExpiredQueues(kinds, input.bounds, minimum, logger, scan.end);
   await index?.truncateTo(scan.end);
   input.deleted.lowerTo(scan.end);
   dispatcher.livesChanged();

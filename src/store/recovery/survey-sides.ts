@@ -54,7 +54,9 @@ export class SurveyedSide {
     const sides = [this, other].filter((side) => light || side.#highest === newest || newest <= this.#logMinimum);
     // A crash may have undone the removal of a deleted topic's queues.
     const living = (side: SurveyedSide): ConsumeQueue[] =>
-      side.#queues(light).filter((queue) => !isOfEarlierLife(side.#store, queue, deleted.endOf(queue.topic)));
+      side
+        .#queues(light)
+        .filter((queue) => !isOfEarlierLife(side.#store, queue, deleted.endOf(queue.topic), side.#logMinimum));
     for (const queue of sides.flatMap(living)) {
       const { topic, queueId, maxOffset: bound, maxPhysicalEnd, minOffset, minPhysicalOffset } = queue;
       const ofTopic = ends.get(topic) ?? new Map();
