@@ -1,6 +1,6 @@
 // A block cache for store files. A read either finds its block here, or requests it and is called back. The first
-// consumer to reach a block waits for it, so the others catch up and share it. For that reason blocks are read ahead
-// only on slow disks.
+// consumer to reach a block waits for it, so the others catch up and share it. For that reason a block is read ahead
+// only if nobody is a little behind, or if the disk is slow.
 //
 //   block key = file number * 2^24 + block index
 //
@@ -20,6 +20,10 @@ export interface Block {
   valid: number;
   loading: boolean;
   isUsed: boolean;
+  /** How often a read has come here from another block, and the cache's count of such visits at the first and last. */
+  visits: number;
+  firstVisit: number;
+  lastVisit: number;
   waiters: Waiter[];
 }
 
@@ -33,6 +37,10 @@ interface Waiter {
 export type Ready = (error?: GantryError) => void;
 
 const KEY_BLOCKS = 2 ** 24;
+/** A reader that is between so many blocks behind another one can still catch up and share its blocks. */
+const NEAR_BLOCKS = 4;
+const FAR_BLOCKS = 64;
+const CACHE_LINE_BYTES = 64;
 
 export class ReadCache {
   /** Bytes of a block. */
@@ -50,8 +58,11 @@ export class ReadCache {
   #lastStart = 0;
   readonly #free: Uint8Array[] = [];
   readonly #readsAhead: () => boolean;
+  #visits = 0;
+  /** Only there so that the compiler keeps the reads of `#warm`. */
+  warmed = 0;
 
-  /** `readsAhead`: whether to prefetch the next block when reads are slow. */
+  /** `readsAhead`: whether the next block may be fetched early. */
   constructor(lane: ReadLane, blockBytes: number, budgetBytes: number, readsAhead: () => boolean = () => true) {
     this.#readsAhead = readsAhead;
     this.#lane = lane;
@@ -137,7 +148,11 @@ export class ReadCache {
           this.#lastBlock = block;
           this.#lastFile = file;
           this.#lastStart = index * this.blockBytes;
-          this.#fetchNext(file, number, index + 1, limit);
+          block.lastVisit = ++this.#visits;
+          if (++block.visits === 1) block.firstVisit = this.#visits;
+          else if (block.visits === 2) this.#warm(block);
+          if (this.#lane.isSlow || (block.visits === 1 && this.#leads(key)))
+            this.#fetch(file, key + 1, index + 1, limit);
         }
         return block;
       }
@@ -151,9 +166,27 @@ export class ReadCache {
     return undefined;
   }
 
-  #fetchNext(file: SegmentFile, number: number, index: number, limit: number): void {
-    if (!this.#lane.isSlow || !this.#lane.isIdle || !this.#readsAhead()) return;
-    const key = number * KEY_BLOCKS + index;
+  /** Whether the reader that has just reached this block reads in order, and has nobody to wait for. */
+  #leads(key: number): boolean {
+    const since = this.#blocks.get(key - 1)?.firstVisit ?? 0;
+    if (since === 0) return false;
+    for (let back = NEAR_BLOCKS; back < FAR_BLOCKS; back++)
+      if ((this.#blocks.get(key - back)?.lastVisit ?? 0) > since) return false;
+    return true;
+  }
+
+  /**
+   * Brings a block that several queues share into this core's cache. Another thread has filled it, and one pass in
+   * order is quicker than a miss for each record.
+   */
+  #warm({ bytes, valid }: Block): void {
+    let bits = 0;
+    for (let at = 0; at < valid; at += CACHE_LINE_BYTES) bits |= bytes[at]!;
+    this.warmed = bits;
+  }
+
+  #fetch(file: SegmentFile, key: number, index: number, limit: number): void {
+    if (!this.#lane.isIdle || !this.#readsAhead()) return;
     if (index * this.blockBytes + this.blockBytes <= limit && !this.#blocks.has(key))
       this.#load(file, key, index, limit);
   }
@@ -170,6 +203,9 @@ export class ReadCache {
       valid,
       loading: true,
       isUsed: true,
+      visits: 0,
+      firstVisit: 0,
+      lastVisit: 0,
       waiters: [],
     };
     this.#blocks.set(key, block);

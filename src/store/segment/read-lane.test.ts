@@ -150,3 +150,24 @@ test('a read from the disk is one of a file whose system does not read ahead by 
   release();
   assert.deepEqual(asked, ['no more', 'read']);
 });
+
+test('a block is read ahead for a reader in order, unless another reader can still catch up', async () => {
+  const { file, lane, release } = rig();
+  const cache = new ReadCache(lane, 10, SIZE);
+  /** Reads a byte of a block. Returns whether it was cached. */
+  const visit = async (block: number): Promise<boolean> => {
+    const copy = (): boolean => cache.copy(file, 10 * block, 1, SIZE, new Uint8Array(1), 0, () => {}) === 1;
+    const wasCached = copy();
+    do {
+      release();
+      await turn();
+    } while (!copy() || lane.inFlight > 0);
+    return wasCached;
+  };
+  const cached: boolean[] = [];
+  for (let block = 0; block < 8; block++) cached.push(await visit(block));
+  assert.deepEqual(cached, [false, false, true, true, true, true, true, true]);
+  await visit(1);
+  assert.deepEqual([await visit(8), await visit(9), await visit(10)], [true, false, true]);
+  assert.deepEqual([await visit(50), await visit(51)], [false, false], 'one read is no order');
+});
