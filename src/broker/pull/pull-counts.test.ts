@@ -24,17 +24,17 @@ async function open(): Promise<{ broker: BrokerFixture; at: number[] }> {
   return { broker, at };
 }
 
-function pull(broker: BrokerFixture, queueOffset: number): Promise<Answer> {
+function pull(broker: BrokerFixture, queueOffset: number, commitOffset = 0): Promise<Answer> {
   return broker.ask(RequestCode.PULL_MESSAGE, {
     consumerGroup: 'G',
     topic: 'T',
     queueId: 0,
     queueOffset,
     maxMsgNums: 32,
-    sysFlag: 4,
+    sysFlag: commitOffset > 0 ? 5 : 4,
     subscription: '*',
     expressionType: 'TAG',
-    commitOffset: 0,
+    commitOffset,
     suspendTimeoutMillis: 0,
     subVersion: 1,
   });
@@ -58,4 +58,13 @@ test('a pull that ends in an error counts as none that found something', async (
   const { stats, offsets } = broker.context;
   assert.deepEqual([stats.getFound, stats.getMessages], [0, 0]);
   assert.equal(offsets.find('G', 'T')?.got, undefined);
+});
+
+test('a pull that waits for the disk does not undo an offset that is committed meanwhile', async () => {
+  const { broker } = await open();
+  const { offsets } = broker.context;
+  const answer = pull(broker, 10, 5);
+  offsets.commit('client', 'G', 'T', 0, 10);
+  assert.equal((await answer).code, 0);
+  assert.equal(offsets.query('G', 'T', 0), 10);
 });

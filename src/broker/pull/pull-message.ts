@@ -296,14 +296,15 @@ export class PullMessageProcessor {
     const reset = config.useServerSideResetOffset ? taken : -1;
     const moved = reset >= 0 || wants.broadcaster === undefined ? reset : this.#initialOffset(pull);
     if (moved === undefined) return;
-    if (moved >= 0) this.#moveTo(pull, result, moved);
-    else if (!store.select(wants, result, again)) return;
-    else if (this.#isHeldUp(pull, result)) return;
+    // This comes before any wait for the disk, during which the client may commit a newer offset.
     // After a reset the pull's offset is outdated. RocketMQ: commits it, which undoes the reset for a while.
     if (mayHold && wants.commitOffset >= 0 && reset < 0) {
       offsets.commit(pull.channel.remoteAddress, wants.group, wants.askedTopic, wants.queueId, wants.commitOffset);
       wants.commitOffset = -1;
     }
+    if (moved >= 0) this.#moveTo(pull, result, moved);
+    else if (!store.select(wants, result, again)) return;
+    else if (this.#isHeldUp(pull, result)) return;
     if (wants.broadcaster !== undefined) this.#noteBroadcastOffset(wants, result);
     if (result.status === GetMessageStatus.FOUND) {
       const entry = offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
