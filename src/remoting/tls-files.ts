@@ -1,6 +1,7 @@
 // The key and certificates of one side of a TLS connection. They are read again while the process runs.
 
 import { X509Certificate } from 'node:crypto';
+import type * as tls from 'node:tls';
 import type { SecureContext, SecureContextOptions } from 'node:tls';
 import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
 
@@ -29,7 +30,7 @@ export interface LoadedTls {
 const RELOAD_MS = 1_000;
 
 /** Loads node:tls on first use. Most processes never need it. */
-export function nodeTls(): typeof import('node:tls') {
+export function nodeTls(): typeof tls {
   return process.getBuiltinModule('node:tls');
 }
 

@@ -99,7 +99,7 @@ function load(): Library | string {
 }
 
 /** The files to try, in order. Within a folder, the newest version comes first. */
-export function libraryFiles(env: NodeJS.ProcessEnv, list: (folder: string) => string[]): string[] {
+export function libraryFiles(env: Record<string, string | undefined>, list: (folder: string) => string[]): string[] {
   if (env['GANTRY_ROCKSDB_LIBRARY']) return [env['GANTRY_ROCKSDB_LIBRARY']];
   const prefixes = [env['CONDA_PREFIX'], env['HOMEBREW_PREFIX'], '/opt/homebrew', '/usr/local', '/usr'];
   const multiarch = `lib/${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`;

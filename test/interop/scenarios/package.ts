@@ -66,6 +66,13 @@ async function recipes(env: Env): Promise<void> {
     await tsc('--module', ...words, '--outDir', words[0]!, 'node/orders.test.ts');
     assert.match(await run(folder, 'node', '--test', `${words[0]}/orders.test.js`), /pass 1\b/);
   }
+  // Every entry point, in a project that doesn't load Node's types.
+  const entries = Object.keys(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).exports);
+  const imports = entries
+    .filter((entry) => !entry.endsWith('.json'))
+    .map((entry) => `import 'gantry${entry.slice(1)}';`);
+  writeFileSync(join(folder, 'bare.mts'), imports.join('\n'));
+  await tsc('--types', 'null', '--module', 'nodenext', '--noEmit', 'bare.mts');
   assert.match(await run(folder, 'npx', 'vitest', 'run', '--dir', 'vitest'), /1 passed/);
   assert.match(await run(folder, 'npx', 'jest', '--detectOpenHandles', '--rootDir', 'jest'), /1 passed/);
   assert.match(await run(folder, 'npx', 'gantry', '--version'), /^\d+\.\d+\.\d+$/m);
