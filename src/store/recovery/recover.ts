@@ -31,7 +31,7 @@ import { dropIndexBound, dropQueueBounds, type QueueBounds } from './queue-bound
 import type { LostUnits } from './recover-kinds.ts';
 import { continueExpiredQueues, type QueueEnds, recoverQueueStart } from './recover-queues.ts';
 import { describeRecovery, emptyReport, type RecoveryReport } from './report.ts';
-import { type ScanResult, scanLog, scanProgress } from './scan-log.ts';
+import { hasTornTopic, type ScanResult, scanLog, scanProgress } from './scan-log.ts';
 import type { ShareParser } from './share-parser.ts';
 import { reserveOffsets, savedConfirmOffset } from './unconfirmed.ts';
 
@@ -264,6 +264,10 @@ async function scanFrom(
     dispatcher.lastPhysicalOffset = last.physicalOffset;
   }
   let again = 0;
+  // Nothing behind a torn topic was synced. A replica gives it up and copies it again, or its log would differ for ever.
+  const isReplica = isConfirmedByOthers(config) || config.brokerRole === 'SLAVE';
+  const copiesFrom = isReplica && !clean && damage.tornFrom > 0 ? damage.tornFrom : Number.POSITIVE_INFINITY;
+  let isTorn = false;
   const scan = await scanLog({
     files,
     first: start.first,
@@ -274,6 +278,8 @@ async function scanFrom(
     tornFrom: damage.tornFrom,
     checkedTo: damage.checked.from <= start.scanFrom ? damage.checked.to : 0,
     visit: (bytes, record) => {
+      isTorn = record.physicalOffset >= copiesFrom && hasTornTopic(bytes, record);
+      if (isTorn) return false;
       if (record.physicalOffset < damage.checked.to) again++;
       if (record.physicalOffset < dispatchFrom) return dispatcher.skipRecord(record);
       if (record.physicalOffset + record.totalSize > input.confirmed) {
@@ -288,6 +294,7 @@ async function scanFrom(
       return kinds.queues.backlog?.()?.then(() => told(scanned)) ?? told(scanned);
     },
   });
+  if (isTorn) scan.damage = 'a record has zeros in its topic: it was written in part';
   if (at > start.scanFrom) {
     scan.records += records - again;
     scan.scannedBytes += at - start.scanFrom;

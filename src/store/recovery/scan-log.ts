@@ -364,8 +364,8 @@ class LogScan {
  * among others was sent by the client.
  */
 function looksTorn(bytes: Uint8Array, record: RecordView, start: number, position: number): boolean {
-  const { topicStart, topicEnd, propertiesStart, propertiesEnd } = record;
-  for (let i = topicStart; i < topicEnd; i++) if (bytes[i] === 0) return true;
+  const { propertiesStart, propertiesEnd } = record;
+  if (hasTornTopic(bytes, record)) return true;
   if (propertiesEnd === propertiesStart) return false;
   if (bytes[propertiesEnd - 1] === 0) return true;
   // Checks, for each sector with properties, the part that belongs to the record.
@@ -378,6 +378,11 @@ function looksTorn(bytes: Uint8Array, record: RecordView, start: number, positio
     if (i === end) return true;
     from = end;
   }
+  return false;
+}
+
+export function hasTornTopic(bytes: Uint8Array, { topicStart, topicEnd }: RecordView): boolean {
+  for (let i = topicStart; i < topicEnd; i++) if (bytes[i] === 0) return true;
   return false;
 }
 

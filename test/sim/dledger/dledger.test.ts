@@ -199,3 +199,7 @@ test('seeded histories lose no acknowledged message', async () => {
 test('a leader or follower that kept a filler but lost the entry behind it does not stall the group', async () => {
   for (const seed of [6, 478]) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
 });
+
+test('a member copies a record again whose topic a power cut has torn, though sound records follow it', async () => {
+  await runLedgerHistory(29_723);
+});
