@@ -64,8 +64,8 @@ for (const reading of ['onread', 'data'] as const) {
         for (const turn of turns) {
           for (const { frames, bytes } of turn.values()) {
             assert.ok(frames <= 256, `${frames} frames in one turn`);
-            // A chunk may complete a frame that began in the last one.
-            assert.ok(bytes <= CHUNK_BYTES + 50_000, `${bytes} bytes in one turn`);
+            // Only a full chunk ends the share, so a shorter one may come first. It may complete a frame that began before.
+            assert.ok(bytes <= 2 * CHUNK_BYTES + 50_000, `${bytes} bytes in one turn`);
           }
         }
         await flood.close();
