@@ -42,6 +42,10 @@ test('the histories of pops were hard enough', () => {
   }
 });
 
+test('a change of invisible time after a switch to kvStore, then a kill, brings no second copy', async () => {
+  await runPopHistory(50_178);
+});
+
 test('one seed is one history of pops', async () => {
   const trace = async (): Promise<string[]> => {
     const lines: string[] = [];

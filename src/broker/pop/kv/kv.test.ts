@@ -104,17 +104,6 @@ test('a change ends a pop in the log only when its new row is durable', async ()
   assert.deepEqual(await revivedAfter(w, 15_000), ['m0']);
 });
 
-test('a change that was answered has ended the pop in the log, so a kill brings no second copy', async () => {
-  const w = await opened(1, { popConsumerKVServiceEnable: false });
-  const [first] = await pop(w);
-  await w.pass(1000);
-  w.context.config.popConsumerKVServiceEnable = true;
-  assert.equal((await w.change(first!, 6000)).code, 0);
-  await w.kill();
-  w.context.revive.start();
-  assert.deepEqual(await revivedAfter(w, 15_000), ['m0']);
-});
-
 test('a change deletes a row only when its new check point in the log is synced', async () => {
   const w = await opened(1);
   const [first] = await pop(w);
