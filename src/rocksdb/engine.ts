@@ -29,3 +29,7 @@ export interface Engine
 export function databaseError(code: ErrorCode, path: string, reason: string): GantryError {
   return new GantryError(code, `RocksDB in ${path}: ${reason}`);
 }
+
+export function isDamage(error: unknown): error is GantryError {
+  return error instanceof GantryError && error.code === 'STORE_DAMAGED';
+}

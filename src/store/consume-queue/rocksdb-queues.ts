@@ -6,7 +6,7 @@
 
 import { assert, type Clock, errorText, GantryError, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
 import type { Done, FileSystem } from '../../io/index.ts';
-import type { Database } from '../../rocksdb/index.ts';
+import { type Database, isDamage } from '../../rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
@@ -102,7 +102,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   #note(error: unknown): void {
-    if (error instanceof GantryError && error.code === 'STORE_DAMAGED') this.#options.onDamage?.(error);
+    if (isDamage(error)) this.#options.onDamage?.(error);
   }
 
   // --- Writing

@@ -2,11 +2,12 @@
 
 import { errorText, SeldomWarning, type Timer } from '../../common/index.ts';
 import { writeWhole } from '../../io/index.ts';
+import { isDamage } from '../../rocksdb/index.ts';
 import type { StoreParts } from '../load-store.ts';
 import { hasKey, type QueryResult } from '../read/message-reader.ts';
 import { IndexRows, type KeyQuery } from './index-rows.ts';
 import type { LogFollower, RowParts } from './log-follower.ts';
-import { isDamage } from './row-database.ts';
+
 import { TimerRows } from './timer-rows.ts';
 import { TransRows } from './trans-rows.ts';
 

@@ -1,10 +1,11 @@
 // Opens `rocksdbstore/` at a start. It is also opened after its settings were turned off, since messages may wait in it.
 
 import { GantryError } from '../../common/index.ts';
+import { isDamage } from '../../rocksdb/index.ts';
 import type { Engine } from '../engine.ts';
 import type { StoreParts } from '../load-store.ts';
 import { DAMAGE_NOTE, MessageRows } from './message-rows.ts';
-import { holdsRows, isDamage, openRowDatabase, ROWS_FOLDER } from './row-database.ts';
+import { holdsRows, openRowDatabase, ROWS_FOLDER } from './row-database.ts';
 import { TIMER_TOPIC } from './timer-rows.ts';
 import { ROW_HALF_TOPIC } from './trans-rows.ts';
 

@@ -57,7 +57,3 @@ export function badRow(db: Database, family: Family, key: Uint8Array): GantryErr
   const row = Buffer.from(key).toString('hex');
   return new GantryError('STORE_DAMAGED', `${db.path}: the row ${row} of the family ${family.name} makes no sense`);
 }
-
-export function isDamage(error: unknown): error is GantryError {
-  return error instanceof GantryError && error.code === 'STORE_DAMAGED';
-}

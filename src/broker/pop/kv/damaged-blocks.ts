@@ -1,13 +1,8 @@
 // A damaged block of RocksDB ends every scan that reaches it, and the error doesn't say which keys the block has.
 // Keys begin with a deadline, so a search over deadlines finds where reading can go on.
 
-import { GantryError } from '../../../common/index.ts';
-import type { Database, Family } from '../../../rocksdb/index.ts';
+import { type Database, type Family, isDamage } from '../../../rocksdb/index.ts';
 import { timeKey } from './pop-row.ts';
-
-export function isDamagedBlock(error: unknown): error is GantryError {
-  return error instanceof GantryError && error.code === 'STORE_DAMAGED';
-}
 
 /** The first deadline after `damagedMs` at which a scan can begin; `toMs` if there is none before that. */
 export async function readableAfter(
@@ -21,7 +16,7 @@ export async function readableAfter(
       await database.scan(family, { from: timeKey(fromMs), to: timeKey(toMs) }, () => false);
       return true;
     } catch (error) {
-      if (isDamagedBlock(error)) return false;
+      if (isDamage(error)) return false;
       throw error;
     }
   };

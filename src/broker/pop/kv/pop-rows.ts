@@ -3,8 +3,15 @@
 
 import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
-import { type Database, type Family, type KeyRange, openDatabase, WriteBatch } from '../../../rocksdb/index.ts';
-import { isDamagedBlock, readableAfter } from './damaged-blocks.ts';
+import {
+  type Database,
+  type Family,
+  isDamage,
+  type KeyRange,
+  openDatabase,
+  WriteBatch,
+} from '../../../rocksdb/index.ts';
+import { readableAfter } from './damaged-blocks.ts';
 import { decodeRow, dueOf, keysOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
 
 const RETRY_MS = 1000;
@@ -94,7 +101,7 @@ export class PopRows {
       try {
         return await this.find({ from: timeKey(atMs), to: timeKey(toMs) }, most, found);
       } catch (error) {
-        if (!isDamagedBlock(error)) throw error;
+        if (!isDamage(error)) throw error;
         const lostMs = Math.max(atMs, found.length === 0 ? 0 : timeOfKey(found.at(-1)!.key));
         atMs = await readableAfter(this.#database, this.#family, lostMs, toMs);
         const [from, to] = [lostMs, atMs].map((ms) => new Date(ms).toISOString());
