@@ -1,11 +1,15 @@
 // What the engine needs of a logger. The command line hands in pino; tests hand in a collecting one.
 
+import type { StandingFindings } from './findings.ts';
+
 /** One line per call; `fields` are for machines, the text is for a person. */
 export interface Logger {
   debug(text: string, fields?: object): void;
   info(text: string, fields?: object): void;
   warn(text: string, fields?: object): void;
   error(text: string, fields?: object): void;
+  /** The logger of a server keeps the findings that stand in it. See `raiseFinding`. */
+  readonly findings?: StandingFindings;
 }
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };

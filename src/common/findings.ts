@@ -1,0 +1,100 @@
+// Standing findings: bad states that a part of a server knows about, and that a look from outside would miss.
+//
+// They travel with the logger, because every part has one. A finding is logged when it is raised and when it is cleared. In
+// between it stands in the broker's snapshot, from where `gantry doctor`, the metrics and the dashboard take it.
+
+import type { Clock } from './clock.ts';
+import type { Logger } from './logger.ts';
+
+export interface StandingFinding {
+  /** The kind of trouble, such as `table-not-copied`. docs/monitoring.md lists them all. */
+  readonly id: string;
+  /** What it is about, such as a table, group or peer. One finding stands for each id and subject. */
+  readonly subject?: string;
+  /** An error stops messages now, and a warning delays or endangers them. With only notes a server is healthy. */
+  readonly severity: 'error' | 'warning' | 'note';
+  /** What is wrong and why, as whole sentences. */
+  readonly text: string;
+  /** The command or setting that helps, as whole sentences. */
+  readonly advice: string;
+  /** The finding ends by itself this long after it was last raised. Without this, it stands until it is cleared. */
+  readonly forMs?: number;
+}
+
+/** Clients choose the names of many subjects, so each kind of finding is limited to this many. */
+export const MAX_SUBJECTS = 100;
+const LEVELS = { error: 'error', warning: 'warn', note: 'info' } as const;
+
+/** The findings that stand in one server. */
+export class StandingFindings {
+  readonly #byId = new Map<string, Map<string, { finding: StandingFinding; endsAtMs: number }>>();
+  readonly #logger: Logger;
+  readonly #clock: Clock;
+
+  constructor(logger: Logger, clock: Clock) {
+    this.#logger = logger;
+    this.#clock = clock;
+  }
+
+  raise(finding: StandingFinding): void {
+    const { id, subject = '', forMs = Number.POSITIVE_INFINITY } = finding;
+    const now = this.#clock.monotonic();
+    const subjects = this.#byId.get(id) ?? new Map();
+    this.#byId.set(id, subjects);
+    const before = subjects.get(subject);
+    if (before === undefined && subjects.size >= MAX_SUBJECTS) {
+      this.#dropEnded();
+      if (subjects.size >= MAX_SUBJECTS) return;
+    }
+    subjects.set(subject, { finding, endsAtMs: now + forMs });
+    if (before === undefined || before.endsAtMs <= now || before.finding.severity !== finding.severity)
+      logFinding(this.#logger, finding);
+  }
+
+  clear(id: string, subject = ''): void {
+    const subjects = this.#byId.get(id);
+    const standing = subjects?.get(subject);
+    if (subjects === undefined || standing === undefined) return;
+    subjects.delete(subject);
+    this.#logger.info(`This is over: ${standing.finding.text}`, { finding: id });
+  }
+
+  list(): StandingFinding[] {
+    this.#dropEnded();
+    return [...this.#byId.values()].flatMap((subjects) => [...subjects.values()].map(({ finding }) => finding));
+  }
+
+  #dropEnded(): void {
+    const now = this.#clock.monotonic();
+    for (const subjects of this.#byId.values()) {
+      for (const [subject, { endsAtMs }] of subjects) if (endsAtMs <= now) subjects.delete(subject);
+    }
+  }
+}
+
+/** Returns a logger that writes to `logger` and keeps findings. One that already keeps them is returned as it is. */
+export function withFindings(logger: Logger, clock: Clock): Logger {
+  if (logger.findings !== undefined) return logger;
+  return {
+    debug: (text, fields) => logger.debug(text, fields),
+    info: (text, fields) => logger.info(text, fields),
+    warn: (text, fields) => logger.warn(text, fields),
+    error: (text, fields) => logger.error(text, fields),
+    findings: new StandingFindings(logger, clock),
+  };
+}
+
+/** Raising a finding again only renews its text. A logger that keeps no findings logs it each time. */
+export function raiseFinding(logger: Logger, finding: StandingFinding): void {
+  if (logger.findings === undefined) logFinding(logger, finding);
+  else logger.findings.raise(finding);
+}
+
+/** Does nothing if the finding does not stand, so it can be called after every success. */
+export function clearFinding(logger: Logger, id: string, subject?: string): void {
+  logger.findings?.clear(id, subject);
+}
+
+function logFinding(logger: Logger, { id, severity, text, advice }: StandingFinding): void {
+  logger[LEVELS[severity]](`${text} ${advice}`, { finding: id });
+}
