@@ -22,6 +22,7 @@ import {
   systemClock,
   systemRandom,
   type Timer,
+  withFindings,
   withWallTime,
 } from '../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../io/index.ts';
@@ -409,7 +410,7 @@ function completed(deps: BrokerDependencies): Environment {
     clock,
     peerClock: deps.peerClock ?? clock,
     random: deps.random ?? systemRandom,
-    logger: deps.logger ?? silentLogger,
+    logger: withFindings(deps.logger ?? silentLogger, deps.peerClock ?? clock),
   };
 }
 

@@ -17,6 +17,7 @@ export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTim
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On } from './crc32.ts';
 export { ErrorCode, errorText, GantryError } from './errors.ts';
 export { Fifo } from './fifo.ts';
+export { clearFinding, raiseFinding, type StandingFinding, withFindings } from './findings.ts';
 export { Histogram } from './histogram.ts';
 export { IdTable } from './id-table.ts';
 export { javaHashUtf8, javaStringHash } from './java-hash.ts';

@@ -9,7 +9,7 @@ import { delayLevels, timerState, transactionState, type WaitingSource } from '.
 
 export type SnapshotSource = WaitingSource &
   ReplicationSource &
-  Pick<BrokerContext, 'brokerAddress' | 'fs' | 'groups' | 'revive' | 'stats' | 'topics'>;
+  Pick<BrokerContext, 'brokerAddress' | 'fs' | 'groups' | 'logger' | 'revive' | 'stats' | 'topics'>;
 
 export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSnapshot> {
   const { clock, config, stats, store, watch } = context;
@@ -52,6 +52,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
     revive: [...context.revive.progress()],
     replication: replicationState(context),
     start: { clean, tookMs, scannedBytes, reason },
+    standing: context.logger.findings?.list() ?? [],
   };
 }
 

@@ -18,6 +18,7 @@ type Check = (broker: BrokerSnapshot, groups: readonly GroupSnapshot[]) => Itera
 
 /** Causes come before their effects. */
 const CHECKS: readonly Check[] = [
+  standing,
   diskNearlyFull,
   filesNotDeleted,
   slowSync,
@@ -40,4 +41,14 @@ const RANK = { error: 0, warning: 1, note: 2 };
 export function diagnose(broker: BrokerSnapshot, groups: readonly GroupSnapshot[] = []): Finding[] {
   const checks = broker.replication.role === 'SLAVE' ? CHECKS : MASTER_CHECKS;
   return checks.flatMap((check) => [...check(broker, groups)]).sort((a, b) => RANK[a.severity] - RANK[b.severity]);
+}
+
+function standing(broker: BrokerSnapshot): Finding[] {
+  return broker.standing.map(({ id, severity, subject, text, advice }) => ({
+    id,
+    severity,
+    figures: { subject },
+    text,
+    advice,
+  }));
 }

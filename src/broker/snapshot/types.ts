@@ -1,6 +1,7 @@
 // The broker's state as plain data. Admin answers, metrics, commands and the dashboard all read it.
 // An unknown value is undefined, never 0 or -1. Rates are per second, and totals count from the broker's start.
 
+import type { StandingFinding } from '../../common/index.ts';
 import type { Watermarks } from '../../store/index.ts';
 
 export interface BrokerSnapshot {
@@ -38,6 +39,8 @@ export interface BrokerSnapshot {
   readonly revive: ReadonlyArray<{ queueId: number; position: number; behind: number; behindMs: number }>;
   readonly replication: ReplicationState;
   readonly start: { clean: boolean; tookMs: number; scannedBytes: number; reason: string };
+  /** What the broker's parts have raised with `raiseFinding`. */
+  readonly standing: readonly StandingFinding[];
 }
 
 export interface NetworkState {
@@ -226,7 +229,8 @@ export type FindingId =
   | 'open-to-all';
 
 export interface Finding {
-  readonly id: FindingId;
+  /** A `FindingId`, or the id of a standing finding. */
+  readonly id: string;
   /** An error stops messages now, and a warning delays or endangers them. With only notes a broker is healthy. */
   readonly severity: 'error' | 'warning' | 'note';
   readonly watermark?: keyof Watermarks;
