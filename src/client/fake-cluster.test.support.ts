@@ -303,6 +303,8 @@ export class FakeCluster {
   readonly brokers: FakeBroker[];
   /** Topic to queues per broker. */
   readonly topics: Map<string, number> = new Map();
+  /** The addresses by broker id that the name server tells for a broker name. Default: the broker of that name as master. */
+  readonly addresses: Map<string, Record<string, string>> = new Map();
   readonly routeRequests: string[] = [];
   readonly logger: CollectingLogger = new CollectingLogger();
   readonly clock: FakeClock = new FakeClock();
@@ -366,7 +368,7 @@ export class FakeCluster {
       brokerDatas: this.brokers.map(({ name, address }) => ({
         cluster: 'C',
         brokerName: name,
-        brokerAddrs: { '0': address },
+        brokerAddrs: this.addresses.get(name) ?? { '0': address },
       })),
       queueDatas: this.brokers.map(({ name }) => ({
         brokerName: name,

@@ -15,16 +15,27 @@ export class BrokerError extends GantryError {
   readonly remark: string;
   /** `ip:port` of the peer. */
   readonly address: string;
+  readonly #what: string;
 
-  constructor(what: string, address: string, response: RemotingResponse) {
+  constructor(what: string, address: string, response: Pick<RemotingResponse, 'code' | 'remark'>, note = '') {
     const remark = response.remark ?? '';
     const name = responseName(response.code);
-    super('RESPONSE', `${what}: ${address} answered ${response.code} ${name}${remark === '' ? '' : `: ${remark}`}`, {
-      responseCode: response.code,
-    });
+    super(
+      'RESPONSE',
+      `${what}: ${address} answered ${response.code} ${name}${remark === '' ? '' : `: ${remark}`}${note}`,
+      {
+        responseCode: response.code,
+      },
+    );
     this.name = 'BrokerError';
     this.remark = remark;
     this.address = address;
+    this.#what = what;
+  }
+
+  /** @internal A new error whose text goes on with `note`. */
+  withNote(note: string): BrokerError {
+    return new BrokerError(this.#what, this.address, { code: this.responseCode!, remark: this.remark }, note);
   }
 }
 
@@ -45,4 +56,9 @@ export function isNetworkError(error: unknown): boolean {
     error instanceof GantryError &&
     (error.code === 'REMOTING_CONNECT' || error.code === 'REMOTING_TIMEOUT' || error.code === 'REMOTING_CLOSED')
   );
+}
+
+/** Whether a request failed in a way that another master of its broker would mend. */
+export function isMasterAway(error: unknown): boolean {
+  return isNetworkError(error) || (error instanceof GantryError && error.code === 'NO_ROUTE');
 }

@@ -1,7 +1,7 @@
 // What the producers and consumers of one client share: its id, connections, routes, heartbeats and timers.
 // RocketMQ: MQClientInstance.
 //
-// Every 30 s: routes and heartbeats. Every 5 s: consumer offsets are saved.
+// Every 30 s: routes and heartbeats. Every 5 s: all consumer offsets are saved. master-watch.ts notices a failover sooner.
 // Every 20 s: queues are shared out again, after a failure every second, and at once when a broker says that a group has changed.
 
 import { type Clock, errorText, GantryError, type Logger, type Random, type Timer } from '../../common/index.ts';
@@ -18,17 +18,28 @@ import type { MessageQueue } from '../message/queues.ts';
 import { PendingReplies } from '../producer/pending-replies.ts';
 import type { TransactionCheckRequest } from '../producer/transaction-producer.ts';
 import { registerBrokerRequests } from './broker-requests.ts';
+import { isMasterAway } from './client-errors.ts';
 import { type ClientOptions, type ClientSettings, clientSettings } from './client-options.ts';
 import { Coalesced } from './coalesced.ts';
 import { Connections } from './connections.ts';
 import { type ConsumerData, heartbeatBody } from './heartbeat.ts';
 import { KeepAlive } from './keep-alive.ts';
+import { MasterWatch } from './master-watch.ts';
 import { NameServers } from './name-servers.ts';
 import { RepeatedLog } from './repeated-log.ts';
 import { RouteTable } from './route-table.ts';
+import { endsWithin, Waiter } from './waiter.ts';
 
 const REBALANCE_INTERVAL_MS = 20_000;
 const REBALANCE_RETRY_MS = 1000;
+/** A master that the name server no longer lists is given up unless it answers within this time. */
+const PROBE_MS = 500;
+
+/** An answer, and the `ip:port` of the broker that gave it. */
+export interface Answered {
+  readonly address: string;
+  readonly response: RemotingResponse;
+}
 
 export interface InstanceDefaults {
   /** Used when the options name no instance. Default: process id and a random number. */
@@ -53,6 +64,10 @@ export class ClientInstance {
   #connections: Connections | undefined;
   #nameServers: NameServers | undefined;
   #routes: RouteTable | undefined;
+  #watch: MasterWatch | undefined;
+  #masterChanges = 0;
+  /** The pauses of `pauseAfterFailure`. */
+  readonly #pauses: Waiter;
   readonly #uniqueIds: UniqueIds;
   readonly #producers = new Map<string, number>();
   readonly #consumers = new Map<string, GroupConsumer>();
@@ -72,6 +87,7 @@ export class ClientInstance {
     this.logger = settings.logger;
     this.repeated = new RepeatedLog(settings.logger, settings.clock);
     this.replies = new PendingReplies(settings.clock);
+    this.#pauses = new Waiter(settings.clock);
     const salt = settings.random.int(0x1_0000_0000);
     const instanceName = settings.instanceName ?? defaults.instanceName ?? `${process.pid}#${salt}`;
     this.clientId = `${settings.clientIp}@${instanceName}`;
@@ -97,6 +113,11 @@ export class ClientInstance {
     return this.#routes ?? notStarted();
   }
 
+  /** Counts how often a broker got another master, or lost its master. */
+  get masterChanges(): number {
+    return this.#masterChanges;
+  }
+
   /** A new UNIQ_KEY. */
   nextMessageId(): string {
     return this.#uniqueIds.next(this.clock.now());
@@ -112,13 +133,23 @@ export class ClientInstance {
     registerBrokerRequests(remoting, this);
     this.#connections = new Connections(remoting, settings.clock, {
       connected: (address, channel) => this.#connected(address, channel),
-      unreachable: (address) => void this.#routes?.brokerLost(address),
+      failed: (address) => this.#failed(address),
     });
     this.#nameServers = new NameServers(settings.namesrvAddrs, this.#connections, {
       ...settings,
       timeoutMs: settings.requestTimeoutMs,
     });
-    this.#routes = new RouteTable(this.#nameServers, settings.clock, this.repeated);
+    this.#routes = new RouteTable(this.#nameServers, settings.clock, this.repeated, (brokerName, before, now) =>
+      this.#masterChanged(brokerName, before, now),
+    );
+    this.#watch = new MasterWatch({
+      routes: this.#routes,
+      nameServers: this.#nameServers,
+      connections: this.#connections,
+      clock: this.clock,
+      logger: this.logger,
+      answers: (address) => this.#answers(address),
+    });
     this.#timers.push(
       this.clock.every(settings.pollNameServerIntervalMs, () => void this.#pollRoutes()),
       this.clock.every(settings.heartbeatBrokerIntervalMs, () => void this.heartbeatAll()),
@@ -133,6 +164,9 @@ export class ClientInstance {
     for (const timer of this.#timers.splice(0)) timer.cancel();
     this.#rebalanceTimer?.cancel();
     this.#rebalanceTimer = undefined;
+    this.#watch?.stop();
+    this.#watch = undefined;
+    this.#pauses.wakeAll();
     const connections = this.#connections;
     this.#connections = undefined;
     this.#nameServers = undefined;
@@ -187,6 +221,47 @@ export class ClientInstance {
     return this.connections.invoke(address, code, ext, body, timeoutMs);
   }
 
+  /**
+   * A request to the master of a queue that may be repeated without harm. If that master is away, the request waits for the next
+   * one and is sent there, all within `timeoutMs`.
+   * @throws GantryError NO_ROUTE, REMOTING_...
+   */
+  async invokeMaster(
+    queue: MessageQueue,
+    code: number,
+    ext: ExtFields | null,
+    body: Uint8Array | null = null,
+    timeoutMs: number = this.settings.requestTimeoutMs,
+  ): Promise<Answered> {
+    const deadline = this.clock.monotonic() + timeoutMs;
+    for (let left = timeoutMs; ; ) {
+      const changes = this.#masterChanges;
+      try {
+        const address = await this.masterAddress(queue);
+        return { address, response: await this.invokeBroker(address, code, ext, body, left) };
+      } catch (error) {
+        if (!isMasterAway(error)) throw error;
+        await this.awaitMaster(queue, changes, deadline - this.clock.monotonic());
+        left = deadline - this.clock.monotonic();
+        if (changes === this.#masterChanges || left <= 0) throw error;
+      }
+    }
+  }
+
+  /**
+   * Waits at most `ms` for another master, after a request to the master of a queue has failed. `changes` is the value that
+   * `masterChanges` had before that request. It returns early if no other master can be expected.
+   */
+  async awaitMaster(queue: MessageQueue, changes: number, ms: number): Promise<void> {
+    const brokerName = this.#routes?.brokerOf(queue);
+    if (changes === this.#masterChanges && brokerName !== undefined) await this.#watch?.awaitMaster(brokerName, ms);
+  }
+
+  /** The pause of a consumer before its next try. Another master ends it. `changes` is as for `awaitMaster`. */
+  async pauseAfterFailure(changes: number, ms: number): Promise<void> {
+    if (changes === this.#masterChanges && this.isRunning) await this.#pauses.sleep(ms);
+  }
+
   /** Address of the queue's master, for writes. @throws GantryError NO_ROUTE */
   async masterAddress(queue: MessageQueue): Promise<string> {
     return this.#address(queue, () => this.routes.masterAddress(queue), 'no master');
@@ -213,7 +288,48 @@ export class ClientInstance {
     await this.routes.refresh(queue.topic);
     const address = find();
     if (address !== undefined) return address;
-    throw new GantryError('NO_ROUTE', `${what} of the name ${queue.brokerName} is known for the topic ${queue.topic}`);
+    const { brokerName, topic } = queue;
+    if (this.routes.readAddress(queue, 0) === undefined) {
+      throw new GantryError('NO_ROUTE', `${what} of the name ${brokerName} is known for the topic ${topic}`);
+    }
+    this.#watch?.failed(this.routes.brokerOf(queue)!);
+    throw new GantryError('NO_ROUTE', `${brokerName}, which has the topic ${topic}, has no master now`);
+  }
+
+  #failed(address: string): void {
+    const brokerName = this.#routes?.brokerAt(address);
+    if (brokerName !== undefined) this.#watch?.failed(brokerName);
+  }
+
+  async #answers(address: string): Promise<boolean> {
+    let answered = false;
+    const probe = this.invokeBroker(address, RequestCode.HEART_BEAT, null, this.#heartbeatData(), PROBE_MS).then(() => {
+      answered = true;
+    });
+    // The time limit of a request doesn't end the wait for its connection.
+    await endsWithin(this.clock, PROBE_MS, probe);
+    return answered;
+  }
+
+  #masterChanged(brokerName: string, before: string | undefined, now: string | undefined): void {
+    if (!this.isRunning) return;
+    this.logger.info(now === undefined ? `${brokerName} has no master` : `the master of ${brokerName} is ${now}`);
+    this.#masterChanges++;
+    if (before !== undefined && now !== undefined) {
+      this.connections.abandon(before, `the master of ${brokerName} is ${now} now`);
+    }
+    this.#watch?.wake();
+    this.#pauses.wakeAll();
+    void this.#followMaster(brokerName);
+  }
+
+  /** The other topics of the broker have changed too, and the new master may lack the newest offsets. */
+  async #followMaster(brokerName: string): Promise<void> {
+    const { routes } = this;
+    void this.#persistOffsets();
+    await Promise.all(routes.topicsAt(brokerName).map((topic) => routes.refresh(topic)));
+    void this.heartbeatAll();
+    if (this.isRunning && this.#consumers.size > 0) await this.rebalanceNow();
   }
 
   #heartbeatData(): Uint8Array {
@@ -262,7 +378,7 @@ export class ClientInstance {
 
   /** Brokers refuse pulls of a group that they do not know, so consumers wait for the first heartbeat. */
   async #connected(address: string, channel: Channel): Promise<void> {
-    if (!this.isRunning || !this.#hasMembers() || !this.routes.isBroker(address)) return;
+    if (!this.isRunning || !this.#hasMembers() || this.routes.brokerAt(address) === undefined) return;
     const sent = this.#heartbeatOn(address, channel).catch((error) => this.#heartbeatFailed(address, error));
     if (this.#consumers.size > 0) await sent;
   }

@@ -3,13 +3,24 @@
 
 import { type Clock, GantryError } from '../../common/index.ts';
 import type { Channel, ExtFields, RemotingClient, RemotingResponse } from '../../remoting/index.ts';
+import { isNetworkError } from './client-errors.ts';
+
+/** A peer that is this far behind for longer than MAX_BEHIND_MS gets no further requests until it has caught up. */
+const MAX_UNSENT_BYTES = 32 * 1024 * 1024;
+const MAX_BEHIND_MS = 3000;
 
 /** What the owner of the connections is told. */
 export interface ConnectionEvents {
   /** There is a new connection, and nothing was sent over it yet. Must not reject. */
   connected(address: string, channel: Channel): Promise<void>;
-  /** An address cannot be connected to. */
-  unreachable(address: string): void;
+  /** An address cannot be connected to, or has not answered a request. */
+  failed(address: string): void;
+}
+
+/** A connection that is being made, or whose owner is having its turn. All who need it share the promise. */
+interface Opening {
+  readonly ready: Promise<Channel>;
+  giveUp(error: GantryError): void;
 }
 
 /** One connection per address, made when it is first needed and again after it was lost. */
@@ -18,28 +29,28 @@ export class Connections {
   readonly #clock: Clock;
   readonly #events: ConnectionEvents;
   /** Resolved once the owner has had its turn. */
-  readonly #ready = new WeakMap<Channel, Promise<void>>();
+  readonly #turns = new WeakMap<Channel, Promise<void>>();
+  readonly #ready = new WeakSet<Channel>();
+  readonly #opening = new Map<string, Opening>();
+  /** When a connection was first seen with more than MAX_UNSENT_BYTES. */
+  readonly #behindSince = new WeakMap<Channel, number>();
+  /** The number of open requests by address. An entry of 0 stays until `takeUsed` has reported it. */
+  readonly #requests = new Map<string, number>();
   #closed = false;
 
   constructor(remoting: RemotingClient, clock: Clock, events: ConnectionEvents) {
     this.#remoting = remoting;
     this.#clock = clock;
     this.#events = events;
-    remoting.onConnect((address, channel) => this.#ready.set(channel, events.connected(address, channel)));
+    remoting.onConnect((address, channel) => this.#turns.set(channel, events.connected(address, channel)));
   }
 
   /** The connection to an address. @throws GantryError REMOTING_CONNECT, or CLIENT_STATE after `close`. */
-  async get(address: string): Promise<Channel> {
-    if (this.#closed) throw new GantryError('CLIENT_STATE', 'the client is closed');
-    let channel: Channel;
-    try {
-      channel = await this.#remoting.connect(address);
-    } catch (error) {
-      this.#events.unreachable(address);
-      throw error;
-    }
-    await this.#ready.get(channel);
-    return channel;
+  get(address: string): Promise<Channel> {
+    if (this.#closed) return Promise.reject(new GantryError('CLIENT_STATE', 'the client is closed'));
+    const channel = this.#remoting.channel(address);
+    if (channel !== undefined && this.#ready.has(channel)) return Promise.resolve(channel);
+    return (this.#opening.get(address) ?? this.#open(address)).ready;
   }
 
   /** Whether there is a connection. */
@@ -59,21 +70,89 @@ export class Connections {
     timeoutMs: number,
   ): Promise<RemotingResponse> {
     const deadline = this.#clock.monotonic() + timeoutMs;
-    await this.get(address);
-    const left = deadline - this.#clock.monotonic();
-    if (left <= 0) throw new GantryError('REMOTING_TIMEOUT', `no connection to ${address} within ${timeoutMs} ms`);
-    return this.#remoting.invoke(address, code, ext, body, Math.ceil(left));
+    this.#count(address, 1);
+    try {
+      this.#checkRoom(address, await this.get(address));
+      const left = deadline - this.#clock.monotonic();
+      if (left <= 0) {
+        throw new GantryError('REMOTING_TIMEOUT', `no connection to ${address} within ${Math.round(timeoutMs)} ms`);
+      }
+      return await this.#remoting.invoke(address, code, ext, body, Math.ceil(left));
+    } catch (error) {
+      if (isNetworkError(error)) this.#events.failed(address);
+      throw error;
+    } finally {
+      this.#count(address, -1);
+    }
   }
 
-  /** Sends a request that is not answered. @throws GantryError REMOTING_CONNECT, CLIENT_STATE */
+  /** Sends a request that is not answered. @throws GantryError REMOTING_CONNECT, REMOTING_TIMEOUT, CLIENT_STATE */
   async sendOneway(address: string, code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<void> {
+    this.#count(address, 0);
     const channel = await this.get(address);
+    this.#checkRoom(address, channel);
     channel.sendOneway(code, ext, body);
+  }
+
+  /** The addresses that have open requests, or have had a request since the last call. */
+  takeUsed(): string[] {
+    const used = [...this.#requests.keys()];
+    for (const [address, open] of this.#requests) if (open === 0) this.#requests.delete(address);
+    return used;
+  }
+
+  /** Fails all requests that wait for this address. A process that is paused would never answer them. */
+  abandon(address: string, reason: string): void {
+    this.#opening.get(address)?.giveUp(new GantryError('REMOTING_CONNECT', `cannot use ${address}: ${reason}`));
+    this.#remoting.channel(address)?.close(reason);
   }
 
   /** Closes all connections once what was sent has gone; there will be no new ones. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#remoting.close();
+  }
+
+  #open(address: string): Opening {
+    let giveUp!: Opening['giveUp'];
+    const made = new Promise<Channel>((resolve, reject) => {
+      giveUp = reject;
+      this.#connect(address).then(resolve, reject);
+    });
+    const opening = { ready: made.finally(() => this.#opening.delete(address)), giveUp };
+    this.#opening.set(address, opening);
+    return opening;
+  }
+
+  async #connect(address: string): Promise<Channel> {
+    let channel: Channel;
+    try {
+      channel = await this.#remoting.connect(address);
+    } catch (error) {
+      this.#events.failed(address);
+      throw error;
+    }
+    await this.#turns.get(channel);
+    this.#ready.add(channel);
+    return channel;
+  }
+
+  #count(address: string, change: number): void {
+    this.#requests.set(address, (this.#requests.get(address) ?? 0) + change);
+  }
+
+  /** The bytes of a request stay in memory until the peer takes them, also after the request has timed out. */
+  #checkRoom(address: string, channel: Channel): void {
+    if (channel.unsentBytes <= MAX_UNSENT_BYTES) {
+      this.#behindSince.delete(channel);
+      return;
+    }
+    const now = this.#clock.monotonic();
+    const since = this.#behindSince.get(channel);
+    if (since === undefined) this.#behindSince.set(channel, now);
+    else if (now - since > MAX_BEHIND_MS) {
+      const mib = Math.round(channel.unsentBytes / 1024 / 1024);
+      throw new GantryError('REMOTING_TIMEOUT', `${address} has yet to take ${mib} MiB of earlier requests`);
+    }
   }
 }

@@ -7,8 +7,21 @@ import type { NameServers } from './name-servers.ts';
 import type { RepeatedLog } from './repeated-log.ts';
 import { type BrokerData, isLogicBroker, MASTER_ID, publishQueues, subscribeQueues, type TopicRoute } from './route.ts';
 
-/** While a broker cannot be reached, its route is asked for this often. */
-const LOST_MS = 3000;
+/** For this long, messages with a sharding key keep the queues of a broker that has lost its master. */
+const KEEP_QUEUES_MS = 30_000;
+/** For this long, the return of a broker that has dropped out of a route is watched for. Later the regular poll finds it. */
+const WATCH_MISSING_MS = 600_000;
+
+/** A broker name has another master than before. Either address is undefined if there was or is none. */
+export type MasterChanged = (brokerName: string, before: string | undefined, now: string | undefined) => void;
+
+/** Brokers of a route that have lost their master. */
+interface Outage {
+  readonly brokers: ReadonlySet<string>;
+  /** The queues to send to before that. */
+  readonly queues: readonly MessageQueue[];
+  readonly since: number;
+}
 
 interface KnownRoute {
   route: TopicRoute;
@@ -16,6 +29,7 @@ interface KnownRoute {
   text: string;
   publish: MessageQueue[];
   subscribe: MessageQueue[];
+  outage: Outage | undefined;
 }
 
 export class RouteTable {
@@ -25,13 +39,17 @@ export class RouteTable {
   readonly #routes = new Map<string, KnownRoute>();
   /** By broker name, from the newest answer that named it. */
   readonly #brokers = new Map<string, BrokerData>();
+  /** Brokers that were seen with a slave. They stay here while it is away, since it may come back at any time. */
+  readonly #replicated = new Set<string>();
+  readonly #masterChanged: MasterChanged;
   readonly #asking = new Map<string, Promise<boolean>>();
   readonly #askedAt = new Map<string, number>();
 
-  constructor(nameServers: NameServers, clock: Clock, repeated: RepeatedLog) {
+  constructor(nameServers: NameServers, clock: Clock, repeated: RepeatedLog, masterChanged: MasterChanged) {
     this.#nameServers = nameServers;
     this.#clock = clock;
     this.#repeated = repeated;
+    this.#masterChanged = masterChanged;
   }
 
   /** Topics whose route is known. */
@@ -46,6 +64,16 @@ export class RouteTable {
   /** Queues to send to; empty if the route is unknown. */
   publishQueues(topic: string): readonly MessageQueue[] {
     return this.#routes.get(topic)?.publish ?? [];
+  }
+
+  /**
+   * The queues that a sharding key chooses from. They stay the same during a failover. Otherwise keys would move to other queues
+   * for some seconds, and their messages would overtake each other.
+   */
+  keyedQueues(topic: string): readonly MessageQueue[] {
+    const outage = this.#routes.get(topic)?.outage;
+    const isKept = outage !== undefined && this.#clock.monotonic() - outage.since < KEEP_QUEUES_MS;
+    return isKept ? outage.queues : this.publishQueues(topic);
   }
 
   /** Queues to read from; empty if the route is unknown. */
@@ -84,17 +112,71 @@ export class RouteTable {
 
   /** Sets a route. A topic that does not exist yet is given the route of the default topic. */
   put(topic: string, route: TopicRoute): boolean {
-    for (const data of route.brokerDatas) this.#brokers.set(data.brokerName, data);
+    const known = this.#routes.get(topic);
+    const changes: Array<Parameters<MasterChanged>> = [];
+    for (const data of route.brokerDatas) {
+      const { brokerName, brokerAddrs } = data;
+      const before = this.#brokers.get(brokerName)?.brokerAddrs[MASTER_ID];
+      const isKnown = this.#brokers.has(brokerName) || known?.outage?.brokers.has(brokerName);
+      if (isKnown && before !== brokerAddrs[MASTER_ID]) changes.push([brokerName, before, brokerAddrs[MASTER_ID]]);
+      if (Object.keys(brokerAddrs).some((id) => id !== MASTER_ID)) this.#replicated.add(brokerName);
+      this.#brokers.set(brokerName, data);
+    }
     const text = JSON.stringify(route);
-    if (this.#routes.get(topic)?.text === text) return false;
-    this.#routes.set(topic, {
-      route,
-      text,
-      publish: publishQueues(topic, route),
-      subscribe: subscribeQueues(topic, route),
-    });
-    this.#dropUnnamedBrokers();
-    return true;
+    const isNew = known?.text !== text;
+    if (isNew) {
+      const publish = publishQueues(topic, route);
+      const outage = known === undefined ? undefined : this.#outageAfter(known, route, publish);
+      this.#routes.set(topic, { route, text, publish, subscribe: subscribeQueues(topic, route), outage });
+      this.#dropUnnamedBrokers();
+    }
+    for (const change of changes) this.#masterChanged(...change);
+    return isNew;
+  }
+
+  /** The addresses of the masters that a topic would lose without a replacement if this became its route. */
+  mastersLostBy(topic: string, route: TopicRoute): string[] {
+    const known = this.#routes.get(topic);
+    return known === undefined ? [] : [...lostMasters(known, route, publishQueues(topic, route)).values()];
+  }
+
+  /** Whether another broker could take over if the master of this name fails. */
+  hasReplicas(brokerName: string): boolean {
+    return this.#replicated.has(brokerName);
+  }
+
+  /** Brokers that have lost their master or dropped out of a route in the last minutes. */
+  missingBrokers(): Set<string> {
+    const names = new Set<string>();
+    const since = this.#clock.monotonic() - WATCH_MISSING_MS;
+    for (const { outage } of this.#routes.values()) {
+      if (outage !== undefined && outage.since > since) for (const name of outage.brokers) names.add(name);
+    }
+    return names;
+  }
+
+  /** The topics whose routes name a broker, or did so before its outage. */
+  topicsAt(brokerName: string): string[] {
+    return [...this.#routes].filter(([, known]) => names(known, brokerName)).map(([topic]) => topic);
+  }
+
+  /** Few topics whose routes together name all these brokers. */
+  topicsCovering(brokerNames: readonly string[]): string[] {
+    const open = new Set(brokerNames);
+    const topics: string[] = [];
+    for (const [topic, known] of this.#routes) {
+      const before = open.size;
+      if (before === 0) break;
+      for (const name of open) if (names(known, name)) open.delete(name);
+      if (open.size < before) topics.push(topic);
+    }
+    return topics;
+  }
+
+  /** The name server has no route of this topic now, so `topicsCovering` prefers the others from here on. */
+  putLast(topic: string): void {
+    const known = this.#routes.get(topic);
+    if (known !== undefined && this.#routes.delete(topic)) this.#routes.set(topic, known);
   }
 
   /** The name of the broker that holds a queue. A queue of a static topic moves between brokers, and may be at none. */
@@ -127,19 +209,6 @@ export class RouteTable {
     return addresses[MASTER_ID] ?? Object.values(addresses)[0];
   }
 
-  /** Asks the name server whether a broker that cannot be reached has a new address. Never rejects. */
-  async brokerLost(address: string): Promise<void> {
-    for (const [topic, { route }] of this.#routes) {
-      for (const { brokerName } of route.brokerDatas) {
-        const known = Object.values(this.#brokers.get(brokerName)?.brokerAddrs ?? {});
-        if (known.includes(address)) {
-          await this.refreshIfOlder(topic, LOST_MS);
-          return;
-        }
-      }
-    }
-  }
-
   /** Addresses of all known brokers. */
   brokerAddresses(mastersOnly: boolean): string[] {
     const list = new Set<string>();
@@ -149,11 +218,22 @@ export class RouteTable {
     return [...list];
   }
 
-  isBroker(address: string): boolean {
-    for (const { brokerAddrs } of this.#brokers.values()) {
-      for (const known of Object.values(brokerAddrs)) if (known === address) return true;
+  /** The name of the broker at an address, undefined if no route has it. */
+  brokerAt(address: string): string | undefined {
+    for (const { brokerName, brokerAddrs } of this.#brokers.values()) {
+      if (Object.values(brokerAddrs).includes(address)) return brokerName;
     }
-    return false;
+    return undefined;
+  }
+
+  #outageAfter(known: KnownRoute, route: TopicRoute, publish: readonly MessageQueue[]): Outage | undefined {
+    const before = known.outage?.queues ?? known.publish;
+    const isBack = (name: string): boolean => isServed(name, route, publish, before);
+    const still = [...(known.outage?.brokers ?? [])].filter((name) => !isBack(name));
+    const brokers = new Set([...still, ...lostMasters(known, route, publish).keys()]);
+    if (brokers.size === 0) return undefined;
+    if (still.length > 0) return { ...known.outage!, brokers };
+    return { brokers, queues: known.publish, since: this.#clock.monotonic() };
   }
 
   async #ask(topic: string): Promise<boolean> {
@@ -168,4 +248,34 @@ export class RouteTable {
     for (const { route } of this.#routes.values()) for (const data of route.brokerDatas) named.add(data.brokerName);
     for (const name of this.#brokers.keys()) if (!named.has(name)) this.#brokers.delete(name);
   }
+}
+
+function names({ route, outage }: KnownRoute, brokerName: string): boolean {
+  return route.brokerDatas.some((data) => data.brokerName === brokerName) || outage?.brokers.has(brokerName) === true;
+}
+
+function masterOf(route: TopicRoute, brokerName: string): string | undefined {
+  return route.brokerDatas.find((data) => data.brokerName === brokerName)?.brokerAddrs[MASTER_ID];
+}
+
+/** Whether a broker has a real master. A slave that acts as master has the master's id, but takes no sends. */
+function isServed(
+  brokerName: string,
+  route: TopicRoute,
+  publish: readonly MessageQueue[],
+  publishBefore: readonly MessageQueue[],
+): boolean {
+  const isOurs = (queue: MessageQueue): boolean => queue.brokerName === brokerName;
+  return masterOf(route, brokerName) !== undefined && (publish.some(isOurs) || !publishBefore.some(isOurs));
+}
+
+/** The masters of a known route that a newer one lacks and doesn't replace: their addresses by broker name. */
+function lostMasters(known: KnownRoute, route: TopicRoute, publish: readonly MessageQueue[]): Map<string, string> {
+  const lost = new Map<string, string>();
+  for (const { brokerName, brokerAddrs } of known.route.brokerDatas) {
+    const master = brokerAddrs[MASTER_ID];
+    if (master === undefined || master === masterOf(route, brokerName)) continue;
+    if (!isServed(brokerName, route, publish, known.publish)) lost.set(brokerName, master);
+  }
+  return lost;
 }

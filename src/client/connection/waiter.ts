@@ -10,8 +10,13 @@ export class Waiter {
     this.#clock = clock;
   }
 
-  /** Resolves after `ms`, or as soon as `wakeAll` is called. */
-  sleep(ms: number): Promise<void> {
+  /** The number of waits that run. */
+  get size(): number {
+    return this.#wakers.size;
+  }
+
+  /** Resolves after `ms`, or as soon as `wakeAll` is called or `until` has ended. */
+  sleep(ms: number, until?: Promise<unknown>): Promise<void> {
     return new Promise((resolve) => {
       let timer: Timer | undefined;
       const wake = (): void => {
@@ -21,6 +26,7 @@ export class Waiter {
       };
       this.#wakers.add(wake);
       timer = this.#clock.after(ms, wake);
+      until?.then(wake, wake);
     });
   }
 

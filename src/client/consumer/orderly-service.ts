@@ -6,6 +6,7 @@
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
+import type { RepeatedLog } from '../connection/repeated-log.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
@@ -34,7 +35,7 @@ export const LOCK_LIVE_MS = 30_000;
 /** RocketMQ: RebalanceLockManager in the broker. */
 const BROKER_LOCK_MS = 60_000;
 const RELOCK_MS = 10;
-const RELOCK_FAILED_MS = 3000;
+const RELOCK_FAILED_MS = 500;
 const MIN_SUSPEND_MS = 10;
 const MAX_SUSPEND_MS = 30_000;
 
@@ -59,6 +60,7 @@ export interface OrderlyServiceOptions {
   trace: MessageTrace | undefined;
   clock: Clock;
   logger: Logger;
+  repeated: RepeatedLog;
 }
 
 export class OrderlyService {
@@ -163,7 +165,8 @@ export class OrderlyService {
     try {
       ours = await this.#options.locks.lock(list.map((taken) => taken.queue));
     } catch (error) {
-      if (!this.#pool.isStopped) this.#options.logger.warn(`${this.#options.group}: ${errorText(error)}`);
+      const text = `${this.#options.group}: ${errorText(error)}`;
+      if (!this.#pool.isStopped) this.#options.repeated.warn(text, text);
       return false;
     }
     const now = this.#clock.monotonic();

@@ -158,6 +158,7 @@ export class PopService {
     if (wanted === undefined) return waiter.sleep(RETRY_MS);
     const { clock } = this.#client;
     const began = clock.monotonic();
+    const changes = this.#client.masterChanges;
     let result: PopResult;
     try {
       result = await this.#kernel.pop({
@@ -175,7 +176,7 @@ export class PopService {
       if (isResponse(error, ResponseCode.FLOW_CONTROL)) return waiter.sleep(BROKER_FLOW_CONTROL_MS);
       const text = `${group}: ${errorText(error)}`;
       this.#client.repeated.warn(text, text);
-      return waiter.sleep(RETRY_MS);
+      return this.#client.pauseAfterFailure(changes, RETRY_MS);
     }
     if (result.unwanted.length > 0) this.#ack(result.unwanted);
     if (result.messages.length > 0) this.#submit(from, result.messages);

@@ -20,7 +20,7 @@ export interface PullConsumerOptions extends ClientOptions, PullLimits {
   /** For CONSUME_FROM_TIMESTAMP: ms since the Unix epoch. Default: half an hour before the consumer was made. */
   consumeTimestamp?: number;
   /**
-   * True (default): messages count as consumed when `poll` is called again, and offsets are saved every 5 s.
+   * True (default): messages count as consumed when `poll` is called again, and that is saved a moment later.
    * False: only `commit` saves.
    */
   autoCommit?: boolean;

@@ -291,6 +291,7 @@ export class PushMember extends QueueMember {
       trace: this.#trace,
       clock: this.#clock,
       logger: this.client.logger,
+      repeated: this.client.repeated,
     });
   }
 

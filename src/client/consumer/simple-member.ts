@@ -1,6 +1,6 @@
 import { type Clock, errorText, GantryError } from '../../common/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
-import { BrokerError } from '../connection/client-errors.ts';
+import { BrokerError, isMasterAway } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
 import { ANY_QUEUE, AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
@@ -65,10 +65,13 @@ export class SimpleMember extends Member {
         const waitMs = Math.floor(Math.min(share, Math.max(0, deadline - this.#clock.monotonic())));
         const queue = targets[this.#turn++ % targets.length]!;
         const began = this.#clock.monotonic();
+        const changes = this.client.masterChanges;
         let result: PopResult;
         try {
           result = await this.#pop(queue, maxMessages, invisibleDurationMs, waitMs);
         } catch (error) {
+          // The next round asks the new master.
+          if (isMasterAway(error) && changes !== this.client.masterChanges) continue;
           // A refusal is an error of the program. A broker that is away must not keep the others' messages back.
           if (error instanceof BrokerError || ++away === targets.length) throw error;
           const text = `${this.group}: ${errorText(error)}; it receives from the others meanwhile`;

@@ -19,9 +19,9 @@ import {
   retryFlagOf,
   type StoredMessage,
 } from '../../message/index.ts';
-import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
-import type { ClientInstance } from '../connection/client-instance.ts';
+import type { Answered, ClientInstance } from '../connection/client-instance.ts';
 import { type SubscriptionData, wantsTag } from '../consumer/subscription.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
@@ -119,9 +119,8 @@ export class PopKernel {
    */
   async ack(message: ReceivedMessage): Promise<void> {
     const handle = handleOf(message);
-    const address = await this.#address(message.topic, handle);
     const header = this.#header(message, handle);
-    const response = await this.#client.invokeBroker(address, RequestCode.ACK_MESSAGE, header);
+    const { address, response } = await this.#invoke(message, handle, RequestCode.ACK_MESSAGE, header);
     expectSuccess(`the acknowledgement of ${message.msgId}`, address, response);
   }
 
@@ -147,9 +146,8 @@ export class PopKernel {
       ...alone.map((message) => this.ack(message)),
       ...Array.from(brokers, async ([brokerName, { first, handle, acks, count }]) => {
         if (count === 1) return this.ack(first);
-        const address = await this.#address(first.topic, handle);
         const body = Buffer.from(encodeBatchAcks({ brokerName, acks: acks.list() }));
-        const response = await this.#client.invokeBroker(address, RequestCode.BATCH_ACK_MESSAGE, null, body);
+        const { address, response } = await this.#invoke(first, handle, RequestCode.BATCH_ACK_MESSAGE, null, body);
         expectSuccess(`the acknowledgement of ${count} messages`, address, response);
       }),
     ]);
@@ -158,8 +156,7 @@ export class PopKernel {
   /** Sets how long a message stays invisible from now on. It gets a new handle. @throws as `ack` */
   async changeInvisibleTime(message: ReceivedMessage, invisibleMs: number): Promise<void> {
     const handle = handleOf(message);
-    const address = await this.#address(message.topic, handle);
-    const response = await this.#client.invokeBroker(address, RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
+    const { address, response } = await this.#invoke(message, handle, RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
       ...this.#header(message, handle),
       invisibleTime: invisibleMs,
       suspend: false,
@@ -174,8 +171,14 @@ export class PopKernel {
     message.renew(receiptHandleText(renewed), popTime + invisibleTimeMs);
   }
 
-  #address(topic: string, { brokerName, queueId }: Handle): Promise<string> {
-    return this.#client.masterAddress({ topic, brokerName, queueId });
+  #invoke(
+    { topic }: ReceivedMessage,
+    { brokerName, queueId }: Handle,
+    code: number,
+    ext: ExtFields | null,
+    body: Uint8Array | null = null,
+  ): Promise<Answered> {
+    return this.#client.invokeMaster({ topic, brokerName, queueId }, code, ext, body);
   }
 
   #header({ topic, receiptHandle }: ReceivedMessage, handle: Handle): Record<string, string | number> {

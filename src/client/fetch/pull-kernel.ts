@@ -67,6 +67,8 @@ export class PullKernel {
     const { queue, subscription } = request;
     const key = queueKey(queue);
     const brokerId = this.#suggested.get(key) ?? 0;
+    // After a failure the next pull goes to the master again.
+    this.#suggested.delete(key);
     const address = await this.#client.readAddress(queue, brokerId);
     // A slave does not keep offsets.
     const commitOffset = brokerId === 0 ? request.commitOffset : undefined;

@@ -108,11 +108,12 @@ export class PullLoop {
     taken.lastPullAt = this.#client.clock.monotonic();
     if (this.#owner.isPaused(taken)) return this.#waiter.sleep(RETRY_MS);
     if (this.#tooMuchInHand(taken)) return this.#waiter.sleep(FLOW_CONTROL_MS);
+    const changes = this.#client.masterChanges;
     let result: PullResult;
     try {
       result = await this.#pull(taken);
     } catch (error) {
-      if (this.#goesOn(taken)) await this.#failed(error, taken);
+      if (this.#goesOn(taken)) await this.#failed(error, taken, changes);
       return;
     }
     if (!taken.dropped) await this.#pulled(taken, result);
@@ -152,7 +153,7 @@ export class PullLoop {
     });
   }
 
-  async #failed(error: unknown, taken: ProcessQueue): Promise<void> {
+  async #failed(error: unknown, taken: ProcessQueue, changes: number): Promise<void> {
     if (isResponse(error, ResponseCode.FLOW_CONTROL)) return this.#waiter.sleep(BROKER_FLOW_CONTROL_MS);
     // The same text for all queues of a broker, so that it is logged once.
     const text = `${this.#owner.group}: ${errorText(error)}`;
@@ -169,7 +170,7 @@ export class PullLoop {
       await this.#client.routes.refreshIfOlder(taken.queue.topic, RETRY_MS);
     }
     if (isResponse(error, ResponseCode.TOPIC_NOT_EXIST)) await this.#topicGone(taken);
-    await this.#waiter.sleep(RETRY_MS);
+    await this.#client.pauseAfterFailure(changes, RETRY_MS);
   }
 
   /** If the topic is created again, it may have other queues, and its offsets start at 0. */

@@ -1,17 +1,23 @@
 // In cluster mode the brokers keep the offsets. RocketMQ: RemoteBrokerOffsetStore.
 
-import { errorText, GantryError } from '../../common/index.ts';
+import { errorText, GantryError, type Timer } from '../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import { type MessageQueue, queueText } from '../message/queues.ts';
+import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { OffsetStore } from './offset-store.ts';
 import { OffsetTable } from './offset-table.ts';
+
+/** An offset that has changed is sent after this time, so that a failover repeats little. Unlike RocketMQ, which waits up to 5 s. */
+const SAVE_CHANGES_MS = 200;
 
 export class BrokerOffsetStore implements OffsetStore {
   readonly #client: ClientInstance;
   readonly #group: string;
   readonly #table = new OffsetTable();
+  /** The queues whose offsets have changed since they were last sent. The timer runs while there are any. */
+  readonly #changed = new Map<string, MessageQueue>();
+  #timer: Timer | undefined;
 
   constructor(client: ClientInstance, group: string) {
     this.#client = client;
@@ -19,7 +25,12 @@ export class BrokerOffsetStore implements OffsetStore {
   }
 
   update(queue: MessageQueue, offset: number, increaseOnly: boolean): void {
-    this.#table.update(queue, offset, increaseOnly);
+    if (!this.#table.update(queue, offset, increaseOnly)) return;
+    this.#changed.set(queueKey(queue), queue);
+    this.#timer ??= this.#client.clock.after(
+      SAVE_CHANGES_MS,
+      () => void this.persist([...this.#changed.values()], false),
+    );
   }
 
   updateAndFreeze(queue: MessageQueue, offset: number): void {
@@ -47,6 +58,7 @@ export class BrokerOffsetStore implements OffsetStore {
   async persist(queues: Iterable<MessageQueue>, confirm: boolean): Promise<void> {
     const saves: Array<Promise<void>> = [];
     for (const queue of queues) {
+      this.#forgetChange(queue);
       const offset = this.#table.get(queue);
       if (offset !== undefined) saves.push(this.#save(queue, offset, confirm));
     }
@@ -54,11 +66,18 @@ export class BrokerOffsetStore implements OffsetStore {
   }
 
   remove(queue: MessageQueue): void {
+    this.#forgetChange(queue);
     this.#table.remove(queue);
   }
 
   entries(topic?: string): Array<[MessageQueue, number]> {
     return this.#table.entries(topic);
+  }
+
+  #forgetChange(queue: MessageQueue): void {
+    if (!this.#changed.delete(queueKey(queue)) || this.#changed.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
   }
 
   async #save(queue: MessageQueue, offset: number, confirm: boolean): Promise<void> {

@@ -1,4 +1,5 @@
 // RocketMQ: OffsetStore. The newest offsets are in memory. They are saved every 5 s, when a queue is given up, and at the end.
+// A broker is also told of each change within a moment.
 
 import type { MessageQueue } from '../message/queues.ts';
 

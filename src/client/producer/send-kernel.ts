@@ -2,10 +2,9 @@
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { BrokerError, isNetworkError, isResponse } from '../connection/client-errors.ts';
+import { BrokerError, isMasterAway, isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import { cappedRoute } from '../connection/route.ts';
-import { endsWithin } from '../connection/waiter.ts';
+import { cappedRoute, MASTER_ID, type TopicRoute } from '../connection/route.ts';
 import { type EncodedMessage, sendHeader } from '../message/message-encoder.ts';
 import type { SendResult, SendStatus } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
@@ -35,6 +34,10 @@ const STATUS: ReadonlyMap<number, SendStatus> = new Map([
   [ResponseCode.FLUSH_SLAVE_TIMEOUT, 'FLUSH_SLAVE_TIMEOUT'],
   [ResponseCode.SLAVE_NOT_AVAILABLE, 'SLAVE_NOT_AVAILABLE'],
 ]);
+
+/** An error tells of so many earlier tries, each in so many characters. */
+const MAX_TRIES_TOLD = 3;
+const MAX_TRY_CHARACTERS = 300;
 
 export interface SendKernelOptions {
   group: string;
@@ -78,7 +81,7 @@ export class SendKernel {
   }
 
   /**
-   * Sends a message. With a selector there are no retries, since they could break the order.
+   * Sends a message. With a selector it is tried again only if it never left, since anything else could break the order.
    * @throws GantryError NO_ROUTE, REMOTING_...; BrokerError
    */
   async send(
@@ -86,42 +89,58 @@ export class SendKernel {
     selector?: QueueSelector,
     timeoutMs: number = this.#timeoutMs,
   ): Promise<SendResult> {
-    const { clock, logger } = this.#client;
+    const client = this.#client;
+    const { clock } = client;
+    const { topic } = message;
     const deadline = clock.monotonic() + timeoutMs;
-    const queues = await this.queues(message.topic);
-    const tries = selector === undefined ? 1 + this.#retries : 1;
+    let queues = await this.#queuesToTry(topic, selector !== undefined);
+    const chosen = selector?.(queues);
+    const tries = 1 + this.#retries;
     const failures: string[] = [];
     // The result of a try that was stored, but not as safely as asked.
     let stored: SendResult | undefined;
     let lastBroker: string | undefined;
     for (let i = 1; ; i++) {
-      const queue = selector === undefined ? this.#nextQueue(message.topic, queues, lastBroker) : selector(queues);
+      const queue = chosen ?? this.#nextQueue(topic, queues, lastBroker);
+      const isLast = i >= tries || chosen !== undefined;
       lastBroker = queue.brokerName;
       const began = clock.monotonic();
       const left = deadline - began;
+      const changes = client.masterChanges;
       try {
-        if (left <= 0) throw new GantryError('REMOTING_TIMEOUT', `the send took longer than ${timeoutMs} ms`);
-        const result = await this.#sendTo(queue, message, i < tries ? Math.min(left, this.#timeoutMsPerTry) : left);
+        if (left <= 0)
+          throw new GantryError('REMOTING_TIMEOUT', `the send took longer than ${Math.round(timeoutMs)} ms`);
+        const result = await this.#sendTo(queue, message, isLast ? left : Math.min(left, this.#timeoutMsPerTry));
         this.#faults?.succeeded(queue.brokerName, clock.monotonic() - began);
-        if (result.status === 'SEND_OK' || !this.#retryNotStoreOK || i >= tries) return result;
+        if (result.status === 'SEND_OK' || !this.#retryNotStoreOK || isLast) return result;
         stored = result;
       } catch (error) {
         this.#faults?.failed(queue.brokerName, error instanceof BrokerError);
-        const outOfTime = deadline - clock.monotonic() <= 0;
-        if (outOfTime || i >= tries || !mayRetry(error)) {
+        const rest = deadline - clock.monotonic();
+        if (rest <= 0 || i >= tries || !(chosen === undefined ? mayRetry(error) : neverLeft(error))) {
           if (stored !== undefined) return stored;
-          throw withHistory(error, failures);
+          throw withHistory(error, failures, i);
         }
-        failures.push(errorText(error));
-        logger.debug(`sending ${message.msgId} to ${queueText(queue)} failed, trying again: ${errorText(error)}`);
-        await this.#beforeRetry(error, queue, queues, deadline);
+        if (failures.push(errorText(error).slice(0, MAX_TRY_CHARACTERS)) > MAX_TRIES_TOLD) failures.shift();
+        client.logger.debug(
+          `sending ${message.msgId} to ${queueText(queue)} failed, trying again: ${errorText(error)}`,
+        );
+        if (isResponse(error, ResponseCode.NOT_LEADER_FOR_QUEUE)) await client.routes.refresh(topic);
+        else if (isMasterAway(error) || isResponse(error, ResponseCode.SERVICE_NOT_AVAILABLE)) {
+          const hasOthers = chosen === undefined && queues.some((other) => other.brokerName !== lastBroker);
+          // Each try that is left gets the same share of the time.
+          await client.awaitMaster(queue, changes, hasOthers ? 0 : rest / (tries - i + 1));
+        }
+        if (chosen === undefined && client.routes.publishQueues(topic).length > 0) {
+          queues = client.routes.publishQueues(topic);
+        }
       }
     }
   }
 
   /** @throws GantryError NO_ROUTE, REMOTING_CONNECT */
   async sendOneway(message: EncodedMessage, selector?: QueueSelector): Promise<void> {
-    const queues = await this.queues(message.topic);
+    const queues = await this.#queuesToTry(message.topic, selector !== undefined);
     const queue = selector === undefined ? this.#nextQueue(message.topic, queues, undefined) : selector(queues);
     const address = await this.#client.masterAddress(queue);
     await this.#client.connections.sendOneway(address, this.#code(message), this.#header(queue, message), message.body);
@@ -142,14 +161,20 @@ export class SendKernel {
     }
     const queues = routes.publishQueues(topic);
     if (queues.length > 0) return queues;
-    const reason =
-      routes.get(topic) === undefined
-        ? `no broker has the topic, and none creates topics on demand (autoCreateTopicEnable); create it first`
-        : 'no broker of the topic is a writable master now';
+    const reason = whyNoQueue(routes.get(topic));
     throw new GantryError(
       'NO_ROUTE',
       `no queue of ${topic} to send to: ${reason} (asked ${nameServers.addresses.join(';')})`,
     );
+  }
+
+  /** While no broker of a topic has a master, these are its queues of before, so that a send waits for the election. */
+  #queuesToTry(topic: string, isKeyed: boolean): readonly MessageQueue[] | Promise<readonly MessageQueue[]> {
+    const { routes } = this.#client;
+    const writable = routes.publishQueues(topic);
+    if (!isKeyed && writable.length > 0) return writable;
+    const kept = routes.keyedQueues(topic);
+    return kept.length > 0 ? kept : this.queues(topic);
   }
 
   /** The queues take turns. `avoid` and brokers with faults are skipped if there are others. */
@@ -164,20 +189,6 @@ export class SendKernel {
     const chosen = turn + Math.max(step, 0);
     this.#turns.set(topic, (chosen + 1) % queues.length);
     return queues[chosen % queues.length]!;
-  }
-
-  /** If there is only one broker, waits for a new route: it may have come back at another address. */
-  async #beforeRetry(
-    error: unknown,
-    { topic, brokerName, queueId }: MessageQueue,
-    queues: readonly MessageQueue[],
-    deadline: number,
-  ): Promise<void> {
-    const { routes, clock } = this.#client;
-    if (isResponse(error, ResponseCode.NOT_LEADER_FOR_QUEUE)) await routes.refresh(topic);
-    if (!isNetworkError(error) || queues.some((other) => other.brokerName !== brokerName)) return;
-    const address = routes.masterAddress({ topic, brokerName, queueId });
-    if (address !== undefined) await endsWithin(clock, deadline - clock.monotonic(), routes.brokerLost(address));
   }
 
   async #sendTo(queue: MessageQueue, message: EncodedMessage, timeoutMs: number): Promise<SendResult> {
@@ -242,13 +253,27 @@ function stepTo(queues: readonly MessageQueue[], turn: number, passes: (brokerNa
 
 function mayRetry(error: unknown): boolean {
   if (error instanceof BrokerError) return RETRY_CODES.has(error.responseCode ?? -1);
-  return isNetworkError(error) || (error instanceof GantryError && error.code === 'NO_ROUTE');
+  return isMasterAway(error);
 }
 
-/** Adds the errors of earlier tries to the text. */
-function withHistory(error: unknown, failures: readonly string[]): unknown {
-  if (failures.length > 0 && error instanceof Error) {
-    error.message = `${error.message} (try ${failures.length + 1}; before: ${failures.join('; ')})`;
+function neverLeft(error: unknown): boolean {
+  return error instanceof GantryError && (error.code === 'REMOTING_CONNECT' || error.code === 'NO_ROUTE');
+}
+
+function whyNoQueue(route: TopicRoute | undefined): string {
+  if (route === undefined) {
+    return 'no broker has the topic, and none creates topics on demand (autoCreateTopicEnable); create it first';
   }
-  return error;
+  const without = route.brokerDatas.filter(({ brokerAddrs }) => brokerAddrs[MASTER_ID] === undefined);
+  if (without.length === 0) return 'the topic exists, but no broker of it is a writable master now';
+  return `the topic exists, but ${without.map(({ brokerName }) => brokerName).join(' and ')} has no master now`;
+}
+
+/** A new error that also tells of the earlier tries. The given one stays as it is, since many sends may share it. */
+function withHistory(error: unknown, failures: readonly string[], tries: number): unknown {
+  if (failures.length === 0 || !(error instanceof GantryError)) return error;
+  const others = failures.filter((text) => text !== error.message);
+  const note = others.length === 0 ? ` (try ${tries})` : ` (try ${tries}; before: ${others.join('; ')})`;
+  if (error instanceof BrokerError) return error.withNote(note);
+  return new GantryError(error.code, `${error.message}${note}`, { cause: error.cause });
 }

@@ -1,0 +1,115 @@
+// Finds the new master after a failover. Unlike RocketMQ's clients, which wait for their next poll of the routes, up to 30 s.
+//
+// A master that is killed closes its connections, but one that is paused or cut off from its group says nothing, and a
+// consumer that waits for messages can't tell that from a quiet topic. So the name server is asked:
+//
+//   every second         about a broker that is in use and has replicas, and about one that has dropped out of a route
+//   every half second    about a broker whose requests fail
+//
+// An idle client asks nothing, and neither does a client of a healthy broker without replicas.
+
+import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
+import type { Connections } from './connections.ts';
+import type { NameServers } from './name-servers.ts';
+import type { RouteTable } from './route-table.ts';
+import { Waiter } from './waiter.ts';
+
+const TICK_MS = 500;
+/** A broker counts as failing for this long after a failure. It is longer than the pause of a consumer between two tries. */
+const FAILING_MS = 2000;
+/** Requests that wait for a new master. Further ones fail at once, so that an outage fills no memory. */
+const MAX_WAITING = 1000;
+
+export interface MasterWatchParts {
+  readonly routes: RouteTable;
+  readonly nameServers: NameServers;
+  readonly connections: Connections;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Whether the broker at this address answers promptly. Must not reject. */
+  readonly answers: (address: string) => Promise<boolean>;
+}
+
+export class MasterWatch {
+  readonly #parts: MasterWatchParts;
+  readonly #timer: Timer;
+  readonly #waiter: Waiter;
+  /** The time of the last failure, by broker name. */
+  readonly #failedAt = new Map<string, number>();
+  /** The questions that are under way, by topic. */
+  readonly #asking = new Map<string, Promise<void>>();
+  #ticks = 0;
+  #stopped = false;
+
+  constructor(parts: MasterWatchParts) {
+    this.#parts = parts;
+    this.#waiter = new Waiter(parts.clock);
+    this.#timer = parts.clock.every(TICK_MS, () => this.#tick());
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer.cancel();
+    this.#waiter.wakeAll();
+  }
+
+  /** A request to this broker has failed, or was refused in a way that a deposed master refuses. */
+  failed(brokerName: string): void {
+    const isFirst = !this.#failedAt.has(brokerName);
+    this.#failedAt.set(brokerName, this.#parts.clock.monotonic());
+    if (isFirst) this.#ask([brokerName]);
+  }
+
+  /** Ends the waits of `awaitMaster`, since some broker has another master now. */
+  wake(): void {
+    this.#waiter.wakeAll();
+  }
+
+  /**
+   * Waits at most `ms` before the next try at a broker that has failed. If it has replicas, the wait lasts until there is another
+   * master. Otherwise it only lasts until the name server has said whether the broker has another address.
+   */
+  async awaitMaster(brokerName: string, ms: number): Promise<void> {
+    if (this.#stopped) return;
+    this.failed(brokerName);
+    const { routes } = this.#parts;
+    if (ms <= 0 || this.#waiter.size >= MAX_WAITING) return;
+    if (routes.hasReplicas(brokerName)) return this.#waiter.sleep(ms);
+    const asking = routes.topicsCovering([brokerName]).flatMap((topic) => this.#asking.get(topic) ?? []);
+    if (asking.length > 0) await this.#waiter.sleep(ms, Promise.all(asking));
+  }
+
+  #tick(): void {
+    const { clock, connections, routes } = this.#parts;
+    const now = clock.monotonic();
+    for (const [name, at] of this.#failedAt) if (now - at > FAILING_MS) this.#failedAt.delete(name);
+    const names = [...this.#failedAt.keys()];
+    if (++this.#ticks % 2 === 0) {
+      const used = connections.takeUsed().flatMap((address) => routes.brokerAt(address) ?? []);
+      names.push(...used.filter((name) => routes.hasReplicas(name)), ...routes.missingBrokers());
+    }
+    this.#ask(names);
+  }
+
+  #ask(brokerNames: readonly string[]): void {
+    if (this.#stopped) return;
+    for (const topic of this.#parts.routes.topicsCovering(brokerNames)) {
+      if (this.#asking.has(topic)) continue;
+      const asking = this.#check(topic).finally(() => this.#asking.delete(topic));
+      this.#asking.set(topic, asking);
+    }
+  }
+
+  async #check(topic: string): Promise<void> {
+    const { answers, logger, nameServers, routes } = this.#parts;
+    try {
+      const route = await nameServers.topicRoute(topic);
+      if (route === undefined) return routes.putLast(topic);
+      // A name server that has just started knows only some of the brokers. A master that answers is not given up for that.
+      const alive = await Promise.all(routes.mastersLostBy(topic, route).map(answers));
+      if (!alive.includes(true) && !this.#stopped) routes.put(topic, route);
+    } catch (error) {
+      logger.debug(`the route of ${topic} could not be asked for: ${errorText(error)}`);
+    }
+  }
+}
