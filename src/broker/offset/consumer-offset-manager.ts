@@ -9,7 +9,7 @@
 //
 // RocketMQ: ConsumerOffsetManager, LmqConsumerOffsetManager.
 
-import { type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
+import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
 import { BROADCAST_SUFFIX, groupAt, isLightQueue, type MessageStore, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Adoption, type ConfigEnvironment, ConfigManager, type ConfigSource } from '../config-manager.ts';
@@ -17,6 +17,9 @@ import { DataVersion } from '../data-version.ts';
 import { mapPieces } from '../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../json-fields.ts';
 import type { TrafficCount } from '../traffic-stats.ts';
+import { GroupStarts } from './group-starts.ts';
+
+type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
 
 /**
  * The offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true it no longer counts.
@@ -49,6 +52,10 @@ export class GroupOffsets {
 
 export class ConsumerOffsetManager extends ConfigManager {
   readonly dataVersion: DataVersion;
+  /** This table has a file of its own, which is loaded and saved together with the offsets. */
+  readonly starts: GroupStarts;
+  /** Called whenever the committed offsets of an entry change, or the entry is removed. */
+  onChange: (offsets: GroupOffsets) => void = () => {};
   readonly #config: BrokerConfig;
   readonly #byGroup = new Map<string, Map<string, GroupOffsets>>();
   #commitsSinceVersion = 0;
@@ -62,6 +69,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.#config = config;
     this.#lightQueues = lightQueues;
     this.dataVersion = new DataVersion(environment.clock.now());
+    this.starts = new GroupStarts(environment);
   }
 
   /**
@@ -69,6 +77,7 @@ export class ConsumerOffsetManager extends ConfigManager {
    * any offsets.
    */
   override load(): ConfigSource {
+    this.starts.load();
     const source = super.load();
     if (!this.#lightQueues || this.isInRocksDb || source !== 'defaults') return source;
     const before = new ConsumerOffsetManager(this.environment, this.#config);
@@ -78,6 +87,20 @@ export class ConsumerOffsetManager extends ConfigManager {
       for (const [queueId, offset] of committed) offsets.committed.set(queueId, offset);
     }
     return earlier;
+  }
+
+  override check(): void {
+    this.starts.check();
+    super.check();
+  }
+
+  override persistInSlices(done?: (failure: GantryError | undefined) => void): void {
+    this.starts.persistInSlices();
+    super.persistInSlices(done);
+  }
+
+  override async persistLast(): Promise<void> {
+    await Promise.all([this.starts.persistLast(), super.persistLast()]);
   }
 
   /** The offsets of a group in a topic, or undefined. */
@@ -117,7 +140,7 @@ export class ConsumerOffsetManager extends ConfigManager {
         `offset of ${offsets.key} queue ${queueId} goes back from ${before} to ${offset} (client ${clientAddress})`,
       );
     }
-    this.markChanged();
+    this.#changedEntry(offsets);
     if (++this.#commitsSinceVersion >= this.#config.consumerOffsetUpdateVersionStep) {
       this.#commitsSinceVersion = 0;
       this.dataVersion.next(this.environment.clock.now());
@@ -160,6 +183,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     if (offsets.resets === undefined) offsets.resets = new Map();
     offsets.resets.set(queueId, offset);
     offsets.committed.set(queueId, offset);
+    this.#changedEntry(offsets);
     this.#changedTable();
   }
 
@@ -199,8 +223,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   removeGroup(group: string): void {
     const topics = this.#byGroup.get(group);
     if (topics === undefined) return;
-    for (const offsets of topics.values()) offsets.removed = true;
-    this.#byGroup.delete(group);
+    for (const offsets of topics.values()) this.#remove(offsets);
     this.environment.logger.info(`offsets of group ${group} are removed`);
     this.#changedTable();
   }
@@ -216,9 +239,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     for (const [group, topics] of this.#byGroup) {
       const offsets = topics.get(topic);
       if (offsets === undefined) continue;
-      offsets.removed = true;
-      topics.delete(topic);
-      if (topics.size === 0) this.#byGroup.delete(group);
+      this.#remove(offsets);
       if (readers.includes(group)) anew.push([group, new Set([...offsets.committed.keys(), ...offsets.pulled.keys()])]);
       this.environment.logger.info(`offsets of ${offsets.key} are removed`);
       this.#changedTable();
@@ -237,6 +258,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     const target = this.of(to, topic);
     target.committed.clear();
     for (const [queueId, offset] of source.committed) target.committed.set(queueId, offset);
+    this.#changedEntry(target);
     this.#changedTable();
   }
 
@@ -244,7 +266,7 @@ export class ConsumerOffsetManager extends ConfigManager {
    * Lowers offsets that lie beyond the end of their queue, after a start. Their messages were lost with the unsynced end of the
    * log, and new messages would be skipped. Logs each one, and returns how many.
    */
-  clampTo(store: Pick<MessageStore, 'maxOffsetInQueue'>): number {
+  clampTo(store: QueueEnds): number {
     let lowered = 0;
     for (const offsets of this.entries()) {
       for (const [queueId, offset] of offsets.committed) {
@@ -254,6 +276,7 @@ export class ConsumerOffsetManager extends ConfigManager {
           `offset of ${offsets.key} queue ${queueId} is lowered from ${offset} to the queue's end ${max}`,
         );
         offsets.committed.set(queueId, max);
+        this.#changedEntry(offsets);
         lowered++;
       }
     }
@@ -296,35 +319,55 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /** Takes the offsets of another broker of the group, but none beyond its queue's end. @throws on invalid content. */
-  adopt(json: JsonObject, store: Pick<MessageStore, 'maxOffsetInQueue'>, what: Adoption): void {
+  adopt(json: JsonObject, store: QueueEnds, what: Adoption): void {
     const loaded = this.#read(json);
     const version = readDataVersion(json);
     // An older table may lack a reset to an earlier offset.
     if (what === 'further' && version !== undefined && this.dataVersion.isNewerThan(version)) return;
-    if (what === 'all') this.#keepOnly(new Map(loaded));
+    if (what === 'all') {
+      const table = new Map(loaded);
+      for (const entry of this.entries()) this.#keepOnly(entry, table.get(entry.key));
+    }
     for (const [key, offsets] of loaded) {
       const at = groupAt(key);
-      const entry = this.of(key.slice(at + 1), key.slice(0, at));
-      entry.resets = undefined;
-      for (const [queueId, wanted] of offsets) {
-        const offset = Math.min(wanted, store.maxOffsetInQueue(entry.topic, queueId, false));
-        const own = entry.committed.get(queueId) ?? -1;
-        if (offset === own || (what === 'further' && offset < own)) continue;
-        entry.committed.set(queueId, offset);
-        this.markChanged();
-      }
+      this.#take(this.of(key.slice(at + 1), key.slice(0, at)), offsets, store, what);
     }
     if (version !== undefined) this.dataVersion.assign(version);
   }
 
-  #keepOnly(table: ReadonlyMap<string, ReadonlyMap<number, number>>): void {
-    for (const { key, committed } of this.entries()) {
-      for (const queueId of committed.keys()) {
-        if (table.get(key)?.has(queueId)) continue;
-        committed.delete(queueId);
-        this.markChanged();
-      }
+  /** As `adopt`, for all offsets of one group in one topic. An empty map removes the entry. */
+  adoptEntry(group: string, topic: string, offsets: ReadonlyMap<number, number>, store: QueueEnds): void {
+    const entry = this.of(group, topic);
+    if (offsets.size === 0) return this.#remove(entry);
+    this.#keepOnly(entry, offsets);
+    this.#take(entry, offsets, store, 'all');
+  }
+
+  #take(entry: GroupOffsets, offsets: ReadonlyMap<number, number>, store: QueueEnds, what: Adoption): void {
+    entry.resets = undefined;
+    for (const [queueId, wanted] of offsets) {
+      const offset = Math.min(wanted, store.maxOffsetInQueue(entry.topic, queueId, false));
+      const own = entry.committed.get(queueId) ?? -1;
+      if (offset === own || (what === 'further' && offset < own)) continue;
+      entry.committed.set(queueId, offset);
+      this.#changedEntry(entry);
     }
+  }
+
+  #keepOnly(entry: GroupOffsets, kept: ReadonlyMap<number, number> | undefined): void {
+    for (const queueId of entry.committed.keys()) {
+      if (kept?.has(queueId)) continue;
+      entry.committed.delete(queueId);
+      this.#changedEntry(entry);
+    }
+  }
+
+  #remove(entry: GroupOffsets): void {
+    const topics = this.#byGroup.get(entry.group)!;
+    entry.removed = true;
+    topics.delete(entry.topic);
+    if (topics.size === 0) this.#byGroup.delete(entry.group);
+    this.#changedEntry(entry);
   }
 
   #read(json: JsonObject): Array<[key: string, offsets: ReadonlyMap<number, number>]> {
@@ -348,6 +391,11 @@ export class ConsumerOffsetManager extends ConfigManager {
       for (const [queueId, offset] of offsets) entry.committed.set(queueId, offset);
     }
     if (version !== undefined) this.dataVersion.assign(version);
+  }
+
+  #changedEntry(entry: GroupOffsets): void {
+    this.markChanged();
+    this.onChange(entry);
   }
 
   #changedTable(): void {

@@ -45,7 +45,11 @@ interface GroupOrder {
   readonly queues: Map<number, QueueOrder>;
 }
 
+type OrderBeans = Map<number, ReturnType<OrderInfo['toBean']>>;
+
 export class QueueLevelConsumerManager extends ConfigManager implements PopOrder {
+  /** Called with `topic@group` whenever that entry changes or is removed. */
+  onChange: (key: string) => void = () => {};
   readonly #tables: OrderTables;
   /** By `topic@group`. */
   readonly #table = new Map<string, GroupOrder>();
@@ -137,7 +141,7 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
   clearBlock(topic: string, group: string, queueId: number): void {
     const queues = this.#table.get(keyOf(topic, group))?.queues;
     queues?.get(queueId)?.timer?.cancel();
-    if (queues?.delete(queueId)) this.markChanged();
+    if (queues?.delete(queueId)) this.#changedEntry(keyOf(topic, group));
   }
 
   /** Records an acknowledgement. Returns the offset to commit, or a value of `Acknowledged`. */
@@ -184,41 +188,41 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
         if (queueId < count && now - order.info.lastConsumeMs <= KEPT_MS) continue;
         order.timer?.cancel();
         queues.delete(queueId);
-        this.markChanged();
+        this.#changedEntry(key);
       }
       if (queues.size === 0) this.#table.delete(key);
     }
   }
 
+  /** The keys `topic@group` of all entries. */
+  keys(): Iterable<string> {
+    return this.#table.keys();
+  }
+
+  /** An entry as the file has it; undefined if there is none. */
+  entry(key: string): OrderBeans | undefined {
+    const order = this.#table.get(key);
+    return order === undefined || order.queues.size === 0 ? undefined : beansOf(order);
+  }
+
+  /** Takes an entry from the master; undefined removes it. @throws on invalid content. */
+  adoptEntry(key: string, json: JsonObject | undefined): void {
+    const adopted = json && readGroupOrder(key, json);
+    this.#remove(key);
+    if (adopted === undefined) return;
+    this.#table.set(key, adopted);
+    for (const [queueId, order] of adopted.queues) this.#changed(adopted.topic, adopted.group, queueId, order);
+  }
+
   protected override document(): PrettyDocument {
     const kept = [...this.#table].filter(([, { queues }]) => queues.size > 0);
-    return {
-      orderInfoCount: kept.length,
-      orderedConsumptionLevel: 'QUEUE',
-      table: PrettyTable.of(
-        kept,
-        ({ queues }) => new Map([...queues].map(([queueId, { info }]) => [queueId, info.toBean()])),
-      ),
-    };
+    return { orderInfoCount: kept.length, orderedConsumptionLevel: 'QUEUE', table: PrettyTable.of(kept, beansOf) };
   }
 
   protected override decode(json: JsonObject): void {
     const table = readObject(json, 'table') ?? {};
-    const loaded: Array<[string, Map<number, QueueOrder>]> = [];
-    for (const key of Object.keys(table)) {
-      const queues = readObject(table, key) ?? {};
-      const orders = new Map<number, QueueOrder>();
-      for (const queueId of Object.keys(queues)) {
-        const info = readObject(queues, queueId);
-        if (info !== undefined) orders.set(toInteger(queueId, key), { info: OrderInfo.of(info), timer: undefined });
-      }
-      loaded.push([key, orders]);
-    }
-    for (const [key, queues] of loaded) {
-      const at = key.indexOf('@');
-      // RocketMQ: skips keys that don't give two parts; valid names contain no "@".
-      if (at > 0) this.#table.set(key, { topic: key.slice(0, at), group: key.slice(at + 1), queues });
-    }
+    const loaded = Object.keys(table).map((key) => [key, readGroupOrder(key, readObject(table, key) ?? {})] as const);
+    for (const [key, order] of loaded) if (order !== undefined) this.#table.set(key, order);
   }
 
   #of(topic: string, group: string): GroupOrder {
@@ -237,15 +241,22 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
 
   #removeIf(doomed: (order: GroupOrder) => boolean): void {
     for (const [key, order] of this.#table) {
-      if (!doomed(order)) continue;
-      for (const { timer } of order.queues.values()) timer?.cancel();
-      this.#table.delete(key);
-      this.markChanged();
+      if (doomed(order)) this.#remove(key);
     }
   }
 
-  #changed(topic: string, group: string, queueId: number, order: QueueOrder, isTold = false): void {
+  #remove(key: string): void {
+    for (const { timer } of this.#table.get(key)?.queues.values() ?? []) timer?.cancel();
+    if (this.#table.delete(key)) this.#changedEntry(key);
+  }
+
+  #changedEntry(key: string): void {
     this.markChanged();
+    this.onChange(key);
+  }
+
+  #changed(topic: string, group: string, queueId: number, order: QueueOrder, isTold = false): void {
+    this.#changedEntry(keyOf(topic, group));
     this.#retime(topic, group, queueId, order, isTold);
   }
 
@@ -264,6 +275,21 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
       this.#free(topic, group, queueId);
     });
   }
+}
+
+function beansOf({ queues }: GroupOrder): OrderBeans {
+  return new Map([...queues].map(([queueId, { info }]) => [queueId, info.toBean()]));
+}
+
+/** Returns undefined for a key without "@". RocketMQ skips keys that don't give two parts; valid names contain no "@". */
+function readGroupOrder(key: string, json: JsonObject): GroupOrder | undefined {
+  const queues = new Map<number, QueueOrder>();
+  for (const queueId of Object.keys(json)) {
+    const info = readObject(json, queueId);
+    if (info !== undefined) queues.set(toInteger(queueId, key), { info: OrderInfo.of(info), timer: undefined });
+  }
+  const at = key.indexOf('@');
+  return at > 0 ? { topic: key.slice(0, at), group: key.slice(at + 1), queues } : undefined;
 }
 
 function keyOf(topic: string, group: string): string {

@@ -20,6 +20,8 @@ export class DelayOffsets extends ConfigManager {
   /** Offsets that may be saved once the log is flushed up to `end`. */
   #pending: { offsets: Map<number, number>; end: number } | undefined;
   #updates = 0;
+  /** When adopted offsets were last saved, on the monotonic clock. */
+  #adoptedSaveMs = Number.NEGATIVE_INFINITY;
 
   constructor(environment: ConfigEnvironment, { config, store }: { config: BrokerConfig; store: MessageStore }) {
     super(environment, 'delayOffset.json');
@@ -66,6 +68,10 @@ export class DelayOffsets extends ConfigManager {
     if (version !== undefined) this.dataVersion.assign(version);
     this.#safe = new Map(this.#offsets);
     this.#pending = undefined;
+    // A slave adopts several times a second.
+    const now = this.environment.clock.monotonic();
+    if (!this.changed || now - this.#adoptedSaveMs < this.#config.flushDelayOffsetInterval) return;
+    this.#adoptedSaveMs = now;
     this.persistInSlices();
   }
 

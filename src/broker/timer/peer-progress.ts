@@ -22,6 +22,15 @@ export function encodeProgress(state: TimerState): Uint8Array {
   return bytes;
 }
 
+/** The progress of this moment. It holds only for a slave that has the log up to its present end. */
+export function encodeLiveProgress(state: TimerState, isHolding: boolean): Uint8Array {
+  const bytes = encodeProgress(state);
+  if (state.follows || isHolding) return bytes;
+  writeI64(viewOf(bytes), READ_TIME_AT, state.appendedMs());
+  writeI64(viewOf(bytes), MASTER_OFFSET_AT, state.queueOffset);
+  return bytes;
+}
+
 /** @throws GantryError RESPONSE if the bytes are no checkpoint. */
 export function decodeProgress(bytes: Uint8Array): PeerProgress {
   const field = (at: number): number => {

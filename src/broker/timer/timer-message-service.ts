@@ -22,7 +22,7 @@ import type { Adoption, ConfigEnvironment } from '../config-manager.ts';
 import { OwnLog } from '../own-log.ts';
 import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { MetricsRevision } from './metrics-revision.ts';
-import { decodeProgress, encodeProgress } from './peer-progress.ts';
+import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
 import { RecallOrders } from './recall-orders.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { RowRolling } from './row-rolling.ts';
@@ -139,6 +139,11 @@ export class TimerMessageService implements RetentionFloor {
   /** The checkpoint file's content, for a slave; undefined if the timer is off. */
   get checkpoint(): Uint8Array | undefined {
     return this.#work && encodeProgress(this.#work.state);
+  }
+
+  /** As `checkpoint`, but it waits for no save. A slave may take it once it has the log up to its present end. */
+  liveProgress(): Uint8Array | undefined {
+    return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isHolding);
   }
 
   get dataVersion(): { stateVersion: number } | undefined {
@@ -268,7 +273,7 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /** Takes the progress of another broker of the group, while following. @throws GantryError RESPONSE. */
-  adopt(checkpoint: Uint8Array, metrics: JsonObject, what: Adoption): void {
+  adopt(checkpoint: Uint8Array, metrics: JsonObject | undefined, what: Adoption): void {
     if (this.#work?.state.running !== true) return;
     const { state, queue } = this.#work;
     const progress = decodeProgress(checkpoint);
@@ -276,8 +281,8 @@ export class TimerMessageService implements RetentionFloor {
     if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;
     // The other broker has never seen some messages of this wheel, so its time says nothing about them.
     if (what === 'further' && progress.queueOffset < state.queueOffset) return;
+    if (metrics !== undefined) this.metrics.replace(metrics);
     if (readMs === state.readMs && progress.queueOffset === state.queueOffset) return;
-    this.metrics.replace(metrics);
     Object.assign(state.checkpoint, progress.version);
     state.readMs = readMs;
     state.timeline?.adopt(readMs);

@@ -236,7 +236,7 @@ export class TimerQueue {
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
       // Its slot is being delivered, so the message goes into the next one.
       this.#slots.link(message, slotMs + state.precisionMs);
-      state.noteMove(slotMs + state.precisionMs);
+      state.noteMove(slotMs + state.precisionMs, true);
       return true;
     }
     if (this.#slots.isOccupied(slotMs)) {

@@ -85,7 +85,7 @@ export class TimerSlots {
       'read',
       `timer: the message at ${due.offsets[i]} of the log cannot be read now (${reason}); it waits`,
     );
-    state.noteMove(slotMs);
+    state.noteMove(slotMs, false);
     this.#append(slotMs, due.magics[i]!, due.offsets[i]!, due.sizes[i]!, 0, 1);
   }
 

@@ -37,8 +37,8 @@ export class TimerState {
   timeline: Timeline | undefined;
   /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
-  /** Messages of the slot `fromMs` and later ones were moved to other slots, the last of which is `toMs`. */
-  #moved = { fromMs: 0, toMs: -1 };
+  /** For each slot that has got messages of earlier slots, the earliest of those slots. */
+  readonly #moves = new Map<number, number>();
   /** Whether messages are read and delivered. */
   running = false;
   /** Whether there is something to save. */
@@ -112,19 +112,32 @@ export class TimerState {
   }
 
   /** Notes that a message of the slot in progress is delivered with the slot `toMs` instead. */
-  noteMove(toMs: number): void {
-    if (this.checkpoint.lastReadTimeMs > this.#moved.toMs) this.#moved.fromMs = this.slotMs;
-    this.#moved.toMs = Math.max(this.#moved.toMs, toMs);
+  noteMove(toMs: number, isFirstMove: boolean): void {
+    const fromMs = isFirstMove ? this.slotMs : this.#beforeMoves(this.slotMs);
+    this.#moves.set(toMs, Math.min(fromMs, this.#moves.get(toMs) ?? fromMs));
+    for (const slotMs of this.#moves.keys()) if (slotMs < this.checkpoint.lastReadTimeMs) this.#moves.delete(slotMs);
   }
 
-  /** All messages that were due before this time are delivered. A slave knows only due times, and nothing of moves. */
+  /** A slave knows only due times, and nothing of moves. So its time must stay before a moved message that still waits. */
+  #beforeMoves(readMs: number): number {
+    let timeMs = readMs;
+    for (const [toMs, fromMs] of this.#moves) if (toMs >= readMs) timeMs = Math.min(timeMs, fromMs);
+    return timeMs;
+  }
+
+  /** All messages that were due before this time are delivered, and the deliveries are on disk. */
   deliveredMs(): number {
     const { lastReadTimeMs } = this.checkpoint;
-    if (lastReadTimeMs <= this.#moved.toMs) return Math.min(lastReadTimeMs || this.#moved.fromMs, this.#moved.fromMs);
     // An idle timer saves nothing. A Java slave would go through every tick since the last save, or since 1970.
     this.advance();
     const next = lastReadTimeMs === 0 ? -1 : this.next(lastReadTimeMs, this.readMs);
-    return next < 0 ? this.readMs : next;
+    return this.#beforeMoves(next < 0 ? this.readMs : next);
+  }
+
+  /** All messages that were due before this time are delivered, but the log may not be synced that far. */
+  appendedMs(): number {
+    this.advance();
+    return this.#beforeMoves(this.readMs);
   }
 
   /** Moves past empty slots. */

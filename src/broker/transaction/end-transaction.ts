@@ -127,6 +127,7 @@ export class EndTransactionProcessor {
   /** Ends an ordinary transaction. Returns false, without changing anything, if it must take the slow way. */
   #end(request: Request, queueOffset: number, commitLogOffset: number, commit: boolean): boolean {
     const { store, transactions } = this.#context;
+    if (commitLogOffset < transactions.masterSince) return false;
     const record = this.#record;
     const bytes = store.recordInMemory(commitLogOffset, record);
     if (bytes === undefined || record.queueOffset !== queueOffset || !this.#isHalf(bytes, record)) return false;

@@ -77,10 +77,10 @@ export class SlowEnds {
     return half.topic === ROCKSDB_TRANS_HALF_TOPIC ? this.#context.transactions.rows : undefined;
   }
 
-  /** Whether an unknown earlier commit may have stored the message: before the restart, or through an earlier copy. */
+  /** Whether an unknown earlier commit may have stored the message: before a restart or failover, or of an earlier copy. */
   #isDoubtful(half: StoredMessage): boolean {
-    const { recovery } = this.#context.store;
-    return half.physicalOffset < recovery.end || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES);
+    const { masterSince } = this.#context.transactions;
+    return half.physicalOffset < masterSince || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES);
   }
 
   /** Whether the index contains a message that an earlier commit of this transaction has stored. */

@@ -57,6 +57,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   readonly pending: PendingEnds;
   /** Undefined unless the store keeps rows in RocksDB. */
   readonly rows: RowTransactions | undefined;
+  /** Where the log ended when this broker became master. Half messages before it may have ends that nobody noted. */
+  masterSince: number;
   readonly #environment: ConfigEnvironment;
   readonly #parts: TransactionParts;
   readonly #check: TransactionCheck;
@@ -73,6 +75,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     const { config, store, storeHost, producers, topics } = parts;
     this.#environment = environment;
     this.#parts = parts;
+    this.masterSince = store.recovery.end;
     this.metrics = new TransactionMetrics(environment, config);
     this.ops = new OpBatches({ config, store, clock, logger, storeHost });
     this.pending = new PendingEnds({ store, clock, logger, transactions: this });
@@ -114,6 +117,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   /** Starts at the saved offsets. */
   start(): void {
     this.#running = true;
+    this.masterSince = this.#parts.store.watermarks.wrote;
     this.#queues.clear();
     this.ops.start();
     this.metrics.start();

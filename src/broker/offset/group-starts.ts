@@ -1,0 +1,157 @@
+// When each consumer group began to read each topic, and which groups were deleted lately
+// (config/gantryGroupStarts.json). In a queue where a group has no offset, it begins with the first message that was
+// stored since then. RocketMQ has no such table and ignores the file: there a group is new once for each queue.
+
+import { type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../common/index.ts';
+import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { readInteger, readList, readTable, toInteger } from '../json-fields.ts';
+
+/** How long a deleted group, and the start of a group in a deleted topic, are remembered. */
+const MAX_REMEMBERED_MS = 30 * 86_400_000;
+
+/** All times are ms since 1970. */
+interface TopicStart {
+  /** This is 0 for a group that had offsets before its start was noted. */
+  sinceMs: number;
+  topicDeletedMs?: number;
+  /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
+  staleQueues?: number[];
+}
+
+interface GroupStart {
+  deletedMs: number | undefined;
+  readonly topics: Map<string, TopicStart>;
+}
+
+export class GroupStarts extends ConfigManager {
+  /** Called with the name of a group whenever its entry changes or is removed. */
+  onChange: (group: string) => void = () => {};
+  readonly #table = new Map<string, GroupStart>();
+  #saveWaits = false;
+
+  constructor(environment: ConfigEnvironment) {
+    super(environment, 'gantryGroupStarts.json');
+  }
+
+  /** When the group began to read the topic; undefined if that was never noted. */
+  sinceMs(group: string, topic: string): number | undefined {
+    return this.#table.get(group)?.topics.get(topic)?.sinceMs;
+  }
+
+  /** Notes when a group began. Of two times, the earlier one counts. */
+  began(group: string, topic: string, sinceMs: number): void {
+    const { topics } = this.#of(group);
+    const known = topics.get(topic);
+    if (known !== undefined && known.sinceMs <= sinceMs) return;
+    topics.set(topic, { ...known, sinceMs });
+    this.#changed(group);
+  }
+
+  /** When a group of this name was last deleted; -1 if none was. Pops and retries up to then were the old group's. */
+  deletedMs(group: string): number {
+    return this.#table.get(group)?.deletedMs ?? -1;
+  }
+
+  /** Notes that a group is deleted. With `forgetStarts`, the next group of this name is a new one. */
+  groupDeleted(group: string, forgetStarts: boolean): void {
+    const entry = this.#of(group);
+    entry.deletedMs = this.environment.clock.now();
+    if (forgetStarts) entry.topics.clear();
+    this.#changed(group);
+  }
+
+  /** Notes that a topic which the group has read is deleted. If it is created again, the group gets all of it. */
+  topicDeleted(group: string, topic: string, staleQueues: number[]): void {
+    this.#of(group).topics.set(topic, { sinceMs: 0, topicDeletedMs: this.environment.clock.now(), staleQueues });
+    this.#changed(group);
+  }
+
+  /** The groups whose start in a topic is noted. */
+  groupsOf(topic: string): string[] {
+    return [...this.#table].filter(([, { topics }]) => topics.has(topic)).map(([group]) => group);
+  }
+
+  *staleQueues(): Generator<{ group: string; topic: string; queueId: number }> {
+    for (const [group, { topics }] of this.#table) {
+      for (const [topic, start] of topics)
+        for (const queueId of start.staleQueues ?? []) yield { group, topic, queueId };
+    }
+  }
+
+  /** Forgets the groups and topics that were deleted long ago and have not come back. */
+  forgetDeleted(hasTopic: (topic: string) => boolean): void {
+    const before = this.environment.clock.now() - MAX_REMEMBERED_MS;
+    for (const [group, entry] of this.#table) {
+      const { topics, deletedMs = 0 } = entry;
+      const { size } = topics;
+      for (const [topic, { topicDeletedMs = before }] of topics) {
+        if (topicDeletedMs < before && !hasTopic(topic)) topics.delete(topic);
+      }
+      const isOver = topics.size === 0 && deletedMs < before;
+      if (isOver) this.#table.delete(group);
+      if (isOver || topics.size < size) this.#changed(group);
+    }
+  }
+
+  // --- Copies on slaves
+
+  keys(): Iterable<string> {
+    return this.#table.keys();
+  }
+
+  /** A group's entry as the file has it; undefined if there is none. */
+  entry(group: string): PrettyBean | undefined {
+    const entry = this.#table.get(group);
+    return entry && fieldsOf(entry);
+  }
+
+  /** Takes a group's entry from the master; undefined removes it. @throws on invalid content. */
+  adoptEntry(group: string, json: JsonObject | undefined): void {
+    if (json === undefined) this.#table.delete(group);
+    else this.#table.set(group, readGroupStart(json));
+    this.#changed(group);
+  }
+
+  protected override document(): PrettyDocument {
+    return { groupTable: PrettyTable.of(this.#table, fieldsOf) };
+  }
+
+  protected override decode(json: JsonObject): void {
+    for (const [group, entry] of readTable(json, 'groupTable', readGroupStart)) this.#table.set(group, entry);
+  }
+
+  #of(group: string): GroupStart {
+    const entry = this.#table.get(group) ?? { deletedMs: undefined, topics: new Map() };
+    this.#table.set(group, entry);
+    return entry;
+  }
+
+  /** The save begins at once, because a group whose start is lost in a crash would be new a second time. */
+  #changed(group: string): void {
+    this.markChanged();
+    this.onChange(group);
+    if (this.#saveWaits) return;
+    this.#saveWaits = true;
+    this.environment.clock.soon(() => {
+      this.#saveWaits = false;
+      // A failure is logged, and the next save of the offsets repeats this one.
+      this.saved().catch(() => {});
+    });
+  }
+}
+
+function fieldsOf({ deletedMs, topics }: GroupStart): PrettyBean {
+  return { deletedMs, topics: new Map([...topics].map(([topic, start]) => [topic, { ...start }])) };
+}
+
+function readGroupStart(json: JsonObject): GroupStart {
+  return { deletedMs: readInteger(json, 'deletedMs'), topics: new Map(readTable(json, 'topics', readTopicStart)) };
+}
+
+function readTopicStart(json: JsonObject): TopicStart {
+  const sinceMs = readInteger(json, 'sinceMs') ?? 0;
+  const topicDeletedMs = readInteger(json, 'topicDeletedMs');
+  if (topicDeletedMs === undefined) return { sinceMs };
+  const staleQueues = (readList(json, 'staleQueues') ?? []).map((queueId) => toInteger(queueId, 'staleQueues'));
+  return { sinceMs, topicDeletedMs, staleQueues };
+}
