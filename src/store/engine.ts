@@ -338,6 +338,7 @@ export class Engine {
   // --- Failures
 
   #tellCut(offset: number, reason: string): void {
+    this.turns.endWaits(offset);
     for (const watcher of this.watchers) watcher.cut?.(offset, reason);
   }
 

@@ -307,6 +307,15 @@ export class MessageStore {
     this.#turns.ask();
   }
 
+  /**
+   * Resolves when the records below `offset` are in their queues and in the index. The transient store pool writes them at once
+   * for this. It also resolves if they are cut off, or the store closes. It has no time limit: in a replicated log it waits for
+   * the replicas.
+   */
+  whenDispatched(offset: number): Promise<void> {
+    return this.#turns.whenDispatched(offset);
+  }
+
   /** Sets the listener for new messages in watched queues; a second call replaces it. */
   onArrival(listener: ArrivalListener): void {
     this.#arrival = listener;
@@ -410,7 +419,7 @@ export class MessageStore {
     return this.#reader.isCold(offset);
   }
 
-  /** The whole record that starts at a physical offset; undefined if none does. */
+  /** The whole record that starts at a physical offset, even if it is not in the file yet; undefined if none does. */
   recordAt(offset: number): Promise<Uint8Array | undefined> {
     return this.#reader.recordAt(offset);
   }

@@ -75,6 +75,9 @@ export class Turns {
     this.progress();
   };
   #asked = false;
+  /** The calls of `whenDispatched` that still wait. */
+  #waits: Array<{ offset: number; resolve: () => void }> = [];
+  #isStopped = false;
   #committedTimestamp: number;
   #lastThoroughFlush = 0;
   #timer: { cancel(): void } | undefined;
@@ -110,6 +113,25 @@ export class Turns {
 
   stop(): void {
     this.#timer?.cancel();
+    this.#isStopped = true;
+    this.endWaits(0);
+  }
+
+  /** See `MessageStore.whenDispatched`. */
+  whenDispatched(wanted: number): Promise<void> {
+    const offset = Math.min(wanted, this.#log.wrote);
+    if (this.#isStopped || offset <= this.#dispatcher.dispatched) return Promise.resolve();
+    this.ask();
+    return new Promise((resolve) => this.#waits.push({ offset, resolve }));
+  }
+
+  /** Ends the waits of `whenDispatched` that are fulfilled, and those for bytes behind `logEnd`, which will never come. */
+  endWaits(logEnd: number): void {
+    this.#waits = this.#waits.filter(({ offset, resolve }) => {
+      const waitsOn = offset > this.#dispatcher.dispatched && offset <= logEnd;
+      if (!waitsOn) resolve();
+      return waitsOn;
+    });
   }
 
   ask(): void {
@@ -131,8 +153,8 @@ export class Turns {
   /** See `MessageStore.endTurn`. */
   endTurn(): void {
     if (!this.#asked) return;
-    // Only written bytes are replicated and acknowledged, so the pool must not hold them back.
-    const isAwaited = this.#replicas.needed > 0 || this.#config.brokerRole === 'SLAVE';
+    // Only written bytes are replicated, acknowledged and dispatched, so the pool must not hold them back.
+    const isAwaited = this.#replicas.needed > 0 || this.#config.brokerRole === 'SLAVE' || this.#waits.length > 0;
     if (this.#pool === undefined || isAwaited) this.#log.commit();
     else this.#pool.endTurn();
     this.#afterCommit();
@@ -154,6 +176,7 @@ export class Turns {
   committedLater(): void {
     this.#afterCommit();
     this.progress();
+    if (this.#waits.length > 0 && this.#log.committed < this.#log.wrote) this.ask();
   }
 
   /** Called when a sync of the log has succeeded. */
@@ -188,6 +211,7 @@ export class Turns {
     this.#log.trim();
     this.#times.endDispatch(more);
     if (more) this.ask();
+    if (this.#waits.length > 0) this.endWaits(this.#log.wrote);
     for (const listener of this.listeners) listener();
   }
 

@@ -173,21 +173,22 @@ export class MessageReader {
 
   /** See `MessageStore.recordInMemory`. */
   recordInMemory(offset: number, out: RecordView): Uint8Array | undefined {
-    if (!(offset < this.#log.committed)) return undefined;
+    if (!(offset < this.#log.wrote)) return undefined;
     const chunk = this.#log.chunkAt(offset);
     if (chunk === undefined) return undefined;
-    const end = Math.min(chunk.used, this.#log.committed - chunk.start);
-    const outcome = readRecord(chunk.bytes, chunk.view, offset - chunk.start, end, Verify.STRUCTURE, out);
+    const outcome = readRecord(chunk.bytes, chunk.view, offset - chunk.start, chunk.used, Verify.STRUCTURE, out);
     return outcome === RecordOutcome.RECORD && out.physicalOffset === offset ? chunk.bytes : undefined;
   }
 
-  /** Reads bytes of the log; undefined unless all of them are written and lie in one file. */
+  /** Reads bytes of the log; undefined unless all of them are appended and lie in one file. */
   #bytes(offset: number, length: number): Promise<Uint8Array | undefined> {
     const { fileSize, minimum, committed } = this.#log;
     const inOneFile = Math.floor(offset / fileSize) === Math.floor((offset + length - 1) / fileSize);
-    if (!Number.isSafeInteger(offset) || offset < minimum || offset + length > committed || !inOneFile) {
-      return Promise.resolve(undefined);
-    }
+    if (!Number.isSafeInteger(offset) || offset < minimum || !inOneFile) return Promise.resolve(undefined);
+    // A sender can have its answer before the record is in the file. Until then the record is in a chunk of memory.
+    const chunk = this.#log.chunkAt(offset);
+    const end = Math.max(committed, chunk === undefined ? 0 : chunk.start + chunk.used);
+    if (offset + length > end) return Promise.resolve(undefined);
     const target = new Uint8Array(length);
     return new Promise((resolve, reject) => {
       this.#log.reads.read(offset, length, target, (error) => (error === undefined ? resolve(target) : reject(error)));
