@@ -54,6 +54,8 @@ export interface FileStat {
   modifiedMs: number;
   /** Identifies a file for as long as it exists. A copy has a different id. */
   id: number;
+  /** When the file was made, if the system tells. Unlike `id`, it is not used again after the file is removed. */
+  bornMs?: number;
 }
 
 /** `read`: must exist, read only. `write`: must exist, read and write. `create`: read and write, made if absent. */

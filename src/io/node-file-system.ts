@@ -137,7 +137,8 @@ export const nodeFileSystem: FileSystem = {
   stat(path): FileStat | undefined {
     const stat = attempt('look at', path, () => fs.statSync(path, { throwIfNoEntry: false }));
     if (stat === undefined) return undefined;
-    return { size: stat.size, isDirectory: stat.isDirectory(), modifiedMs: stat.mtimeMs, id: stat.ino };
+    const { size, mtimeMs: modifiedMs, ino: id, birthtimeMs: bornMs } = stat;
+    return { size, isDirectory: stat.isDirectory(), modifiedMs, id, bornMs };
   },
 
   list(path) {

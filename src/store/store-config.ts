@@ -102,6 +102,10 @@ export interface MessageStoreConfig extends RowsConfig, QueueConfig {
   /** A slave is out of sync when it is so many bytes behind, or, with elections, behind for so many ms. */
   haMaxGapNotInSync: number;
   haMaxTimeSlaveNotCatchup: number;
+  /** Ms that a restarted replica waits for absent members before it counts in elections; -1: without limit. */
+  gantryElectionWaitMillis: number;
+  /** Whether a replica goes on although acknowledged messages may be lost by that. */
+  gantryUncleanElections: boolean;
   haFlowControlEnable: boolean;
   maxHaTransferByteInSecond: number;
   /** Copies that a SYNC_MASTER waits for, its own included, and the fewest with which it accepts messages. */
@@ -264,6 +268,8 @@ export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig
     haTransferBatchSize: 32_768,
     haMaxGapNotInSync: 268_435_456,
     haMaxTimeSlaveNotCatchup: 15_000,
+    gantryElectionWaitMillis: 20_000,
+    gantryUncleanElections: false,
     haFlowControlEnable: false,
     maxHaTransferByteInSecond: 104_857_600,
     inSyncReplicas: 1,

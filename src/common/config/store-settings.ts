@@ -61,6 +61,22 @@ export const STORE_SETTINGS: SettingTable = {
       'How far behind its master a replica may be and still count as up to date.',
     ),
     honoured(
+      'gantryElectionWaitMillis',
+      'long',
+      20_000,
+      'ms',
+      'How long a restarted replica waits for absent members of its group before it takes part in an election without them. A store that is empty or a copy waits without limit. With -1 every store does, which also covers a disk that was rolled back to a snapshot.',
+      { min: -1, live: true },
+    ),
+    honoured(
+      'gantryUncleanElections',
+      'bool',
+      false,
+      '',
+      'Whether this replica takes part in elections without waiting for absent members, and cuts confirmed messages that its master lacks. This can lose acknowledged messages: turn it on only until the group works again.',
+      { live: true },
+    ),
+    honoured(
       'haMaxTimeSlaveNotCatchup',
       'long',
       15_000,
