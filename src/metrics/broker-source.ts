@@ -12,6 +12,7 @@ import { popMetrics, stateMetrics, storeMetrics, timerMetrics, transactionMetric
 import type { MetricSource } from './family.ts';
 import type { MetricsConfig } from './metrics-config.ts';
 import { RequestTimes } from './request-times.ts';
+import { startCounters } from './start-counters.ts';
 
 export function brokerSource({ context, server }: Broker, config: MetricsConfig): MetricSource {
   const events = new EventCounts(context.clock, config.metricsOtelCardinalityLimit);
@@ -30,6 +31,7 @@ export function brokerSource({ context, server }: Broker, config: MetricsConfig)
     labels: { cluster: context.config.brokerClusterName, node_type: 'broker', node_id: context.config.brokerName },
     async collect() {
       const groups = await groupSnapshots(context);
+      startCounters(events, context, groups);
       const reading: Reading = { broker: await brokerSnapshot(context), groups, context, events, config };
       return [
         config.enableStatsMetrics ? stateMetrics(reading) : [],

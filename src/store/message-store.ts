@@ -179,11 +179,13 @@ export class MessageStore {
 
   /** Number of refused messages and failed answers since the start, by cause. Invalid messages are not counted. */
   get refusals(): ReadonlyMap<string, number> {
+    return new Map([...this.refusalCounters].filter(([, count]) => count > 0));
+  }
+
+  /** The same as `refusals`, with a 0 for each cause that has not occurred. */
+  get refusalCounters(): ReadonlyMap<string, number> {
     const { timedOut, unsynced, abandoned, unreplicated } = this.#acks;
-    const counts = new Map<string, number>(this.#guard.refusals);
-    for (const [cause, count] of Object.entries({ timedOut, unsynced, abandoned, unreplicated }))
-      if (count > 0) counts.set(cause, count);
-    return counts;
+    return new Map([...this.#guard.refusals, ...Object.entries({ timedOut, unsynced, abandoned, unreplicated })]);
   }
 
   /** Index, timed messages and open transactions in RocksDB; undefined if the store has none. */

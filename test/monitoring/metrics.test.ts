@@ -13,7 +13,9 @@ import { MemoryFileSystem } from '../../src/io/index.ts';
 import { Buckets, counter, gauge, histogram } from '../../src/metrics/family.ts';
 import { defaultMetricsConfig, type MetricsConfig, Monitoring } from '../../src/metrics/index.ts';
 import { SdkProducer } from '../../src/metrics/sdk-data.ts';
+import { RequestCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
+import { call } from '../interop/probe.ts';
 import { runLoad, settled } from './load.ts';
 import { Scrape } from './scrape.ts';
 
@@ -54,11 +56,39 @@ test('every kind of traffic is counted as in Java, and the Grafana file finds it
   assert.equal(page.sum('rocketmq_producer_offset', { topic: 'plain' }), 9);
   assert.equal(page.sum('rocketmq_group_diff', { group: 'poppers', topic: 'plain' }), 7);
   const asked = new Set(readFileSync('conf/grafana-dashboard.json', 'utf8').match(/\b(rocketmq|gantry)_\w+/g));
-  const onlyWithTrouble = /findings|refused|replica/;
+  const onlyWithTrouble = /findings|replica/;
   assert.deepEqual(
     [...asked].filter((name) => page.sum(name) === undefined && !onlyWithTrouble.test(name)),
     [],
   );
+});
+
+test('counters are there with 0 before their first event', async (t) => {
+  const { monitoring, scrape } = await open(t);
+  const typed = (type: string) => ({ attributes: { 'message.type': type } });
+  const broker = await startBroker({ topics: { plain: {}, paid: typed('TRANSACTION'), late: typed('DELAY') } });
+  t.after(() => broker.stop());
+  await monitoring.watchBroker(broker.broker);
+  broker.broker.context.groups.findOrCreate('readers');
+  broker.broker.context.offsets.commit('test', 'readers', 'plain', 0, 0);
+  const before = await scrape();
+  for (const [name, labels] of [
+    ['gantry_refused_sends_total', { cause: 'diskFull' }],
+    ['gantry_refused_sends_total', { cause: 'unreplicated' }],
+    ['gantry_refused_sends_total', { cause: 'waitedTooLong' }],
+    ['rocketmq_messages_in_total', { topic: 'plain' }],
+    ['rocketmq_messages_out_total', { topic: 'plain', consumer_group: 'readers' }],
+    ['rocketmq_send_to_dlq_messages_total', { topic: 'plain', consumer_group: 'readers' }],
+    ['rocketmq_rollback_messages_total', { topic: 'paid' }],
+    ['rocketmq_timer_dequeue_total', { topic: 'late' }],
+  ] as const) {
+    assert.equal(before.sum(name, labels), 0, name);
+  }
+  await broker.publish('plain', 'x');
+  await broker.publish('late', { body: 'x', delaySeconds: 60 });
+  const series = ({ samples }: Scrape): string[] =>
+    samples.filter(({ name }) => name === 'rocketmq_messages_in_total').map(({ labels }) => JSON.stringify(labels));
+  assert.deepEqual(series(await scrape()), series(before));
 });
 
 test('what clients do before the start has ended is counted', async (t) => {
@@ -86,7 +116,7 @@ test('what is unknown, switched off or deleted is absent', async (t) => {
   );
   await broker.publish('T', 'x');
   assert.equal((await scrape()).sum('rocketmq_messages_in_total'), 1);
-  await broker.broker.context.store.deleteTopics(['T']);
+  await call(broker.address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' });
   assert.equal((await scrape()).sum('rocketmq_messages_in_total'), undefined);
 });
 

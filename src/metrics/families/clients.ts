@@ -3,9 +3,11 @@
 import { type Lag, topicNames } from '../../broker/index.ts';
 import { normalTopicOf } from '../../message/index.ts';
 import { counter, type Family, gauge, histogram, type Labels, type Point, summed } from '../family.ts';
+import { subscriptions } from '../start-counters.ts';
 import { MS, type Reading } from './reading.ts';
 
 const RETRY_OR_DEAD = /^%(RETRY|DLQ)%/;
+const NOTHING = { messages: 0, bytes: 0 };
 const TYPE_BY_TOPIC = new Map([
   [topicNames.TRANS_HALF_TOPIC, 'transaction'],
   [topicNames.ROCKSDB_TRANS_HALF_TOPIC, 'transaction'],
@@ -32,12 +34,17 @@ export function trafficMetrics(reading: Reading): Family[] {
       return { counts, labels: { topic, message_type, is_system: context.topics.systemTopics.isSystem(topic) } };
     })
     .filter(({ labels }) => !RETRY_OR_DEAD.test(labels.topic));
-  const gets = [...context.traffic.gets.entries()].flatMap(([key, counts]) => {
-    const [stored = '', group = ''] = key.split('@');
-    const topic = normalTopicOf(stored, group);
-    if (RETRY_OR_DEAD.test(topic)) return [];
-    return { counts, labels: { ...groupLabels(reading, group, topic), is_retry: topic !== stored } };
-  });
+  const gets: Array<{ counts: typeof NOTHING; labels: Labels }> = [...context.traffic.gets.entries()].flatMap(
+    ([key, counts]) => {
+      const [stored = '', group = ''] = key.split('@');
+      const topic = normalTopicOf(stored, group);
+      if (RETRY_OR_DEAD.test(topic)) return [];
+      return { counts, labels: { ...groupLabels(reading, group, topic), is_retry: topic !== stored } };
+    },
+  );
+  for (const { group, topic } of subscriptions(reading.groups)) {
+    gets.push({ counts: NOTHING, labels: { ...groupLabels(reading, group, topic), is_retry: false } });
+  }
   const totals = (rows: typeof sends | typeof gets, of: 'messages' | 'bytes'): Point[] =>
     summed(rows.map(({ labels, counts }) => [labels, counts[of]]));
   const sizes = sends.map(({ labels, counts }) => [labels, counts.sizes] as const);

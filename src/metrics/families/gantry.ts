@@ -4,8 +4,9 @@ import { diagnose } from '../../broker/index.ts';
 import { counter, type Family, gauge, type Point, summed } from '../family.ts';
 import { MS, type Reading } from './reading.ts';
 
-export function gantryMetrics({ broker, groups }: Reading): Family[] {
-  const { delayLevels, disk, log, refusals, replication, totals } = broker;
+export function gantryMetrics({ broker, context, groups }: Reading): Family[] {
+  const { delayLevels, disk, log, replication, totals } = broker;
+  const refusals = { ...Object.fromEntries(context.store.refusalCounters), waitedTooLong: context.stats.putTooLate };
   const by = (label: string, values: Readonly<Record<string, number>>): Point[] =>
     Object.entries(values).map(([name, value]) => [{ [label]: name }, value]);
   const levels = (figure: 'waiting' | 'overdueMs'): Point[] =>

@@ -16,17 +16,19 @@ const PRESSED_UNCOMMITTED_BYTES = 2 * 1024 * 1024;
 const PRESSED_HELD_BYTES = 32 * 1024 * 1024;
 
 /** Why puts are refused. */
-export type RefusalCause =
-  | 'closing'
-  | 'slave'
-  | 'tooFewReplicas'
-  | 'syncFailed'
-  | 'writeFailed'
-  | 'diskFull'
-  | 'dispatchBehind'
-  | 'topicDeleted'
-  | 'poolExhausted'
-  | 'diskStalls';
+const REFUSAL_CAUSES = [
+  'closing',
+  'slave',
+  'tooFewReplicas',
+  'syncFailed',
+  'writeFailed',
+  'diskFull',
+  'dispatchBehind',
+  'topicDeleted',
+  'poolExhausted',
+  'diskStalls',
+] as const;
+export type RefusalCause = (typeof REFUSAL_CAUSES)[number];
 
 export interface PutGuardOptions {
   clock: Clock;
@@ -44,7 +46,7 @@ export class PutGuard {
   /** Topics that are being deleted. */
   readonly deleting: Set<string> = new Set();
   /** Number of refused puts since the start, by cause. */
-  readonly refusals: Map<RefusalCause, number> = new Map();
+  readonly refusals: Map<RefusalCause, number> = new Map(REFUSAL_CAUSES.map((cause) => [cause, 0]));
   readonly #clock: Clock;
   readonly #config: MessageStoreConfig;
   readonly #log: CommitLog;
