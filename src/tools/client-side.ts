@@ -16,25 +16,50 @@ export const quietLogger: Logger = {
   error: (text) => void process.stderr.write(`gantry: ${text}\n`),
 };
 
-/** Runs a command that talks to servers. Adds a hint to the error if a server is unreachable. */
+/** Runs a command that talks to servers, and adds to its error what may help. */
 export async function withHints<T>(namesrvAddr: string, act: () => Promise<T>): Promise<T> {
   try {
     return await act();
   } catch (error) {
-    if (!(error instanceof GantryError)) throw error;
-    if (error.message.includes('username cannot be null')) {
-      throw new CommandFailure('the broker asks for a user: set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY');
-    }
-    if (error.code === 'REMOTING_CLOSED') {
-      throw new CommandFailure(`${error.message}; if the server requires TLS, see GANTRY_TLS in docs/security.md`);
-    }
-    if (error.code !== 'REMOTING_CONNECT') throw error;
-    const isNameServer = namesrvAddr.split(';').some((address) => error.message.includes(address.trim()));
-    const hint = isNameServer
-      ? 'is a name server running there, as by "gantry start"? -n names another one'
-      : 'the broker tells clients to connect there: is it running, and can it be reached from here (brokerIP1, --advertise)?';
-    throw new CommandFailure(`${error.message}; ${hint}`);
+    throw withHint(namesrvAddr, error);
   }
+}
+
+/** The error with what may help, or unchanged if nothing is known. */
+export function withHint(namesrvAddr: string, error: unknown): unknown {
+  if (!(error instanceof GantryError)) return error;
+  const { code, message } = error;
+  if (isRefusal(message)) return refusalWithHint(message);
+  if (code !== 'REMOTING_CONNECT' && code !== 'REMOTING_CLOSED') return error;
+  if (/certificate|TLS|SSL/.test(message)) {
+    return new CommandFailure(`${message}; docs/security.md explains GANTRY_TLS and the variables for certificates`);
+  }
+  if (code === 'REMOTING_CLOSED') {
+    return new CommandFailure(`${message}; if the server requires TLS, see GANTRY_TLS in docs/security.md`);
+  }
+  const isNameServer = namesrvAddr.split(';').some((address) => message.includes(address.trim()));
+  const hint = isNameServer
+    ? 'is a name server running there, as by "gantry start"? -n names another one'
+    : 'the broker tells clients to connect there: is it running, and can it be reached from here (brokerIP1, --advertise)?';
+  return new CommandFailure(`${message}; ${hint}`);
+}
+
+/** Whether the text of an error, or of a warning about one, says that a server answered NO_PERMISSION. */
+export function isRefusal(text: string): boolean {
+  return text.includes(' answered 16 NO_PERMISSION');
+}
+
+/** Brokers answer NO_PERMISSION for unknown users and missing rights, but also for topics and groups that are closed. */
+export function refusalWithHint(text: string): CommandFailure {
+  const variables = 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';
+  if (text.includes('username cannot be null'))
+    return new CommandFailure(`the broker asks for a user: set ${variables}`);
+  if (text.includes('has no permission to access')) {
+    return new CommandFailure(
+      `${text}; an administrator can grant it (docs/security.md), or set ${variables} to another user`,
+    );
+  }
+  return new CommandFailure(/User:|signature/.test(text) ? `${text}; check ${variables}` : text);
 }
 
 /** Resolves when the reader of stdout has gone. */

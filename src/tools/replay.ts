@@ -2,7 +2,7 @@
 
 import { replayDeadLetters } from '../client/index.ts';
 import { clientAddress, quietLogger, withHints } from './client-side.ts';
-import { ExitCode } from './exit.ts';
+import { CommandFailure, ExitCode, failureLine } from './exit.ts';
 import { printJson, safeText } from './output/index.ts';
 
 export interface ReplayCommandOptions {
@@ -15,7 +15,8 @@ export interface ReplayCommandOptions {
 
 export async function replay(group: string, options: ReplayCommandOptions): Promise<number> {
   const namesrvAddr = clientAddress(options.namesrvAddr);
-  const count = await withHints(namesrvAddr, () =>
+  let count = 0;
+  const replayed = withHints(namesrvAddr, () =>
     replayDeadLetters({
       namesrvAddr,
       group,
@@ -23,6 +24,7 @@ export async function replay(group: string, options: ReplayCommandOptions): Prom
       ...(options.to === undefined ? {} : { topic: options.to }),
       ...(options.count === undefined ? {} : { count: options.count }),
       onSent(message, { queue, queueOffset }) {
+        count++;
         if (options.quiet === true) return;
         if (options.json === true) return printJson({ msgId: message.msgId, ...queue, queueOffset });
         process.stdout.write(
@@ -31,6 +33,10 @@ export async function replay(group: string, options: ReplayCommandOptions): Prom
       },
     }),
   );
-  process.stderr.write(`gantry: ${count} dead letters of ${group} were sent again\n`);
+  const summary = (): string => `${count} dead letters of ${group} were sent again`;
+  await replayed.catch((error) => {
+    throw count === 0 ? error : new CommandFailure(`${failureLine(error)}. Before that, ${summary()}`);
+  });
+  process.stderr.write(`gantry: ${summary()}\n`);
   return ExitCode.OK;
 }

@@ -80,3 +80,19 @@ test('the replay of 1,000 dead letters keeps ids and keys, and a second one send
   assert.equal(await replayDeadLetters({ ...client, group: 'GID_without' }), 0);
   await server.stop();
 });
+
+test('after a replay has failed, the next one repeats nothing and leaves nothing out', async (t) => {
+  const server = await startBroker({ topics: [`%DLQ%${GROUP}`, 'Again'] });
+  t.after(() => server.stop());
+  const bodies = ['a', 'b', 'c', 'd', 'e'];
+  for (const body of bodies) await server.publish(`%DLQ%${GROUP}`, body);
+  const options = { namesrvAddr: server.namesrvAddress, group: GROUP, topic: 'Again', logger: silentLogger };
+  let sent = 0;
+  const refuseAfterTwo = (): void => {
+    server.faults.busy = ++sent === 2;
+  };
+  await assert.rejects(replayDeadLetters({ ...options, onSent: refuseAfterTwo }), { code: 'RESPONSE' });
+  server.faults.busy = false;
+  assert.equal(await replayDeadLetters(options), 3);
+  assert.deepEqual((await server.messages('Again')).map((message) => message.text()).sort(), bodies);
+});

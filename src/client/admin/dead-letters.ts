@@ -84,9 +84,21 @@ export async function replayDeadLetters(options: ReplayOptions): Promise<number>
     while (sent < wanted) {
       const [message] = await consumer.poll(POLL_MS, 1);
       if (message === undefined) break;
-      // It came after the start and is left for the next call.
-      if (message.queueOffset >= ends.get(queueKey(message.queue))!) continue;
-      const result = await kernel.send(deadLetterCopy(message, options.topic ?? retryTopicOf(message, group)));
+      if (message.queueOffset >= ends.get(queueKey(message.queue))!) {
+        // It came after the start and is left for the next call.
+        consumer.pause([message.queue]);
+        consumer.seek(message.queue, message.queueOffset);
+        continue;
+      }
+      let result: SendResult;
+      try {
+        result = await kernel.send(deadLetterCopy(message, options.topic ?? retryTopicOf(message, group)));
+      } catch (error) {
+        // The next call begins with this message, and repeats none of those before it.
+        consumer.seek(message.queue, message.queueOffset);
+        await consumer.commit();
+        throw error;
+      }
       sent++;
       options.onSent?.(message, result);
       if (sent % 100 === 0) await consumer.commit();

@@ -18,6 +18,7 @@ export function addProduce(program: Command, ends: Ends): void {
       'after',
       `
 Prints a line for every message: its id, then broker, queue and offset.
+After a failure no further line is sent. The error names the lines that failed, and all that were stored are printed.
 
 Examples:
   gantry produce greetings "hello"
