@@ -11,7 +11,17 @@ import { dirname, join } from 'node:path';
 import { InteropError } from './wait.ts';
 
 /** A tool set that a scenario can ask for. */
-export type Need = 'java' | 'go' | 'python' | 'grpc-java' | 'grpc-go' | 'grpc-python' | 'chromium';
+export type Need =
+  | 'java'
+  | 'go'
+  | 'python'
+  | 'grpc-java'
+  | 'grpc-go'
+  | 'grpc-python'
+  | 'chromium'
+  | 'conda'
+  | 'wine'
+  | 'exfat';
 
 /** Java: the command, and a class path with a client, or all of RocketMQ, and the suite's own program. */
 export interface JavaTools {
@@ -47,6 +57,9 @@ const PACKAGES: Record<string, string> = {
   mvn: 'maven',
   go: 'golang',
   chromium: 'chromium',
+  wine: 'wine',
+  'mkfs.exfat': 'exfatprogs',
+  'mount.exfat-fuse': 'exfat-fuse',
   python3: 'python3-venv',
 };
 
@@ -102,11 +115,30 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     if (lacking === undefined) tools.grpcPython = prepareGrpcPython(log);
     else tools.missing['grpc-python'] = lacking;
   }
-  if (needs.has('chromium')) {
-    const lacking = lackingCommands(['chromium'], log);
-    if (lacking !== undefined) tools.missing.chromium = lacking;
+  for (const need of ['chromium', 'wine'] as const) {
+    const lacking = needs.has(need) ? lackingCommands([need], log) : undefined;
+    if (lacking !== undefined) tools.missing[need] = lacking;
+  }
+  if (needs.has('exfat')) {
+    const isRoot = process.getuid?.() === 0;
+    const lacking = isRoot ? lackingCommands(['mkfs.exfat', 'mount.exfat-fuse'], log) : 'only root can mount a disk';
+    if (lacking !== undefined) tools.missing.exfat = lacking;
+  }
+  if (needs.has('conda') && !hasCommand('micromamba')) {
+    tools.missing.conda = 'micromamba, which fetches other versions of Node, was not found';
+    if (process.env['CI'] === 'true') throw new InteropError(tools.missing.conda);
   }
   return tools;
+}
+
+/** The program of another version of Node from conda-forge, for this system or for Windows. */
+export function prepareNode(version: number, platform?: 'win-64'): string {
+  const folder = join(cacheDir(), `node-${version}-${platform ?? 'here'}`);
+  const other = platform === undefined ? [] : ['--platform', platform, '--no-deps'];
+  once(folder, (part) =>
+    run('micromamba', ['create', '-qy', ...other, '-p', `${part}/env`, '-c', 'conda-forge', `nodejs=${version}`], part),
+  );
+  return join(folder, 'env', platform === undefined ? 'bin/node' : 'node.exe');
 }
 
 /** The jars and the compiled program of a folder, downloaded and compiled unless the cache has them. */

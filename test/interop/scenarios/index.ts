@@ -39,6 +39,7 @@ import { security } from './security.ts';
 import { storeMigrate, storeMigrateLong } from './store-migrate.ts';
 import { storeDamage, storeTools } from './store-tools.ts';
 
+import { exfat, node24, windows } from './systems.ts';
 import { tableRows } from './table-rows.ts';
 import { timers } from './timers.ts';
 import { topicKinds } from './topic-kinds.ts';
@@ -99,4 +100,7 @@ export const suites: readonly Suite[] = [
   dledger,
   dledgerLong,
   packedGit,
+  node24,
+  windows,
+  exfat,
 ];

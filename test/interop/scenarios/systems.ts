@@ -1,0 +1,154 @@
+// The bundle that ships, on other systems than the one that runs the suite: a newer Node, Windows' Node under wine, and
+// a disk that doesn't tell capital from small letters. Each gets a first message, a kill and a recovery.
+
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Producer } from '../../../src/client/index.ts';
+import { silentLogger } from '../../../src/common/index.ts';
+import { Child } from '../child.ts';
+import type { Env, Suite } from '../runner.ts';
+import { prepareNode, ROOT } from '../toolchain.ts';
+import { within } from '../wait.ts';
+
+const PROGRAM = join(ROOT, 'dist/lib/gantry.js');
+const LIMIT_MS = 120_000;
+const MESSAGES = 300;
+/** Small files, since exFAT has no sparse ones. The messages fill several of them. */
+const CONF = `brokerIP1=127.0.0.1
+bindAddress=127.0.0.1
+mappedFileSizeCommitLog=65536
+mappedFileSizeConsumeQueue=1000
+mappedFileSizeTimerLog=65536
+maxHashSlotNum=100
+maxIndexNum=1000
+`;
+
+/** Runs Gantry's commands with one Node. Their output goes to files, because Node can't use Linux's pipes under wine. */
+class Machine {
+  readonly #dir: string;
+  readonly #node: readonly string[];
+  readonly #environment: NodeJS.ProcessEnv;
+  readonly #children: Child[] = [];
+
+  constructor(dir: string, node: readonly string[], environment: NodeJS.ProcessEnv = {}) {
+    this.#dir = dir;
+    this.#node = node;
+    this.#environment = { PATH: process.env['PATH'], HOME: dir, ...environment };
+    writeFileSync(join(dir, 'broker.conf'), CONF);
+  }
+
+  /** Returns the output of a command, which must end with `code`. */
+  async run(words: readonly string[], code = 0): Promise<string> {
+    const { child, output } = this.#spawn(words);
+    assert.equal((await within(words.join(' '), child.exited, LIMIT_MS)).code, code, output());
+    return output();
+  }
+
+  async start(store: string): Promise<{ server: Child; namesrvAddr: string }> {
+    const { child, output } = this.#spawn(startWords(store));
+    const ready = await child.until('the ready line', () => /^\{.*\}$/m.exec(output())?.[0], LIMIT_MS);
+    return { server: child, namesrvAddr: JSON.parse(ready).namesrvAddr };
+  }
+
+  async close(): Promise<void> {
+    for (const child of this.#children) await child.kill();
+  }
+
+  #spawn(words: readonly string[]): { child: Child; output(): string } {
+    const [command, ...args] = [...this.#node, PROGRAM, ...words];
+    const logFile = join(this.#dir, `${this.#children.length}-${words[0]}.log`);
+    const child = Child.server(words[0]!, command!, args, { cwd: this.#dir, env: this.#environment, logFile });
+    this.#children.push(child);
+    return { child, output: () => readFileSync(logFile, 'utf8') };
+  }
+}
+
+function startWords(store: string): string[] {
+  const ports = ['--port', '--namesrv-port', '--proxy-port', '--dashboard-port'].flatMap((option) => [option, '0']);
+  return ['start', '--json', '-c', 'broker.conf', '--store', store, ...ports];
+}
+
+async function killAndRecover(machine: Machine, store: string, ignoresCase: boolean): Promise<void> {
+  const first = await machine.start(store);
+  await machine.run(['produce', 'orders', 'hello', '-n', first.namesrvAddr]);
+  assert.match(await machine.run(startWords(store), 1), /in use/);
+  const bodies = Array.from({ length: MESSAGES }, (_, i) => `order ${i} ${'x'.repeat(500)}`);
+  const producer = new Producer({ namesrvAddr: first.namesrvAddr, group: 'PID', logger: silentLogger });
+  await producer.start();
+  try {
+    for (const body of bodies) await producer.send({ topic: 'orders', body, keys: [body.split(' ', 2).join('-')] });
+  } finally {
+    await producer.close();
+  }
+  const other = await machine.run(['produce', 'Orders', 'foreign', '-n', first.namesrvAddr], ignoresCase ? 1 : 0);
+  if (ignoresCase) assert.match(other, /Orders.*\borders\b/);
+  await first.server.kill();
+
+  const { server, namesrvAddr } = await machine.start(store);
+  const all = ['--group', 'readers', '--from-start', '--count', String(MESSAGES + 1)];
+  const read = await machine.run(['consume', 'orders', ...all, '-n', namesrvAddr]);
+  assert.deepEqual(read.trimEnd().split('\n').sort(), ['hello', ...bodies].sort());
+  assert.match(await machine.run(['find', 'orders', 'order-17', '-n', namesrvAddr]), /order 17 x/);
+  await server.kill();
+  await machine.run(['store', 'verify', store, '-c', 'broker.conf']);
+}
+
+async function onNode24(env: Env): Promise<void> {
+  const machine = new Machine(env.dir, [prepareNode(24)]);
+  await killAndRecover(machine, 'store', false).finally(() => machine.close());
+}
+
+async function underWine(env: Env): Promise<void> {
+  const wine = { WINEPREFIX: join(env.dir, 'wine'), WINEDEBUG: '-all', NODE_SKIP_PLATFORM_CHECK: '1' };
+  const machine = new Machine(env.dir, ['wine', prepareNode(20, 'win-64')], wine);
+  try {
+    await killAndRecover(machine, 'store', true);
+  } finally {
+    await machine.close();
+    spawnSync('wineserver', ['--kill'], { env: { ...process.env, ...wine } });
+  }
+}
+
+async function onExfat(env: Env): Promise<void> {
+  const [image, folder] = [join(env.dir, 'exfat.img'), join(env.dir, 'disk')];
+  writeFileSync(image, '');
+  truncateSync(image, 2 ** 30);
+  mkdirSync(folder);
+  execFileSync('mkfs.exfat', [image]);
+  execFileSync('mount', ['-o', 'loop', '-t', 'exfat-fuse', image, folder], { stdio: 'pipe' });
+  const machine = new Machine(env.dir, [process.execPath]);
+  try {
+    await killAndRecover(machine, 'disk/store', true);
+  } finally {
+    await machine.close();
+    execFileSync('umount', ['--lazy', folder]);
+    rmSync(image);
+  }
+}
+
+const name = 'first message, kill and recovery';
+
+export const node24: Suite = {
+  name: 'node-24',
+  needs: ['conda'],
+  shared: 'none',
+  scenarios: [{ name, run: onNode24 }],
+};
+
+export const windows: Suite = {
+  name: 'windows',
+  needs: ['conda', 'wine'],
+  shared: 'none',
+  long: true,
+  scenarios: [{ name: `${name} under wine`, run: underWine }],
+};
+
+export const exfat: Suite = {
+  name: 'exfat',
+  needs: ['exfat'],
+  shared: 'none',
+  long: true,
+  scenarios: [{ name: `${name} on a disk that ignores case`, run: onExfat }],
+};
