@@ -1,11 +1,15 @@
 // gantry config explain KEY: what a setting means, what it is here, and why.
 
-import { allowedValues, nearestName, type Setting } from '../common/config/index.ts';
-import { CommandFailure } from './exit.ts';
+import { allowedValues, nearestName, parseValue, type Setting } from '../common/config/index.ts';
+import { Cluster } from './cluster.ts';
+import { CommandFailure, failureLine } from './exit.ts';
+import { safeText } from './output/index.ts';
 import { brokerSettings, namesrvSettings, printWarnings } from './server-settings.ts';
 
 export interface ExplainOptions {
   configFile?: string;
+  namesrvAddr?: string;
+  broker?: string;
   namesrv?: boolean;
   json?: boolean;
 }
@@ -16,8 +20,36 @@ const STATES: Readonly<Record<Setting['state'], string>> = {
   moot: 'only RocketMQ needs it, ignored',
 };
 
+/** With a file, the question is about that file, unless a running server is named too. */
+function asksBrokers({ configFile, namesrv, namesrvAddr, broker }: ExplainOptions): boolean {
+  return namesrv !== true && (configFile === undefined || namesrvAddr !== undefined || broker !== undefined);
+}
+
+/** What the running brokers have. If none answers, only a note that says so. */
+async function runningValue(setting: Setting, options: ExplainOptions): Promise<object> {
+  const addressesByValue = new Map<string, string[]>();
+  try {
+    await Cluster.use(options, async (cluster) => {
+      for (const address of await cluster.addresses()) {
+        const text = (await cluster.settings(address)).get(setting.key) ?? '';
+        addressesByValue.set(text, [...(addressesByValue.get(text) ?? []), address]);
+      }
+    });
+  } catch (error) {
+    if (options.namesrvAddr !== undefined || options.broker !== undefined) throw error;
+    return { note: `this is not the value of a running broker, because none answered: ${failureLine(error)}` };
+  }
+  const [[text, addresses], ...others] = [...addressesByValue] as [[string, string[]], ...Array<[string, string[]]>];
+  const differing = others.map(([other, where]) => `${where.join(', ')}: ${other}`).join('; ');
+  return {
+    value: text === '' ? null : (parseValue(setting, text) ?? text),
+    source: `running at ${addresses.join(', ')}`,
+    ...(others.length > 0 && { note: `other masters differ: ${differing}` }),
+  };
+}
+
 /** @throws CommandFailure for an unknown key, GantryError for a file with faults. */
-export function explain(key: string, options: ExplainOptions): string {
+export async function explain(key: string, options: ExplainOptions): Promise<string> {
   const file = options.configFile === undefined ? {} : { configFile: options.configFile };
   const settings =
     options.namesrv === true
@@ -33,6 +65,7 @@ export function explain(key: string, options: ExplainOptions): string {
     key,
     value: setting.secret && settings.value(key) ? '(hidden)' : settings.value(key),
     source: settings.origin(key),
+    ...(asksBrokers(options) && !setting.secret && (await runningValue(setting, options))),
     default: setting.default,
     ...(setting.rocketmq === undefined ? {} : { rocketmqDefault: setting.rocketmq }),
     allowed: allowedValues(setting),
@@ -42,6 +75,6 @@ export function explain(key: string, options: ExplainOptions): string {
   };
   if (options.json === true) return `${JSON.stringify(facts)}\n`;
   return Object.entries(facts)
-    .map(([name, value]) => `${name.padEnd(16)}${value ?? '(none)'}\n`)
+    .map(([name, value]) => `${name.padEnd(16)}${safeText(String(value ?? '(none)'))}\n`)
     .join('');
 }

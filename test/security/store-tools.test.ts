@@ -16,11 +16,11 @@ function newFolder(t: TestContext): string {
   return folder;
 }
 
-test('config explain shows no password', (t) => {
+test('config explain shows no password', async (t) => {
   const [configFile, key] = [`${newFolder(t)}/broker.conf`, 'innerClientAuthenticationCredentials'];
   writeFileSync(configFile, `${key}=${JSON.stringify(ADMIN)}\n`);
-  assert.equal(JSON.parse(explain(key, { configFile, json: true })).value, '(hidden)');
-  assert.equal(explain(key, { configFile }).includes(ADMIN.secretKey), false);
+  assert.equal(JSON.parse(await explain(key, { configFile, json: true })).value, '(hidden)');
+  assert.equal((await explain(key, { configFile })).includes(ADMIN.secretKey), false);
 });
 
 test('only their owner can read the passwords of a converted store', async (t) => {

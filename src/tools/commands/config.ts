@@ -1,7 +1,8 @@
 import type { Command } from 'commander';
 import { CommandFailure } from '../exit.ts';
+import type { ExplainOptions } from '../explain.ts';
 import { type Cluster, changeEach, clusterCommand, onCluster, printRows } from './cluster-command.ts';
-import { command } from './frame.ts';
+import { clientCommand, command } from './frame.ts';
 
 export function addConfig(program: Command): void {
   const config = command(program, 'config', 'Explain, read and change settings.');
@@ -17,23 +18,28 @@ export function addConfig(program: Command): void {
       examples: ['gantry config set fileReservedTime 168'],
     },
   ).action(onCluster(set));
-  config
-    .command('explain')
-    .description('Say what a setting means, its value, where that comes from, and whether it can be changed.')
+  clientCommand(
+    config,
+    'explain',
+    'Say what a setting means, its value, where that comes from, and whether it can be changed.',
+  )
     .argument('<key>', 'the setting')
     .option('-c, --configFile <file>', "read RocketMQ's configuration file")
+    .option('-b, --broker <broker>', 'ask only this broker: its name, or host:port')
     .option('--namesrv', 'a setting of the name server')
     .option('--json', 'print JSON')
     .addHelpText(
       'after',
       `
+The value is that of the running masters, or with -c that of the file.
+
 Examples:
   gantry config explain flushDiskType
   gantry config explain fileReservedTime -c broker.conf --json`,
     )
-    .action(async (key: string, options: { configFile?: string; namesrv?: boolean; json?: boolean }) => {
+    .action(async (key: string, options: ExplainOptions) => {
       const { explain } = await import('../explain.ts');
-      process.stdout.write(explain(key, options));
+      process.stdout.write(await explain(key, options));
     });
 }
 
