@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConsumeStatus, PushConsumer, type ReceivedMessage, SimpleConsumer } from '../client/index.ts';
 import { errorText } from '../common/index.ts';
-import { clientAddress, quietLogger, stdoutClosed } from './client-side.ts';
+import { clientAddress, isRefusal, quietLogger, refusalWithHint, stdoutClosed, withHints } from './client-side.ts';
 import { ExitCode } from './exit.ts';
 import { messageJson } from './output/messages.ts';
 import { untilSignal } from './signals.ts';
@@ -26,12 +26,25 @@ const RETRY_MS = 1000;
 export async function consume(topic: string, options: ConsumeOptions): Promise<number> {
   // Listen from the start: messages may be printed before the consumer has fully started.
   const interrupted = Promise.race([untilSignal(), stdoutClosed()]);
-  if (options.pop === true) return consumeByPops(topic, options, interrupted);
+  const read = options.pop === true ? consumeByPops : consumeByPulls;
+  return withHints(clientAddress(options.namesrvAddr), () => read(topic, options, interrupted));
+}
+
+/** Consumes the queues that this member of the group is given. */
+async function consumeByPulls(topic: string, options: ConsumeOptions, interrupted: Promise<unknown>): Promise<number> {
   const printed = countdown(options.count ?? Number.POSITIVE_INFINITY);
   let ending = false;
+  let hasPrinted = false;
+  let refuse = (_text: string): void => {};
+  const refused = new Promise<string>((resolve) => {
+    refuse = resolve;
+  });
   // Messages in progress at exit are redelivered. That is expected, so don't warn about it.
   const warn = (text: string): void => {
-    if (!ending) quietLogger.warn(text);
+    if (ending) return;
+    // Without this a consumer that may not read would wait for ever. Once it has read, a refusal may be one broker's.
+    if (isRefusal(text) && !hasPrinted) refuse(text);
+    else quietLogger.warn(text);
   };
   const consumer = new PushConsumer({
     namesrvAddr: clientAddress(options.namesrvAddr),
@@ -47,6 +60,7 @@ export async function consume(topic: string, options: ConsumeOptions): Promise<n
       for (const message of messages) {
         // What comes after the last one stays unconsumed.
         if (printed.reached) await new Promise<never>(() => {});
+        hasPrinted = true;
         await print(message, options);
         printed.step();
       }
@@ -55,9 +69,10 @@ export async function consume(topic: string, options: ConsumeOptions): Promise<n
   });
   consumer.subscribe(topic, options.tags ?? '*');
   await consumer.start();
-  await Promise.race([printed.done, interrupted]);
+  const refusal = await Promise.race([refused, printed.done, interrupted.then(() => {})]);
   ending = true;
   await consumer.close();
+  if (refusal !== undefined) throw refusalWithHint(refusal);
   return ExitCode.OK;
 }
 
@@ -74,25 +89,29 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
     ending = true;
     await consumer.close();
   });
-  await consumer.start();
-  await consumer.subscribe(topic, options.tags ?? '*');
-  let left = options.count ?? Number.POSITIVE_INFINITY;
-  while (left > 0 && !ending) {
-    try {
-      const messages = await consumer.receive(Math.min(POP_BATCH, left));
-      for (const message of messages) {
+  const count = options.count ?? Number.POSITIVE_INFINITY;
+  let printed = 0;
+  try {
+    await consumer.start();
+    await consumer.subscribe(topic, options.tags ?? '*');
+    while (printed < count && !ending) {
+      try {
+        for (const message of await consumer.receive(Math.min(POP_BATCH, count - printed))) {
+          if (ending) break;
+          await print(message, options);
+          await consumer.ack(message);
+          printed++;
+        }
+      } catch (error) {
         if (ending) break;
-        await print(message, options);
-        await consumer.ack(message);
-        left--;
+        if (printed === 0 && isRefusal(errorText(error))) throw error;
+        quietLogger.warn(errorText(error));
+        await delay(RETRY_MS);
       }
-    } catch (error) {
-      if (ending) break;
-      quietLogger.warn(errorText(error));
-      await delay(RETRY_MS);
     }
+  } finally {
+    await consumer.close();
   }
-  await consumer.close();
   return ExitCode.OK;
 }
 
