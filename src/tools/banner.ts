@@ -30,8 +30,8 @@ export interface ServerFacts {
   readonly dashboard?: DashboardFacts | undefined;
 }
 
-/** The banner, with line breaks. */
-export function banner(facts: ServerFacts): string {
+/** The banner, with line breaks. `gantry` is the command that runs this program. */
+export function banner(facts: ServerFacts, gantry: string): string {
   const { namesrv, broker, grpc } = facts;
   const lines = [`Gantry ${facts.version} is ready after ${facts.seconds.toFixed(2)} s`];
   const add = (label: string, text: string): void => void lines.push(`  ${label.padEnd(14)}${text}`);
@@ -49,7 +49,7 @@ export function banner(facts: ServerFacts): string {
     const { url, password } = facts.dashboard;
     add('dashboard', password === undefined ? url : `${url} (for changes, log in with ${password})`);
   }
-  lines.push(`Try:  ${suggestion(facts)}`, 'Ctrl-C stops it.');
+  lines.push(`Try:  ${suggestion(facts, gantry)}`, 'Ctrl-C stops it.');
   return `${lines.join('\n')}\n`;
 }
 
@@ -70,15 +70,15 @@ export function readyLine({ version, controller, dashboard, namesrv, broker, grp
   return `${JSON.stringify(facts)}\n`;
 }
 
-function suggestion({ controller, namesrv, broker, grpc }: ServerFacts): string {
+function suggestion({ controller, namesrv, broker, grpc }: ServerFacts, gantry: string): string {
   if (controller !== undefined && namesrv === undefined) {
     return `brokers with enableControllerMode=true and controllerAddr=${controller}`;
   }
   if (grpc !== undefined && broker === undefined)
     return 'a producer of rocketmq-client-nodejs, with this address as its endpoints';
-  if (broker === undefined) return `npx gantry broker -n ${namesrv}`;
+  if (broker === undefined) return `${gantry} broker -n ${namesrv}`;
   const address = namesrv ?? broker.namesrvAddrs[0];
-  if (address === undefined) return 'npx gantry broker -n HOST:9876, since no name server knows of this broker';
+  if (address === undefined) return `${gantry} broker -n HOST:9876, since no name server knows of this broker`;
   const option = address === '127.0.0.1:9876' ? '' : ` -n ${address}`;
-  return `npx gantry produce greetings "hello"${option}`;
+  return `${gantry} produce greetings "hello"${option}`;
 }

@@ -1,83 +1,12 @@
 // The program as a person and a script use it: start, produce, consume, stop. All processes, on ports that the system chooses.
 
 import assert from 'node:assert/strict';
-import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawn, spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
-import { tmpdir } from 'node:os';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
+import { base, program, Run, startServer, succeed } from './run.test.support.ts';
 import { lockStore } from './store-lock.ts';
-
-const program = new URL('../bin/gantry.js', import.meta.url).pathname;
-const base = fs.mkdtempSync(`${tmpdir()}/gantry-cli-`);
-after(() => fs.rmSync(base, { recursive: true, force: true }));
-
-const runs: Run[] = [];
-after(() => {
-  for (const run of runs) run.child.kill('SIGKILL');
-});
-
-/** A running command with all that it has written. */
-class Run {
-  readonly child: ChildProcessWithoutNullStreams;
-  stdout = '';
-  stderr = '';
-  readonly #closed: Promise<number | null>;
-
-  constructor(args: readonly string[], environment: Record<string, string> = {}) {
-    this.child = spawn(process.execPath, [program, ...args], {
-      cwd: base,
-      env: { PATH: process.env['PATH'], HOME: base, ...environment },
-      timeout: 60_000,
-    });
-    this.child.stdout.setEncoding('utf8').on('data', (text) => {
-      this.stdout += text;
-    });
-    this.child.stderr.setEncoding('utf8').on('data', (text) => {
-      this.stderr += text;
-    });
-    this.child.stdin.on('error', () => {});
-    runs.push(this);
-    this.#closed = new Promise((resolve) => this.child.on('close', (code) => resolve(code)));
-  }
-
-  /** Resolves with the match once stdout or stderr holds it. Fails when the command ends before. */
-  async until(pattern: RegExp): Promise<RegExpExecArray> {
-    for (;;) {
-      const match = pattern.exec(this.stdout) ?? pattern.exec(this.stderr);
-      if (match !== null) return match;
-      const more = [once(this.child.stdout, 'data'), once(this.child.stderr, 'data')];
-      const ended = await Promise.race([...more.map((wait) => wait.then(() => false)), this.#closed.then(() => true)]);
-      assert.ok(
-        !ended || pattern.test(this.stdout + this.stderr),
-        `ended without ${pattern}: ${this.stdout}${this.stderr}`,
-      );
-    }
-  }
-
-  end(): Promise<number | null> {
-    return this.#closed;
-  }
-
-  stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
-    this.child.kill(signal);
-    return this.#closed;
-  }
-}
-
-async function succeed(args: readonly string[], input?: string): Promise<string> {
-  const run = new Run(args);
-  run.child.stdin.end(input);
-  assert.equal(await run.end(), 0, run.stderr);
-  return run.stdout;
-}
-
-async function startServer(store: string, ...more: string[]): Promise<{ run: Run; namesrv: string }> {
-  const run = new Run(['start', '--store', store, '--port', '0', '--namesrv-port', '0', ...more]);
-  const [, namesrv] = await run.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
-  return { run, namesrv: namesrv! };
-}
 
 describe('start, produce, consume', { concurrency: 2 }, () => {
   test('a message goes in and comes out, and a stop leaves the store closed in order', async () => {
@@ -86,7 +15,7 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
     assert.match(run.stdout, /^Gantry \d+\.\d+\.\d+ is ready after/);
     assert.match(run.stdout, new RegExp(`store +${store} \\(ASYNC_FLUSH\\)`));
     assert.match(run.stdout, /clients +connect to 127\.0\.0\.1:\d+, because this broker listens on this machine only/);
-    assert.match(run.stdout, new RegExp(`npx gantry produce greetings "hello" -n ${namesrv}`));
+    assert.match(run.stdout, new RegExp(`Try:  node ${program} produce greetings "hello" -n ${namesrv}`));
     assert.ok(fs.existsSync(`${store}/abort`));
     assert.throws(() => lockStore(store), /in use by process/);
 
@@ -188,7 +117,7 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
 
   test('name server and broker run alone, and the broker says what it tells clients', async () => {
     const namesrv = new Run(['namesrv', '--host', '127.0.0.1', '--port', '0']);
-    const [, address] = await namesrv.until(/name server +(\S+)[\s\S]*Try: {2}npx gantry broker -n \S+\n/);
+    const [, address] = await namesrv.until(/name server +(\S+)[\s\S]*Try: {2}node \S+ broker -n \S+\n/);
     const broker = new Run(
       ['broker', '-n', address!, '--host', '127.0.0.1', '--port', '0', '--store', `${base}/alone`],
       { GANTRY_ADVERTISE: 'localhost' },

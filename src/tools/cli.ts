@@ -29,6 +29,7 @@ import { addTop } from './commands/top.ts';
 import { addTopics } from './commands/topics.ts';
 import { addTransactions } from './commands/transactions.ts';
 import { CommandFailure, ExitCode, reportFailure } from './exit.ts';
+import { expandHomeInPaths } from './home-path.ts';
 import { packageVersion } from './package-version.ts';
 
 /** By their headings in the help. */
@@ -79,6 +80,7 @@ function buildProgram(ends: Ends): Command {
     .helpCommand(false)
     .showHelpAfterError(false)
     .exitOverride()
+    .hook('preAction', (_program, command) => expandHomeInPaths(command))
     .configureOutput({ outputError: (text, write) => write(usageLine(text)) })
     .addHelpText(
       'after',

@@ -1,8 +1,9 @@
 // Checks directory permissions, libraries and ports before anything is opened or changed. Each failure is one line with the
 // setting, the directory or port, and the fix.
 
+import { once } from 'node:events';
 import * as fs from 'node:fs';
-import { createServer } from 'node:net';
+import { type AddressInfo, createServer, Socket } from 'node:net';
 import { dirname } from 'node:path';
 import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
@@ -90,16 +91,36 @@ export interface PortQuestion {
   readonly option: string;
 }
 
-/** Tests a port by listening on it briefly. @throws GantryError PORT_TAKEN or ADDRESS */
+/**
+ * Tests a port without listening on it: a script that waits for the port would take that for the server. Node binds a
+ * socket only in order to listen or to connect, so this connects from the port to a listener of its own on another one.
+ * @throws GantryError PORT_TAKEN or ADDRESS
+ */
 export async function checkPort(question: PortQuestion): Promise<void> {
   const { host, port } = question;
   if (port === 0) return;
-  await new Promise<void>((resolve, reject) => {
-    const server = createServer();
-    server.once('error', (error) => reject(portError(error, question)));
-    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve()));
-  });
+  const listener = createServer((socket) => socket.on('error', () => {}).unref());
+  const probe = new Socket();
+  try {
+    await once(listener.listen({ host, port: 0, exclusive: true }), 'listening');
+    const { address, port: otherPort } = listener.address() as AddressInfo;
+    const target = LOOPBACK_OF[address] ?? address;
+    probe.setTimeout(PROBE_MS, () => probe.destroy(new Error('a firewall drops the probe')));
+    await once(probe.connect({ host: target, port: otherPort, localAddress: address, localPort: port }), 'connect');
+    // An orderly close would leave the port in the state TIME_WAIT.
+    await once(probe.resetAndDestroy(), 'close');
+  } catch (error) {
+    // Any other failure says nothing about the port.
+    const failure = error as NodeJS.ErrnoException;
+    if (!listener.listening || failure.syscall === 'bind') throw portError(failure, question);
+  } finally {
+    probe.destroy();
+    listener.close();
+  }
 }
+
+const LOOPBACK_OF: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
+const PROBE_MS = 500;
 
 /** Turns a listen error into one line for the operator. */
 export function portError(error: NodeJS.ErrnoException, question: PortQuestion): GantryError {

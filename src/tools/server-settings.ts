@@ -14,6 +14,7 @@ import {
   type SettingsFile,
 } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
+import { expandHome } from './home-path.ts';
 import type { LogLevel } from './pino-logger.ts';
 
 /** Options that every server command has. */
@@ -43,7 +44,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 /** Reads a configuration file. @throws GantryError CONFIG_FILE */
 export function readSettingsFile(path: string): SettingsFile {
   try {
-    return { path, ...decodeProperties(readFileSync(path)) };
+    return { path, ...decodeProperties(readFileSync(path)), expandHome };
   } catch (error) {
     const code = (error as NodeJS.ErrnoException).code;
     const why =

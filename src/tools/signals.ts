@@ -1,21 +1,30 @@
 // Signals that ask a process to end.
 
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-const NUMBERS: Readonly<Record<(typeof SIGNALS)[number], number>> = { SIGINT: 2, SIGTERM: 15, SIGHUP: 1 };
+import { isatty } from 'node:tty';
+
+const NUMBERS = { SIGINT: 2, SIGTERM: 15, SIGHUP: 1 } as const;
 
 /** Under npm, Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
 const SAME_MS = 1000;
 
-/** Resolves with the first signal. A later one ends the process at once, with 128 + its number as any shell would say. */
-export function untilSignal(): Promise<string> {
+/**
+ * Resolves with the first signal. A later one ends the process at once, with 128 + its number as any shell would say.
+ *
+ * SIGHUP only calls `onHangUp` if the process writes to no terminal. `nohup` tells a program to ignore that signal, but
+ * Node resets this before any script runs. What remains to be seen of `nohup` is that it has redirected the output.
+ * On Windows SIGHUP means that the console is closing, and the process is killed soon in any case.
+ */
+export function untilSignal(onHangUp: () => void = () => {}): Promise<string> {
+  const endsWithTerminal = isatty(1) || isatty(2) || process.platform === 'win32';
   return new Promise((resolve) => {
     let since: number | undefined;
-    for (const signal of SIGNALS) {
+    for (const [signal, number] of Object.entries(NUMBERS)) {
       process.on(signal, () => {
-        if (since === undefined) {
+        if (signal === 'SIGHUP' && !endsWithTerminal) onHangUp();
+        else if (since === undefined) {
           since = performance.now();
           resolve(signal);
-        } else if (performance.now() - since > SAME_MS) process.exit(128 + NUMBERS[signal]);
+        } else if (performance.now() - since > SAME_MS) process.exit(128 + number);
       });
     }
   });

@@ -21,6 +21,7 @@ import {
 import { type BrokerFacts, banner, readyLine, type ServerFacts } from './banner.ts';
 import { ExitCode } from './exit.ts';
 import { npmGone } from './npm-parent.ts';
+import { ownCommand } from './own-command.ts';
 import { packageVersion } from './package-version.ts';
 import { openLogger, type ProcessLogger } from './pino-logger.ts';
 import { checkPort, checkRocksDb, checkStoreDirectory } from './preflight.ts';
@@ -357,6 +358,16 @@ function printBanner(text: string): void {
   }
 }
 
+/** Resolves with the reason to stop. A hang-up ends npm even under nohup; the server then goes on without it. */
+function untilStop(logger: ProcessLogger): Promise<string> {
+  let hasHungUp = false;
+  const signal = untilSignal(() => {
+    hasHungUp = true;
+    logger.info('SIGHUP is ignored, because this server writes to no terminal; SIGTERM stops it');
+  });
+  return Promise.race([signal, npmGone(process.env).then((reason) => (hasHungUp ? signal : reason))]);
+}
+
 type Opened = Omit<ServerFacts, 'version' | 'seconds'>;
 
 /** Opens servers, prints the banner, waits for a signal, and stops in order. */
@@ -368,7 +379,7 @@ async function run(
   const logger = await openLogger({ json: options.logJson ?? false, level: options.logLevel });
   process.on('exit', () => logger.flush());
   // A signal that comes while a long recovery runs is not lost.
-  const signal = Promise.race([untilSignal(), npmGone(process.env)]);
+  const signal = untilStop(logger);
   const running = new Running();
   try {
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
@@ -377,7 +388,7 @@ async function run(
     logger.release();
     if (options.json === true) printBanner(readyLine(facts));
     else if (options.logJson === true) logger.info('ready', { ...facts, dashboard: facts.dashboard?.url });
-    else printBanner(banner(facts));
+    else printBanner(banner(facts, ownCommand(process.argv[1] ?? '', process.cwd(), process.env)));
   } catch (error) {
     await running.undo();
     logger.drop();

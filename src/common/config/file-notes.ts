@@ -11,6 +11,7 @@ const KINDS = {
   partOfValue: 'the text behind # belongs to the value: put remarks on lines of their own',
   quotes: 'the quotation marks belong to the value: leave them out if they should not',
   letters: 'the file is not UTF-8, so these values may be misread: save it as UTF-8',
+  home: '~ is taken as the home folder, which RocketMQ does not do: write the whole path before you go back to it',
   backslash: 'a single backslash is left out of the value: write two',
 } as const;
 

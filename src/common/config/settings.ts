@@ -15,6 +15,8 @@ export interface SettingsFile {
   readonly text: string;
   /** `latin1` for a file in an unknown encoding. Default utf8. */
   readonly encoding?: 'utf8' | 'latin1';
+  /** Replaces a ~ at the start of a path with the home folder. */
+  readonly expandHome?: (path: string) => string;
 }
 
 /** A value from outside the file. `from` names the place for messages: "--port", "the environment variable NAMESRV_ADDR". */
@@ -37,6 +39,9 @@ interface Given {
   /** "broker.conf line 7", "--port". */
   readonly from: string;
 }
+
+/** Matches the keys of all settings whose value is a file or a folder. */
+const NAMES_A_PATH = /Path|Dir$/;
 
 /** Checked settings of one role. */
 export class Settings {
@@ -201,6 +206,11 @@ export class Settings {
     // Backslashes are escapes: C:\data reads as C:data, and C:\temp contains a tab.
     if (isText && /(?<!\\)(\\\\)*\\[A-Za-tv-z0-9]/.test(file.text.slice(start, end))) {
       notes.add('backslash', `${key} (line ${line})`);
+    }
+    if (isText && setting.state === 'honoured' && NAMES_A_PATH.test(key)) {
+      const path = file.expandHome?.(text.trim()) ?? text;
+      if (path.trim() !== text.trim()) notes.add('home', `${key} (line ${line})`);
+      text = path;
     }
     const typed = this.#set(key, text, `${file.path} line ${line}`);
     if (typed === (setting.rocketmq ?? setting.default) || setting.state === 'honoured') return;

@@ -1,0 +1,78 @@
+// Runs the program in processes of its own, in a folder that is also its home folder.
+
+import assert from 'node:assert/strict';
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { after } from 'node:test';
+
+export const program: string = new URL('../bin/gantry.js', import.meta.url).pathname;
+export const base: string = fs.mkdtempSync(`${tmpdir()}/gantry-cli-`);
+after(() => fs.rmSync(base, { recursive: true, force: true }));
+
+const runs: Run[] = [];
+after(() => {
+  for (const run of runs) run.child.kill('SIGKILL');
+});
+
+/** A running command with all that it has written. */
+export class Run {
+  readonly child: ChildProcessWithoutNullStreams;
+  stdout = '';
+  stderr = '';
+  readonly #closed: Promise<number | null>;
+
+  constructor(args: readonly string[], environment: Record<string, string> = {}) {
+    this.child = spawn(process.execPath, [program, ...args], {
+      cwd: base,
+      env: { PATH: process.env['PATH'], HOME: base, ...environment },
+      timeout: 60_000,
+    });
+    this.child.stdout.setEncoding('utf8').on('data', (text) => {
+      this.stdout += text;
+    });
+    this.child.stderr.setEncoding('utf8').on('data', (text) => {
+      this.stderr += text;
+    });
+    this.child.stdin.on('error', () => {});
+    runs.push(this);
+    this.#closed = new Promise((resolve) => this.child.on('close', (code) => resolve(code)));
+  }
+
+  /** Resolves with the match once stdout or stderr holds it. Fails when the command ends before. */
+  async until(pattern: RegExp): Promise<RegExpExecArray> {
+    for (;;) {
+      const match = pattern.exec(this.stdout) ?? pattern.exec(this.stderr);
+      if (match !== null) return match;
+      const more = [once(this.child.stdout, 'data'), once(this.child.stderr, 'data')];
+      const ended = await Promise.race([...more.map((wait) => wait.then(() => false)), this.#closed.then(() => true)]);
+      assert.ok(
+        !ended || pattern.test(this.stdout + this.stderr),
+        `ended without ${pattern}: ${this.stdout}${this.stderr}`,
+      );
+    }
+  }
+
+  end(): Promise<number | null> {
+    return this.#closed;
+  }
+
+  stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
+    this.child.kill(signal);
+    return this.#closed;
+  }
+}
+
+export async function succeed(args: readonly string[], input?: string): Promise<string> {
+  const run = new Run(args);
+  run.child.stdin.end(input);
+  assert.equal(await run.end(), 0, run.stderr);
+  return run.stdout;
+}
+
+export async function startServer(store: string, ...more: string[]): Promise<{ run: Run; namesrv: string }> {
+  const run = new Run(['start', '--store', store, '--port', '0', '--namesrv-port', '0', ...more]);
+  const [, namesrv] = await run.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
+  return { run, namesrv: namesrv! };
+}
