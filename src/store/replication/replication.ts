@@ -15,6 +15,7 @@ import { copyAside } from '../recovery/keep-aside.ts';
 import { truncate } from '../recovery/truncation.ts';
 import { reserveOffsets } from '../recovery/unconfirmed.ts';
 import { segmentAt } from '../segment/index.ts';
+import { Standing } from './standing.ts';
 
 /** How long a move of the log waits for files that are being made. */
 const NEW_FILES_MS = 5000;
@@ -22,10 +23,18 @@ const NEW_FILES_MS = 5000;
 export class Replication {
   readonly #parts: StoreParts;
   readonly #engine: Engine;
+  #standing: Standing | undefined;
 
   constructor(parts: StoreParts, engine: Engine) {
     this.#parts = parts;
     this.#engine = engine;
+  }
+
+  /** Made at its first use, since a broker without a group needs none. @throws GantryError IO */
+  get standing(): Standing {
+    const { log, disk } = this.#engine;
+    this.#standing ??= new Standing(this.#parts, () => log.syncFailure?.message ?? disk.reason);
+    return this.#standing;
   }
 
   /** Clients must see nothing from this offset on, since other brokers have not confirmed it. */

@@ -1,0 +1,50 @@
+// The file gantry/replica, by which a replica tells its own store from an empty one and from a copy, such as a restored
+// backup (docs/formats/replication.md). The file holds the number and the birth time that the file system gave to this
+// very file. A copy gets others, and so no longer fits its content. A snapshot of the whole disk keeps both, and is not
+// noticed.
+
+import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../../io/index.ts';
+
+/** What a store with a fixed role remembers about its past. */
+export interface Origin {
+  /** Whether the store last ran as a master. */
+  readonly isMaster: boolean;
+  /** The places at which this master went on after a crash or a promotion, oldest first. */
+  readonly forks: readonly number[];
+}
+
+export class OriginFile {
+  readonly #fs: FileSystem;
+  readonly #folder: string;
+  readonly #path: string;
+
+  constructor(fs: FileSystem, root: string) {
+    this.#fs = fs;
+    this.#folder = `${root}/gantry`;
+    this.#path = `${this.#folder}/replica`;
+  }
+
+  /** Undefined if the file is missing, damaged or a copy. @throws GantryError IO */
+  read(): Origin | undefined {
+    const text = Buffer.from(readWhole(this.#fs, this.#path) ?? []).toString();
+    const [, identity, isMaster, forks = ''] = /^file=(.+)\nmaster=(true|false)\nforks=([\d,]*)\n$/.exec(text) ?? [];
+    if (identity === undefined || identity !== this.#identityOf(this.#path)) return undefined;
+    return { isMaster: isMaster === 'true', forks: forks.split(',').filter(Boolean).map(Number) };
+  }
+
+  /** Makes a new file each time, so that an older content fits no more if it is copied over it. @throws GantryError */
+  write({ isMaster, forks }: Origin): void {
+    const fs = this.#fs;
+    const fresh = `${this.#path}.tmp`;
+    makeDirectoryDurably(fs, this.#folder);
+    writeWhole(fs, fresh, '');
+    writeWhole(fs, fresh, `file=${this.#identityOf(fresh)}\nmaster=${isMaster}\nforks=${forks}\n`, true);
+    fs.rename(fresh, this.#path);
+    fs.syncDirectory(this.#folder);
+  }
+
+  #identityOf(path: string): string {
+    const stat = this.#fs.stat(path);
+    return `${stat?.id}-${stat?.bornMs ?? 0}`;
+  }
+}

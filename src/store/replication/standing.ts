@@ -1,0 +1,145 @@
+// How far a group may rely on this replica. A replica that starts can't know whether its log still has all that it once
+// acknowledged: the disk may have been replaced, or put back from a backup. If it decided an election together with a
+// replica that lags, the one complete log would lose. So it counts only after it has compared itself with the others.
+//
+//   waiting ──► waited    it runs on its own store, and gantryElectionWaitMillis have passed
+//      └──────────┴─────► current    it has caught up with a master, or no other member has more
+//
+// The middle step lets two of three members restart without the third. An empty store or a copy never takes it.
+
+import { type Clock, clearFinding, errorText, GantryError, type Logger, raiseFinding } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import { type Origin, OriginFile } from './origin-file.ts';
+
+export type Trust = 'waiting' | 'waited' | 'current';
+
+export interface StandingParts {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: MessageStoreConfig;
+}
+
+/** An ordinary start of a group is over by this time, and so gives no warning. */
+const QUIET_WAIT_MS = 5000;
+/** A single failed write is tried again after a second. That is no reason for an election. */
+const LASTING_FAULT_MS = 1500;
+
+export class Standing {
+  /** What the last run left; undefined if this store is empty, a copy, or new to Gantry's replication. */
+  readonly origin: Origin | undefined;
+  readonly #parts: StandingParts;
+  readonly #file: OriginFile;
+  readonly #diskFault: () => string | undefined;
+  readonly #startedAt: number;
+  #isCurrent = false;
+  #saidWaiting = false;
+  #faultSince: number | undefined;
+  #isUnfit = false;
+  #stopped: string | undefined;
+
+  /** @throws GantryError IO */
+  constructor(parts: StandingParts, diskFault: () => string | undefined) {
+    this.#parts = parts;
+    this.#diskFault = diskFault;
+    this.#file = new OriginFile(parts.fs, parts.config.storePathRootDir);
+    this.origin = this.#file.read();
+    this.#startedAt = parts.clock.monotonic();
+  }
+
+  get trust(): Trust {
+    if (this.#isCurrent) return 'current';
+    const hasWaited = this.origin !== undefined && this.isWaitOver;
+    return hasWaited || this.#parts.config.gantryUncleanElections ? 'waited' : 'waiting';
+  }
+
+  get isWaitOver(): boolean {
+    const limit = this.#parts.config.gantryElectionWaitMillis;
+    return limit >= 0 && this.#msSinceStart >= limit;
+  }
+
+  get #msSinceStart(): number {
+    return this.#parts.clock.monotonic() - this.#startedAt;
+  }
+
+  /** This log is known to have all that the replica ever acknowledged. From now on the store counts as its own. */
+  becomeCurrent(origin: Origin = { isMaster: false, forks: [] }): void {
+    if (this.#isCurrent) return;
+    this.#isCurrent = true;
+    this.endWaiting();
+    try {
+      this.#file.write(origin);
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      this.#parts.logger.warn(`${errorText(error)}; after its next start, this store may count as a copy`);
+    }
+  }
+
+  /** Tells the operator, once, that this replica holds back in elections. `whom` names those that it waits for. */
+  sayWaiting(whom: string): void {
+    if (this.#saidWaiting || this.#msSinceStart < QUIET_WAIT_MS) return;
+    this.#saidWaiting = true;
+    const why = this.origin === undefined ? 'Its store is new or a copy' : 'It has restarted';
+    raiseFinding(this.#parts.logger, {
+      id: 'election-waits',
+      severity: 'warning',
+      text: `This replica waits for ${whom}. ${why}, so they may have acknowledged messages that it lacks.`,
+      advice: 'Start them. If they are lost for good, set gantryUncleanElections=true here until there is a master.',
+    });
+  }
+
+  endWaiting(): void {
+    if (this.#saidWaiting) clearFinding(this.#parts.logger, 'election-waits');
+    this.#saidWaiting = false;
+  }
+
+  /** Whether the disk has been full or failing for a while, as of the last `watchDisk`. Such a replica should not lead. */
+  get isUnfit(): boolean {
+    return this.#isUnfit;
+  }
+
+  /** Call this regularly. */
+  watchDisk(): void {
+    const { clock, logger } = this.#parts;
+    const fault = this.#diskFault();
+    this.#faultSince = fault === undefined ? undefined : (this.#faultSince ?? clock.monotonic());
+    const isUnfit = this.#faultSince !== undefined && clock.monotonic() - this.#faultSince >= LASTING_FAULT_MS;
+    if (isUnfit === this.#isUnfit) return;
+    this.#isUnfit = isUnfit;
+    if (!isUnfit) return clearFinding(logger, 'disk-cannot-lead');
+    raiseFinding(logger, {
+      id: 'disk-cannot-lead',
+      severity: 'error',
+      text: `This replica stores nothing, and leaves the master's role to one that is in sync and can: ${fault}.`,
+      advice: 'Make room on the disk, or repair it and start this broker again.',
+    });
+  }
+
+  /** Why this replica copies nothing from its master; undefined if it has not stopped. */
+  get stopped(): string | undefined {
+    return this.#stopped;
+  }
+
+  /** Reports that `master` lacks confirmed messages of this log, and returns the error that ends the copying. */
+  stop(master: string, lacks: string, advice: string): GantryError {
+    const text = `This replica has stopped copying and cuts nothing: the master ${master} lacks ${lacks}.`;
+    if (text !== this.#stopped) {
+      const giveUp = 'To give these messages up instead, set gantryUncleanElections=true here.';
+      raiseFinding(this.#parts.logger, {
+        id: 'replica-stopped',
+        severity: 'error',
+        text,
+        advice: `${advice} ${giveUp}`,
+      });
+    }
+    this.#stopped = text;
+    return new GantryError('STORE_DAMAGED', `it lacks ${lacks}`);
+  }
+
+  /** The log fits the master's again, or this replica has become the master. */
+  resume(): void {
+    if (this.#stopped !== undefined) clearFinding(this.#parts.logger, 'replica-stopped');
+    this.#stopped = undefined;
+  }
+}
