@@ -23,6 +23,7 @@ export type { QueryResult } from './read/message-reader.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
 export type { RecoveryReport } from './recovery/report.ts';
+export type { Standing, Trust } from './replication/standing.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';
 export { isTimeToDelete } from './retention/index.ts';
 export * from './rows/index.ts';
