@@ -221,6 +221,16 @@ test('a master that answers is kept although a restarted name server does not kn
   for (let i = 0; i < 3; i++) assert.equal((await producer.send({ topic: 'T', body: 'x' })).status, 'SEND_OK');
 });
 
+test('the owner of another connection hears that its master was replaced', async (t) => {
+  const group = await Group.open(t);
+  const { client } = await group.start(new Producer({ ...group.cluster.options(), group: 'P' }));
+  await client.routes.refresh('T');
+  let replaced = false;
+  client.watchMaster(group.master.address, () => (replaced = true));
+  group.elect();
+  assert.ok((await group.msUntil('the news', () => replaced)) <= 2000);
+});
+
 test('a route without a master is not called a missing topic', async (t) => {
   const group = await Group.open(t);
   await group.fail('killed');

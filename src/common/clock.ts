@@ -1,5 +1,9 @@
 // Time is passed in, so that a test or a seed decides when things happen. Only `systemClock` touches the real one.
 
+import { performance } from 'node:perf_hooks';
+import nodeTimers from 'node:timers';
+import { runInNewContext } from 'node:vm';
+
 /** A timer that was started; `cancel` after it fired does nothing. */
 export interface Timer {
   cancel(): void;
@@ -39,9 +43,15 @@ export function withWallTime(timers: Clock, wall: Clock): Clock {
   };
 }
 
+// A test runner's fake timers replace the global functions, and would stop a broker or client in that process. So the real
+// ones are taken from Node's modules, once. If Date is faked already, which shows by its `clock`, a new realm has a real one.
+const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = nodeTimers;
+const realDate: DateConstructor = 'clock' in Date ? runInNewContext('Date') : Date;
+const dateNow = realDate.now;
+
 export const systemClock: Clock = {
-  now: () => Date.now(),
-  monotonic: () => performance.now(),
+  now: () => dateNow(),
+  monotonic: performance.now.bind(performance),
   after(delayMs, fn) {
     if (delayMs > LONGEST_MS) return afterLong(delayMs, fn);
     const handle = setTimeout(fn, delayMs);

@@ -257,6 +257,14 @@ export class ClientInstance {
     if (changes === this.#masterChanges && brokerName !== undefined) await this.#watch?.awaitMaster(brokerName, ms);
   }
 
+  /**
+   * For a connection to a broker that this client doesn't make itself: calls `replaced` when that broker was master and another one
+   * is now. Returns a function that ends the watch.
+   */
+  watchMaster(address: string, replaced: () => void): () => void {
+    return this.connections.watch(address, replaced);
+  }
+
   /** The pause of a consumer before its next try. Another master ends it. `changes` is as for `awaitMaster`. */
   async pauseAfterFailure(changes: number, ms: number): Promise<void> {
     if (changes === this.#masterChanges && this.isRunning) await this.#pauses.sleep(ms);

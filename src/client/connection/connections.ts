@@ -36,6 +36,8 @@ export class Connections {
   readonly #behindSince = new WeakMap<Channel, number>();
   /** The number of open requests by address. An entry of 0 stays until `takeUsed` has reported it. */
   readonly #requests = new Map<string, number>();
+  /** Connections of others, which count as open requests. */
+  readonly #others = new Set<{ address: string; abandoned(): void }>();
   #closed = false;
 
   constructor(remoting: RemotingClient, clock: Clock, events: ConnectionEvents) {
@@ -94,17 +96,26 @@ export class Connections {
     channel.sendOneway(code, ext, body);
   }
 
+  /** Counts an address as used until the returned function is called, and tells when it is abandoned. */
+  watch(address: string, abandoned: () => void): () => void {
+    const other = { address, abandoned };
+    this.#others.add(other);
+    return () => void this.#others.delete(other);
+  }
+
   /** The addresses that have open requests, or have had a request since the last call. */
   takeUsed(): string[] {
-    const used = [...this.#requests.keys()];
+    const used = new Set(this.#requests.keys());
+    for (const { address } of this.#others) used.add(address);
     for (const [address, open] of this.#requests) if (open === 0) this.#requests.delete(address);
-    return used;
+    return [...used];
   }
 
   /** Fails all requests that wait for this address. A process that is paused would never answer them. */
   abandon(address: string, reason: string): void {
     this.#opening.get(address)?.giveUp(new GantryError('REMOTING_CONNECT', `cannot use ${address}: ${reason}`));
     this.#remoting.channel(address)?.close(reason);
+    for (const other of [...this.#others]) if (other.address === address) other.abandoned();
   }
 
   /** Closes all connections once what was sent has gone; there will be no new ones. */

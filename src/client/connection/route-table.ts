@@ -134,6 +134,12 @@ export class RouteTable {
     return isNew;
   }
 
+  /** Drops the route of a topic that was deleted. */
+  forget(topic: string): void {
+    this.#askedAt.delete(topic);
+    if (this.#routes.delete(topic)) this.#dropUnnamedBrokers();
+  }
+
   /** The addresses of the masters that a topic would lose without a replacement if this became its route. */
   mastersLostBy(topic: string, route: TopicRoute): string[] {
     const known = this.#routes.get(topic);
