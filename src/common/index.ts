@@ -1,3 +1,4 @@
+export { checkArgument, checkFields, is, isRecord, type Rule, type Rules, shown, type Warn } from './arguments.ts';
 export { assert, InvariantError } from './assert.ts';
 export { ByteTable } from './byte-table.ts';
 export {
@@ -35,6 +36,7 @@ export {
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
 export { CollectingLogger, type Logger, silentLogger } from './logger.ts';
+export { nearestName } from './nearest.ts';
 export { advance, type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';

@@ -1,6 +1,6 @@
 // The configuration tables of all roles. This entry point is separate from common's, so library users don't load them.
 
-export { nearestName } from './nearest.ts';
+export { nearestName } from '../index.ts';
 export { parsePeers } from './peers.ts';
 export { decodeProperties, editProperties, escapeValue, type PropertyEntry, parseProperties } from './properties.ts';
 export { TLS_SETTINGS } from './remoting-settings.ts';

@@ -1,10 +1,9 @@
 // A role's effective settings: defaults, overridden by a file, then by command line or environment. All validation
 // happens here, before anything is opened.
 
-import { GantryError } from '../index.ts';
+import { GantryError, nearestName } from '../index.ts';
 import { FileNotes, OUTDATED } from './file-notes.ts';
 import { isJsonSettings, parseJsonSettings } from './json-settings.ts';
-import { nearestName } from './nearest.ts';
 import { type PropertyEntry, parseProperties } from './properties.ts';
 import type { Setting, SettingTable, SettingValue } from './setting.ts';
 import { allowedValues, parseValue } from './value.ts';

@@ -1,0 +1,149 @@
+// Checks what a program hands to a public function. Types don't do that: much is plain JavaScript, or comes from `any`.
+//
+// A wrong value is refused with the field's name and what is allowed. A slip whose meaning is clear, such as '3000' for 3000,
+// is mended with a warning. So is a field that nobody reads.
+
+import { types } from 'node:util';
+import { type ErrorCode, GantryError } from './errors.ts';
+import { nearestName } from './nearest.ts';
+
+/** What a value must be. */
+export interface Rule {
+  /** Completes "it must be ...". */
+  readonly allowed: string;
+  passes(value: unknown): boolean;
+  /** The value that was probably meant. It is used with a warning if it passes. */
+  mend?(value: unknown): unknown;
+  /** A value that neither passes nor can be mended is left out with a warning, instead of being refused. */
+  readonly isHarmless?: boolean;
+  /** Without this, `undefined` and `null` both mean that the field is not given. */
+  readonly isRequired?: boolean;
+}
+
+/** A rule for each field of T, so that the compiler notices a field that has none. */
+export type Rules<T> = { readonly [Name in keyof T]-?: Rule };
+
+export type Warn = (text: string) => void;
+
+/** A text in an error is cut after so many characters. */
+const MAX_SHOWN = 60;
+
+/** A short description of any value. It never shows what is inside an object, which may be large or secret. */
+export function shown(value: unknown): string {
+  if (typeof value === 'string')
+    return JSON.stringify(value.length > MAX_SHOWN ? `${value.slice(0, MAX_SHOWN)}...` : value);
+  if (typeof value === 'bigint') return `${value}n`;
+  if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
+  if (typeof value !== 'object' || value === null) return String(value);
+  if (Array.isArray(value)) return 'an array';
+  const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  return kind === 'Object' ? 'an object' : `${/^[AEIO]/.test(kind) ? 'an' : 'a'} ${kind}`;
+}
+
+/** Whether a value is an object with fields. Arrays, maps, bytes and promises are not. It works across Jest's realms. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || ArrayBuffer.isView(value)) return false;
+  return !(types.isMap(value) || types.isSet(value) || types.isPromise(value) || types.isAnyArrayBuffer(value));
+}
+
+function numberIn(value: unknown): unknown {
+  if (types.isDate(value)) return value.getTime();
+  return typeof value === 'bigint' || (typeof value === 'string' && value.trim() !== '') ? Number(value) : value;
+}
+
+/** The usual rules. */
+export const is = {
+  text: { allowed: 'a string', passes: (value: unknown): boolean => typeof value === 'string' } as Rule,
+  function: { allowed: 'a function', passes: (value: unknown): boolean => typeof value === 'function' } as Rule,
+  object: { allowed: 'an object', passes: isRecord } as Rule,
+  bytes: { allowed: 'a Uint8Array', passes: types.isUint8Array } as Rule,
+  boolean: {
+    allowed: 'true or false',
+    passes: (value: unknown): boolean => typeof value === 'boolean',
+    mend: (value: unknown): unknown =>
+      value === 'true' || value === 1 ? true : value === 'false' || value === 0 ? false : value,
+    isHarmless: true,
+  } as Rule,
+  /** Fractions and Infinity pass. */
+  number: (least: number = Number.NEGATIVE_INFINITY): Rule => ({
+    allowed: least === Number.NEGATIVE_INFINITY ? 'a number' : `a number, at least ${least}`,
+    passes: (value) => typeof value === 'number' && value >= least,
+    mend: numberIn,
+  }),
+  whole: (least: number, most: number = Number.MAX_SAFE_INTEGER): Rule => ({
+    allowed: `a whole number${most === Number.MAX_SAFE_INTEGER ? `, at least ${least}` : ` from ${least} to ${most}`}`,
+    passes: (value) => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
+    mend: numberIn,
+  }),
+  oneOf: (...names: string[]): Rule => ({
+    allowed: names.map((name) => `"${name}"`).join(' or '),
+    passes: (value) => names.includes(value as string),
+  }),
+  listOf: (item: Rule): Rule => ({
+    allowed: `an array, each item ${item.allowed}`,
+    passes: (value) => Array.isArray(value) && Array.from(value).every((one) => item.passes(one)),
+  }),
+  /** An object that has all these methods. */
+  having: (what: string, ...methods: string[]): Rule => ({
+    allowed: `${what}: an object with the methods ${methods.join(', ')}`,
+    passes: (value) => methods.every((name) => typeof (value as Record<string, unknown> | null)?.[name] === 'function'),
+  }),
+  either: (...rules: Rule[]): Rule => ({
+    allowed: rules.map((rule) => rule.allowed).join(', or '),
+    passes: (value) => rules.some((rule) => rule.passes(value)),
+  }),
+  required: (rule: Rule): Rule => ({ ...rule, isRequired: true }),
+  harmless: (rule: Rule): Rule => ({ ...rule, isHarmless: true }),
+};
+
+/**
+ * Returns an argument that keeps its rule. With `warn`, a slip is mended.
+ * @throws GantryError with `code`
+ */
+export function checkArgument<T>(name: string, value: T, rule: Rule, warn?: Warn, code: ErrorCode = 'CONFIG_VALUE'): T {
+  if (rule.passes(value)) return value;
+  const complaint = `${name} is ${value === undefined ? 'missing' : shown(value)}; it must be ${rule.allowed}`;
+  const mended = warn === undefined ? undefined : rule.mend?.(value);
+  if (mended !== undefined && rule.passes(mended)) {
+    warn!(`${complaint}, and is taken as ${shown(mended)}`);
+    return mended as T;
+  }
+  if (warn === undefined || !rule.isHarmless || rule.isRequired) throw new GantryError(code, complaint);
+  warn(`${complaint}, and is ignored`);
+  return undefined as T;
+}
+
+export interface FieldCheck {
+  /** The object's name in messages: "the options of a Producer". */
+  readonly what: string;
+  readonly warn: Warn;
+  /** Default CONFIG_VALUE. */
+  readonly code?: ErrorCode;
+  /** What to say about a field that has no rule. Default: the nearest name that has one. */
+  readonly hint?: (name: string) => string | undefined;
+}
+
+/**
+ * Returns a copy of an object with the fields that are given and have a rule. It warns of all others.
+ * @throws GantryError
+ */
+export function checkFields<T extends object>(given: T, rules: Rules<T>, check: FieldCheck): T {
+  const { what, warn, code } = check;
+  const fields = checkArgument(what, given, is.object, undefined, code) as Record<string, unknown>;
+  const table: Readonly<Record<string, Rule>> = rules;
+  const checked: Record<string, unknown> = {};
+  for (const name in table) {
+    const rule = table[name]!;
+    const value = fields[name];
+    if (!rule.isRequired && (value === undefined || (value === null && !rule.passes(null)))) continue;
+    const result = rule.passes(value) ? value : checkArgument(`${name} in ${what}`, value, rule, warn, code);
+    if (result !== undefined) checked[name] = result;
+  }
+  for (const name of Object.keys(fields)) {
+    if (Object.hasOwn(table, name) || fields[name] === undefined) continue;
+    const nearest = nearestName(name, Object.keys(table));
+    const hint = check.hint?.(name) ?? (nearest === undefined ? undefined : `did you mean ${nearest}?`);
+    warn(`${shown(name)} in ${what} is ignored${hint === undefined ? ', since there is no such field' : `: ${hint}`}`);
+  }
+  return checked as T;
+}
