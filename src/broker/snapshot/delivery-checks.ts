@@ -1,12 +1,13 @@
 // Checks of messages that should have reached a consumer by now.
 
-import { countOf, durationText, rateText } from '../../common/index.ts';
+import { countOf, durationText, rateText, totalLag } from '../../common/index.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot, TopicLag } from './types.ts';
 
 const LATE_MS = 30_000;
 const BEHIND_MS = 60_000;
 /** Only the groups that are furthest behind are named. */
-const MOST_GROUPS = 10;
+const MAX_GROUPS = 10;
+const MAX_NAMED_QUEUES = 8;
 
 export function* delayLevelStuck(broker: BrokerSnapshot): Iterable<Finding> {
   for (const { level, delayMs, waiting, overdueMs: ms } of broker.delayLevels) {
@@ -61,12 +62,56 @@ export function* hangingTransactions({ transactions: { oldest, open } }: BrokerS
   };
 }
 
-export function* consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
-  const behind = groups
+/** Groups whose consumers are connected, and still leave queues alone. */
+export function* queuesNotRead(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  for (const { group, topic } of worst(groups, isLeftAlone)) {
+    const queues = topic.queues.filter(({ isNeglected }) => isNeglected);
+    const { lag, readyMs: ms } = totalLag(queues);
+    const ids = queues.slice(0, MAX_NAMED_QUEUES).map(({ queueId }) => queueId);
+    const which = `${ids.length === 1 ? 'queue' : 'queues'} ${ids.join(', ')}${queues.length > ids.length ? ' and more' : ''}`;
+    yield {
+      id: 'queues-not-read',
+      severity: 'warning',
+      figures: { group: group.group, topic: topic.topic, lag, ms },
+      text: `No consumer of ${group.group} asks for ${which} of ${topic.topic}, where ${countOf(lag, 'message')} waited for up to ${durationText(ms)}.`,
+      advice:
+        'Check that all its consumers subscribe to the same topics, have different client ids, and may read the topic.',
+    };
+  }
+}
+
+export function* queuesNotReadable(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  for (const { group, topic } of worst(groups, (_group, { unreadable = 0 }) => unreadable > 0)) {
+    yield {
+      id: 'queues-not-readable',
+      severity: 'warning',
+      figures: { group: group.group, topic: topic.topic, lag: topic.unreadable },
+      text: `${group.group} cannot get ${countOf(topic.unreadable!, 'message')} of ${topic.topic}, which has more write queues than read queues.`,
+      advice: 'Raise readQueueNums of the topic to its writeQueueNums.',
+    };
+  }
+}
+
+function isLeftAlone({ clients, consumeEnable }: GroupSnapshot, { queues }: TopicLag): boolean {
+  return consumeEnable && clients.length > 0 && queues.some(({ isNeglected }) => isNeglected);
+}
+
+/** The pairs of a group and one of its topics that `isBad` chooses, those with most lag first. */
+function worst(
+  groups: readonly GroupSnapshot[],
+  isBad: (group: GroupSnapshot, topic: TopicLag) => boolean,
+): Array<{ group: GroupSnapshot; topic: TopicLag }> {
+  return groups
     .filter((group) => !group.isSystem)
-    .flatMap((group) => group.topics.filter(({ lagMs = 0 }) => lagMs >= BEHIND_MS).map((topic) => ({ group, topic })))
-    .sort((a, b) => b.topic.lag - a.topic.lag);
-  for (const { group, topic } of behind.slice(0, MOST_GROUPS)) {
+    .flatMap((group) => group.topics.filter((topic) => isBad(group, topic)).map((topic) => ({ group, topic })))
+    .sort((a, b) => b.topic.lag - a.topic.lag)
+    .slice(0, MAX_GROUPS);
+}
+
+export function* consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  const isBehind = (group: GroupSnapshot, topic: TopicLag): boolean =>
+    (topic.lagMs ?? 0) >= BEHIND_MS && !isLeftAlone(group, topic);
+  for (const { group, topic } of worst(groups, isBehind)) {
     const { lag, lagMs: ms } = topic;
     const [why, remedy] = whyBehind(group, topic);
     yield {

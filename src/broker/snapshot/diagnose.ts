@@ -1,7 +1,14 @@
 // Says what is wrong with a broker, from its snapshot alone.
 
 import { noMaster, notRegistered, openToAll, replicas, wrongAddress } from './cluster-checks.ts';
-import { consumersBehind, delayLevelStuck, hangingTransactions, timerBehind } from './delivery-checks.ts';
+import {
+  consumersBehind,
+  delayLevelStuck,
+  hangingTransactions,
+  queuesNotRead,
+  queuesNotReadable,
+  timerBehind,
+} from './delivery-checks.ts';
 import {
   coldReads,
   diskNearlyFull,
@@ -34,7 +41,15 @@ const CHECKS: readonly Check[] = [
   openToAll,
 ];
 /** A slave only has a late copy of the positions that these look at. */
-const MASTER_CHECKS: readonly Check[] = [...CHECKS, delayLevelStuck, timerBehind, hangingTransactions, consumersBehind];
+const MASTER_CHECKS: readonly Check[] = [
+  ...CHECKS,
+  delayLevelStuck,
+  timerBehind,
+  hangingTransactions,
+  queuesNotRead,
+  queuesNotReadable,
+  consumersBehind,
+];
 const RANK = { error: 0, warning: 1, note: 2 };
 
 /** The worst finding comes first. */

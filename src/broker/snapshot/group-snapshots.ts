@@ -5,6 +5,7 @@
 //
 // A pop moves the consumer offset at once, so the messages in flight are counted apart.
 
+import { NOT_READ_MS, totalLag } from '../../common/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../message/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -13,7 +14,7 @@ import { bindTopicOf } from '../lite/lite-metadata.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import { dlqTopic, isSystemPullGroup, retryTopic } from '../topic/topic-names.ts';
 import { topicSnapshot } from './topic-snapshots.ts';
-import type { GroupSnapshot, Lag, QueueLag, TopicLag } from './types.ts';
+import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
 import { ageOf } from './waiting-messages.ts';
 
 export type GroupSource = Pick<
@@ -60,6 +61,15 @@ async function topicsByGroup(
     if (!groups.has(`${group}_${topic}`)) retries.push(popRetryTopicV1(topic, group));
     for (const retry of retries) if (topics.has(retry)) found.add(retry);
   });
+  for (const config of configs) {
+    const online = consumers.find(config.groupName);
+    if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) continue;
+    for (const topic of online.subscriptions.keys()) {
+      // Every push consumer subscribes to its retry topic, which would only clutter the lists while it is empty.
+      if (topics.has(topic) && !isLightQueue(topic) && topic !== retryTopic(config.groupName))
+        byGroup.get(config.groupName)!.add(topic);
+    }
+  }
   return byGroup;
 }
 
@@ -92,18 +102,21 @@ async function groupSnapshot(
     })),
     deadLetters: dead === undefined ? 0 : topicSnapshot(context, dead).messages,
     topics,
-    ...sumOf(topics),
+    ...totalLag(topics),
   };
 }
 
 async function topicLag(context: GroupSource, group: string, topic: string): Promise<TopicLag> {
   const queues: QueueLag[] = [];
-  const count = context.topics.select(topic)?.readQueueNums ?? 0;
-  for (let queueId = 0; queueId < count; queueId++) queues.push(await queueLag(context, group, topic, queueId));
+  const { readQueueNums = 0, writeQueueNums = 0 } = context.topics.select(topic) ?? {};
+  for (let queueId = 0; queueId < readQueueNums; queueId++) queues.push(await queueLag(context, group, topic, queueId));
+  let unreadable = 0;
+  for (let queueId = readQueueNums; queueId < writeQueueNums; queueId++)
+    unreadable += (await queueLag(context, group, topic, queueId)).ready;
   const retry = retryTopic(group);
   const isRetry = topic.startsWith(retry);
   const retryOf = isRetry && topic !== retry ? topic.slice(retry.length + 1) : undefined;
-  return { topic, isRetry, retryOf, queues, ...deliveries(context, group, topic), ...sumOf(queues) };
+  return { topic, isRetry, retryOf, queues, unreadable, ...deliveries(context, group, topic), ...totalLag(queues) };
 }
 
 /** All lite topics of a group count under their parent topic. */
@@ -113,7 +126,15 @@ async function liteLag(context: GroupSource, group: string, topic: string): Prom
   const ageMs = oldest < 0 ? undefined : Math.max(0, context.clock.now() - oldest);
   const lagMs = total === 0 ? 0 : ageMs;
   const lag = { lag: total, ready: total, inFlight: 0, lagMs, readyMs: lagMs };
-  return { topic, isRetry: false, retryOf: undefined, queues: [], ...deliveries(context, group, topic), ...lag };
+  return {
+    topic,
+    isRetry: false,
+    retryOf: undefined,
+    isLite: true,
+    queues: [],
+    ...deliveries(context, group, topic),
+    ...lag,
+  };
 }
 
 function deliveries({ traffic }: GroupSource, group: string, topic: string): { messagesOut: number; rateOut: number } {
@@ -138,17 +159,8 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const readyMs = ready > 0 ? await ageOf(context, topic, queueId, next) : 0;
   const lagMs = inFlight > 0 ? await ageOf(context, topic, queueId, first) : readyMs;
   const consumerOffset = committed < 0 ? undefined : committed;
-  return { queueId, maxOffset, consumerOffset, lag: ready + inFlight, ready, inFlight, lagMs, readyMs };
-}
-
-function sumOf(parts: readonly Lag[]): Lag {
-  const ready = parts.reduce((sum, part) => sum + part.ready, 0);
-  const inFlight = parts.reduce((sum, part) => sum + part.inFlight, 0);
-  return { lag: ready + inFlight, ready, inFlight, lagMs: oldest(parts, 'lagMs'), readyMs: oldest(parts, 'readyMs') };
-}
-
-/** An unknown age must not be hidden by the 0 of a queue without lag. */
-function oldest(parts: readonly Lag[], age: 'lagMs' | 'readyMs'): number | undefined {
-  const most = parts.reduce((ms, part) => Math.max(ms, part[age] ?? 0), 0);
-  return most === 0 && parts.some((part) => part[age] === undefined) ? undefined : most;
+  // A slow consumer that pulls always has messages in flight. One that pops may have none, but has asked lately.
+  const isAsked = inFlight > 0 || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
+  const neglect = !isAsked && (readyMs ?? 0) >= NOT_READ_MS ? { isNeglected: true } : undefined;
+  return { queueId, maxOffset, consumerOffset, lag: ready + inFlight, ready, inFlight, lagMs, readyMs, ...neglect };
 }

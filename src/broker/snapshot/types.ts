@@ -1,8 +1,10 @@
 // The broker's state as plain data. Admin answers, metrics, commands and the dashboard all read it.
 // An unknown value is undefined, never 0 or -1. Rates are per second, and totals count from the broker's start.
 
-import type { StandingFinding } from '../../common/index.ts';
+import type { Lag, StandingFinding } from '../../common/index.ts';
 import type { Watermarks } from '../../store/index.ts';
+
+export type { Lag };
 
 export interface BrokerSnapshot {
   readonly atMs: number;
@@ -165,24 +167,12 @@ export interface TopicSnapshot {
   readonly queues: ReadonlyArray<{ queueId: number; minOffset: number; maxOffset: number }>;
 }
 
-/** Messages that a group has not finished. Filters are not applied. */
-export interface Lag {
-  /** `ready + inFlight`. */
-  readonly lag: number;
-  /** Not delivered yet. */
-  readonly ready: number;
-  /** Delivered, but not committed or acknowledged. */
-  readonly inFlight: number;
-  /** Age of the message at the consumer offset; 0 without lag. */
-  readonly lagMs: number | undefined;
-  /** Age of the oldest ready message; 0 if there is none. */
-  readonly readyMs: number | undefined;
-}
-
 export interface QueueLag extends Lag {
   readonly queueId: number;
   readonly maxOffset: number;
   readonly consumerOffset: number | undefined;
+  /** True if messages have been ready for long, and no consumer has any of this queue or asks for one. */
+  readonly isNeglected?: boolean;
 }
 
 export interface TopicLag extends Lag {
@@ -194,6 +184,12 @@ export interface TopicLag extends Lag {
   /** Over the last minute. */
   readonly rateOut: number;
   readonly queues: readonly QueueLag[];
+  /** True for the parent of lite topics, whose own queues the group does not read. */
+  readonly isLite?: boolean;
+  /** True if the group reads this topic on other brokers, and has no position on this one. */
+  readonly isUntouched?: boolean;
+  /** Unread messages in queues that take sends but lie beyond `readQueueNums`. They are not part of the lag. */
+  readonly unreadable?: number;
 }
 
 /** Its lag is the sum over `topics`. */
@@ -204,7 +200,7 @@ export interface GroupSnapshot extends Lag {
   readonly mode: 'push' | 'pull' | 'pop' | undefined;
   readonly clients: ReadonlyArray<{ clientId: string; address: string; language: string; version: number }>;
   readonly deadLetters: number;
-  /** The topics in which it has a position. */
+  /** The topics in which it has a position, or to which its connected consumers subscribe. */
   readonly topics: readonly TopicLag[];
 }
 
@@ -218,6 +214,8 @@ export type FindingId =
   | 'timer-behind'
   | 'hanging-transactions'
   | 'consumers-behind'
+  | 'queues-not-read'
+  | 'queues-not-readable'
   | 'long-restart'
   | 'files-not-deleted'
   | 'key-strangers'

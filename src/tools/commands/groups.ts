@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { BUILT_IN_GROUP } from '../../common/index.ts';
 import { facts, print, printJson, table } from '../output/index.ts';
 import {
   type Cluster,
@@ -21,9 +22,6 @@ const FIELDS = {
   retries: 'retryMaxTimes',
   retryQueues: 'retryQueueNums',
 };
-/** The groups of brokers and tools. */
-export const BUILT_IN_GROUP: RegExp =
-  /^(gantry-replay-|CID_RMQ_SYS_|CID_ONS(API_|-HTTP)|(TOOLS_CONSUMER|FILTERSRV_CONSUMER|SELF_TEST_C_GROUP)$)/;
 
 interface Members {
   connectionSet: Array<Record<'clientId' | 'clientAddr' | 'language', string>>;

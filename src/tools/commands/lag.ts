@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
-import type { BrokerReport } from '../../broker/index.ts';
+import type { GroupSnapshot } from '../../broker/index.ts';
 import { durationText } from '../../common/index.ts';
-import type { Column } from '../output/index.ts';
+import { quietLogger } from '../client-side.ts';
+import { CommandFailure } from '../exit.ts';
+import { type Column, safeText } from '../output/index.ts';
 import { type Cluster, clusterCommand, figure, grouped, onCluster, printRows, sumOf } from './cluster-command.ts';
-import { BUILT_IN_GROUP } from './groups.ts';
 
 export interface LagRow {
   readonly group: string;
@@ -14,9 +15,6 @@ export interface LagRow {
   readonly inFlight: number;
   readonly lagMs: number | undefined;
 }
-
-/** A queue in the answer to GET_CONSUME_STATS. */
-export type QueueProgress = Record<'brokerOffset' | 'consumerOffset' | 'pullOffset', number>;
 
 const LATE_MS = 60_000;
 
@@ -32,12 +30,15 @@ export function addLag(program: Command): void {
 
 async function lag(cluster: Cluster, group: string | undefined, { topic }: { topic?: string }): Promise<void> {
   const byQueue = group !== undefined;
-  if (byQueue) await cluster.mastersOf(group);
-  if (topic !== undefined) await cluster.queues(topic);
-  const all = await cluster.fromMasters(async (address) => {
-    const { report } = await cluster.report(address, group);
-    return report === undefined ? rowsOfJava(cluster, address, group) : lagRows(report, byQueue);
-  });
+  const { clusterLag } = await import('../../survey/index.ts');
+  const brokers = await clusterLag(cluster, await brokersToCount(cluster), Date.now(), group);
+  if (byQueue && brokers.every(({ groups }) => groups.length === 0))
+    throw new CommandFailure(`there is no group ${group}; see "gantry groups"`);
+  if (topic !== undefined) {
+    const queues = await Promise.all(brokers.map(({ address }) => cluster.queuesAt(address, topic)));
+    if (queues.flat().length === 0) throw new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
+  }
+  const all = brokers.flatMap(({ brokerName, groups }) => lagRows({ broker: { name: brokerName }, groups }, byQueue));
   const chosen = all.filter((row) =>
     topic === undefined ? row.lag > 0 || !row.topic.startsWith('%RETRY%') : row.topic === topic,
   );
@@ -50,7 +51,29 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   );
 }
 
-export function lagRows({ broker, groups }: BrokerReport, byQueue: boolean): LagRow[] {
+/** One broker of each name. Says on stderr where the figures are late or missing. */
+async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: string; address: string }>> {
+  const address = cluster.onlyAddress;
+  if (address !== undefined)
+    return [{ brokerName: (await cluster.settings(address)).get('brokerName') ?? address, address }];
+  const { servingBrokers, withoutMaster } = await import('../../survey/index.ts');
+  const routes = await cluster.routes();
+  const serving = servingBrokers(routes.brokers);
+  if (serving.length === 0) throw cluster.noneKnown('master');
+  for (const name of withoutMaster(routes)) {
+    const hasSlave = serving.some(({ brokerName }) => brokerName === name);
+    const effect = hasSlave
+      ? "has no master, so its figures are a slave's"
+      : 'is down, so its messages are not counted';
+    quietLogger.warn(safeText(`${name} ${effect}`));
+  }
+  return serving;
+}
+
+export function lagRows(
+  { broker, groups }: { broker: { name: string }; groups: readonly GroupSnapshot[] },
+  byQueue: boolean,
+): LagRow[] {
   return groups
     .filter(({ isSystem }) => !isSystem)
     .flatMap(({ group, topics }) =>
@@ -59,20 +82,6 @@ export function lagRows({ broker, groups }: BrokerReport, byQueue: boolean): Lag
         return parts.map((part) => ({ group, topic, broker: broker.name, ...part }));
       }),
     );
-}
-
-async function rowsOfJava(cluster: Cluster, address: string, only: string | undefined): Promise<LagRow[]> {
-  const groups = only === undefined ? [...(await cluster.groups(address)).keys()] : [only];
-  const rows: LagRow[] = [];
-  for (const group of groups.filter((name) => !BUILT_IN_GROUP.test(name))) {
-    const queues = await cluster.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', { consumerGroup: group });
-    for (const [{ topic, brokerName: broker, queueId }, { brokerOffset, consumerOffset, pullOffset = 0 }] of queues) {
-      const lag = Math.max(0, brokerOffset - consumerOffset);
-      const inFlight = Math.max(0, pullOffset - consumerOffset);
-      rows.push({ group, topic, broker, queueId, lag, inFlight, lagMs: undefined });
-    }
-  }
-  return rows;
 }
 
 function total(rows: [LagRow, ...LagRow[]]): LagRow {

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { countOf, countText, timeText } from '../../common/index.ts';
-import type { QueueRange } from '../cluster.ts';
+import type { QueueProgress, QueueRange } from '../../survey/index.ts';
+import { quietLogger } from '../client-side.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
-import { print, printJson, table } from '../output/index.ts';
+import { print, printJson, safeText, table } from '../output/index.ts';
 import { type Cluster, clusterCommand, figure, onCluster, pointInTime, sumOf, zeroOrMore } from './cluster-command.ts';
-import type { QueueProgress } from './lag.ts';
 
 interface ResetOptions {
   to?: number;
@@ -49,6 +49,7 @@ export function addReset(program: Command): void {
 async function reset(cluster: Cluster, group: string, topic: string, options: ResetOptions): Promise<void> {
   if ((options.to ?? options.offset) === undefined)
     throw new CommandFailure('--to or --offset is needed; see --help', ExitCode.USAGE);
+  await expectAllMasters(cluster, topic);
   const moves = await plan(cluster, group, topic, options);
   if (options.write) await apply(cluster, group, moves, options);
   const skipped = sumOf(moves, ({ from, to }) => Math.max(0, to - from));
@@ -68,19 +69,37 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   print(options.write ? 'Done.' : 'Nothing was changed. Add --write to do it.');
 }
 
+/** A reset that leaves out a broker would pass for a whole one. */
+async function expectAllMasters(cluster: Cluster, topic: string): Promise<void> {
+  if (cluster.onlyAddress !== undefined) return;
+  const { withoutMaster } = await import('../../survey/index.ts');
+  const routes = await cluster.routes();
+  for (const name of withoutMaster(routes)) {
+    const slave = routes.brokers.find(({ brokerName }) => brokerName === name);
+    if (slave === undefined) {
+      quietLogger.warn(
+        safeText(`${name} is down; if it has ${topic}, repeat the reset there with --broker when it is back`),
+      );
+    } else if ((await cluster.queuesAt(slave.address, topic)).length > 0) {
+      throw new CommandFailure(
+        `${name} has ${topic}, but no master now: wait for one, or name another broker with --broker`,
+      );
+    }
+  }
+}
+
 /** It only reads. A Java broker knows no dry run, and would carry one out. */
 async function plan(cluster: Cluster, group: string, topic: string, options: ResetOptions): Promise<Move[]> {
   const queues = (await cluster.queues(topic)).filter(({ queueId }) => queueId === (options.queue ?? queueId));
   const moves: Move[] = [];
-  for (const address of await cluster.mastersOf(group)) {
-    const rows = await cluster.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', {
-      consumerGroup: group,
-      topic,
-      topicList: topic,
-    });
+  const knowing = await cluster.mastersOf(group);
+  for (const address of new Set(queues.map((queue) => queue.address))) {
+    const fields = { consumerGroup: group, topic, topicList: topic };
+    const isKnown = knowing.includes(address);
+    const rows = isKnown ? await cluster.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', fields) : [];
     const offsets = new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
-    for (const queue of queues.filter((one) => one.address === address && offsets.has(one.queueId))) {
-      const from = Math.max(queue.minOffset, offsets.get(queue.queueId)!);
+    for (const queue of queues.filter((one) => one.address === address && (!isKnown || offsets.has(one.queueId)))) {
+      const from = Math.max(queue.minOffset, offsets.get(queue.queueId) ?? 0);
       moves.push({ ...queue, from, to: await targetOf(cluster, queue, options) });
     }
   }
@@ -113,7 +132,9 @@ async function apply(cluster: Cluster, group: string, moves: readonly Move[], op
     queueId: isOneQueue ? queueId : -1,
     offset: options.offset,
   };
+  const knowing = await cluster.mastersOf(group);
   for (const address of new Set(moves.map((move) => move.address))) {
+    if (!knowing.includes(address)) await cluster.copyGroup(group, knowing[0]!, address);
     // Such a broker would ignore the queue and move all of them.
     if (isOneQueue && (await cluster.settings(address)).get('useServerSideResetOffset') !== 'true') {
       throw new CommandFailure(`${address} can move a single queue only with useServerSideResetOffset=true`);

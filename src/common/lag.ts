@@ -1,0 +1,34 @@
+// How far a consumer group is behind, in one queue or in many.
+
+/** Messages that a group has not finished. Filters are not applied. */
+export interface Lag {
+  /** `ready + inFlight`. */
+  readonly lag: number;
+  /** Not delivered yet. */
+  readonly ready: number;
+  /** Delivered, but not committed or acknowledged. */
+  readonly inFlight: number;
+  /** Age of the message at the consumer offset; 0 without lag. */
+  readonly lagMs: number | undefined;
+  /** Age of the oldest ready message; 0 if there is none. */
+  readonly readyMs: number | undefined;
+}
+
+/** The groups of brokers and tools. Their lag means nothing to a user. */
+export const BUILT_IN_GROUP: RegExp =
+  /^(gantry-replay-|CID_RMQ_SYS_|CID_ONS(API_|-HTTP)|(TOOLS_CONSUMER|FILTERSRV_CONSUMER|SELF_TEST_C_GROUP)$)/;
+
+/** A queue is not being read if nobody has asked for a message of this age. Clients look for new queues this often. */
+export const NOT_READ_MS = 30_000;
+
+export function totalLag(parts: readonly Lag[]): Lag {
+  const ready = parts.reduce((sum, part) => sum + part.ready, 0);
+  const inFlight = parts.reduce((sum, part) => sum + part.inFlight, 0);
+  return { lag: ready + inFlight, ready, inFlight, lagMs: oldest(parts, 'lagMs'), readyMs: oldest(parts, 'readyMs') };
+}
+
+/** An unknown age must not be hidden by the 0 of a queue without lag. */
+function oldest(parts: readonly Lag[], age: 'lagMs' | 'readyMs'): number | undefined {
+  const most = parts.reduce((ms, part) => Math.max(ms, part[age] ?? 0), 0);
+  return most === 0 && parts.some((part) => part[age] === undefined) ? undefined : most;
+}

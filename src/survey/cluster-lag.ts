@@ -1,0 +1,154 @@
+// How far consumer groups are behind, over all brokers.
+//
+// A broker knows a group only if the group has come to it. So a topic that a group reads on one broker counts on every
+// other broker that has it, too: with all its messages, if the group has no position there.
+
+import type { BrokerReport, GroupSnapshot, QueueLag, TopicLag } from '../broker/index.ts';
+import { BUILT_IN_GROUP, totalLag } from '../common/index.ts';
+import type { AdminRequests, QueueProgress, QueueRange } from './requests.ts';
+
+/** The groups on one broker. */
+export interface BrokerGroups {
+  readonly brokerName: string;
+  readonly address: string;
+  readonly groups: readonly GroupSnapshot[];
+}
+
+/** A topic with the age of its oldest message, on a broker from which a group has never read it. */
+interface Untouched {
+  readonly queues: readonly QueueRange[];
+  readonly oldestMs: number | undefined;
+}
+
+/** The groups on each of these brokers, which must have different names. With `only`, that group with all its queues. */
+export async function clusterLag(
+  requests: AdminRequests,
+  brokers: ReadonlyArray<{ brokerName: string; address: string; report?: BrokerReport | undefined }>,
+  nowMs: number,
+  only?: string,
+): Promise<BrokerGroups[]> {
+  const known = await Promise.all(
+    brokers.map(async ({ brokerName, address, report: given }) => {
+      const report = given ?? (await requests.report(address, only)).report;
+      const groups = report?.groups ?? (await groupsOfJava(requests, address, only));
+      return { brokerName: report?.broker.name ?? brokerName, address, groups };
+    }),
+  );
+  if (known.length < 2) return known;
+  const wanted = mergeGroups(known).filter(({ isSystem }) => !isSystem);
+  return Promise.all(known.map((broker) => withUntouchedTopics(requests, broker, wanted, nowMs)));
+}
+
+/** Each group once, with the sums over all brokers. The queues of a topic stay with their brokers. */
+export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>): GroupSnapshot[] {
+  const groups = brokers.flatMap((broker) => broker.groups);
+  return byKey(groups, ({ group }) => group).map((parts) => {
+    const topics = byKey(
+      parts.flatMap((part) => part.topics),
+      ({ topic }) => topic,
+    ).map(mergeTopic);
+    const clients = byKey(
+      parts.flatMap((part) => part.clients),
+      ({ clientId }) => clientId,
+    ).map(([client]) => client!);
+    return {
+      ...parts[0]!,
+      consumeEnable: parts.every((part) => part.consumeEnable),
+      mode: parts.find((part) => part.mode !== undefined)?.mode,
+      clients,
+      deadLetters: sum(parts, (part) => part.deadLetters),
+      topics,
+      ...totalLag(topics),
+    };
+  });
+}
+
+function mergeTopic(parts: TopicLag[]): TopicLag {
+  const [messagesOut, rateOut] = [sum(parts, (part) => part.messagesOut), sum(parts, (part) => part.rateOut)];
+  return { ...parts[0]!, messagesOut, rateOut, queues: [], ...totalLag(parts) };
+}
+
+async function withUntouchedTopics(
+  requests: AdminRequests,
+  broker: BrokerGroups,
+  wanted: readonly GroupSnapshot[],
+  nowMs: number,
+): Promise<BrokerGroups> {
+  const groups = new Map(broker.groups.map((group) => [group.group, group]));
+  const asked = new Map<string, Untouched>();
+  for (const whole of wanted) {
+    for (const { topic, isRetry, isLite } of whole.topics) {
+      const here = groups.get(whole.group) ?? { ...whole, clients: [], deadLetters: 0, topics: [] };
+      if (isRetry || isLite || here.topics.some((part) => part.topic === topic)) continue;
+      const untouched = asked.get(topic) ?? (await untouchedTopic(requests, broker.address, topic));
+      asked.set(topic, untouched);
+      if (untouched.queues.length === 0) continue;
+      const topics = [...here.topics, untouchedLag(topic, untouched, nowMs)];
+      groups.set(whole.group, { ...here, topics, ...totalLag(topics) });
+    }
+  }
+  return { ...broker, groups: [...groups.values()] };
+}
+
+async function untouchedTopic(requests: AdminRequests, address: string, topic: string): Promise<Untouched> {
+  const queues = await requests.queuesAt(address, topic);
+  const first = queues.find(({ minOffset, maxOffset }) => maxOffset > minOffset);
+  if (first === undefined) return { queues, oldestMs: undefined };
+  const { ext } = await requests.ask(address, 'GET_EARLIEST_MSG_STORETIME', { topic, queueId: first.queueId });
+  const oldestMs = Number(ext['timestamp']);
+  return { queues, oldestMs: oldestMs > 0 ? oldestMs : undefined };
+}
+
+/** Only the first queue with messages was asked for its age. That of the others is unknown. */
+function untouchedLag(topic: string, { queues, oldestMs }: Untouched, nowMs: number): TopicLag {
+  const first = queues.find(({ minOffset, maxOffset }) => maxOffset > minOffset);
+  const lags = queues.map((queue): QueueLag => {
+    const { queueId, minOffset, maxOffset } = queue;
+    const lag = maxOffset - minOffset;
+    const ms = lag === 0 ? 0 : queue === first && oldestMs !== undefined ? Math.max(0, nowMs - oldestMs) : undefined;
+    return { queueId, maxOffset, consumerOffset: undefined, lag, ready: lag, inFlight: 0, lagMs: ms, readyMs: ms };
+  });
+  return { ...topicLag(topic, lags), isUntouched: true };
+}
+
+/** A Java broker tells no ages, clients or dead letters here. */
+async function groupsOfJava(requests: AdminRequests, address: string, only?: string): Promise<GroupSnapshot[]> {
+  const groups: GroupSnapshot[] = [];
+  for (const [group, config] of await requests.groups(address)) {
+    if (BUILT_IN_GROUP.test(group) || group !== (only ?? group)) continue;
+    const rows = await requests.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', { consumerGroup: group });
+    const topics = byKey(rows, ([{ topic }]) => topic).map((queues) =>
+      topicLag(
+        queues[0]![0].topic,
+        queues.map(([{ queueId }, progress]) => queueOfJava(queueId, progress)),
+      ),
+    );
+    const consumeEnable = config['consumeEnable'] !== false;
+    const unknown = { mode: undefined, clients: [], deadLetters: 0 };
+    groups.push({ group, isSystem: false, consumeEnable, ...unknown, topics, ...totalLag(topics) });
+  }
+  return groups;
+}
+
+function queueOfJava(queueId: number, { brokerOffset, consumerOffset, pullOffset = 0 }: QueueProgress): QueueLag {
+  const lag = Math.max(0, brokerOffset - consumerOffset);
+  const inFlight = Math.min(lag, Math.max(0, pullOffset - consumerOffset));
+  const ages = { lagMs: undefined, readyMs: undefined };
+  return { queueId, maxOffset: brokerOffset, consumerOffset, lag, ready: lag - inFlight, inFlight, ...ages };
+}
+
+function topicLag(topic: string, queues: QueueLag[]): TopicLag {
+  const isRetry = topic.startsWith('%RETRY%');
+  return { topic, isRetry, retryOf: undefined, messagesOut: 0, rateOut: 0, queues, ...totalLag(queues) };
+}
+
+function sum<T>(items: readonly T[], value: (item: T) => number): number {
+  return items.reduce((total, item) => total + value(item), 0);
+}
+
+/** The items that have the same key, in the order in which the keys first appear. */
+export function byKey<T>(items: Iterable<T>, keyOf: (item: T) => string): T[][] {
+  const lists = new Map<string, T[]>();
+  for (const item of items) if (!lists.get(keyOf(item))?.push(item)) lists.set(keyOf(item), [item]);
+  return [...lists.values()];
+}

@@ -1,0 +1,191 @@
+// Says what is wrong with a cluster, from its survey alone.
+
+import type { Finding } from '../broker/index.ts';
+import { bytesText, countOf, durationText, NOT_READ_MS } from '../common/index.ts';
+import { byKey, mergeGroups } from './cluster-lag.ts';
+import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
+import { advertised, CATCH_UP_MS, type ControllerGroup, type MemberState, type Survey } from './survey.ts';
+
+/** What is wrong with one server, or with a group of them. */
+export interface Diagnosis {
+  readonly subject: string;
+  readonly findings: readonly Finding[];
+}
+
+const SET_ADDRESS = 'brokerIP1 or --advertise to an address that clients can reach.';
+const LOOPBACK = /^(127\.|localhost\b|::1$|\[::1\])/;
+const MAX_UNREAD_FINDINGS = 10;
+
+/** Every broker has an entry. Broker groups, controllers and name servers follow, but only those with findings. */
+export function diagnoseCluster(survey: Survey): Diagnosis[] {
+  const groups = byKey(survey.members, ({ brokerName }) => brokerName);
+  const others: Diagnosis[] = [
+    ...groups.map((members) => ({
+      subject: `broker group ${members[0]!.brokerName}`,
+      findings: groupFindings(survey, members),
+    })),
+    ...survey.controllers.map((group) => ({
+      subject: `controllers of ${group.brokerNames.join(', ')}`,
+      findings: [...controllerFindings(group), ...unsigned(survey, 'controller', group.members)],
+    })),
+    {
+      subject: 'name servers',
+      findings: [...nameServerFindings(survey), ...unsigned(survey, 'name server', survey.nameServers)],
+    },
+    { subject: 'consumer groups', findings: [...untouchedTopics(survey)].slice(0, MAX_UNREAD_FINDINGS) },
+  ];
+  const brokers = groups.flat().map((member) => ({
+    subject: memberSubject(member),
+    findings: [...memberFindings(survey, member), ...(member.report?.findings ?? [])],
+  }));
+  return [...brokers, ...others.filter(({ findings }) => findings.length > 0)];
+}
+
+export function memberSubject({ brokerName, address }: Pick<MemberState, 'brokerName' | 'address'>): string {
+  return brokerName === '' ? address : `${brokerName} at ${address}`;
+}
+
+/** What only a look from outside shows. */
+function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding> {
+  const { address, deadAddress, error, missingBytes: bytes, report } = member;
+  if (error !== undefined) return yield silentMember(survey, member, error);
+  if (deadAddress !== undefined) {
+    const text = `Clients are told to connect to ${deadAddress}, but from here the broker cannot be reached there.`;
+    yield {
+      id: 'wrong-address',
+      severity: 'error',
+      figures: { address: deadAddress },
+      text,
+      advice: `Set ${SET_ADDRESS}`,
+    };
+  }
+  if (bytes !== undefined) {
+    yield {
+      id: 'replica-behind',
+      severity: 'warning',
+      figures: { address, bytes },
+      text: `This slave still lacks ${bytesText(bytes)} of what its master had ${durationText(CATCH_UP_MS)} before.`,
+      advice: 'If the gap does not shrink, check its disk, and the network to the master.',
+    };
+  }
+  if (report === undefined) {
+    yield {
+      id: 'no-report',
+      severity: 'warning',
+      figures: {},
+      text: 'Only the role and the log of this broker can be examined from here: it is RocketMQ, or an older Gantry.',
+      advice: 'Run "gantry doctor DIRECTORY" on its store.',
+    };
+  }
+}
+
+function silentMember({ controllers, nameServers }: Survey, member: MemberState, reason: string): Finding {
+  const isAt = ({ address }: { address: string }): boolean => address === advertised(member);
+  const isReplica = controllers.some(({ brokerNames }) => brokerNames.includes(member.brokerName));
+  const isLost = nameServers.some(({ routes }) => routes?.lost.some(isAt));
+  if (nameServers.some(({ routes }) => routes?.brokers.some(isAt)) || !(isLost || isReplica)) {
+    return {
+      id: 'no-report',
+      severity: 'error',
+      figures: { reason },
+      text: `The broker gives no report: ${reason}.`,
+      advice: `If it refuses you, set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. If it takes no connection, set its ${SET_ADDRESS}`,
+    };
+  }
+  return {
+    id: 'member-missing',
+    severity: 'warning',
+    figures: { reason },
+    text: `${isReplica ? 'The controller counts on this broker' : 'This broker left without an orderly stop'}, and it does not answer: ${reason}.`,
+    advice: isReplica
+      ? 'Start it. If it is gone for good, remove it with "mqadmin cleanBrokerMetadata".'
+      : 'Start it. If it is gone for good, the name servers forget it after a day, or at their restart.',
+  };
+}
+
+function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Finding> {
+  const absent = members.filter(
+    ({ error, knowsLeader }) => error !== undefined || (sets !== undefined && !knowsLeader),
+  );
+  if (sets === undefined) {
+    yield {
+      id: 'no-controller',
+      severity: 'error',
+      figures: {},
+      text: 'No controller leads, so no master can be replaced, and sends stop if a slave fails.',
+      advice: 'Start a majority of the controllers. If they run, check the network between them, and from here.',
+    };
+  }
+  const size = Math.max(members.length, ...members.map(({ peers }) => peers.length));
+  for (const { address, error } of absent) {
+    const state = error === undefined ? 'knows no leader' : `does not answer: ${error}`;
+    yield {
+      id: 'member-missing',
+      severity: 'warning',
+      figures: { address, reason: error },
+      text: `The controller ${address} ${state}.${size > 1 ? ` ${spareText(size, absent.length)}` : ''}`,
+      advice: 'Start it, or check the network to it. If it is gone for good, replace it as docs/controller.md says.',
+    };
+  }
+  if (absent.length === 0 && size === 2) yield pairOfVoters('controllers');
+}
+
+/** A Gantry broker says itself which of its name servers it cannot reach. */
+function* nameServerFindings({ members, nameServers }: Survey): Iterable<Finding> {
+  const hasJava = members.some(({ table }) => table !== undefined);
+  for (const { address, error: reason, isGiven } of nameServers) {
+    if (reason === undefined || !(isGiven || hasJava)) continue;
+    yield {
+      id: 'member-missing',
+      severity: 'warning',
+      figures: { address, reason },
+      text: `The name server ${address} does not answer: ${reason}.`,
+      advice: 'Start it, or take it out of the lists of all brokers and clients.',
+    };
+  }
+}
+
+/** Brokers check their users, but these servers let anybody change routes or masters. */
+function* unsigned(
+  { members }: Survey,
+  kind: string,
+  servers: ReadonlyArray<{ address: string; settings?: ReadonlyMap<string, string> | undefined }>,
+): Iterable<Finding> {
+  if (!members.some(({ settings }) => settings.get('authenticationEnabled') === 'true')) return;
+  for (const { address, settings } of servers) {
+    if (settings?.get('gantrySignatureRequired') !== 'false') continue;
+    // A controller without a bindAddress listens on its own address in the list of peers.
+    if (LOOPBACK.test(settings.get('bindAddress') || address)) continue;
+    yield {
+      id: 'unsigned-changes',
+      severity: 'warning',
+      figures: { address },
+      text: `The brokers check their users, but the ${kind} ${address} takes changes from anybody.`,
+      advice: 'Set gantrySignatureRequired=true there, as docs/security.md says.',
+    };
+  }
+}
+
+function* untouchedTopics({ lag: brokers, lagError: reason }: Survey): Iterable<Finding> {
+  if (reason !== undefined) {
+    const text = `The progress of groups cannot be compared between the brokers: ${reason}.`;
+    yield { id: 'no-report', severity: 'warning', figures: { reason }, text, advice: 'Run "gantry doctor" again.' };
+  }
+  const online = new Set(mergeGroups(brokers).flatMap(({ group, clients }) => (clients.length > 0 ? group : [])));
+  for (const { brokerName: broker, groups } of brokers) {
+    for (const { group, topics } of groups) {
+      for (const { topic, isUntouched, lag, lagMs: ms = 0 } of topics) {
+        if (!isUntouched || ms < NOT_READ_MS) continue;
+        yield {
+          id: 'queues-not-read',
+          severity: 'warning',
+          figures: { group, topic, broker, lag, ms },
+          text: `${group} reads ${topic} on other brokers, but has never read it on ${broker}, which has held ${countOf(lag, 'message')} for up to ${durationText(ms)}.`,
+          advice: online.has(group)
+            ? `Check that its consumers, or their proxy, can reach ${broker}, and that the group and their user exist there.`
+            : 'Start a consumer. "gantry reset" skips the messages.',
+        };
+      }
+    }
+  }
+}

@@ -1,0 +1,161 @@
+// Checks of a broker group as a whole: its members, its master, and whether it would survive one more failure.
+
+import type { Finding } from '../broker/index.ts';
+import { countOf } from '../common/index.ts';
+import { MASTER_ID } from './routes.ts';
+import { advertised, type MemberState, type Survey } from './survey.ts';
+
+/** `members` have the same broker name. */
+export function groupFindings(survey: Survey, members: readonly MemberState[]): Finding[] {
+  const present = members.filter(({ error }) => error === undefined);
+  return [
+    ...masters(survey, members, present),
+    ...routes(survey, present),
+    ...ledgerMembers(members, present),
+    ...replicaCount(members, present),
+    ...syncStateSet(survey, present),
+  ];
+}
+
+function* masters(survey: Survey, members: readonly MemberState[], present: readonly MemberState[]): Iterable<Finding> {
+  const addresses = present.filter(({ isMaster }) => isMaster).map(advertised);
+  // Without a name server the master may simply be unknown here, and a lone broker has its own finding.
+  const isKnown =
+    survey.nameServers.some(({ routes }) => routes !== undefined) && (present.length > 0 || members.length > 1);
+  if (addresses.length === 0 && isKnown) {
+    yield {
+      id: 'group-without-master',
+      severity: 'error',
+      figures: {},
+      text: 'No member that answers is the master, so this group takes no messages.',
+      advice:
+        'Start the missing members. An election needs a majority of a DLedger group, or a controller and a replica in sync.',
+    };
+  } else if (addresses.length > 1) {
+    yield {
+      id: 'two-masters',
+      severity: 'error',
+      figures: { addresses: addresses.join(', ') },
+      text: `Each of ${addresses.join(' and ')} takes itself for the master.`,
+      advice:
+        'Check the network between the members and to the controllers. Without elections, only one may have brokerId=0.',
+    };
+  }
+}
+
+function* routes({ nameServers }: Survey, present: readonly MemberState[]): Iterable<Finding> {
+  for (const { address: nameServer, routes } of nameServers) {
+    for (const member of routes === undefined ? [] : present) {
+      const address = advertised(member);
+      const ids = routes!.brokers.filter((one) => one.address === address).map(({ brokerId }) => brokerId);
+      if (ids.length > 0 && ids.includes(MASTER_ID) === member.isMaster) continue;
+      const role = member.isMaster ? 'master' : 'slave';
+      const wrong = ids.length === 0 ? 'does not list it' : `lists it as ${member.isMaster ? 'a slave' : 'the master'}`;
+      yield {
+        id: 'wrong-route',
+        severity: ids.length === 0 && !member.isMaster ? 'warning' : 'error',
+        figures: { address, nameServer },
+        text: `${address} is a ${role}, but the name server ${nameServer} ${wrong}.`,
+        advice: "Check that broker's namesrvAddr, and its network. It registers again within registerNameServerPeriod.",
+      };
+    }
+  }
+}
+
+function* ledgerMembers(members: readonly MemberState[], present: readonly MemberState[]): Iterable<Finding> {
+  const settings = present.find((member) => member.settings.get('enableDLegerCommitLog') === 'true')?.settings;
+  const peers = settings?.get('dLegerPeers')?.match(/[^\s;]+/g) ?? [];
+  const ids = new Set(present.map((member) => member.settings.get('dLegerSelfId')));
+  const missing = peers.filter((peer) => !ids.has(peer.split('-', 1)[0]));
+  if (missing.length > 0) {
+    const isNamed = members.length - present.length >= missing.length;
+    yield {
+      id: isNamed ? 'no-spare' : 'member-missing',
+      severity: 'warning',
+      figures: { members: missing.join(', ') },
+      text: `Of the ${peers.length} members in dLegerPeers, ${missing.join(' and ')} cannot be found. ${spareText(peers.length, missing.length)}`,
+      advice: 'Start what is missing. If it runs, check its namesrvAddr and read its log.',
+    };
+  } else if (peers.length === 2) {
+    yield pairOfVoters('members in dLegerPeers');
+  }
+}
+
+/** What is left of a group that needs its majority. */
+export function spareText(size: number, missing: number): string {
+  const spare = size - missing - ((size >> 1) + 1);
+  if (spare < 0) return 'The others are no majority.';
+  return spare === 0 ? 'The next failure ends the majority.' : `The others survive ${countOf(spare, 'more failure')}.`;
+}
+
+export function pairOfVoters(who: string): Finding {
+  return {
+    id: 'no-spare',
+    severity: 'warning',
+    figures: {},
+    text: `There are two ${who}. A majority needs both, so no failure is survived.`,
+    advice: 'Add a third.',
+  };
+}
+
+/** Members that were asked in vain have a finding of their own. This one is for those whose address nobody knows. */
+function* replicaCount(members: readonly MemberState[], present: readonly MemberState[]): Iterable<Finding> {
+  const plain = present.filter(({ settings }) => settings.get('enableDLegerCommitLog') !== 'true');
+  const wanted = Math.max(0, ...plain.map(({ settings }) => Number(settings.get('totalReplicas') ?? 1)));
+  if (members.length >= wanted) return;
+  yield {
+    id: 'member-missing',
+    severity: 'warning',
+    figures: { found: members.length, wanted },
+    text: `totalReplicas is ${wanted}, but only ${countOf(members.length, 'member')} can be found.`,
+    advice: 'Start what is missing. If it runs, check its brokerName and namesrvAddr.',
+  };
+}
+
+function* syncStateSet({ controllers }: Survey, present: readonly MemberState[]): Iterable<Finding> {
+  const name = present[0]?.brokerName ?? '';
+  const sets = controllers.find((group) => group.brokerNames.includes(name) && group.sets !== undefined)?.sets;
+  if (sets === undefined) return;
+  const { masterAddress, inSyncReplicas = [], notInSyncReplicas = [] } = Object.hasOwn(sets, name) ? sets[name]! : {};
+  for (const member of present) {
+    const address = advertised(member);
+    const isAt = ({ brokerAddress }: { brokerAddress: string }): boolean => brokerAddress === address;
+    const inSync = inSyncReplicas.filter(isAt);
+    // A broker that has lost its store comes back with a new id, so one address can have several.
+    const replicas = [...inSync, ...notInSyncReplicas.filter(isAt)];
+    const problem = (id: string, text: string, advice: string): Finding => ({
+      id,
+      severity: 'warning',
+      figures: { address },
+      text,
+      advice,
+    });
+    if (replicas.length === 0) {
+      const text = `The controller does not know ${address}, so it cannot elect it. It may have lost its store.`;
+      yield problem('unknown-to-controller', text, 'Read the logs of both, and see docs/controller.md.');
+    } else if (replicas.every(({ alive }) => alive === false)) {
+      const text = `The controller gets no heartbeats from ${address}, so it cannot elect it.`;
+      yield problem('unknown-to-controller', text, "Check that broker's controllerAddr, and the network between them.");
+    } else if (!inSync.some(({ alive }) => alive !== false)) {
+      const text = `${address} is not in the sync state set, so it cannot take over from the master.`;
+      yield problem(
+        'not-in-sync',
+        text,
+        "It joins when it has caught up. If it does not, check that it reaches the master's haListenPort.",
+      );
+    } else if (member.isMaster && masterAddress !== address) {
+      const text = `${address} takes itself for the master, but the controller names ${masterAddress ?? 'none'}.`;
+      yield problem('two-masters', text, 'Check the network between that broker and the controllers.');
+    }
+  }
+  const master = present.find(({ isMaster }) => isMaster)?.settings;
+  if (present.length > 1 && master?.get('allAckInSyncStateSet') === 'false') {
+    yield {
+      id: 'failover-may-lose',
+      severity: 'note',
+      figures: {},
+      text: 'A send is acknowledged before every replica that can be elected has it, so a failover can lose messages.',
+      advice: 'Set allAckInSyncStateSet=true on all members.',
+    };
+  }
+}

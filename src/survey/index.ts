@@ -1,0 +1,20 @@
+export { type BrokerGroups, clusterLag, mergeGroups } from './cluster-lag.ts';
+export { type Diagnosis, diagnoseCluster, memberSubject } from './diagnose-cluster.ts';
+export {
+  AdminRequests,
+  type Invoke,
+  type QueueProgress,
+  type QueueRange,
+  type Reported,
+  TIMEOUT_MS,
+} from './requests.ts';
+export {
+  type BrokerPlace,
+  MASTER_ID,
+  type RoutedBroker,
+  type Routes,
+  routesAt,
+  servingBrokers,
+  withoutMaster,
+} from './routes.ts';
+export { ANSWER_MS, type Survey, surveyCluster } from './survey.ts';

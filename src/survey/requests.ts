@@ -1,0 +1,132 @@
+// RocketMQ's admin requests to one server, Gantry or Java, with their answers as plain values.
+
+import type { BrokerReport } from '../broker/index.ts';
+import { BrokerError, type MessageQueue } from '../client/index.ts';
+import { type ExtFields, parseJson, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';
+
+/** Sends a request to `host:port`. Rejects with a GantryError if no answer comes in time. */
+export type Invoke = (
+  address: string,
+  code: number,
+  ext: ExtFields,
+  body: Uint8Array | null,
+  timeoutMs: number,
+) => Promise<RemotingResponse>;
+
+/** A broker's report, or why there is none. A Java broker answers with its table of figures. */
+export interface Reported {
+  readonly address: string;
+  readonly report?: BrokerReport;
+  readonly table?: Readonly<Record<string, string>>;
+  readonly error?: string;
+}
+
+export interface QueueRange extends MessageQueue {
+  readonly address: string;
+  readonly minOffset: number;
+  readonly maxOffset: number;
+  readonly lastMs: number | undefined;
+}
+
+/** A queue in the answer to GET_CONSUME_STATS. */
+export type QueueProgress = Record<'brokerOffset' | 'consumerOffset' | 'pullOffset', number>;
+
+type Request = keyof typeof RequestCode;
+type Fields = ExtFields | null;
+
+export const TIMEOUT_MS = 10_000;
+const NOT_THERE: readonly number[] = [
+  ResponseCode.TOPIC_NOT_EXIST,
+  ResponseCode.QUERY_NOT_FOUND,
+  ResponseCode.CONSUMER_NOT_ONLINE,
+];
+
+export class AdminRequests {
+  readonly #invoke: Invoke;
+  readonly #timeoutMs: number;
+
+  constructor(invoke: Invoke, timeoutMs: number = TIMEOUT_MS) {
+    this.#invoke = invoke;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** The same requests with another time limit. */
+  within(timeoutMs: number): AdminRequests {
+    return new AdminRequests(this.#invoke, timeoutMs);
+  }
+
+  /** @throws BrokerError for an answer that is neither a success nor `allowed`. */
+  async ask(
+    address: string,
+    request: Request,
+    fields: Fields,
+    more: { body?: string; allowed?: readonly number[] } = {},
+  ): Promise<RemotingResponse> {
+    const body = more.body === undefined ? null : Buffer.from(more.body);
+    const answer = await this.#invoke(address, RequestCode[request], fields ?? {}, body, this.#timeoutMs);
+    if (answer.code === ResponseCode.SUCCESS || more.allowed?.includes(answer.code)) return answer;
+    throw new BrokerError(request, address, answer);
+  }
+
+  /** The answer's body; undefined if the broker does not have what was asked for. */
+  async find(address: string, request: Request, fields: Fields = null): Promise<Uint8Array | undefined> {
+    const { code, body } = await this.ask(address, request, fields, { allowed: NOT_THERE });
+    return code === ResponseCode.SUCCESS ? body : undefined;
+  }
+
+  async json<T>(address: string, request: Request, fields: Fields = null): Promise<T | undefined> {
+    const body = await this.find(address, request, fields);
+    return body && (parseJson(body) as T);
+  }
+
+  /** The rows of an answer that has a value for each queue, by topic and queue. */
+  async offsetTable<T>(address: string, request: Request, fields: Fields): Promise<Array<[MessageQueue, T]>> {
+    const table = (await this.json<{ offsetTable: unknown }>(address, request, fields))?.offsetTable;
+    const rows: Array<[MessageQueue, T]> = table instanceof Map ? [...table] : [];
+    return rows.sort(([a], [b]) => (a.topic === b.topic ? a.queueId - b.queueId : a.topic < b.topic ? -1 : 1));
+  }
+
+  /** The settings of all groups. A Java broker that is asked for one unknown group would create it. */
+  async groups(address: string): Promise<Map<string, Record<string, unknown>>> {
+    const all = await this.json<{ subscriptionGroupTable: object }>(address, 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG');
+    return new Map(Object.entries(all?.subscriptionGroupTable ?? {}));
+  }
+
+  /** Gives a broker that a group has never come to the settings that the group has on another one. */
+  async copyGroup(group: string, from: string, to: string): Promise<void> {
+    const config = (await this.groups(from)).get(group) ?? {};
+    // A request names the attributes that it adds with a plus sign.
+    const attributes = Object.entries(config['attributes'] ?? {}).map(([key, value]) => [`+${key}`, value]);
+    const body = JSON.stringify({ ...config, groupName: group, attributes: Object.fromEntries(attributes) });
+    await this.ask(to, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body });
+  }
+
+  /** The settings of a broker, or with another `request` those of a name server or controller. */
+  async settings(address: string, request: Request = 'GET_BROKER_CONFIG'): Promise<Map<string, string>> {
+    const { body } = await this.ask(address, request, null);
+    const lines = Buffer.from(body)
+      .toString()
+      .matchAll(/^([^=\n]+)=(.*)$/gm);
+    return new Map([...lines].map(([, key, value]) => [key!, value!]));
+  }
+
+  /** Empty if the broker does not have the topic. */
+  async queuesAt(address: string, topic: string): Promise<QueueRange[]> {
+    type Stats = Record<'minOffset' | 'maxOffset' | 'lastUpdateTimestamp', number>;
+    const rows = await this.offsetTable<Stats>(address, 'GET_TOPIC_STATS_INFO', { topic });
+    return rows.map(([queue, { minOffset, maxOffset, lastUpdateTimestamp: ms }]) => ({
+      ...queue,
+      address,
+      minOffset,
+      maxOffset,
+      lastMs: ms > 0 ? ms : undefined,
+    }));
+  }
+
+  /** With `group`, the report has only that group, and all its queues. */
+  async report(address: string, group?: string): Promise<Reported> {
+    const { body } = await this.ask(address, 'GET_BROKER_RUNTIME_INFO', { gantryReport: true, consumerGroup: group });
+    const answer = parseJson(body) as unknown as BrokerReport | { table: Record<string, string> };
+    return 'table' in answer ? { address, table: answer.table } : { address, report: answer };
+  }
+}

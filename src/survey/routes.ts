@@ -1,0 +1,52 @@
+// The brokers that a name server knows.
+
+import type { AdminRequests } from './requests.ts';
+
+export interface BrokerPlace {
+  readonly cluster: string;
+  readonly brokerName: string;
+  readonly address: string;
+}
+
+export interface RoutedBroker extends BrokerPlace {
+  readonly brokerId: number;
+}
+
+export interface Routes {
+  /** By name, and within a name the master first. */
+  readonly brokers: readonly RoutedBroker[];
+  /** Brokers that left without an orderly stop and have not come back. A Java name server tells none. */
+  readonly lost: readonly BrokerPlace[];
+}
+
+interface ClusterInfo {
+  brokerAddrTable?: Record<string, { cluster: string; brokerName: string; brokerAddrs?: object }>;
+  gantryLostBrokers?: BrokerPlace[];
+}
+
+export const MASTER_ID = 0;
+
+export async function routesAt(requests: AdminRequests, nameServer: string): Promise<Routes> {
+  const info = await requests.json<ClusterInfo>(nameServer, 'GET_BROKER_CLUSTER_INFO', { gantryLost: true });
+  const brokers = Object.values(info?.brokerAddrTable ?? {}).flatMap(({ cluster, brokerName, brokerAddrs = {} }) => {
+    const entries: Array<[unknown, string]> =
+      brokerAddrs instanceof Map ? [...brokerAddrs] : Object.entries(brokerAddrs);
+    return entries.map(([id, address]) => ({ cluster, brokerName, brokerId: Number(id), address }));
+  });
+  brokers.sort((a, b) =>
+    a.brokerName === b.brokerName ? a.brokerId - b.brokerId : a.brokerName < b.brokerName ? -1 : 1,
+  );
+  return { brokers, lost: info?.gantryLostBrokers ?? [] };
+}
+
+/** One broker of each name: the master, or without one the slave that consumers turn to. */
+export function servingBrokers(brokers: readonly RoutedBroker[]): RoutedBroker[] {
+  return brokers.filter((broker, at) => broker.brokerName !== brokers[at - 1]?.brokerName);
+}
+
+/** The names of the broker groups that have only slaves, or whose members are all lost. */
+export function withoutMaster({ brokers, lost }: Routes): string[] {
+  const names = new Set([...brokers, ...lost].map(({ brokerName }) => brokerName));
+  for (const { brokerId, brokerName } of brokers) if (brokerId === MASTER_ID) names.delete(brokerName);
+  return [...names];
+}

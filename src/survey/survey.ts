@@ -1,0 +1,280 @@
+// Asks every server of a cluster how it is: name servers, the brokers that they know, the controllers that those name, and
+// the replicas that the controllers name. Only RocketMQ's own requests are needed, so any of them may be Java.
+
+import { type Clock, errorText } from '../common/index.ts';
+import { parseJson } from '../remoting/index.ts';
+import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
+import type { AdminRequests, Reported } from './requests.ts';
+import { type BrokerPlace, type Routes, routesAt } from './routes.ts';
+
+export interface SurveyOptions {
+  readonly requests: AdminRequests;
+  readonly clock: Clock;
+  /** Where the survey begins: at these name servers, or at one broker. Then it covers that broker's group. */
+  readonly start: { nameServers: readonly string[] } | { broker: string };
+  /** Limits the survey to some broker groups. */
+  readonly covers?: (broker: BrokerPlace) => boolean;
+}
+
+export interface NameServerState {
+  readonly address: string;
+  /** False if only a broker has named it. Its address may then mean nothing outside that broker's network. */
+  readonly isGiven: boolean;
+  readonly routes?: Routes;
+  readonly settings?: ReadonlyMap<string, string> | undefined;
+  readonly error?: string;
+}
+
+export interface MemberState extends BrokerPlace, Reported {
+  /** Empty if the broker has not answered. */
+  readonly settings: ReadonlyMap<string, string>;
+  readonly isMaster: boolean;
+  /** Set if a slave has not, within `CATCH_UP_MS`, received what its master had. */
+  readonly missingBytes?: number;
+  /** Set if the address that the broker tells clients does not lead to it from here. */
+  readonly deadAddress?: string;
+}
+
+export interface ControllerState {
+  readonly address: string;
+  /** Name of the group of controllers. */
+  readonly group?: string | undefined;
+  readonly peers: readonly string[];
+  readonly isLeader: boolean;
+  readonly knowsLeader: boolean;
+  readonly settings?: ReadonlyMap<string, string> | undefined;
+  readonly error?: string;
+}
+
+/** What the leading controller knows of a broker group. */
+export interface ReplicaSet {
+  readonly masterAddress?: string;
+  readonly inSyncReplicas: ReadonlyArray<{ brokerId: number; brokerAddress: string; alive?: boolean }>;
+  readonly notInSyncReplicas: ReplicaSet['inSyncReplicas'];
+}
+
+/** The controllers of one `controllerAddr`. */
+export interface ControllerGroup {
+  readonly members: readonly ControllerState[];
+  readonly brokerNames: readonly string[];
+  /** By broker name. Undefined if no leader has answered. */
+  readonly sets: Readonly<Record<string, ReplicaSet>> | undefined;
+}
+
+export interface Survey {
+  readonly nameServers: readonly NameServerState[];
+  readonly controllers: readonly ControllerGroup[];
+  readonly members: readonly MemberState[];
+  /** From the masters that have answered, and for a group without one from a slave. */
+  readonly lag: readonly BrokerGroups[];
+  /** Why `lag` is empty although brokers have answered. */
+  readonly lagError?: string;
+}
+
+/** A server that does not answer a simple question in this time counts as absent. */
+export const ANSWER_MS = 3000;
+export const CATCH_UP_MS = 2000;
+const CATCH_UP_LOOKS = 8;
+const LOOPBACK = /^(127\.[\d.]+|localhost|\[::1\]):/;
+
+/** @throws GantryError if none of the given name servers answers. */
+export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
+  const { clock, requests, start } = options;
+  const quick = requests.within(ANSWER_MS);
+  const members = new Map<string, MemberState>();
+  let covers = options.covers ?? (() => true);
+  const visit = async (places: readonly BrokerPlace[]): Promise<void> => {
+    const fresh = byKey(places.filter(covers), ({ address }) => address).filter(([one]) => !members.has(one!.address));
+    const states = await Promise.all(fresh.map(([place]) => askMember(requests, place!)));
+    for (const state of states) members.set(state.address, state);
+  };
+
+  const nameServers: NameServerState[] = [];
+  if ('broker' in start) {
+    const first = await askMember(requests, { cluster: '', brokerName: '', address: start.broker });
+    // The others know this broker by the address that it advertises.
+    members.set(first.report?.broker.address ?? first.address, first);
+    covers = ({ brokerName }) => brokerName === first.brokerName;
+  } else {
+    nameServers.push(...(await askGivenNameServers(quick, start.nameServers)));
+    await visit(placesIn(nameServers));
+  }
+  const named = new Set([...members.values()].flatMap(nameServersOf));
+  for (const { address } of nameServers) named.delete(address);
+  const [more, controllers] = await Promise.all([
+    Promise.all([...named].map((address) => askNameServer(quick, address, false))),
+    askControllerGroups(quick, [...members.values()]),
+  ]);
+  nameServers.push(...more);
+  await visit([...placesIn(nameServers), ...replicasOf(controllers, [...members.values()])]);
+
+  const groups = byKey(members.values(), ({ brokerName }) => brokerName);
+  const [compared, lag] = await Promise.all([
+    Promise.all(groups.map((group) => compareLogs(quick, clock, group))),
+    lagOf(requests, groups, clock.now()),
+  ]);
+  return { nameServers, controllers, members: compared.flat(), ...lag };
+}
+
+/** The address by which name servers, controllers and clients know a broker. */
+export function advertised({ address, report }: MemberState): string {
+  return report?.broker.address ?? address;
+}
+
+async function askGivenNameServers(requests: AdminRequests, addresses: readonly string[]): Promise<NameServerState[]> {
+  const failures: unknown[] = [];
+  const states = await Promise.all(addresses.map((address) => askNameServer(requests, address, true, failures)));
+  if (failures.length > 0 && failures.length === addresses.length) throw failures[0];
+  return states;
+}
+
+async function askNameServer(
+  requests: AdminRequests,
+  address: string,
+  isGiven: boolean,
+  failures: unknown[] = [],
+): Promise<NameServerState> {
+  try {
+    const routes = await routesAt(requests, address);
+    const settings = await requests.settings(address, 'GET_NAMESRV_CONFIG').catch(() => undefined);
+    return { address, isGiven, routes, settings };
+  } catch (error) {
+    failures.push(error);
+    return { address, isGiven, error: errorText(error) };
+  }
+}
+
+function placesIn(nameServers: readonly NameServerState[]): BrokerPlace[] {
+  return nameServers.flatMap(({ routes }) => (routes === undefined ? [] : [...routes.brokers, ...routes.lost]));
+}
+
+async function askMember(requests: AdminRequests, place: BrokerPlace): Promise<MemberState> {
+  const { address } = place;
+  try {
+    const settings = await requests.within(ANSWER_MS).settings(address);
+    const reported = await requests.report(address);
+    const own = reported.report?.broker;
+    const state = {
+      ...reported,
+      cluster: own?.cluster ?? settings.get('brokerClusterName') ?? place.cluster,
+      brokerName: own?.name ?? settings.get('brokerName') ?? place.brokerName,
+      settings,
+      isMaster: (own?.replication.role ?? settings.get('brokerRole')) !== 'SLAVE',
+    };
+    if (own === undefined || own.address === address) return state;
+    const there = await requests.report(own.address).catch(() => undefined);
+    return there?.report?.broker.bootMs === own.bootMs ? state : { ...state, deadAddress: own.address };
+  } catch (error) {
+    const { cluster, brokerName } = place;
+    return { cluster, brokerName, address, settings: new Map(), isMaster: false, error: errorText(error) };
+  }
+}
+
+function nameServersOf(member: MemberState): string[] {
+  const own = member.report?.broker.network.nameServers.map(({ address }) => address);
+  return (own ?? listed(member.settings.get('namesrvAddr'))).map((address) => seenFromHere(address, member.address));
+}
+
+function listed(addresses: string | undefined): string[] {
+  return addresses?.match(/[^\s;]+:\d+/g) ?? [];
+}
+
+/** A loopback address in the settings of a server on another machine means that machine. */
+function seenFromHere(address: string, server: string): string {
+  if (!LOOPBACK.test(address) || LOOPBACK.test(server)) return address;
+  return server.slice(0, server.lastIndexOf(':')) + address.slice(address.lastIndexOf(':'));
+}
+
+function askControllerGroups(requests: AdminRequests, members: readonly MemberState[]): Promise<ControllerGroup[]> {
+  const controllersOf = ({ address, settings }: MemberState): string[] =>
+    listed(settings.get('controllerAddr')).map((one) => seenFromHere(one, address));
+  const controlled = members.filter(({ settings }) => settings.get('enableControllerMode') === 'true');
+  return Promise.all(
+    byKey(controlled, (member) => controllersOf(member).sort().join()).map((brokers) =>
+      askControllers(requests, controllersOf(brokers[0]!), [...new Set(brokers.map(({ brokerName }) => brokerName))]),
+    ),
+  );
+}
+
+async function askControllers(
+  requests: AdminRequests,
+  addresses: readonly string[],
+  brokerNames: readonly string[],
+): Promise<ControllerGroup> {
+  const members = await Promise.all(addresses.map((address) => askController(requests, address)));
+  // The controllers may know members that the brokers' settings leave out. Host names can differ, so only a longer list counts.
+  const peers = members.find((member) => member.peers.length > addresses.length)?.peers ?? [];
+  const others = peers.filter((peer) => !addresses.includes(peer));
+  members.push(...(await Promise.all(others.map((address) => askController(requests, address)))));
+  for (const { address } of members.filter(({ isLeader }) => isLeader)) {
+    const answer = await requests
+      .ask(address, 'CONTROLLER_GET_SYNC_STATE_DATA', null, { body: JSON.stringify(brokerNames) })
+      .catch(() => undefined);
+    if (answer === undefined) continue;
+    const { replicasInfoTable = {} } = parseJson(answer.body) as { replicasInfoTable?: ControllerGroup['sets'] };
+    return { members, brokerNames, sets: replicasInfoTable };
+  }
+  return { members, brokerNames, sets: undefined };
+}
+
+async function askController(requests: AdminRequests, address: string): Promise<ControllerState> {
+  try {
+    const { ext } = await requests.ask(address, 'CONTROLLER_GET_METADATA_INFO', null);
+    // The list has the form n0:host:port;n1:host:port.
+    const peers = listed(ext['peers']).map((peer) => seenFromHere(peer.replace(/^[^:[]+:(?=.+:)/, ''), address));
+    const settings = await requests.settings(address, 'GET_CONTROLLER_CONFIG').catch(() => undefined);
+    const [isLeader, knowsLeader] = [ext['isLeader'] === 'true', Boolean(ext['controllerLeaderAddress'])];
+    return { address, group: ext['group'], peers, isLeader, knowsLeader, settings };
+  } catch (error) {
+    return { address, peers: [], isLeader: false, knowsLeader: false, error: errorText(error) };
+  }
+}
+
+function replicasOf(controllers: readonly ControllerGroup[], members: readonly MemberState[]): BrokerPlace[] {
+  return controllers.flatMap(({ sets = {} }) =>
+    Object.entries(sets).flatMap(([brokerName, { inSyncReplicas = [], notInSyncReplicas = [] }]) => {
+      const cluster = members.find((member) => member.brokerName === brokerName)?.cluster ?? '';
+      const replicas = [...inSyncReplicas, ...notInSyncReplicas];
+      return replicas.map(({ brokerAddress: address }) => ({ cluster, brokerName, address }));
+    }),
+  );
+}
+
+/**
+ * A busy master is always ahead of its slaves, so two log ends say little. A slave is current if it soon has what its
+ * master had at one moment. A member that stops answering meanwhile is left to the next survey.
+ */
+async function compareLogs(requests: AdminRequests, clock: Clock, group: MemberState[]): Promise<MemberState[]> {
+  const logEnd = async ({ address }: MemberState): Promise<number> => {
+    type Info = { table: Record<string, string> };
+    const info = await requests.json<Info>(address, 'GET_BROKER_RUNTIME_INFO').catch(() => undefined);
+    return Number(info?.table['commitLogMaxOffset']);
+  };
+  const masters = group.filter(({ isMaster }) => isMaster);
+  if (masters.length !== 1 || group.length === 1) return group;
+  const target = await logEnd(masters[0]!);
+  const follow = async (slave: MemberState): Promise<MemberState> => {
+    for (let look = 0; ; look++) {
+      const missingBytes = target - (await logEnd(slave));
+      if (!(missingBytes > 0)) return slave;
+      if (look === CATCH_UP_LOOKS) return { ...slave, missingBytes };
+      await new Promise<void>((resolve) => clock.after(CATCH_UP_MS / CATCH_UP_LOOKS, resolve));
+    }
+  };
+  return Promise.all(group.map((member) => (member.isMaster || member.error !== undefined ? member : follow(member))));
+}
+
+async function lagOf(
+  requests: AdminRequests,
+  groups: readonly MemberState[][],
+  nowMs: number,
+): Promise<Pick<Survey, 'lag' | 'lagError'>> {
+  const serving = groups.flatMap(
+    (group) => group.find(({ isMaster }) => isMaster) ?? group.find(({ error }) => error === undefined) ?? [],
+  );
+  try {
+    return { lag: await clusterLag(requests, serving, nowMs) };
+  } catch (error) {
+    return { lag: [], lagError: errorText(error) };
+  }
+}
