@@ -25,6 +25,7 @@ const LAYERS = [
   'namesrv',
   'controller',
   'broker',
+  'survey',
   'proxy',
   'metrics',
   'dashboard',

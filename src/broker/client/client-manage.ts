@@ -13,10 +13,11 @@ import { buildTopicSysFlag, Perm } from '../topic/topic-config.ts';
 import { retryTopic } from '../topic/topic-names.ts';
 import type { ClientChannelInfo } from './consumer-group-info.ts';
 import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
+import { takeProxyFindings } from './proxy-findings.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'consumers' | 'filters' | 'groups' | 'peerClock' | 'producers' | 'topics' | 'traffic'
+  'clock' | 'config' | 'consumers' | 'filters' | 'groups' | 'logger' | 'peerClock' | 'producers' | 'topics' | 'traffic'
 >;
 
 export function registerClientManage(registry: HandlerRegistry, context: Context): void {
@@ -46,6 +47,7 @@ class ClientManageProcessor {
       version: request.header.version,
       lastUpdateMs: peerClock.monotonic(),
     };
+    takeProxyFindings(this.#context.logger, request.header.get('gantryFindings'), channel.remoteAddress);
     const heavy = heavyExpressions(filters, heartbeat.consumers);
     if (heavy.length === 0) {
       this.#take(request, heartbeat, client);
