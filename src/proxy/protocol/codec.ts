@@ -1,7 +1,8 @@
-// Messages of the protocol to bytes and back. The only file that knows the protobuf library.
+// Turns messages of the protocol into bytes and back, with the protobuf library.
 
 import protobuf from 'protobufjs';
-import { DEFINITION } from './definition.ts';
+import { PACKAGE } from './definition.ts';
+import { SCHEMA } from './schema.ts';
 
 /** One kind of message. */
 export interface Codec<T> {
@@ -10,28 +11,34 @@ export interface Codec<T> {
   encode(message: T): Uint8Array;
 }
 
-const PACKAGE = 'apache.rocketmq.v2';
 const KEPT_WRITER_BYTES = 16 * 1024;
 
-/** 64-bit fields become numbers: offsets and times are exact in them. */
-protobuf.util.Long = undefined as never;
-protobuf.configure();
-
-const root = protobuf.parse(DEFINITION, new protobuf.Root()).root;
+/** Reads 64-bit fields as numbers, in which offsets and times are exact. */
+class NumberReader extends protobuf.BufferReader {
+  override int64(): protobuf.Long {
+    // The library gives a number or a Long, depending on how the program has configured it.
+    const value = super.int64() as protobuf.Long | number;
+    return (typeof value === 'number' ? value : value.high * 2 ** 32 + (value.low >>> 0)) as never;
+  }
+}
 
 /** The codec of a message by its name in the definition. */
-export function codecOf<T>(name: string): Codec<T> {
-  const type = root.lookupType(`${PACKAGE}.${name}`);
+export function codecOf<T>(name: string, packageName: string = PACKAGE): Codec<T> {
+  const type = SCHEMA.lookupType(`${packageName}.${name}`);
   // A new writer would grow its buffer several times for each message.
   let spare: protobuf.Writer | undefined;
   return {
-    decode: (bytes) => type.decode(bytes) as unknown as T,
+    decode: (bytes) => type.decode(new NumberReader(asBuffer(bytes))) as unknown as T,
     encode: (message) => {
-      const writer = spare ?? protobuf.Writer.create();
+      const writer = spare ?? new protobuf.BufferWriter();
       spare = undefined;
       const bytes = type.encode(message as Record<string, unknown>, writer).finish();
       if (bytes.length <= KEPT_WRITER_BYTES) spare = writer.reset();
       return bytes;
     },
   };
+}
+
+function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
