@@ -89,7 +89,7 @@ export class ChannelOutput {
     this.#slabs = [];
     this.#piecesBytes = 0;
     if (isWanted) this.#write(pieces, slabs, bytes);
-    else this.#recycle(slabs);
+    else this.#recycle(slabs, bytes);
     return isWanted;
   }
 
@@ -109,16 +109,20 @@ export class ChannelOutput {
   /** Appends a large buffer after the output written so far. */
   #piece(bytes: Uint8Array): void {
     this.#seal();
-    this.#pieces.push(bytes);
-    this.#piecesBytes += bytes.length;
+    this.#queue(bytes);
   }
 
   #seal(): void {
     if (this.#writer.length === 0) return;
     const { bytes, slab } = this.#writer.take();
-    this.#pieces.push(bytes);
+    this.#queue(bytes);
     this.#slabs.push(slab);
-    this.#piecesBytes += bytes.length;
+  }
+
+  #queue(piece: Uint8Array): void {
+    this.#pieces.push(piece);
+    this.#piecesBytes += piece.length;
+    if (this.#hub.budget !== undefined) this.#hub.budget.buffered += piece.length;
   }
 
   #write(pieces: Uint8Array[], slabs: Buffer[], bytes: number): void {
@@ -135,13 +139,14 @@ export class ChannelOutput {
 
   /** Called when a write has completed or failed. */
   #onWritten(slabs: Buffer[], bytes: number): void {
-    this.#recycle(slabs);
+    this.#recycle(slabs, bytes);
     this.unsent -= bytes;
     this.#progressAt = this.#hub.now;
     this.#onTaken();
   }
 
-  #recycle(slabs: Buffer[]): void {
+  #recycle(slabs: Buffer[], bytes: number): void {
+    if (this.#hub.budget !== undefined) this.#hub.budget.buffered -= bytes;
     for (const slab of slabs) this.#hub.slabs.give(slab);
   }
 }

@@ -8,11 +8,13 @@ import { encodeBinaryFrame } from './binary-header.ts';
 import { ChannelOutput } from './channel-output.ts';
 import { FLAG_ONEWAY, FLAG_RESPONSE, LANGUAGE_NAMES, LanguageCode, SerializeType } from './codes.ts';
 import { CHUNK_BYTES, type ConnectionHub } from './connection-hub.ts';
-import type { FrameHandler, ServedChannel } from './dispatcher.ts';
+import type { Diversion, FrameHandler, ServedChannel } from './dispatcher.ts';
 import { decodeFrame } from './frame.ts';
 import { FrameReader, type FrameSink } from './frame-reader.ts';
 import type { FrameWriter } from './frame-writer.ts';
+import { InputBacklog } from './input-backlog.ts';
 import { KeptBody } from './kept-body.ts';
+import type { Claim, Claimant } from './memory-budget.ts';
 import { PendingCalls } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
 import { type Credentials, signedFields } from './signing.ts';
@@ -43,6 +45,7 @@ export class SocketChannel implements ServedChannel {
   /** LanguageCode number of the last request frame. */
   languageCode: number = LanguageCode.JAVA;
   version = 0;
+  divert: Diversion | undefined;
   readonly #hub: ConnectionHub;
   #socket: Socket;
   readonly #handler: FrameHandler;
@@ -67,11 +70,7 @@ export class SocketChannel implements ServedChannel {
   /** As `#endAfterFlush`, but not before all that is in flight has been answered. */
   #endWhenQuiet = false;
   #reading = true;
-  /** Bytes that were read and wait for the connection's next turn. */
-  #backlog: Buffer | undefined;
-  #backlogAt = 0;
-  /** The pool's buffer that the backlog lies in, if it is one. */
-  #backlogSlab: Buffer | undefined;
+  readonly #backlog: InputBacklog;
   #inputQueued = false;
   /** Ms that the socket's input was held by back-pressure that still lasts. Reset to 0 by the next read. */
   #waitedMs = 0;
@@ -102,7 +101,9 @@ export class SocketChannel implements ServedChannel {
     this.#credentials = options.credentials;
     this.#serializeType = options.serializeType ?? SerializeType.JSON;
     this.#calls = new PendingCalls(hub.clock, () => this.#remoteAddress);
-    this.#reader = new FrameReader(hub.limits.frameLimit, hub.frameSlabs);
+    const claimant: Claimant = { granted: () => this.#queueInput(), evicted: (reason) => this.#fault(reason) };
+    this.#reader = new FrameReader(hub.limits.frameLimit, hub.frameSlabs, (size) => hub.budget?.claim(size, claimant));
+    this.#backlog = new InputBacklog(hub);
     this.#output = new ChannelOutput(hub, socket, () => this.#onTaken());
     const ip = plainIp(socket.remoteAddress ?? '0.0.0.0');
     this.#remoteAddress = addressText(ip, socket.remotePort ?? 0);
@@ -150,10 +151,8 @@ export class SocketChannel implements ServedChannel {
     this.#hub.wake();
     this.#activeAt = this.#hub.now;
     this.#beginTurn();
-    if (this.#backlog !== undefined) {
-      this.#backlog = Buffer.concat([this.#backlog.subarray(this.#backlogAt), buffer.subarray(0, length)]);
-      this.#backlogAt = 0;
-      this.#giveBacklog();
+    if (this.#backlog.bytes !== undefined) {
+      this.#backlog.append(buffer.subarray(0, length));
       return false;
     }
     if (this.#preamble !== undefined) return this.#firstInput(buffer, length);
@@ -183,23 +182,22 @@ export class SocketChannel implements ServedChannel {
     // What the socket holds has waited as long as the backlog.
     this.#waitedMs = this.#hub.heldMs;
     this.#beginTurn();
-    if (this.#backlog !== undefined) {
+    if (this.#backlog.bytes !== undefined) {
       // The requests handled here need the turn-end callbacks too.
       this.#hub.wake();
-      const backlog = this.#backlog;
-      const at = this.#backlogAt;
-      this.#backlog = undefined;
-      this.#consume(backlog, at, backlog.length);
-      if (this.#backlog !== backlog) this.#giveBacklog();
-      if (this.#backlog !== undefined || this.#stopped || !this.#open) return;
+      const { at, bytes } = this.#backlog;
+      this.#backlog.bytes = undefined;
+      this.#consume(bytes, at, bytes.length);
+      if (this.#backlog.bytes !== bytes) this.#backlog.recycle();
+      if (this.#backlog.bytes !== undefined || this.#stopped || !this.#open) return;
     }
     if (!this.#inputEnded) this.#resumeReading();
     else if (this.#waiting === 0) this.#endInput();
   }
 
-  /** Whether reading is paused: the peer doesn't read its responses, or a handler holds the input. */
+  /** Whether reading is paused: the peer doesn't read its answers, a handler holds the input, or memory is short. */
   get #stopped(): boolean {
-    return this.#throttled || this.#held;
+    return this.#throttled || this.#held || this.#reader.isWaiting;
   }
 
   /** A request waits to be handled anew. */
@@ -233,15 +231,12 @@ export class SocketChannel implements ServedChannel {
   /** Keeps the current frame's body, `buffer[start, end)`, beyond the handler's call. */
   keepBody(buffer: Buffer, start: number, end: number): KeptBody {
     const bytes = buffer.subarray(start, end);
-    const isShared = buffer.buffer === this.#hub.chunk.buffer || buffer.buffer === this.#backlogSlab?.buffer;
-    if (isShared) return new KeptBody(Buffer.from(bytes), undefined, undefined);
-    const { lent } = this.#reader;
-    return new KeptBody(bytes, lent === buffer ? lent : undefined, this.#hub.frameSlabs);
+    if (this.#backlog.isReused(buffer)) return new KeptBody(Buffer.from(bytes), undefined, undefined);
+    return new KeptBody(bytes, this.#reader.takeSlab(buffer), this.#hub.frameSlabs);
   }
 
-  #giveBacklog(): void {
-    if (this.#backlogSlab !== undefined) this.#hub.slabs.give(this.#backlogSlab);
-    this.#backlogSlab = undefined;
+  takeClaim(): Claim | undefined {
+    return this.#reader.takeClaim();
   }
 
   #beginTurn(): void {
@@ -314,23 +309,14 @@ export class SocketChannel implements ServedChannel {
       return;
     }
     if (!this.#open || this.#deaf) return;
-    if (stopped < end) {
-      if (buffer.buffer === this.#hub.chunk.buffer) {
-        this.#backlogSlab = this.#hub.slabs.take(end - stopped);
-        buffer.copy(this.#backlogSlab, 0, stopped, end);
-        this.#backlog = this.#backlogSlab.subarray(0, end - stopped);
-        this.#backlogAt = 0;
-      } else {
-        this.#backlog = buffer;
-        this.#backlogAt = stopped;
-      }
-      if (!this.#stopped) this.#queueInput();
-    }
+    if (stopped === end) return;
+    this.#backlog.keep(buffer, stopped, end);
+    if (!this.#stopped) this.#queueInput();
   }
 
   /** Handles one frame; false if the next one must wait. */
   #frame(buffer: Buffer, start: number, end: number): boolean {
-    const { header, layouts, limits } = this.#hub;
+    const { header, layouts } = this.#hub;
     const bodyStart = decodeFrame(buffer, start, end, header, layouts);
     if ((header.flag & FLAG_RESPONSE) !== 0) {
       this.#calls.answer(header, buffer, bodyStart, end);
@@ -340,7 +326,7 @@ export class SocketChannel implements ServedChannel {
       this.#handler(this, header, buffer, bodyStart, end);
     }
     header.release();
-    if (this.unsentBytes > limits.unsentLimit) this.#throttled = true;
+    if (this.unsentBytes > this.#hub.unsentLimit) this.#throttled = true;
     return --this.#framesLeft > 0 && !this.#stopped && this.#open && !this.#deaf;
   }
 
@@ -359,7 +345,7 @@ export class SocketChannel implements ServedChannel {
   #onEnd(): void {
     this.#inputEnded = true;
     if (!this.#open) return;
-    if (this.#backlog === undefined && !this.#stopped && this.#waiting === 0) this.#endInput();
+    if (this.#backlog.bytes === undefined && !this.#stopped && this.#waiting === 0) this.#endInput();
   }
 
   /** Called when all of the peer's input is handled. This turn's responses are still sent. */
@@ -429,16 +415,16 @@ export class SocketChannel implements ServedChannel {
     this.#outputQueued = false;
     if (this.#output.flush(!this.#gone && !this.#socket.destroyed)) {
       this.#activeAt = this.#hub.now;
-      if (this.#output.unsent > this.#hub.limits.unsentLimit) this.#throttle();
+      if (this.#output.unsent > this.#hub.unsentLimit) this.#throttle();
     }
-    const isQuiet = this.inFlight === 0 && this.#backlog === undefined && !this.#held;
+    const isQuiet = this.inFlight === 0 && this.#backlog.bytes === undefined && !this.#held;
     if (this.#open && (this.#endAfterFlush || (this.#endWhenQuiet && isQuiet))) this.#endSocket();
   }
 
   /** Ends our side. Further input is discarded until the peer ends its side too. */
   #endSocket(): void {
     this.#deaf = true;
-    this.#backlog = undefined;
+    this.#backlog.bytes = undefined;
     this.#resumeReading();
     this.#open = false;
     this.#socket.end();
@@ -448,7 +434,7 @@ export class SocketChannel implements ServedChannel {
   /** Called when a write has completed or failed. */
   #onTaken(): void {
     this.#hub.watcher?.();
-    if (this.#throttled && this.#open && this.#output.unsent <= this.#hub.limits.unsentLimit / 2) {
+    if (this.#throttled && this.#open && this.#output.unsent <= this.#hub.unsentLimit / 2) {
       this.#throttled = false;
       if (!this.#held) this.#queueInput();
     }
@@ -523,7 +509,7 @@ export class SocketChannel implements ServedChannel {
   end(): void {
     if (!this.#open) return;
     this.#deaf = true;
-    this.#backlog = undefined;
+    this.#backlog.bytes = undefined;
     this.#endAfterFlush = true;
     this.#queueOutput();
     this.#resumeReading();
@@ -540,7 +526,7 @@ export class SocketChannel implements ServedChannel {
   /** Closes without a word. */
   destroy(): void {
     this.#open = false;
-    this.#backlog = undefined;
+    this.#backlog.bytes = undefined;
     this.#socket.destroy();
   }
 
@@ -574,6 +560,7 @@ export class SocketChannel implements ServedChannel {
     this.#open = false;
     this.#gone = true;
     this.#output.abandon();
+    this.#reader.abandon();
     this.#calls.fail();
     for (const fn of this.#closeListeners.splice(0)) fn();
     this.#hub.remove(this);

@@ -6,6 +6,7 @@
 import type { Clock, Logger, Timer } from '../common/index.ts';
 import { HeaderLayouts } from './header-layouts.ts';
 import { HeaderView } from './header-view.ts';
+import type { MemoryBudget } from './memory-budget.ts';
 import { SlabPool } from './slab-pool.ts';
 
 /** Limits of a connection; the defaults are RocketMQ's where it has them. */
@@ -52,7 +53,7 @@ const SWEEP_MS = 5_000;
 /** Longest time that back-pressure holds a connection's input. */
 const HOLD_MS = 1_000;
 const SLAB_BYTES_KEPT = 16 * 1024 * 1024;
-/** Largest pooled frame buffer, and the pool's total size. */
+/** A client's largest pooled frame buffer, and that pool's total size. A server uses the pool of its budget. */
 const LARGEST_FRAME_SLAB = 8 * 1024 * 1024;
 const FRAME_SLAB_BYTES_KEPT = 16 * 1024 * 1024;
 /** Most complaints about peers that are logged between two sweeps. The rest are only counted. */
@@ -64,7 +65,9 @@ export class ConnectionHub {
   readonly limits: ConnectionLimits;
   readonly slabs: SlabPool = new SlabPool(SLAB_BYTES_KEPT);
   /** Buffers of long frames. */
-  readonly frameSlabs: SlabPool = new SlabPool(FRAME_SLAB_BYTES_KEPT, LARGEST_FRAME_SLAB);
+  readonly frameSlabs: SlabPool;
+  /** A client has none: it reads only the answers that it has asked for. */
+  readonly budget: MemoryBudget | undefined;
   /** The header of the frame that is being handled; handlers never nest. */
   readonly header: HeaderView = new HeaderView();
   readonly layouts: HeaderLayouts = new HeaderLayouts();
@@ -107,11 +110,19 @@ export class ConnectionHub {
   #nextId = 1;
   readonly #endTurnLater = (): void => this.#endTurn();
 
-  constructor(clock: Clock, logger: Logger, limits: Partial<ConnectionLimits>) {
+  constructor(clock: Clock, logger: Logger, limits: Partial<ConnectionLimits>, budget?: MemoryBudget) {
+    this.budget = budget;
+    this.frameSlabs = budget?.slabs ?? new SlabPool(FRAME_SLAB_BYTES_KEPT, LARGEST_FRAME_SLAB);
     this.clock = clock;
     this.logger = logger;
     this.limits = { ...DEFAULT_LIMITS, ...limits };
     this.now = clock.monotonic();
+  }
+
+  /** Bytes that a peer may leave unread now. They are fewer while many peers don't read. */
+  get unsentLimit(): number {
+    const { unsentLimit } = this.limits;
+    return this.budget === undefined ? unsentLimit : this.budget.share(unsentLimit);
   }
 
   /** Calls `fn` once at the end of each turn that had input or output, before output is written. */

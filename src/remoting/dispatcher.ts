@@ -9,6 +9,7 @@ import { FrameWriter } from './frame-writer.ts';
 import { HeaderView } from './header-view.ts';
 import type { KeptBody } from './kept-body.ts';
 import { frameOf, LoopbackChannel } from './loopback-channel.ts';
+import type { Claim } from './memory-budget.ts';
 import type {
   Channel,
   ExtFields,
@@ -19,14 +20,19 @@ import type {
   RequestHandler,
   Responder,
 } from './types.ts';
+import type { UnsupportedCodes } from './unsupported-codes.ts';
 
 const EMPTY = Buffer.alloc(0);
 /** Handlers for codes below this are kept in an array. */
 const DENSE_CODES = 1024;
 
+/** Sees a request before its handler does. Returns true if it has answered or deferred it, so that the handler is skipped. */
+export type Diversion = (request: Request) => boolean;
+
 /** The connection that carries responses: a socket, or an in-process channel. */
 export interface ServedChannel extends Channel, HubMember {
   inFlight: number;
+  readonly divert?: Diversion | undefined;
   /** Wall time at which handling of the current input began. */
   readonly now: number;
   /** Output of this turn, for whole frames. */
@@ -40,6 +46,8 @@ export interface ServedChannel extends Channel, HubMember {
   ): void;
   /** Keeps the current request's body, `buffer[start, end)`, beyond the handler's call. */
   keepBody(buffer: Buffer, start: number, end: number): KeptBody;
+  /** Hands over the current request's claim on the memory budget, if it has one. */
+  takeClaim?(): Claim | undefined;
   /** Called when a request is held for later, and when it is released. */
   holdRequest(): void;
   releaseRequest(): void;
@@ -89,6 +97,7 @@ class FrameRequest implements Request {
   respond(code: number, remark?: string | null, ext?: ExtFields | null, body?: Uint8Array | null): void {
     if (this.state !== OPEN) return;
     this.state = ANSWERED;
+    if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#dispatcher.unsupported?.note(this);
     if (!this.oneway) this.channel.respond(code, this.opaque, remark, ext, body);
   }
 
@@ -126,11 +135,14 @@ class DeferredResponder implements Responder {
   readonly opaque: number;
   /** Whether somebody waits for the answer. */
   #open: boolean;
+  /** A long request is likely to be held in memory until it is answered, so it keeps its claim that long. */
+  readonly #claim: Claim | undefined;
 
   constructor(channel: ServedChannel, opaque: number, oneway: boolean) {
     this.channel = channel;
     this.opaque = opaque;
     this.#open = !oneway;
+    this.#claim = oneway ? undefined : channel.takeClaim?.();
     if (this.#open) channel.inFlight++;
   }
 
@@ -145,6 +157,7 @@ class DeferredResponder implements Responder {
     if (!this.#open) return;
     this.#open = false;
     this.channel.inFlight--;
+    this.#claim?.release();
   }
 }
 
@@ -189,13 +202,15 @@ class HeldFrame extends DeferredResponder implements HeldRequest {
 export class FrameDispatcher {
   gate: RequestGate | undefined;
   guard: RequestGuard | undefined;
+  readonly unsupported: UnsupportedCodes | undefined;
   readonly #logger: Logger;
   readonly #request: FrameRequest = new FrameRequest(this);
   readonly #dense: Array<RequestHandler | undefined> = new Array(DENSE_CODES).fill(undefined);
   readonly #others = new Map<number, RequestHandler>();
   #fallback: RequestHandler = notSupported;
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, unsupported?: UnsupportedCodes) {
+    this.unsupported = unsupported;
     this.#logger = logger;
   }
 
@@ -226,7 +241,9 @@ export class FrameDispatcher {
     channel.meter?.received(code, request.opaque, request.oneway, request.now);
     const handler = (code >= 0 && code < DENSE_CODES ? this.#dense[code] : this.#others.get(code)) ?? this.#fallback;
     try {
-      if (this.guard === undefined || channel instanceof LoopbackChannel || this.guard.admits(request)) {
+      const { divert } = channel;
+      const isAdmitted = this.guard === undefined || channel instanceof LoopbackChannel || this.guard.admits(request);
+      if (isAdmitted && divert?.(request) !== true) {
         if (this.gate === undefined) handler(request);
         else this.gate(request, handler);
       }

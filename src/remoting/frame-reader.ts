@@ -1,7 +1,9 @@
 // Splits a connection's bytes into frames. Complete frames are passed on without a copy. An incomplete frame gets a
-// buffer of its final size, so it is copied only once. Large buffers are pooled to avoid garbage collections.
+// buffer of its final size, so it is copied only once. Large buffers are pooled to avoid garbage collections, and on a
+// server a long frame is read only when the memory budget has room for it.
 
 import { GantryError } from '../common/index.ts';
+import type { Claim } from './memory-budget.ts';
 import type { SlabPool } from './slab-pool.ts';
 
 /** Gets a frame `buffer[start, end)` without its length; false makes the reader stop behind it. */
@@ -10,28 +12,39 @@ export type FrameSink = (buffer: Buffer, start: number, end: number) => boolean;
 /** The length field, and the header word that every frame has. */
 const LENGTH_BYTES = 4;
 
-/** Frames beyond this are read into buffers of the pool. */
+/** Frames beyond this need a claim, and are read into buffers of the pool. */
 const LONG_BYTES = 64 * 1024;
 
 export class FrameReader {
   readonly #limit: number;
   readonly #slabs: SlabPool | undefined;
-  /** Bytes of the unfinished frame, of its full size once its length is known. */
+  readonly #claimFor: ((bytes: number) => Claim | undefined) | undefined;
+  /** The length field of the unfinished frame. */
+  readonly #head = Buffer.alloc(LENGTH_BYTES);
+  /** The unfinished frame in a buffer of its full size, once that is known and granted. */
   #carry: Buffer | undefined;
   #carried = 0;
   /** Full size of the unfinished frame; 0 while its length is not complete. */
   #total = 0;
 
-  /**
-   * The pooled buffer of the frame that the sink is handling, if any. It may return to the pool once it is no longer
-   * read.
-   */
-  lent: Buffer | undefined;
+  /** The claim of the long frame that is being read or handled. */
+  #claim: Claim | undefined;
+  /** The pooled buffer of the frame that the sink is handling. It returns to the pool when the sink is done. */
+  #lent: Buffer | undefined;
 
-  /** `limit` is the largest frame in bytes, with its length field; `slabs` the pool for long frames. */
-  constructor(limit: number, slabs?: SlabPool) {
+  /**
+   * `limit` is the largest frame in bytes, with its length field. Long frames get their buffers from `slabs`, and
+   * their claims from `claimFor`.
+   */
+  constructor(limit: number, slabs?: SlabPool, claimFor?: (bytes: number) => Claim | undefined) {
     this.#limit = limit;
     this.#slabs = slabs;
+    this.#claimFor = claimFor;
+  }
+
+  /** Whether the next frame waits for its claim. Until then `read` takes no bytes. */
+  get isWaiting(): boolean {
+    return this.#claim !== undefined && !this.#claim.isGranted;
   }
 
   /** Bytes of an unfinished frame that wait for the rest. */
@@ -44,24 +57,39 @@ export class FrameReader {
     return this.#total;
   }
 
+  /** Lets the sink keep the frame's buffer. Returns it if it is one of the pool's, which the sink may give back later. */
+  takeSlab(buffer: Buffer): Buffer | undefined {
+    if (this.#lent !== buffer) return undefined;
+    this.#lent = undefined;
+    return buffer;
+  }
+
+  /** Lets the sink keep the frame's claim, which it must release. */
+  takeClaim(): Claim | undefined {
+    // A request that was held may be handled again at any time, also while a later frame is half read.
+    if (this.#carried > 0) return undefined;
+    const claim = this.#claim;
+    this.#claim = undefined;
+    return claim;
+  }
+
+  /** Drops an unfinished frame, because the connection has ended. */
+  abandon(): void {
+    if (this.#carry !== undefined && this.#carry.length > LONG_BYTES) this.#slabs?.give(this.#carry);
+    this.#forget();
+    this.takeClaim()?.release();
+  }
+
   /**
-   * Hands each frame that is now whole to `sink`, and returns where it stopped: `end`, or earlier if the sink said so.
+   * Hands each frame that is now whole to `sink`, and returns where it stopped. That is `end`, or earlier if the sink
+   * said so or a frame waits for its claim.
    * @throws GantryError FRAME for an invalid length; the connection is then unusable.
    */
   read(buffer: Buffer, start: number, end: number, sink: FrameSink): number {
     let at = start;
     if (this.#carried > 0) {
       at = this.#complete(buffer, start, end);
-      if (this.#total === 0 || this.#carried < this.#total) return at;
-      const frame = this.#carry!;
-      const total = this.#total;
-      this.#carry = undefined;
-      this.#carried = 0;
-      this.#total = 0;
-      if (this.#slabs !== undefined && total > LONG_BYTES) this.lent = frame;
-      const goesOn = sink(frame, LENGTH_BYTES, total);
-      this.lent = undefined;
-      if (!goesOn) return at;
+      if (this.#total === 0 || this.#carried < this.#total || !this.#handCarried(sink)) return at;
     }
     while (end - at >= LENGTH_BYTES) {
       const total = this.#totalAt(buffer, at);
@@ -70,37 +98,52 @@ export class FrameReader {
       at += total;
       if (!sink(buffer, frameStart, at)) return at;
     }
-    if (at < end) this.#keep(buffer, at, end);
-    return end;
+    return at < end ? this.#complete(buffer, at, end) : end;
   }
 
-  #keep(buffer: Buffer, start: number, end: number): void {
-    this.#carried = end - start;
-    this.#total = this.#carried < LENGTH_BYTES ? 0 : this.#totalAt(buffer, start);
-    this.#carry = this.#room();
-    buffer.copy(this.#carry, 0, start, end);
+  #handCarried(sink: FrameSink): boolean {
+    const frame = this.#carry!;
+    const total = this.#total;
+    this.#forget();
+    if (total <= LONG_BYTES) return sink(frame, LENGTH_BYTES, total);
+    this.#lent = frame;
+    this.#claim?.arrived();
+    const goesOn = sink(frame, LENGTH_BYTES, total);
+    // The buffer goes back first, so that the frame that gets the claim's room can use it.
+    if (this.takeSlab(frame) !== undefined) this.#slabs?.give(frame);
+    this.takeClaim()?.release();
+    return goesOn;
   }
 
-  #room(): Buffer {
-    if (this.#slabs !== undefined && this.#total > LONG_BYTES) return this.#slabs.take(this.#total);
-    return Buffer.allocUnsafe(Math.max(this.#total, LENGTH_BYTES));
+  #forget(): void {
+    this.#carry = undefined;
+    this.#carried = 0;
+    this.#total = 0;
   }
 
-  /** Appends the unfinished frame's missing bytes. Returns where the remaining input starts. */
+  /** Adds bytes to the unfinished frame, or begins one. Returns where the remaining input starts. */
   #complete(buffer: Buffer, start: number, end: number): number {
     let at = start;
     if (this.#total === 0) {
-      while (this.#carried < LENGTH_BYTES && at < end) this.#carry![this.#carried++] = buffer[at++]!;
+      while (this.#carried < LENGTH_BYTES && at < end) this.#head[this.#carried++] = buffer[at++]!;
       if (this.#carried < LENGTH_BYTES) return at;
-      const head = this.#carry!;
-      this.#total = this.#totalAt(head, 0);
-      this.#carry = this.#room();
-      head.copy(this.#carry, 0, 0, LENGTH_BYTES);
+      this.#total = this.#totalAt(this.#head, 0);
+      if (this.#total > LONG_BYTES) this.#claim = this.#claimFor?.(this.#total);
     }
+    if (this.isWaiting) return at;
+    this.#claim?.progress();
+    this.#carry ??= this.#room();
     const more = Math.min(end - at, this.#total - this.#carried);
-    buffer.copy(this.#carry!, this.#carried, at, at + more);
+    buffer.copy(this.#carry, this.#carried, at, at + more);
     this.#carried += more;
     return at + more;
+  }
+
+  #room(): Buffer {
+    const total = this.#total;
+    const room = this.#slabs !== undefined && total > LONG_BYTES ? this.#slabs.take(total) : Buffer.allocUnsafe(total);
+    room.set(this.#head);
+    return room;
   }
 
   /** Size of the frame at `at`, with its length field. */

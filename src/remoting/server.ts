@@ -1,26 +1,31 @@
 // The remoting server: listens, reads frames, hands requests to the handlers of their codes, sends the answers.
 //
 // Node's `onread` lets all connections share one read buffer. It is not documented for accepted sockets, so the
-// accepted handle is moved to a new `net.Socket`. If that fails, the 'data' event is used instead.
+// accepted handle is moved to a new `net.Socket`. That works only on Node itself. Other runtimes, such as Bun, use the
+// 'data' event.
 
 import { createServer, type Server, Socket } from 'node:net';
 import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
-import { FrameDispatcher, type FrameHandler } from './dispatcher.ts';
+import { type Diversion, FrameDispatcher, type FrameHandler } from './dispatcher.ts';
 import { LoopbackChannel, type LoopbackPeer } from './loopback-channel.ts';
+import { MemoryBudget } from './memory-budget.ts';
 import { Preamble } from './preamble.ts';
 import { Tls } from './tls.ts';
 import type { Channel, RequestGate, RequestGuard, RequestHandler } from './types.ts';
+import { UnsupportedCodes } from './unsupported-codes.ts';
 
 export interface RemotingServerOptions {
   clock: Clock;
   logger: Logger;
-  /** How sockets are read. Default `onread`, or `data` where that does not work. */
+  /** How sockets are read. Default `onread` on Node, and `data` on other runtimes. */
   reading?: 'onread' | 'data';
   /** Default: DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
+  /** The budget of another server of this process, to share it. Default: a budget of its own. */
+  budget?: MemoryBudget | undefined;
   /** Default: clients may use TLS, and get a self-signed certificate. */
   tls?: Tls | undefined;
   /** Sees each accepted socket first. Returns false if it has closed it. */
@@ -37,6 +42,9 @@ export interface HeldInput {
 
 /** How long `close` waits for peers to end their side. */
 const LINGER_MS = 1_000;
+
+/** These runtimes imitate Node's sockets, but not its handles. */
+const IMITATES_NODE = 'bun' in process.versions || 'deno' in process.versions;
 
 /** An accepted socket, with the members that Node doesn't document. */
 interface AcceptedSocket {
@@ -55,6 +63,7 @@ interface AcceptedSocket {
  */
 export class RemotingServer {
   readonly tls: Tls;
+  readonly budget: MemoryBudget;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #hub: ConnectionHub;
@@ -74,9 +83,10 @@ export class RemotingServer {
     this.#clock = options.clock;
     this.#admit = options.admit;
     this.#logger = options.logger;
-    this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {});
-    this.#dispatcher = new FrameDispatcher(options.logger);
-    this.#reading = options.reading ?? 'onread';
+    this.budget = options.budget ?? new MemoryBudget(options.clock);
+    this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {}, this.budget);
+    this.#dispatcher = new FrameDispatcher(options.logger, new UnsupportedCodes(options.logger));
+    this.#reading = options.reading ?? (IMITATES_NODE ? 'data' : 'onread');
   }
 
   /** Connections that are open. */
@@ -147,9 +157,13 @@ export class RemotingServer {
     return channel;
   }
 
-  /** Serves a connection that somebody else accepted. Its first bytes may have been looked at, if they were put back. */
-  adopt(socket: Socket): Channel {
+  /**
+   * Serves a connection that somebody else accepted. Its first bytes may have been looked at, if they were put back.
+   * `divert` sees each of its requests that the guard has admitted.
+   */
+  adopt(socket: Socket, divert?: Diversion): Channel {
     const channel = this.#readByData(socket);
+    channel.divert = divert;
     socket.resume();
     return channel;
   }

@@ -15,6 +15,8 @@ export interface GrpcPeer {
 export interface CallOutput {
   /** Bytes that the client has not read yet, across all its calls. */
   readonly unsentBytes: number;
+  /** False once the connection has closed. */
+  readonly isConnected: boolean;
   /** Ends the connection without a word. */
   destroy(): void;
   /** Sends the messages in `frames[0, length)`, and behind the last ones the status. The bytes are copied. */
@@ -86,6 +88,11 @@ export class GrpcCall {
   /** Whether somebody waits for an answer. */
   get isOpen(): boolean {
     return this.#open;
+  }
+
+  /** Whether the connection that the call came by is still there, even if the call has ended. */
+  get isConnected(): boolean {
+    return this.#output.isConnected;
   }
 
   /** Bytes that the client has not read yet, across all calls of its connection. */

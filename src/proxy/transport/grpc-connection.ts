@@ -335,6 +335,10 @@ export class GrpcConnection implements CallOutput {
 
   // Output
 
+  get isConnected(): boolean {
+    return !this.#socket.destroyed;
+  }
+
   get unsentBytes(): number {
     return this.#waiting + this.#output.unsentBytes;
   }

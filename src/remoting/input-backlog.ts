@@ -1,0 +1,47 @@
+// Bytes that were read from a socket and wait for the connection's next turn.
+
+import type { ConnectionHub } from './connection-hub.ts';
+
+export class InputBacklog {
+  /** The bytes that wait are those from `at` on. Undefined if there are none. */
+  bytes: Buffer | undefined;
+  at = 0;
+  readonly #hub: ConnectionHub;
+  /** The pool's buffer that the bytes lie in, if it is one. */
+  #slab: Buffer | undefined;
+
+  constructor(hub: ConnectionHub) {
+    this.#hub = hub;
+  }
+
+  /** Whether `buffer` will be overwritten by later input. */
+  isReused(buffer: Buffer): boolean {
+    return buffer.buffer === this.#hub.chunk.buffer || buffer.buffer === this.#slab?.buffer;
+  }
+
+  /** Keeps `buffer[start, end)`. They are copied only if they lie in the buffer that all sockets read to. */
+  keep(buffer: Buffer, start: number, end: number): void {
+    if (buffer.buffer !== this.#hub.chunk.buffer) {
+      this.bytes = buffer;
+      this.at = start;
+      return;
+    }
+    this.#slab = this.#hub.slabs.take(end - start);
+    buffer.copy(this.#slab, 0, start, end);
+    this.bytes = this.#slab.subarray(0, end - start);
+    this.at = 0;
+  }
+
+  /** Adds bytes behind those that wait. */
+  append(more: Buffer): void {
+    this.bytes = Buffer.concat([this.bytes!.subarray(this.at), more]);
+    this.at = 0;
+    this.recycle();
+  }
+
+  /** Returns the buffer to the pool. Nothing may read the earlier bytes any more. */
+  recycle(): void {
+    if (this.#slab !== undefined) this.#hub.slabs.give(this.#slab);
+    this.#slab = undefined;
+  }
+}

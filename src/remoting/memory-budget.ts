@@ -1,0 +1,165 @@
+// Bounds the memory that all connections of a server hold together, whatever their protocol.
+//
+// A short request is read at once and is not counted. A long one needs a claim for its whole length before it is read.
+// Until the claim is granted, its bytes wait at the sender, held back by TCP or by HTTP/2's flow control. A claim is
+// granted in two cases:
+//
+// - It leaves at least as much free as it takes. So very long requests never crowd out shorter ones.
+// - It is the oldest of all claims. So every request gets its turn, also one that is longer than the whole budget.
+//
+// Bytes that can't wait for a claim, such as answers that a peer has not read, are counted in `buffered`.
+
+import { assert, type Clock, type Timer } from '../common/index.ts';
+import { SlabPool } from './slab-pool.ts';
+
+const MIB = 1024 * 1024;
+/** The default limit for the claims, and also for the buffered bytes. */
+const MAX_BUDGET_BYTES = 48 * MIB;
+/** What a single connection may buffer while the budget is tight. */
+const MAX_TIGHT_BYTES = 256 * 1024;
+
+/** Granted claims are checked this often while others wait. We count checks, so a busy event loop blames no peer. */
+const CHECK_MS = 1_000;
+const MAX_SILENT_CHECKS = 3;
+const MAX_CHECKS = 60;
+
+/** The reader of a long request. */
+export interface Claimant {
+  /** Called when a claim that had to wait is granted. */
+  granted(): void;
+  /** Called when the claim was taken away because the request did not arrive. The reader must drop the request. */
+  evicted(reason: string): void;
+}
+
+/** Room for one long request, from its first bytes until it is answered. */
+export class Claim {
+  readonly bytes: number;
+  isGranted = false;
+  /** Undefined once the request has arrived whole. */
+  claimant: Claimant | undefined;
+  /** The number of checks since it was granted, and since its peer last sent something. */
+  checks = 0;
+  silentChecks = 0;
+  readonly #budget: MemoryBudget;
+
+  constructor(budget: MemoryBudget, bytes: number, claimant: Claimant) {
+    this.#budget = budget;
+    this.bytes = bytes;
+    this.claimant = claimant;
+  }
+
+  /** Notes that the peer is still sending. */
+  progress(): void {
+    this.silentChecks = 0;
+  }
+
+  /** Notes that the request is whole. If its answer takes long while others wait, the claim simply ends. */
+  arrived(): void {
+    this.claimant = undefined;
+  }
+
+  /** Ends the claim, whether it was granted or not. A second call does nothing. */
+  release(): void {
+    this.#budget.release(this);
+  }
+}
+
+export class MemoryBudget {
+  /** Buffers for long frames. With them, a flood of such frames leaves no garbage. */
+  readonly slabs: SlabPool = new SlabPool(16 * MIB, 16 * MIB);
+  /** Bytes that connections hold without a claim. Each connection adds and subtracts its own. */
+  buffered = 0;
+  readonly #clock: Clock;
+  readonly #limit: number;
+  /** Granted and waiting claims, the oldest first. */
+  readonly #claims = new Set<Claim>();
+  #used = 0;
+  #waiting = 0;
+  #checker: Timer | undefined;
+
+  constructor(clock: Clock, limit: number = MAX_BUDGET_BYTES) {
+    this.#clock = clock;
+    this.#limit = limit;
+  }
+
+  /** The number of claims that are granted or wait. */
+  get claims(): number {
+    return this.#claims.size;
+  }
+
+  /** The number of claims that wait. */
+  get waiting(): number {
+    return this.#waiting;
+  }
+
+  /** Whether the connections together buffer more than they should. */
+  get isTight(): boolean {
+    return this.buffered > this.#limit;
+  }
+
+  /** What one connection may buffer now, if it may buffer `usual` bytes while there is room. */
+  share(usual: number): number {
+    return this.isTight ? Math.min(usual, MAX_TIGHT_BYTES) : usual;
+  }
+
+  /** Asks for room. If the claim is not granted at once, `claimant.granted` is called later. */
+  claim(bytes: number, claimant: Claimant): Claim {
+    const claim = new Claim(this, bytes, claimant);
+    this.#claims.add(claim);
+    if (this.#fits(claim)) this.#grant(claim);
+    else {
+      this.#waiting++;
+      this.#checker ??= this.#clock.every(CHECK_MS, () => this.#check());
+    }
+    return claim;
+  }
+
+  release(claim: Claim): void {
+    if (!this.#claims.delete(claim)) return;
+    if (claim.isGranted) this.#used -= this.#weightOf(claim);
+    else this.#waiting--;
+    assert(this.#used >= 0 && this.#waiting >= 0, 'more claims are released than were made');
+    if (this.#checker !== undefined) this.#grantWaiting();
+  }
+
+  /** No claim counts for more than half of the budget, so that the longest request leaves room for others. */
+  #weightOf(claim: Claim): number {
+    return Math.min(claim.bytes, Math.floor(this.#limit / 2));
+  }
+
+  #fits(claim: Claim): boolean {
+    return this.#used + 2 * this.#weightOf(claim) <= this.#limit;
+  }
+
+  #grant(claim: Claim): void {
+    claim.isGranted = true;
+    this.#used += this.#weightOf(claim);
+  }
+
+  #grantWaiting(): void {
+    let isOldest = true;
+    for (const claim of this.#claims) {
+      if (!claim.isGranted && (isOldest || this.#fits(claim))) {
+        this.#waiting--;
+        this.#grant(claim);
+        claim.claimant?.granted();
+      }
+      isOldest = false;
+    }
+    if (this.#waiting > 0) return;
+    this.#checker?.cancel();
+    this.#checker = undefined;
+  }
+
+  #check(): void {
+    for (const claim of [...this.#claims].filter(({ isGranted }) => isGranted)) {
+      const isSilent = ++claim.silentChecks > MAX_SILENT_CHECKS;
+      if (!isSilent && ++claim.checks <= MAX_CHECKS) continue;
+      const fault = isSilent
+        ? `sent nothing more of a request of ${claim.bytes} bytes for ${(MAX_SILENT_CHECKS * CHECK_MS) / 1000} s`
+        : `did not finish a request of ${claim.bytes} bytes in ${(MAX_CHECKS * CHECK_MS) / 1000} s`;
+      claim.claimant?.evicted(`it ${fault}, while others waited for the memory`);
+      claim.release();
+    }
+  }
+}
