@@ -3,16 +3,43 @@ export { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 
 import type { Broker } from '../broker/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
-import type { ClusterOptions } from './brokers/cluster-brokers.ts';
+import type { ClusterOptions } from './brokers/proxy-brokers.ts';
 
-/** The broker of this process, for `ProxyOptions.brokers`. `createTopics`: the setting gantryCreateTopics. */
-export async function localBrokers(broker: Broker, createTopics = false): Promise<Brokers> {
-  const { LocalBrokers } = await import('./brokers/local-brokers.ts');
-  return new LocalBrokers(broker, createTopics);
+/** As RocketMQ: topicRouteServiceCacheRefreshSeconds. */
+const REFRESH_MS = 20_000;
+
+/**
+ * The broker of this process and all others that its name servers know, for `ProxyOptions.brokers`.
+ * @param createTopics the setting gantryCreateTopics
+ * @param others how the other brokers are reached. Default: by the broker's own name servers and TLS, without credentials.
+ */
+export async function localBrokers(
+  broker: Broker,
+  createTopics = false,
+  others: Partial<Pick<ClusterOptions, 'credentials' | 'namesrvAddr' | 'refreshMs' | 'tls'>> = {},
+): Promise<Brokers> {
+  const [{ ProxyBrokers }, { OwnBroker }] = await Promise.all([
+    import('./brokers/proxy-brokers.ts'),
+    import('./brokers/own-broker.ts'),
+  ]);
+  const { config, logger, peerClock, random } = broker.context;
+  const nameServers = broker.registration.states().map(({ address }) => address);
+  const options = {
+    namesrvAddr: nameServers.join(';'),
+    clusterName: config.brokerClusterName,
+    tls: broker.server.tls,
+    refreshMs: REFRESH_MS,
+    heartbeatMs: REFRESH_MS,
+    clock: peerClock,
+    random,
+    logger,
+    ...others,
+  };
+  return new ProxyBrokers(options, new OwnBroker(broker, createTopics));
 }
 
-/** Any brokers that the name servers know. */
+/** All brokers that the name servers know, for a proxy that has no broker in its process. */
 export async function clusterBrokers(options: ClusterOptions): Promise<Brokers> {
-  const { ClusterBrokers } = await import('./brokers/cluster-brokers.ts');
-  return new ClusterBrokers(options);
+  const { ProxyBrokers } = await import('./brokers/proxy-brokers.ts');
+  return new ProxyBrokers(options);
 }

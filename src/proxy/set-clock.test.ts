@@ -47,12 +47,12 @@ test('a wall clock that is set back does not keep old routes for hours', async (
   const clock = new FakeClock();
   let asked = 0;
   const routes = new Remembered(clock, 20_000, async () => ++asked);
-  assert.equal(await routes.get('T'), 1);
+  assert.equal(await routes.fresh('T'), 1);
   clock.jump(-11 * HOUR);
   clock.advance(20_000);
-  await routes.get('T');
+  assert.equal(routes.known('T'), 1);
   await setImmediate();
-  assert.equal(await routes.get('T'), 2);
+  assert.equal(routes.known('T'), 2);
 });
 
 test('a wall clock that is set ahead closes no gRPC connection', async () => {

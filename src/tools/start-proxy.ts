@@ -14,14 +14,13 @@ interface Steps {
 }
 
 /**
- * Serves gRPC clients of the local broker, and returns host:port. Returns undefined if the default port is taken.
- * Settings override `createTopics`.
+ * Opens the proxy beside a broker, and returns host:port. Returns undefined if the default port is taken.
  */
 export async function openLocalProxy(
   settings: Settings,
   host: string,
   broker: Broker,
-  createTopics: boolean,
+  brokerSettings: Settings,
   running: Steps,
   logger: ProcessLogger,
 ): Promise<string | undefined> {
@@ -29,13 +28,21 @@ export async function openLocalProxy(
   const parts = { clock: systemClock, random: systemRandom, logger };
   expectBrokerChecks(settings, broker);
   const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...parts, fs: nodeFileSystem }) : broker.server.tls;
-  const creates = settings.isGiven('gantryCreateTopics') ? settings.value('gantryCreateTopics') === true : createTopics;
+  const withoutFiles = settings.file === undefined && brokerSettings.file === undefined;
+  const creates = settings.isGiven('gantryCreateTopics') ? settings.value('gantryCreateTopics') === true : withoutFiles;
+  // `gantry start` also registers with its own name server, but the other brokers may know only those of the settings.
+  const namesrvAddr = brokerSettings.text('namesrvAddr');
+  const others = {
+    ...(namesrvAddr ? { namesrvAddr } : {}),
+    credentials: innerCredentials(settings) ?? innerCredentials(brokerSettings),
+    refreshMs: settings.number('topicRouteServiceCacheRefreshSeconds') * 1000,
+  };
   try {
     const proxy = await GrpcProxy.start({
       config: proxyConfigOf(settings),
       host,
       tls,
-      brokers: () => localBrokers(broker, creates),
+      brokers: () => localBrokers(broker, creates, others),
       ...parts,
     });
     running.push(() => proxy.close());

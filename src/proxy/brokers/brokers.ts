@@ -1,8 +1,9 @@
-// The gRPC services' interface to brokers. LocalBrokers calls the in-process broker, ClusterBrokers calls any over the
-// network. Both use remoting requests, so the rules for sends, pops and acknowledgements stay in the broker.
+// The gRPC services' interface to brokers. The broker of the same process is called directly, and all others over the
+// network. Both get remoting requests, so the rules for sends, pops and acknowledgements stay in the broker.
 
 import type { Socket } from 'node:net';
 import type { AccessControl } from '../../auth/index.ts';
+import type { StandingFinding } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { AnswerListener, LocalFields, RemotingResponse } from '../../remoting/index.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
@@ -15,13 +16,23 @@ export interface TopicQueues {
   readonly writeQueueNums: number;
   /** Bits: 4 read, 2 write. */
   readonly perm: number;
-  /** True if the broker was recently unreachable. */
-  readonly isAway?: boolean;
+  readonly topicSysFlag: number;
 }
+
+export interface Queue {
+  readonly brokerName: string;
+  readonly queueId: number;
+}
+
+/** The state of a broker name. It is `failing` if the last request to its master has just failed. */
+export type Presence = 'here' | 'failing' | 'masterless';
 
 /** What the proxy wants to know of a topic. */
 export interface TopicInfo {
+  /** In the order of the brokers' names, so that all proxies give a message group the same queue. */
   readonly queues: readonly TopicQueues[];
+  /** True if the topic takes messages, but its route has no writable queue now. That happens while slaves act as masters. */
+  readonly awaitsMaster: boolean;
   /** Its attribute message.type: NORMAL, FIFO, DELAY, ... */
   readonly messageType: string;
 }
@@ -91,6 +102,8 @@ export interface BrokerLink {
   call(request: BrokerRequest, listener: AnswerListener): void;
   /** Tells the brokers of the client's groups: at first, when they change, and every few seconds. */
   register(membership: Membership): Promise<void>;
+  /** Takes the client out of its groups at the brokers, until it registers again. */
+  leave(): void;
   /** The client has gone. */
   close(): void;
 }
@@ -105,12 +118,17 @@ export interface RemotingDoor {
 export interface Brokers {
   /** Checks the proxy's clients against the brokers' users. */
   readonly access: AccessControl;
-  /** Undefined if no broker has the topic. */
+  /** Looks a topic up. Undefined if no broker has it. Rejects if that can't be told now. */
   topic(name: string): Promise<TopicInfo | undefined>;
-  /** The same at once; undefined also if it has to be looked up. */
+  /** The topic as it was last looked up; undefined if it has to be looked up. */
   knownTopic(name: string): TopicInfo | undefined;
-  /** Returns the group, and creates it if brokers allow that. Otherwise returns undefined. */
-  group(name: string): Promise<GroupInfo | undefined>;
+  presenceOf(brokerName: string): Presence;
+  /** During a failover: the queues that the topic had before it. */
+  keptQueues(topic: string): readonly Queue[] | undefined;
+  /** Returns the group, and creates it if brokers allow that. Otherwise returns undefined. `fresh` bypasses the cache. */
+  group(name: string, fresh?: boolean): Promise<GroupInfo | undefined>;
+  /** Logs a finding, and makes it known to `gantry doctor`. */
+  report(finding: StandingFinding): void;
   connect(client: ClientIdentity): BrokerLink;
   /** Called once, when the first client of the remoting protocol comes. */
   openRemoting(config: ProxyConfig): Promise<RemotingDoor>;

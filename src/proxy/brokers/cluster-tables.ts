@@ -1,7 +1,7 @@
-// Topics and groups of a cluster: routes from the name servers, all else from the brokers' own tables. RocketMQ: ClusterMetadataService,
-// TopicRouteService.
+// What the brokers of a cluster know of topics and groups, read from their tables. Masters are asked first, and slaves if no
+// master answers. RocketMQ: ClusterMetadataService.
 
-import type { ClientInstance, TopicRoute } from '../../client/index.ts';
+import type { BrokerData, TopicRoute } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
 import {
   type ExtFields,
@@ -13,75 +13,93 @@ import {
   ResponseCode,
 } from '../../remoting/index.ts';
 import { expectSuccess } from '../proxy-error.ts';
-import type { GroupInfo, TopicInfo } from './brokers.ts';
+import type { GroupInfo } from './brokers.ts';
+import type { Cluster } from './cluster.ts';
+import type { OwnBroker } from './own-broker.ts';
+
+/** What a topic's route does not tell. */
+export interface TopicSettings {
+  /** Its attribute message.type, if it has one. */
+  readonly messageType: string | undefined;
+  /** Its own permission bits. A route shows fewer while a slave acts as master. */
+  readonly perm: number;
+}
+
+type Members = Pick<BrokerData, 'brokerName' | 'brokerAddrs'>;
 
 /** Key of a master's address. */
 const MASTER = '0';
 
 export class ClusterTables {
-  readonly #client: ClientInstance;
-  readonly #clusterName: string;
+  readonly #cluster: Cluster;
+  readonly #own: OwnBroker | undefined;
 
-  constructor(client: ClientInstance, clusterName: string) {
-    this.#client = client;
-    this.#clusterName = clusterName;
+  /** The broker `own` is never asked, because the proxy reads its tables directly. */
+  constructor(cluster: Cluster, own: OwnBroker | undefined) {
+    this.#cluster = cluster;
+    this.#own = own;
   }
 
-  async topic(name: string): Promise<TopicInfo | undefined> {
-    const route = await this.#client.nameServers.topicRoute(name);
-    if (route === undefined) return undefined;
-    // So that the client knows the brokers' addresses, too.
-    await this.#client.routes.refresh(name);
-    const masters = mastersOf(route);
-    const queues = route.queueDatas.filter(({ brokerName }) => masters.has(brokerName));
-    if (masters.size === 0) return undefined;
-    const answer = await this.#askAny([...masters.values()], RequestCode.GET_TOPIC_CONFIG, { topic: name, lo: true });
-    const attributes =
-      answer.code === ResponseCode.SUCCESS ? textsIn(objectIn(answer)['attributes']) : new Map<string, string>();
-    return { queues, messageType: attributes.get('message.type') ?? 'NORMAL' };
+  /** Undefined if the brokers of the route say that they have no such topic. @throws GantryError if none answers */
+  async topic(name: string, { brokerDatas }: TopicRoute): Promise<TopicSettings | undefined> {
+    const addresses = this.#addresses(brokerDatas);
+    if (addresses.length === 0) return undefined;
+    const answer = await this.#askAny(addresses, RequestCode.GET_TOPIC_CONFIG, { topic: name, lo: true });
+    if (answer.code === ResponseCode.TOPIC_NOT_EXIST) return undefined;
+    const json = answer.code === ResponseCode.SUCCESS ? objectIn(answer) : {};
+    return { messageType: textsIn(json['attributes']).get('message.type'), perm: Number(json['perm'] ?? 0) };
   }
 
-  /** The broker creates the group if that is allowed. @throws GantryError or ProxyError if no broker is reachable */
+  /** The broker creates the group if that is allowed. @throws GantryError or ProxyError if no broker answers */
   async group(name: string): Promise<GroupInfo | undefined> {
-    const answer = await this.askAnyMaster(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: name });
+    const addresses = this.#addresses(await this.brokers());
+    if (addresses.length === 0 && this.#own?.isMaster) return undefined;
+    const answer = await this.#askAny(addresses, RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group: name });
     if (answer.code === ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST) return undefined;
     return groupOf(objectIn(expectSuccess(answer)));
   }
 
-  async askAnyMaster(code: number, ext: ExtFields): Promise<RemotingResponse> {
-    const masters = await this.#masters();
-    if (masters.length === 0) throw new GantryError('NO_ROUTE', `no broker of ${this.#clusterName} is registered`);
-    return await this.#askAny(masters, code, ext);
+  async askAnyBroker(code: number, ext: ExtFields): Promise<RemotingResponse> {
+    return await this.#askAny(this.#addresses(await this.brokers()), code, ext);
   }
 
-  async #masters(): Promise<string[]> {
-    const answer = await this.#client.nameServers.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, null, null);
+  /** The brokers of the proxy's cluster, or all brokers if the name servers know no cluster of that name. */
+  async brokers(): Promise<Members[]> {
+    const answer = await this.#cluster.client.nameServers.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, null, null);
     const info = objectIn(expectSuccess(answer));
     const brokers = asObject(info['brokerAddrTable']);
-    const ofCluster = asObject(info['clusterAddrTable'])[this.#clusterName];
+    const ofCluster = asObject(info['clusterAddrTable'])[this.#cluster.name];
     const names = Array.isArray(ofCluster) ? ofCluster.map(String) : Object.keys(brokers);
-    const addresses = names.sort().map((name) => asObject(asObject(brokers[name])['brokerAddrs'])[MASTER]);
-    return addresses.filter((address) => typeof address === 'string');
+    return names.sort().map((brokerName) => {
+      const brokerAddrs = Object.fromEntries(textsIn(asObject(brokers[brokerName])['brokerAddrs']));
+      return { brokerName, brokerAddrs };
+    });
   }
 
-  /** Asks one broker after the other: name servers may list a dead one for two minutes. */
-  async #askAny([first, ...others]: readonly string[], code: number, ext: ExtFields): Promise<RemotingResponse> {
-    try {
-      return await this.#client.invokeBroker(first!, code, ext);
-    } catch (error) {
-      if (others.length === 0) throw error;
-      return await this.#askAny(others, code, ext);
+  /** Masters come first, then slaves, and last those that have just failed. */
+  #addresses(brokers: readonly Members[]): string[] {
+    return brokers
+      .filter(({ brokerName }) => this.#own?.isMasterOf(brokerName) !== true)
+      .flatMap(({ brokerAddrs }) => Object.entries(brokerAddrs))
+      .filter(([, address]) => address !== this.#own?.broker.address)
+      .map(([id, address]) => ({ address, rank: this.#cluster.hasFailed(address) ? 2 : id === MASTER ? 0 : 1 }))
+      .sort((a, b) => a.rank - b.rank)
+      .map(({ address }) => address);
+  }
+
+  /** Asks one broker after the other, because name servers may list a dead one for two minutes. */
+  async #askAny(addresses: readonly string[], code: number, ext: ExtFields): Promise<RemotingResponse> {
+    let failure: unknown = new GantryError('NO_ROUTE', `no broker of ${this.#cluster.name} is registered`);
+    for (const address of addresses) {
+      try {
+        return await this.#cluster.client.invokeBroker(address, code, ext);
+      } catch (error) {
+        this.#cluster.noteFailure(address);
+        failure = error;
+      }
     }
+    throw failure;
   }
-}
-
-function mastersOf({ brokerDatas }: TopicRoute): Map<string, string> {
-  const masters = new Map<string, string>();
-  for (const { brokerAddrs, brokerName } of brokerDatas) {
-    const address = brokerAddrs[MASTER];
-    if (address !== undefined) masters.set(brokerName, address);
-  }
-  return masters;
 }
 
 function groupOf(json: JsonObject): GroupInfo {

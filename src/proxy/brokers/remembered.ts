@@ -1,72 +1,67 @@
-// A cache with expiry. A stale entry is still served while it is refreshed, so no caller waits.
+// A cache of what other servers have answered. An entry that is in use is refreshed in the background, so no caller waits.
+// One that nobody has used for a while is not served again: it may describe something that was deleted since.
 
 import type { Clock } from '../../common/index.ts';
+import { briefly } from './briefly.ts';
 
 interface Entry<T> {
-  value: Promise<T | undefined>;
-  /** What `value` has resolved to. */
-  known?: T;
+  value: T | undefined;
   askedAt: number;
-  isAsking: boolean;
+  asking: Promise<T | undefined> | undefined;
 }
 
-/** Limits the cache, because clients can make up any number of names. */
-const MOST_ENTRIES = 20_000;
+/** Looks a name up. Undefined means that it does not exist. `before` is the cached value. */
+type Ask<T> = (name: string, before: T | undefined) => Promise<T | undefined>;
+
+/** Clients can make up any number of names. */
+const MAX_ENTRIES = 20_000;
+/** After this many refresh periods without a look-up, an entry is looked up again before it is served. */
+const MAX_UNUSED_PERIODS = 2;
 
 export class Remembered<T> {
   readonly #clock: Clock;
   readonly #refreshMs: number;
-  readonly #ask: (name: string) => Promise<T | undefined>;
+  readonly #ask: Ask<T>;
+  /** In the order of their last look-ups. */
   readonly #entries = new Map<string, Entry<T>>();
 
-  constructor(clock: Clock, refreshMs: number, ask: (name: string) => Promise<T | undefined>) {
+  constructor(clock: Clock, refreshMs: number, ask: Ask<T>) {
     this.#clock = clock;
     this.#refreshMs = refreshMs;
     this.#ask = ask;
   }
 
-  /** Rejects if the lookup fails and nothing is cached. Negative results are not cached. */
-  get(name: string): Promise<T | undefined> {
-    return this.#refreshed(name)?.value ?? this.#first(name);
-  }
-
-  /** The cached value, if there is one. */
+  /** The cached value, if it can be served without waiting. */
   known(name: string): T | undefined {
-    return this.#refreshed(name)?.known;
-  }
-
-  #refreshed(name: string): Entry<T> | undefined {
     const entry = this.#entries.get(name);
-    if (entry?.isAsking === false && this.#clock.monotonic() - entry.askedAt >= this.#refreshMs)
-      void this.#again(name, entry);
-    return entry;
-  }
-
-  #first(name: string): Promise<T | undefined> {
-    if (this.#entries.size >= MOST_ENTRIES) this.#entries.delete(this.#entries.keys().next().value!);
-    const entry: Entry<T> = { value: this.#ask(name), askedAt: this.#clock.monotonic(), isAsking: false };
-    this.#entries.set(name, entry);
-    const forget = (): void => {
-      if (this.#entries.get(name) === entry) this.#entries.delete(name);
-    };
-    entry.value.then((value) => {
-      if (value === undefined) forget();
-      else entry.known ??= value;
-    }, forget);
+    if (entry?.value === undefined) return undefined;
+    const age = this.#clock.monotonic() - entry.askedAt;
+    if (age >= MAX_UNUSED_PERIODS * this.#refreshMs) return undefined;
+    if (age >= this.#refreshMs) this.#lookUp(name, entry).catch(() => {});
     return entry.value;
   }
 
-  async #again(name: string, entry: Entry<T>): Promise<void> {
-    entry.isAsking = true;
+  /** Looks the name up now. If that fails or is slow, the cached value serves. Rejects only if there is none. */
+  async fresh(name: string): Promise<T | undefined> {
+    const entry = this.#entries.get(name) ?? { value: undefined, askedAt: 0, asking: undefined };
+    const asking = this.#lookUp(name, entry);
+    if (entry.value === undefined) return await asking;
+    await briefly(this.#clock, asking);
+    return entry.value;
+  }
+
+  #lookUp(name: string, entry: Entry<T>): Promise<T | undefined> {
+    if (entry.asking !== undefined) return entry.asking;
     entry.askedAt = this.#clock.monotonic();
-    try {
-      const value = await this.#ask(name);
-      if (value === undefined) this.#entries.delete(name);
-      else Object.assign(entry, { value: Promise.resolve(value), known: value });
-    } catch {
-      // The old answer serves on.
-    } finally {
-      entry.isAsking = false;
-    }
+    this.#entries.delete(name);
+    if (this.#entries.size >= MAX_ENTRIES) this.#entries.delete(this.#entries.keys().next().value!);
+    this.#entries.set(name, entry);
+    entry.asking = this.#ask(name, entry.value)
+      .then((value) => (entry.value = value))
+      .finally(() => {
+        entry.asking = undefined;
+        if (entry.value === undefined && this.#entries.get(name) === entry) this.#entries.delete(name);
+      });
+    return entry.asking;
   }
 }

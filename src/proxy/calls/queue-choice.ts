@@ -1,10 +1,10 @@
 // Which queue a message goes to, and which broker is asked for messages. RocketMQ: MessageQueueSelector.
 
 import { javaStringHash, type Random } from '../../common/index.ts';
-import type { TopicQueues } from '../brokers/brokers.ts';
+import type { Brokers, Queue, TopicQueues } from '../brokers/brokers.ts';
 
 const READ = 4;
-const WRITE = 2;
+export const WRITE = 2;
 
 export function readable({ perm }: TopicQueues): boolean {
   return (perm & READ) !== 0;
@@ -14,29 +14,43 @@ export function writable({ perm }: TopicQueues): boolean {
   return (perm & WRITE) !== 0;
 }
 
-function isNear(data: TopicQueues): boolean {
-  return writable(data) && data.isAway !== true;
-}
-
-export interface Queue {
-  readonly brokerName: string;
-  readonly queueId: number;
-}
-
-/** A queue to send to: always the same one for a key, as long as the queues are the same. Undefined if none can be written. */
-export function queueToWrite(queues: readonly TopicQueues[], key: string, random: Random): Queue | undefined {
-  const isOpen = key === '' && queues.some(isNear) ? isNear : writable;
+/**
+ * A queue to send to; undefined if none can be written. A key always gets the same one as long as the queues are the same.
+ * It keeps that queue during an election, because its next message would otherwise overtake those that wait there.
+ */
+export function queueToWrite(
+  { brokers, random }: { brokers: Pick<Brokers, 'keptQueues' | 'presenceOf'>; random: Random },
+  topic: string,
+  queues: readonly TopicQueues[],
+  key: string,
+): Queue | undefined {
+  const kept = key === '' ? undefined : brokers.keptQueues(topic);
+  if (kept !== undefined) return kept[consistentHash(javaStringHash(key), kept.length)];
+  const open = queues.length === 1 ? queues : preferred(brokers, queues, key !== '');
   let count = 0;
-  for (const data of queues) if (isOpen(data)) count += data.writeQueueNums;
+  for (const data of open) if (writable(data)) count += data.writeQueueNums;
   if (count === 0) return undefined;
   let index = key === '' ? random.int(count) : consistentHash(javaStringHash(key), count);
-  for (const data of queues) {
-    if (!isOpen(data)) continue;
+  for (const data of open) {
+    if (!writable(data)) continue;
     const { brokerName, writeQueueNums } = data;
     if (index < writeQueueNums) return { brokerName, queueId: index };
     index -= writeQueueNums;
   }
   return undefined;
+}
+
+/** Leaves out the brokers that would fail the send, unless all would. One failure is no reason to move a key. */
+function preferred(
+  brokers: Pick<Brokers, 'presenceOf'>,
+  queues: readonly TopicQueues[],
+  hasKey: boolean,
+): readonly TopicQueues[] {
+  const good = queues.filter((data) => {
+    const presence = brokers.presenceOf(data.brokerName);
+    return writable(data) && data.writeQueueNums > 0 && (presence === 'here' || (hasKey && presence === 'failing'));
+  });
+  return good.length > 0 ? good : queues;
 }
 
 /** A broker to receive from: the one that is named, if it can be read, else another one. */

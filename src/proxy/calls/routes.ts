@@ -15,13 +15,18 @@ import type {
 } from '../protocol/types.ts';
 import { OK, ProxyError } from '../proxy-error.ts';
 import type { Caller, ProxyParts } from '../proxy-parts.ts';
-import { readable, writable } from './queue-choice.ts';
+import { readable, WRITE, writable } from './queue-choice.ts';
 
 /** RocketMQ: any queue of a broker. */
 const ANY_QUEUE = -1;
 
-/** @throws ProxyError TOPIC_NOT_FOUND, in the words of a name server */
-export async function topicOf({ brokers }: ProxyParts, name: string): Promise<TopicInfo> {
+/** The topic from the cache, if it is there. @throws as `lookUpTopic` */
+export async function topicOf(parts: ProxyParts, name: string): Promise<TopicInfo> {
+  return parts.brokers.knownTopic(name) ?? (await lookUpTopic(parts, name));
+}
+
+/** @throws ProxyError TOPIC_NOT_FOUND, in the words of a name server; GantryError if nobody can tell */
+export async function lookUpTopic({ brokers }: ProxyParts, name: string): Promise<TopicInfo> {
   const topic = await brokers.topic(name);
   if (topic !== undefined) return topic;
   const text = `CODE: 17  DESC: No topic route info in name server for the topic: ${name}`;
@@ -33,10 +38,12 @@ export async function queryRoute(
   caller: Caller,
   request: QueryRouteRequest,
 ): Promise<QueryRouteResponse> {
-  const { queues, messageType } = await topicOf(parts, topicName(request.topic));
+  const { awaitsMaster, messageType, queues } = await lookUpTopic(parts, topicName(request.topic));
   const endpoints = endpointsFor(request.endpoints, caller);
   const acceptMessageTypes = acceptedTypes(messageType);
-  const messageQueues = queues.flatMap((data) => queuesOf(data, request.topic!, endpoints, acceptMessageTypes));
+  // A producer that got no writable queue would not send until its next poll of the route, long after the master is back.
+  const shown = awaitsMaster ? queues.map((data) => ({ ...data, perm: data.perm | WRITE })) : queues;
+  const messageQueues = shown.flatMap((data) => queuesOf(data, request.topic!, endpoints, acceptMessageTypes));
   return { status: OK, messageQueues };
 }
 
@@ -69,7 +76,7 @@ export async function queryAssignment(
 ): Promise<QueryAssignmentResponse> {
   const name = topicName(request.topic);
   const group = await parts.brokers.group(groupName(request.group));
-  const { queues } = await topicOf(parts, name);
+  const { queues } = await lookUpTopic(parts, name);
   const endpoints = endpointsFor(request.endpoints, caller);
   const isByQueue = group?.consumeMessageOrderly === true && !group.attributes.has('lite.bind.topic');
   const assignments = queues

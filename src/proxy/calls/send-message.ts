@@ -1,7 +1,7 @@
 // SendMessage, for all types of messages. RocketMQ: SendMessageActivity, ProducerProcessor.
 
 import { type AnswerListener, type ExtFields, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import type { BrokerLink, TopicInfo } from '../brokers/brokers.ts';
+import type { BrokerLink, Queue, TopicInfo } from '../brokers/brokers.ts';
 import { expectType, isTyped, type MessageTypeName } from '../messages/message-type.ts';
 import { topicName } from '../messages/names.ts';
 import { checkBody, PropertiesWriter, sysFlagOf } from '../messages/sent-message.ts';
@@ -15,8 +15,8 @@ import { OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
 import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { beginWithStatus, EntriesAnswer, endAnswer, type ResultEntry, writeStatus } from './answers.ts';
 import { offsetIn } from './offset-ids.ts';
-import { type Queue, queueToWrite } from './queue-choice.ts';
-import { topicOf } from './routes.ts';
+import { queueToWrite } from './queue-choice.ts';
+import { lookUpTopic, topicOf } from './routes.ts';
 
 const SEND_TIMEOUT_MS = 3_000;
 /** RocketMQ: the template for new topics. The proxy's sends never create a topic. */
@@ -49,14 +49,22 @@ export function sendMessage(
   PROPERTIES.clear();
   const sends = messages.map((message, index) => new Send(parts, answer, index, message, topic));
   const info = found ?? parts.brokers.knownTopic(topic);
-  if (info === undefined) return topicOf(parts, topic).then((result) => sendMessage(parts, caller, request, result));
+  // A topic that was waiting for a master may have one by now.
+  if (info === undefined || (info.awaitsMaster && found === undefined))
+    return lookUpTopic(parts, topic).then((result) => sendMessage(parts, caller, request, result));
   if (info.messageType !== sends[0]!.type && isChecked(parts, topic)) expectType(info.messageType, sends[0]!.type);
   for (const send of sends) {
-    const queue = queueToWrite(info.queues, send.queueKey, parts.random);
-    if (queue === undefined) send.failed(new ProxyError(Code.FORBIDDEN, 'no writable queue'));
+    const queue = queueToWrite(parts, topic, info.queues, send.queueKey);
+    if (queue === undefined) send.failed(noQueue(topic, info));
     else send.start(caller.session.link, topic, queue);
   }
   return undefined;
+}
+
+function noQueue(topic: string, { awaitsMaster }: TopicInfo): ProxyError {
+  if (!awaitsMaster) return new ProxyError(Code.FORBIDDEN, 'no writable queue');
+  const text = `no broker takes messages of ${topic} now: its masters are away, or their write permission was wiped`;
+  return new ProxyError(Code.INTERNAL_SERVER_ERROR, text);
 }
 
 /** @throws ProxyError MESSAGE_PROPERTY_CONFLICT_WITH_TYPE */

@@ -1,45 +1,58 @@
-// Cluster mode: forwards remoting requests to the broker that they name. Each client gets its own broker connections,
-// so brokers can track it and call it back. RocketMQ: RemotingProtocolServer tracks these clients itself.
+// Serves clients of the remoting protocol, which use the proxy as their name server and then send everything through it.
+// Requests are passed on to the broker that they name. Each client gets its own connections to the brokers, so that they
+// can track it and call it back. RocketMQ: RemotingProtocolServer tracks these clients itself.
+//
+// If there is a broker in this process, its server takes the client's connection, and serves it as on its own port. Only
+// the requests that concern other brokers are diverted to here.
 
 import type { Socket } from 'node:net';
-import { type Clock, errorText, GantryError, type Logger } from '../../common/index.ts';
+import { type AccessControl, RemotingGuard } from '../../auth/index.ts';
+import { errorText, GantryError, type Logger } from '../../common/index.ts';
 import { parseProperties } from '../../message/index.ts';
 import {
   type Channel,
-  type JsonObject,
   parseJson,
-  type RemotingClientOptions,
   type RemotingResponse,
   RemotingServer,
   type Request,
   RequestCode,
-  type RequestGuard,
   type Responder,
   ResponseCode,
+  toJsonBytes,
 } from '../../remoting/index.ts';
+import { briefly } from '../brokers/briefly.ts';
+import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
+import type { LinkParts } from '../brokers/client-link.ts';
+import { OwnLink } from '../brokers/own-broker.ts';
+import { expectType, isTyped, typeOf } from '../messages/message-type.ts';
+import { Code } from '../protocol/codes.ts';
+import type { ProxyConfig } from '../proxy-config.ts';
 import { ProxyError } from '../proxy-error.ts';
-import { RelayedClient, type RelayedRequest } from './relayed-client.ts';
-import { proxyAddress, respondNoRoute, respondRoute } from './routes.ts';
+import { noRouteText, proxyAddress, routeThrough } from './routes.ts';
 
-export interface RelayOptions {
-  readonly clock: Clock;
+export interface RelayParts extends LinkParts {
+  readonly access: AccessControl;
+  readonly config: ProxyConfig;
   readonly logger: Logger;
-  readonly toBrokers: RemotingClientOptions;
-  readonly guard: RequestGuard | undefined;
-  /** If empty, the address that the client connected to is used. */
-  readonly host: string;
-  /** The name servers' answer for a topic. */
-  readonly route: (topic: string) => Promise<RemotingResponse>;
-  /** Address of a broker's master. @throws GantryError NO_ROUTE */
-  readonly address: (brokerName: string) => Promise<string>;
-  /** @throws ProxyError when the topic does not take such a message */
-  readonly checkMessage: (topic: string, properties: ReadonlyMap<string, string>) => Promise<void>;
 }
+
+interface Client {
+  readonly channel: Channel;
+  /** Its latest heartbeat. */
+  heartbeat?: KeptRequest | undefined;
+  connections?: ClientConnections;
+}
+
+type Answer = Promise<RemotingResponse | undefined>;
 
 /** Response timeout, in addition to the time that the broker may hold the request. */
 const ANSWER_MS = 3_000;
 const WAITING_ANSWER_MS = 10_000;
 const STOP_GRACE_MS = 1_500;
+/** Property of messages that other clusters send here. */
+const TRANSFER_FLAG = 'TRANSFER_FLAG';
+/** Clients make up a broker name with this prefix for the queues of a static topic. */
+const LOGIC_BROKER_PREFIX = '__syslo__';
 
 /** Requests that go to the broker named in the header, with the field that says for how long the broker may wait. */
 const FORWARDED: ReadonlyMap<number, string | undefined> = new Map([
@@ -69,145 +82,211 @@ const SENDS: ReadonlySet<number> = new Set([
 const SHORT_HEADERS: ReadonlySet<number> = new Set([RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_BATCH_MESSAGE]);
 
 export class RemotingRelay {
-  readonly #options: RelayOptions;
+  readonly #parts: RelayParts;
   readonly #server: RemotingServer;
-  readonly #clients = new Map<Channel, RelayedClient>();
-  /** Brokers that appeared in any client's route. Every client is announced to all of them. */
+  /** Brokers that any client has used or got in a route. Every client is announced to all of them. */
   readonly #brokerNames = new Set<string>();
 
-  constructor(options: RelayOptions) {
-    this.#options = options;
-    this.#server = new RemotingServer(options);
-    if (options.guard !== undefined) this.#server.setGuard(options.guard);
-    for (const code of FORWARDED.keys()) this.#register(code, (request) => this.#forward(request));
-    for (const code of [RequestCode.LOCK_BATCH_MQ, RequestCode.UNLOCK_BATCH_MQ]) {
-      this.#register(code, (request) => this.#lock(request));
-    }
-    for (const code of [RequestCode.GET_CONSUMER_LIST_BY_GROUP, RequestCode.GET_CONSUMER_CONNECTION_LIST]) {
-      this.#register(code, (request) => this.#askAny(request));
-    }
-    this.#register(RequestCode.HEART_BEAT, (request) => this.#tellAll(request));
-    this.#register(RequestCode.UNREGISTER_CLIENT, (request) => this.#tellAll(request));
-    this.#server.register(RequestCode.CHECK_CLIENT_CONFIG, (request) => request.respond(ResponseCode.SUCCESS, ''));
-    this.#server.register(RequestCode.GET_ROUTEINFO_BY_TOPIC, (request) => this.#route(request));
+  constructor(parts: RelayParts) {
+    const { access, cluster, own } = parts;
+    this.#parts = parts;
+    this.#server = own?.broker.server ?? new RemotingServer(parts);
+    if (own === undefined && access.enabled) this.#server.setGuard(new RemotingGuard(access, cluster!.name));
   }
 
   accept(socket: Socket): void {
-    const channel = this.#server.adopt(socket);
-    const client = new RelayedClient(channel, this.#options.toBrokers);
-    this.#clients.set(channel, client);
-    channel.onClose(() => {
-      this.#clients.delete(channel);
-      void client.close();
-    });
+    const client: Client = { channel: this.#server.adopt(socket, (request) => this.#divert(client, request)) };
+    client.channel.onClose(() => void client.connections?.close());
   }
 
-  close(): Promise<void> {
-    return this.#server.close(STOP_GRACE_MS);
+  /** A broker ends its connections itself, in order. */
+  async close(): Promise<void> {
+    if (this.#parts.own === undefined) await this.#server.close(STOP_GRACE_MS);
   }
 
-  #register(code: number, handle: (request: RelayedRequest) => Promise<RemotingResponse | undefined>): void {
-    this.#server.register(code, (request) => {
-      const client = this.#clients.get(request.channel);
-      if (client === undefined) return;
-      const { header, oneway } = request;
-      const copy = { client, code, oneway, ext: header.toObject(), body: request.bodyCopy() };
-      const responder = request.defer();
-      handle(copy).then(
-        (answer) => {
-          if (answer !== undefined) responder.respond(answer.code, answer.remark, answer.ext, answer.body);
-        },
-        (error: unknown) => respondError(responder, error),
-      );
-    });
+  /** Returns false to leave a request to the server: to the broker of this process, or to be refused as unknown. */
+  #divert(client: Client, request: Request): boolean {
+    const answer = this.#handle(client, request);
+    if (answer === undefined) return false;
+    const responder = request.defer();
+    answer.then(
+      (response) => response && responder.respond(response.code, response.remark, response.ext, response.body),
+      (error: unknown) => respondError(responder, error),
+    );
+    return true;
   }
 
-  async #forward(request: RelayedRequest): Promise<RemotingResponse | undefined> {
+  #handle(client: Client, request: Request): Answer | undefined {
+    const { code, header } = request;
+    const { cluster, own } = this.#parts;
+    if (code === RequestCode.GET_ROUTEINFO_BY_TOPIC) return this.#route(client, header.get('topic') ?? '');
+    if (cluster === undefined) return undefined;
+    if (FORWARDED.has(code)) {
+      const brokerName = header.get(SHORT_HEADERS.has(code) ? 'n' : 'bname');
+      return this.#staysHere(brokerName) ? undefined : this.#forward(client, keptRequest(request), brokerName);
+    }
+    switch (code) {
+      case RequestCode.LOCK_BATCH_MQ:
+      case RequestCode.UNLOCK_BATCH_MQ: {
+        // All queues of such a request are of one broker.
+        const kept = keptRequest(request);
+        const queue = (parseJson(kept.body) as { mqSet?: Array<{ brokerName?: string }> } | null)?.mqSet?.[0];
+        return this.#staysHere(queue?.brokerName) ? undefined : this.#lock(client, kept, queue?.brokerName);
+      }
+      case RequestCode.GET_CONSUMER_LIST_BY_GROUP:
+      case RequestCode.GET_CONSUMER_CONNECTION_LIST:
+        return own?.isMaster && this.#otherBrokers().length === 0
+          ? undefined
+          : this.#askAny(client, keptRequest(request));
+      case RequestCode.HEART_BEAT:
+      case RequestCode.UNREGISTER_CLIENT: {
+        const answer = this.#tellAll(client, keptRequest(request));
+        return own === undefined ? answer : undefined;
+      }
+      case RequestCode.CHECK_CLIENT_CONFIG:
+        return own === undefined ? Promise.resolve(answerOf(ResponseCode.SUCCESS, '')) : undefined;
+      default:
+        return undefined;
+    }
+  }
+
+  #staysHere(brokerName: string | undefined): boolean {
+    const { own } = this.#parts;
+    if (own === undefined) return false;
+    return !brokerName || own.isMasterOf(brokerName) || brokerName.startsWith(LOGIC_BROKER_PREFIX);
+  }
+
+  #otherBrokers(): string[] {
+    return [...this.#brokerNames].filter((name) => !this.#staysHere(name));
+  }
+
+  async #forward(client: Client, request: KeptRequest, brokerName: string | undefined): Answer {
     const { code, ext } = request;
-    const brokerName = ext[SHORT_HEADERS.has(code) ? 'n' : 'bname'];
     if (brokerName === undefined) {
       return answerOf(ResponseCode.VERSION_NOT_SUPPORTED, "Request doesn't have field bname");
     }
-    if (SENDS.has(code)) {
-      const [topic, properties] = SHORT_HEADERS.has(code) ? [ext['b'], ext['i']] : [ext['topic'], ext['properties']];
-      await this.#options.checkMessage(topic ?? '', parseProperties(properties ?? ''));
-    }
+    const [topic, properties] = SHORT_HEADERS.has(code) ? [ext['b'], ext['i']] : [ext['topic'], ext['properties']];
+    if (SENDS.has(code)) await this.#checkType(topic ?? '', properties ?? '');
     const wait = FORWARDED.get(code);
     const timeoutMs = wait === undefined ? ANSWER_MS : Number(ext[wait] ?? 0) + WAITING_ANSWER_MS;
-    return await this.#ask(request, brokerName, timeoutMs);
+    return await this.#ask(client, request, brokerName, topic, timeoutMs);
   }
 
-  async #ask(request: RelayedRequest, brokerName: string, timeoutMs: number): Promise<RemotingResponse | undefined> {
-    const address = await this.#options.address(brokerName);
-    return await request.client.ask(address, brokerName, request, timeoutMs);
+  /** A broker in this process checks no types on its own port, so its proxy checks none for the other brokers either. */
+  async #checkType(topic: string, propertiesText: string): Promise<void> {
+    const { config, own, topics } = this.#parts;
+    if (own !== undefined || !config.enableTopicMessageTypeCheck || !isTyped(topic)) return;
+    const properties = parseProperties(propertiesText);
+    if (properties.has(TRANSFER_FLAG)) return;
+    // The topic may not exist yet; a broker may create it.
+    const type = (await topics.get(topic))?.messageType;
+    if (type !== undefined) expectType(type, typeOf(properties));
   }
 
-  /** All queues of such a request are of one broker. */
-  async #lock(request: RelayedRequest): Promise<RemotingResponse | undefined> {
-    const queues = (parseJson(request.body) as { mqSet?: Array<{ brokerName?: string }> }).mqSet ?? [];
-    const brokerName = queues[0]?.brokerName;
+  #ask(client: Client, request: KeptRequest, brokerName: string, topic = '', timeoutMs = ANSWER_MS): Answer {
+    return this.#parts.cluster!.ask({ brokerName, topic }, async (address) => {
+      this.#brokerNames.add(brokerName);
+      return await this.#connectionsOf(client).ask(address, brokerName, request, timeoutMs);
+    });
+  }
+
+  #connectionsOf(client: Client): ClientConnections {
+    const { channel } = client;
+    if (!channel.isOpen) throw new ProxyError(Code.BAD_REQUEST, 'the client has gone');
+    client.connections ??= new ClientConnections(
+      this.#parts.cluster!.client.settings,
+      ({ body, code, ext, oneway }) =>
+        oneway ? void channel.sendOneway(code, ext, body) : channel.invoke(code, ext, body, WAITING_ANSWER_MS),
+      () => client.heartbeat,
+    );
+    return client.connections;
+  }
+
+  /** Clients lock queues only at a master. A slave has a table of its own, and would grant a lock a second time. */
+  async #lock(client: Client, request: KeptRequest, brokerName: string | undefined): Answer {
     if (brokerName === undefined) return answerOf(ResponseCode.SYSTEM_ERROR, 'MessageQueue set is empty');
-    return await this.#ask(request, brokerName, ANSWER_MS);
+    await this.#parts.cluster!.client.masterAddress({ topic: brokerName, brokerName, queueId: 0 });
+    return await this.#ask(client, request, brokerName);
   }
 
-  /** Every broker knows the members of a group: the first one that answers is as good as any. */
-  async #askAny(request: RelayedRequest): Promise<RemotingResponse | undefined> {
+  /** Asks for the members of a group, at one broker after the other. */
+  async #askAny(client: Client, request: KeptRequest): Answer {
     let refusal: RemotingResponse | undefined;
-    for (const brokerName of this.#brokerNames) {
-      const answer = await this.#ask(request, brokerName, ANSWER_MS).catch(() => undefined);
+    for (const brokerName of await this.#brokersOfGroup(client, request.ext['consumerGroup'] ?? '')) {
+      const asking = this.#staysHere(brokerName)
+        ? this.#askOwn(client, request)
+        : this.#ask(client, request, brokerName);
+      const answer = await asking.catch(() => undefined);
       if (answer?.code === ResponseCode.SUCCESS) return answer;
       refusal ??= answer;
     }
-    return refusal ?? answerOf(ResponseCode.SYSTEM_ERROR, 'no broker answers');
+    return refusal ?? answerOf(ResponseCode.SYSTEM_ERROR, 'no broker knows the group');
   }
 
-  async #tellAll(request: RelayedRequest): Promise<RemotingResponse | undefined> {
-    const names = [...this.#brokerNames];
-    const answers = await Promise.allSettled(names.map((name) => this.#ask(request, name, ANSWER_MS)));
-    request.client.heartbeat = request.code === RequestCode.HEART_BEAT ? request : undefined;
-    for (const answer of answers) {
-      if (answer.status === 'rejected')
-        this.#options.logger.debug(`a broker was not told: ${errorText(answer.reason)}`);
-      else if (answer.value !== undefined && answer.value.code !== ResponseCode.SUCCESS) return answer.value;
-    }
-    return answerOf(ResponseCode.SUCCESS, '');
+  /**
+   * Only the brokers of a group's topics know all of its members, including those behind other proxies, so they come first.
+   * A client that is no member, such as mqadmin, finds the brokers by the group's retry topic.
+   */
+  async #brokersOfGroup({ heartbeat }: Client, group: string): Promise<string[]> {
+    const { cluster, topics } = this.#parts;
+    const subscribed = heartbeat === undefined ? [] : topicsIn(heartbeat.body, group);
+    const names = subscribed.length > 0 ? subscribed : [`%RETRY%${group}`];
+    const found = await Promise.all(names.map((name) => topics.get(name).catch(() => undefined)));
+    const ofGroup = found.flatMap((topic) => topic?.queues.map(({ brokerName }) => brokerName) ?? []);
+    const isAway = (name: string): number => Number(!this.#staysHere(name) && cluster!.presenceOf(name) !== 'here');
+    return [...new Set([...ofGroup.sort((a, b) => isAway(a) - isAway(b)), ...this.#brokerNames])];
   }
 
-  #route(request: Request): void {
-    const topic = request.header.get('topic') ?? '';
-    const address = proxyAddress(request.channel, this.#options.host);
-    const responder = request.defer();
-    this.#options.route(topic).then(
-      (answer) => {
-        if (answer.code === ResponseCode.TOPIC_NOT_EXIST) respondNoRoute(responder, topic);
-        else if (answer.code !== ResponseCode.SUCCESS) responder.respond(answer.code, answer.remark);
-        else respondRoute(responder, this.#throughProxy(parseJson(answer.body) as unknown as Route, address));
-      },
-      (error: unknown) => respondError(responder, error),
-    );
+  async #askOwn({ channel }: Client, request: KeptRequest): Answer {
+    const { language, localAddress, remoteAddress } = channel;
+    const peer = { language, localAddress, remoteAddress, asked: () => undefined, dropped() {} };
+    const link = new OwnLink(this.#parts.own!, peer);
+    return await link.ask(request).finally(() => link.close());
   }
 
-  #throughProxy(route: Route, address: string): Route {
-    const brokerDatas = route.brokerDatas.map((broker) => {
-      this.#brokerNames.add(broker.brokerName);
-      const ids = Object.keys(broker.brokerAddrs);
-      return { ...broker, brokerAddrs: Object.fromEntries(ids.map((id) => [id, address])) };
+  /** Never rejects. A broker that is slow to answer does not make the client's request time out. */
+  async #tellAll(client: Client, request: KeptRequest): Answer {
+    const { clock, logger } = this.#parts;
+    let refusal: RemotingResponse | undefined;
+    client.heartbeat = request.code === RequestCode.HEART_BEAT ? request : undefined;
+    const told = this.#otherBrokers().map(async (name) => {
+      try {
+        const answer = await this.#ask(client, request, name);
+        if (answer?.code !== ResponseCode.SUCCESS) refusal ??= answer;
+      } catch (error) {
+        logger.debug(`${name} was not told of a client: ${errorText(error)}`);
+      }
     });
-    return { ...route, brokerDatas };
+    await briefly(clock, Promise.all(told));
+    return refusal ?? answerOf(ResponseCode.SUCCESS, '');
+  }
+
+  async #route({ channel }: Client, name: string): Answer {
+    const { config, own, topics } = this.#parts;
+    const topic = await topics.fresh(name);
+    if (topic === undefined) return answerOf(ResponseCode.TOPIC_NOT_EXIST, noRouteText(name));
+    for (const { brokerName } of topic.queues) this.#brokerNames.add(brokerName);
+    const host = config.remotingAccessAddr || (own?.broker.context.config.brokerIP1 ?? '');
+    const route = await routeThrough(this.#parts, name, topic, proxyAddress(channel, host));
+    return { ...answerOf(ResponseCode.SUCCESS, undefined), body: toJsonBytes(route) };
   }
 }
 
-/** What counts here of a TopicRouteData. */
-interface Route {
-  readonly brokerDatas: ReadonlyArray<JsonObject & { brokerName: string; brokerAddrs: Record<string, string> }>;
+/** The topics that a group subscribes to in a heartbeat, without its retry topic. */
+function topicsIn(heartbeat: Uint8Array, group: string): string[] {
+  const { consumerDataSet } = parseJson(heartbeat) as {
+    consumerDataSet?: Array<{ groupName?: string; subscriptionDataSet?: Array<{ topic?: string }> }>;
+  };
+  const subscriptions = consumerDataSet?.find(({ groupName }) => groupName === group)?.subscriptionDataSet ?? [];
+  return subscriptions.map(({ topic }) => String(topic)).filter((topic) => !topic.startsWith('%RETRY%'));
 }
 
-function answerOf(code: number, remark: string): RemotingResponse {
+function answerOf(code: number, remark: string | undefined): RemotingResponse {
   return { code, remark, ext: {}, body: new Uint8Array(0), version: 0 };
 }
 
 function respondError(responder: Responder, error: unknown): void {
-  const isRefused = error instanceof ProxyError;
-  const code = isRefused ? ResponseCode.MESSAGE_ILLEGAL : error instanceof GantryError ? error.responseCode : undefined;
+  const isIllegal = error instanceof ProxyError && error.code === Code.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE;
+  const code = isIllegal ? ResponseCode.MESSAGE_ILLEGAL : error instanceof GantryError ? error.responseCode : undefined;
   responder.respond(code ?? ResponseCode.SYSTEM_ERROR, errorText(error));
 }

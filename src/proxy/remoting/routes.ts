@@ -3,11 +3,14 @@
 import {
   addressText,
   type Channel,
-  type Request,
-  ResponseCode,
+  type JsonObject,
+  parseJson,
+  RequestCode,
   splitAddress,
-  toJsonBytes,
 } from '../../remoting/index.ts';
+import type { TopicInfo } from '../brokers/brokers.ts';
+import type { LinkParts } from '../brokers/client-link.ts';
+import { expectSuccess } from '../proxy-error.ts';
 
 const FAQ = 'See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.';
 
@@ -17,12 +20,37 @@ export function proxyAddress(channel: Channel, host: string): string {
   return addressText(host === '' ? came.host : host, came.port);
 }
 
-export function respondRoute(request: Pick<Request, 'respond'>, route: object): void {
-  request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(route));
+/** In the words of a name server. */
+export function noRouteText(topic: string): string {
+  return `No topic route info in name server for the topic: ${topic}\n${FAQ}`;
 }
 
-/** In the words of a name server. */
-export function respondNoRoute(request: Pick<Request, 'respond'>, topic: string): void {
-  const remark = `No topic route info in name server for the topic: ${topic}\n${FAQ}`;
-  request.respond(ResponseCode.TOPIC_NOT_EXIST, remark);
+/** A TopicRouteData in which every broker has the proxy's address. */
+export async function routeThrough(
+  { cluster, own }: Pick<LinkParts, 'cluster' | 'own'>,
+  topic: string,
+  { queues }: TopicInfo,
+  address: string,
+): Promise<object> {
+  const listed = cluster?.client.routes.get(topic);
+  const hasMaster = (name: string): boolean => own?.isMasterOf(name) || cluster?.masterOf(name) !== undefined;
+  // Producers avoid a broker name that shows only a slave. If all did, they would stop sending until their next poll of the
+  // route, long after the election.
+  const isAnyLed = queues.some(({ brokerName }) => hasMaster(brokerName));
+  const brokerDatas = queues.map(({ brokerName }) => ({
+    brokerAddrs: { [isAnyLed && !hasMaster(brokerName) ? 1 : 0]: address },
+    brokerName,
+    cluster:
+      listed?.brokerDatas.find((data) => data.brokerName === brokerName)?.cluster ??
+      own?.broker.context.config.brokerClusterName,
+    enableActingMaster: false,
+  }));
+  const route = { brokerDatas, filterServerTable: {}, orderTopicConf: listed?.orderTopicConf, queueDatas: queues };
+  if (cluster === undefined || !listed?.logicQueues.length) return route;
+  // The client keeps the mapping of a static topic only in a form of its own, so that is passed on from the name server.
+  const ext = { topic, acceptStandardJsonOnly: true };
+  const { body } = expectSuccess(
+    await cluster.client.nameServers.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, ext, null),
+  );
+  return { ...route, topicQueueMappingByBroker: (parseJson(body) as JsonObject)['topicQueueMappingByBroker'] };
 }

@@ -1,0 +1,18 @@
+// Waiting for work that is useful, but must not use up a client's time if a server does not answer.
+
+import type { Clock } from '../../common/index.ts';
+
+/** Clients give a call 3 s by default. */
+const MAX_WAIT_MS = 500;
+
+/** Resolves when `work` has ended, whether or not it succeeded, and after half a second at the latest. */
+export function briefly(clock: Clock, work: Promise<unknown>): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = clock.after(MAX_WAIT_MS, resolve);
+    const done = (): void => {
+      timer.cancel();
+      resolve();
+    };
+    work.then(done, done);
+  });
+}

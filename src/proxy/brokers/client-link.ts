@@ -1,0 +1,157 @@
+// One gRPC client's way to all brokers. A master in this process is called directly. Sends, pops and acknowledgements for
+// other brokers share the proxy's connections; only the client's heartbeats have connections of their own.
+
+import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts';
+import { decodeMessages } from '../../message/index.ts';
+import {
+  type AnswerListener,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+  textsOf,
+} from '../../remoting/index.ts';
+import { expectSuccess } from '../proxy-error.ts';
+import { briefly } from './briefly.ts';
+import type { BrokerLink, BrokerRequest, ClientIdentity, Membership } from './brokers.ts';
+import { ClientConnections } from './client-connections.ts';
+import type { Cluster } from './cluster.ts';
+import { heartbeatBody } from './heartbeat.ts';
+import { type OwnBroker, OwnLink } from './own-broker.ts';
+import type { Topics } from './topics.ts';
+
+/** What the links of all clients share. At least one of `own` and `cluster` is there. */
+export interface LinkParts {
+  readonly own: OwnBroker | undefined;
+  readonly cluster: Cluster | undefined;
+  readonly topics: Topics;
+  readonly clock: Clock;
+  readonly warnings: SeldomWarning;
+  /** Called when another broker has refused a request for want of permission. */
+  readonly denied: (address: string) => void;
+}
+
+const HEARTBEAT_TIMEOUT_MS = 3_000;
+/** Brokers need to know a producer only to ask it about a transaction. */
+const TRANSACTIONAL: ReadonlySet<string> = new Set(['TRANSACTION', 'MIXED']);
+
+export class ClientLink implements BrokerLink {
+  readonly #parts: LinkParts;
+  readonly #client: ClientIdentity;
+  readonly #own: OwnLink | undefined;
+  #connections: ClientConnections | undefined;
+  /**
+   * The other brokers that the client has received from, each with one of the topics. After a restart of the proxy, some
+   * clients go on receiving for minutes before they name their subscriptions again.
+   */
+  readonly #receivedFrom = new Map<string, string>();
+  /** Changes when the client leaves, so that a registration under way does not bring it back. */
+  #stay = 0;
+
+  constructor(parts: LinkParts, client: ClientIdentity) {
+    this.#parts = parts;
+    this.#client = client;
+    this.#own = parts.own && new OwnLink(parts.own, client);
+    parts.cluster?.client.liteUnsubscribes.set(client.clientId, (liteTopic) => {
+      void client.asked(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, { liteTopic }, undefined);
+    });
+  }
+
+  ask(request: BrokerRequest): Promise<RemotingResponse> {
+    return this.#isHere(request.brokerName) ? this.#own!.ask(request) : this.#askCluster(request);
+  }
+
+  call(request: BrokerRequest, listener: AnswerListener): void {
+    if (this.#isHere(request.brokerName)) this.#own!.call(request, listener);
+    else this.#callCluster(request, listener);
+  }
+
+  /** Only a refusal by the broker of this process fails the call. The others are told again with the next heartbeat. */
+  async register(membership: Membership): Promise<void> {
+    const { clock, cluster, own } = this.#parts;
+    const body = heartbeatBody(this.#client.clientId, membership);
+    const others = cluster && briefly(clock, this.#registerElsewhere(cluster, membership, body));
+    if (own !== undefined && this.#isHere(own.name))
+      expectSuccess(await this.#own!.ask({ code: RequestCode.HEART_BEAT, ext: {}, body }));
+    await others;
+  }
+
+  leave(): void {
+    this.#stay++;
+    this.#own?.close();
+    void this.#connections?.close();
+    this.#connections = undefined;
+  }
+
+  close(): void {
+    this.#parts.cluster?.client.liteUnsubscribes.delete(this.#client.clientId);
+    this.leave();
+  }
+
+  #isHere(brokerName: string): boolean {
+    const { cluster, own } = this.#parts;
+    return own !== undefined && (cluster === undefined || own.isMasterOf(brokerName));
+  }
+
+  #callCluster(request: BrokerRequest, listener: AnswerListener): void {
+    this.#askCluster(request).then(
+      ({ body, code, ext, remark }) => listener.answered(code, remark, ext, body),
+      (error: unknown) => listener.failed(error),
+    );
+  }
+
+  async #askCluster(request: BrokerRequest): Promise<RemotingResponse> {
+    const { body, brokerName, code, timeoutMs, waitsFor } = request;
+    const { denied, own } = this.#parts;
+    const cluster = this.#parts.cluster!;
+    const ext = textsOf(request.ext);
+    const topic = ext['topic'] ?? ext['b'] ?? '';
+    let asked = '';
+    const response = await cluster.ask({ brokerName, topic }, (address) => {
+      asked = address;
+      // The broker of this process is a slave, and stands in for its master.
+      if (address === own?.broker.address) return this.#own!.ask({ ...request, ext });
+      return cluster.client.invokeBroker(address, code, ext, body ?? null, timeoutMs);
+    });
+    if (response.code === ResponseCode.NO_PERMISSION) denied(asked);
+    else if (waitsFor !== undefined) this.#receivedFrom.set(brokerName, topic);
+    return response;
+  }
+
+  async #registerElsewhere(cluster: Cluster, membership: Membership, body: Uint8Array): Promise<void> {
+    const { own, warnings } = this.#parts;
+    const stay = this.#stay;
+    const heartbeat = { code: RequestCode.HEART_BEAT, oneway: false, ext: {}, body };
+    const tell = async (brokerName: string, address: string): Promise<RemotingResponse | undefined> => {
+      if (stay !== this.#stay) return undefined;
+      if (address === own?.broker.address) return await this.#own!.ask(heartbeat);
+      this.#connections ??= new ClientConnections(cluster.client.settings, ({ body, code, ext }) =>
+        this.#client.asked(code, ext, decodeMessages(body)[0]),
+      );
+      return await this.#connections.ask(address, brokerName, heartbeat, HEARTBEAT_TIMEOUT_MS);
+    };
+    const told = Array.from(await this.#brokersOf(membership), async ([brokerName, topic]) => {
+      if (this.#isHere(brokerName)) return;
+      try {
+        const response = await cluster.ask({ brokerName, topic }, (address) => tell(brokerName, address));
+        if (response !== undefined) expectSuccess(response);
+      } catch (error) {
+        const text = `${brokerName} was not told of the gRPC client ${this.#client.clientId}: ${errorText(error)}`;
+        if (stay === this.#stay) warnings.warn(`heartbeat ${brokerName}`, text);
+      }
+    });
+    await Promise.all(told);
+  }
+
+  /** The brokers that must know the client, each with one of its topics. */
+  async #brokersOf({ consumer, producers }: Membership): Promise<Map<string, string>> {
+    const brokers = new Map(consumer?.subscriptions === undefined ? this.#receivedFrom : []);
+    const names = consumer === undefined ? producers : (consumer.subscriptions ?? []).map(({ topic }) => topic);
+    const lookUps = names.map(async (name) => {
+      const topic = await this.#parts.topics.get(name);
+      if (topic === undefined || (consumer === undefined && !TRANSACTIONAL.has(topic.messageType))) return;
+      for (const { brokerName } of topic.queues) brokers.set(brokerName, name);
+    });
+    await Promise.allSettled(lookUps);
+    return brokers;
+  }
+}

@@ -1,0 +1,173 @@
+// The brokers that the name servers know, Java's too, reached over the client of the remoting protocol.
+//
+// A request goes to the master of the broker name, and to a slave while there is no master. Whether a slave serves it is
+// that slave's decision. The client watches for new masters, and the route is asked for again when a request fails, so a new
+// master is used moments after it has registered. RocketMQ: ClusterServiceManager, which waits for its next poll of the routes.
+
+import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
+import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
+import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
+import { Code } from '../protocol/codes.ts';
+import { ProxyError } from '../proxy-error.ts';
+import { briefly } from './briefly.ts';
+import type { Presence, Queue } from './brokers.ts';
+
+export interface ClusterReach extends SecurityOptions {
+  readonly namesrvAddr: string;
+  /** The cluster whose groups and users are looked up. */
+  readonly clusterName: string;
+  /** Maximum age of cached topics and groups. */
+  readonly refreshMs: number;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/** Where a request goes. The topic's route tells the broker's addresses. */
+export interface Target {
+  readonly brokerName: string;
+  readonly topic: string;
+}
+
+/** A broker that has failed gets no sends for this long, if there are others. */
+const AVOID_MS = 10_000;
+/** After failures, a route is asked for at most at this interval. */
+const MIN_REFRESH_MS = 100;
+/** What a broker answers when it is not the master any more, among other reasons. */
+const REFUSALS: ReadonlySet<number> = new Set([
+  ResponseCode.SERVICE_NOT_AVAILABLE,
+  ResponseCode.SLAVE_NOT_AVAILABLE,
+  ResponseCode.SYSTEM_BUSY,
+]);
+
+export class Cluster {
+  readonly client: ClientInstance;
+  readonly name: string;
+  readonly #clock: Clock;
+  /** Every broker name that has been in a route. */
+  readonly #seen = new Set<string>();
+  /** By address. */
+  readonly #failedAt = new Map<string, number>();
+
+  constructor({ clock, clusterName, credentials, logger, namesrvAddr, random, refreshMs, tls }: ClusterReach) {
+    this.name = clusterName;
+    this.#clock = clock;
+    this.client = new ClientInstance({
+      namesrvAddr,
+      // A key in the operator's shell must not become the key of every client.
+      credentials: credentials ?? null,
+      tls,
+      clock,
+      random,
+      logger,
+      pollNameServerIntervalMs: refreshMs,
+    });
+    this.client.acquire();
+  }
+
+  /** Asks a name server for a route and keeps it. Returns false if it has none. @throws GantryError if none answers */
+  async loadRoute(topic: string): Promise<boolean> {
+    const route = await this.client.nameServers.topicRoute(topic);
+    if (route === undefined) return false;
+    this.client.routes.put(topic, route);
+    for (const { brokerName } of route.brokerDatas) this.#seen.add(brokerName);
+    return true;
+  }
+
+  presenceOf(brokerName: string): Presence {
+    const master = this.masterOf(brokerName);
+    if (master === undefined) return 'masterless';
+    return this.hasFailed(master) ? 'failing' : 'here';
+  }
+
+  /** The queues that a topic had before one of its brokers lost its master, for as long as an election may take. */
+  keptQueues(topic: string): readonly Queue[] | undefined {
+    const { routes } = this.client;
+    const keyed = routes.keyedQueues(topic);
+    return keyed.length === 0 || keyed === routes.publishQueues(topic) ? undefined : keyed;
+  }
+
+  masterOf(brokerName: string): string | undefined {
+    return this.client.routes.masterAddress({ topic: '', brokerName, queueId: 0 });
+  }
+
+  /** Whether the last request to this address has failed, a short time ago. */
+  hasFailed(address: string): boolean {
+    const at = this.#failedAt.get(address);
+    return at !== undefined && this.#clock.monotonic() - at < AVOID_MS;
+  }
+
+  noteFailure(address: string): void {
+    this.#failedAt.set(address, this.#clock.monotonic());
+  }
+
+  /**
+   * Calls `send` with the broker's address. If the request is refused there, or nothing listens, and the name servers know
+   * of another address by now, it is sent there.
+   * @throws GantryError REMOTING_... or NO_ROUTE; ProxyError BAD_REQUEST if there never was a broker of the name
+   */
+  async ask<T extends RemotingResponse | undefined>(target: Target, send: (address: string) => Promise<T>): Promise<T> {
+    const address = this.#addressOf(target) ?? (await this.#find(target));
+    let response: T;
+    try {
+      response = await this.#watched(target, address, send);
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      const other = await this.#successor(target, address);
+      // After any other failure the broker may have done what it was asked, so the client must decide about a repeat.
+      if (other === undefined || error.code !== 'REMOTING_CONNECT') throw error;
+      return await this.#watched(target, other, send);
+    }
+    if (response === undefined || !REFUSALS.has(response.code)) return response;
+    const other = await this.#successor(target, address);
+    return other === undefined ? response : await this.#watched(target, other, send);
+  }
+
+  close(): Promise<void> {
+    return this.client.release();
+  }
+
+  #addressOf({ brokerName, topic }: Target): string | undefined {
+    return this.client.routes.readAddress({ topic, brokerName, queueId: 0 }, 0);
+  }
+
+  async #find(target: Target): Promise<string> {
+    const { brokerName } = target;
+    // Each broker has a topic of its own name, unless brokerTopicEnable is off.
+    for (const topic of [target.topic, brokerName]) {
+      if (topic !== '') await this.loadRoute(topic);
+      const address = this.#addressOf(target);
+      if (address !== undefined) return address;
+    }
+    const text = `no broker of the name ${brokerName} is registered with the name servers`;
+    throw this.#seen.has(brokerName) ? new GantryError('NO_ROUTE', text) : new ProxyError(Code.BAD_REQUEST, text);
+  }
+
+  /** Notes a failure at an address. Returns the broker's address if that has changed. */
+  async #successor(target: Target, failed: string): Promise<string | undefined> {
+    this.noteFailure(failed);
+    if (!this.client.isRunning) return undefined;
+    const { routes } = this.client;
+    const topic = routes.get(target.topic) === undefined ? target.brokerName : target.topic;
+    await briefly(this.#clock, routes.refreshIfOlder(topic, MIN_REFRESH_MS));
+    const address = this.client.isRunning ? this.#addressOf(target) : undefined;
+    return address === failed ? undefined : address;
+  }
+
+  /** A master that is paused or cut off keeps its connections open. The request ends when another one takes its place. */
+  async #watched<T>({ brokerName }: Target, address: string, send: (address: string) => Promise<T>): Promise<T> {
+    let stop: (() => void) | undefined;
+    try {
+      const response = await new Promise<T>((resolve, reject) => {
+        stop = this.client.watchMaster(address, () =>
+          reject(new GantryError('REMOTING_CLOSED', `${address} is no longer the master of ${brokerName}`)),
+        );
+        send(address).then(resolve, reject);
+      });
+      this.#failedAt.delete(address);
+      return response;
+    } finally {
+      stop?.();
+    }
+  }
+}

@@ -1,0 +1,136 @@
+// The broker that runs in the proxy's own process. Its tables are read directly, and each client gets a connection to it
+// that needs no socket, so the broker treats that client like any other.
+
+import type { Broker } from '../../broker/index.ts';
+import { GantryError } from '../../common/index.ts';
+import { decodeMessages } from '../../message/index.ts';
+import {
+  type AnswerListener,
+  hostBytes,
+  LanguageCode,
+  type LoopbackChannel,
+  type LoopbackPeer,
+  MQ_VERSION,
+  type RemotingResponse,
+  ResponseCode,
+  splitAddress,
+} from '../../remoting/index.ts';
+import type { GrpcCall } from '../transport/grpc-call.ts';
+import type { BrokerRequest, ClientIdentity, GroupInfo } from './brokers.ts';
+
+export type TopicConfig = NonNullable<ReturnType<Broker['context']['topics']['select']>>;
+
+/** As RocketMQ: the defaultTopicQueueNums of its clients. */
+const QUEUES = 4;
+
+/** The response to a waiting request that got no messages. */
+const NOTHING_CAME: RemotingResponse = {
+  code: ResponseCode.POLLING_TIMEOUT,
+  remark: undefined,
+  ext: {},
+  body: new Uint8Array(0),
+  version: 0,
+};
+
+export class OwnBroker {
+  readonly broker: Broker;
+  readonly name: string;
+  /** The setting gantryCreateTopics. */
+  readonly createsTopics: boolean;
+
+  constructor(broker: Broker, createsTopics: boolean) {
+    this.broker = broker;
+    this.name = broker.context.config.brokerName;
+    this.createsTopics = createsTopics;
+  }
+
+  get isMaster(): boolean {
+    const { role } = this.broker.context;
+    return role.isOnline && !role.isSlave;
+  }
+
+  isMasterOf(brokerName: string): boolean {
+    return brokerName === this.name && this.isMaster;
+  }
+
+  /** The setting brokerPermission, which limits the permissions of every topic. */
+  get permission(): number {
+    return this.broker.context.config.brokerPermission;
+  }
+
+  /** A topic that has changed is a new object. */
+  topic(name: string): TopicConfig | undefined {
+    return this.broker.context.topics.select(name);
+  }
+
+  /** Creates a topic as a first send over remoting would, which needs autoCreateTopicEnable. Returns whether it exists now. */
+  createTopic(name: string): boolean {
+    if (!this.createsTopics || !this.isMaster) return false;
+    return this.broker.context.topics.createInSend(name, 'TBW102', 'a gRPC client', QUEUES, 0) !== undefined;
+  }
+
+  /** A master creates the group if that is allowed. */
+  group(name: string): GroupInfo | undefined {
+    const { groups } = this.broker.context;
+    return this.isMaster ? groups.findOrCreate(name) : groups.find(name);
+  }
+}
+
+/** One client's connection to the broker of this process. It is opened when it is needed. */
+export class OwnLink {
+  readonly #broker: Broker;
+  readonly #peer: LoopbackPeer;
+  #channel: LoopbackChannel | undefined;
+
+  constructor({ broker }: OwnBroker, client: Omit<ClientIdentity, 'clientId'>) {
+    const { asked, dropped, language, localAddress, remoteAddress } = client;
+    const { host, port } = splitAddress(remoteAddress);
+    this.#broker = broker;
+    this.#peer = {
+      remoteAddress,
+      remoteHost: hostBytes(host, port),
+      localAddress,
+      languageCode: (LanguageCode as Readonly<Record<string, number>>)[language] ?? LanguageCode.OTHER,
+      version: MQ_VERSION,
+      asked: (code, ext, body) => asked(code, ext, decodeMessages(body)[0]),
+      dropped,
+    };
+  }
+
+  ask(request: Pick<BrokerRequest, 'body' | 'code' | 'ext' | 'waitsFor'>): Promise<RemotingResponse> {
+    const { body, code, ext, waitsFor } = request;
+    return waitsFor === undefined ? this.#open().ask(code, ext, body) : this.#askAndWait(request, waitsFor);
+  }
+
+  call({ body, code, ext }: BrokerRequest, listener: AnswerListener): void {
+    this.#open().call(code, ext, body, listener);
+  }
+
+  close(): void {
+    this.#channel?.close();
+  }
+
+  async #askAndWait(
+    { body, code, ext }: Pick<BrokerRequest, 'body' | 'code' | 'ext'>,
+    waitsFor: GrpcCall,
+  ): Promise<RemotingResponse> {
+    if (!waitsFor.isOpen) throw new GantryError('REMOTING_CLOSED', 'the client does not wait any more');
+    // The request gets a connection of its own, which closes when the client stops waiting.
+    const channel = this.#broker.connectLoopback(this.#peer);
+    waitsFor.onCancel = () => channel.close();
+    const stopped = new Promise<RemotingResponse>((resolve) => {
+      waitsFor.onStop = () => resolve(NOTHING_CAME);
+    });
+    try {
+      return await Promise.race([channel.ask(code, ext, body), stopped]);
+    } finally {
+      channel.close();
+    }
+  }
+
+  /** The broker closes the connection of a client that has been silent for too long. */
+  #open(): LoopbackChannel {
+    if (this.#channel?.isOpen !== true) this.#channel = this.#broker.connectLoopback(this.#peer);
+    return this.#channel;
+  }
+}

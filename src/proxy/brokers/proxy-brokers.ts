@@ -1,0 +1,154 @@
+// All brokers that a proxy serves: those that the name servers know, and the one in its own process, if there is one.
+// Unlike RocketMQ, there is no local mode that serves only that one.
+
+import { AccessControl, type AuthConfig, authConfigOf, RemoteAccounts } from '../../auth/index.ts';
+import {
+  type Logger,
+  raiseFinding,
+  SeldomWarning,
+  type StandingFinding,
+  type Timer,
+  withFindings,
+} from '../../common/index.ts';
+import { RequestCode } from '../../remoting/index.ts';
+import type { ProxyConfig } from '../proxy-config.ts';
+import type {
+  BrokerLink,
+  Brokers,
+  ClientIdentity,
+  GroupInfo,
+  Presence,
+  Queue,
+  RemotingDoor,
+  TopicInfo,
+} from './brokers.ts';
+import { ClientLink, type LinkParts } from './client-link.ts';
+import { Cluster, type ClusterReach } from './cluster.ts';
+import { ClusterTables } from './cluster-tables.ts';
+import { heartbeatBody } from './heartbeat.ts';
+import type { OwnBroker } from './own-broker.ts';
+import { Remembered } from './remembered.ts';
+import { Topics } from './topics.ts';
+
+export interface ClusterOptions extends ClusterReach {
+  /** Default: no access control. */
+  readonly auth?: AuthConfig;
+  /** How often a proxy without a broker of its own tells the brokers its findings. */
+  readonly heartbeatMs: number;
+}
+
+/** A finding about credentials stands for this long after the last refusal. */
+const DENIED_MS = 300_000;
+
+export class ProxyBrokers implements Brokers {
+  readonly access: AccessControl;
+  readonly #parts: LinkParts;
+  readonly #logger: Logger;
+  readonly #groups: Remembered<GroupInfo> | undefined;
+  readonly #hasCredentials: boolean;
+  readonly #teller: Timer | undefined;
+
+  /** `options.namesrvAddr` may be empty only if there is a broker `own`. That one's users and permissions count then. */
+  constructor(options: ClusterOptions, own?: OwnBroker) {
+    const { clock, heartbeatMs, namesrvAddr, refreshMs } = options;
+    const logger = withFindings(options.logger, clock);
+    const cluster = own !== undefined && namesrvAddr === '' ? undefined : new Cluster(options);
+    const others = cluster && { cluster, tables: new ClusterTables(cluster, own) };
+    const accounts = (): RemoteAccounts =>
+      new RemoteAccounts((code, ext) => others!.tables.askAnyBroker(code, ext), clock, logger);
+    this.access = own?.broker.access ?? new AccessControl(options.auth ?? authConfigOf(undefined), accounts(), options);
+    this.#logger = logger;
+    this.#hasCredentials = Boolean(options.credentials);
+    this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
+    this.#parts = {
+      own,
+      cluster,
+      clock,
+      topics: new Topics({ own, others, refreshMs, clock, logger }),
+      warnings: new SeldomWarning(clock, logger),
+      denied: (address) => this.#denied(address),
+    };
+    this.#teller = own === undefined ? clock.every(heartbeatMs, () => this.#tellFindings()) : undefined;
+  }
+
+  async topic(name: string): Promise<TopicInfo | undefined> {
+    const { own, topics } = this.#parts;
+    try {
+      const topic = await topics.fresh(name);
+      if (topic !== undefined || own?.createTopic(name) !== true) return topic;
+    } catch (error) {
+      if (own?.createTopic(name) !== true) throw error;
+    }
+    return await topics.fresh(name);
+  }
+
+  knownTopic(name: string): TopicInfo | undefined {
+    return this.#parts.topics.known(name);
+  }
+
+  presenceOf(brokerName: string): Presence {
+    const { cluster, own } = this.#parts;
+    return cluster === undefined || own?.isMasterOf(brokerName) ? 'here' : cluster.presenceOf(brokerName);
+  }
+
+  keptQueues(topic: string): readonly Queue[] | undefined {
+    return this.#parts.cluster?.keptQueues(topic);
+  }
+
+  async group(name: string, fresh = false): Promise<GroupInfo | undefined> {
+    const { own } = this.#parts;
+    const groups = this.#groups;
+    const here = own?.group(name);
+    if (groups === undefined || (here !== undefined && own?.isMaster)) return here;
+    try {
+      return (fresh ? undefined : groups.known(name)) ?? (await groups.fresh(name));
+    } catch (error) {
+      // The broker of this process is a slave, and the only one that is left.
+      if (here === undefined) throw error;
+      return here;
+    }
+  }
+
+  report(finding: StandingFinding): void {
+    const before = this.#logger.findings!.list().length;
+    raiseFinding(this.#logger, finding);
+    if (this.#teller !== undefined && this.#logger.findings!.list().length > before) this.#tellFindings();
+  }
+
+  connect(client: ClientIdentity): BrokerLink {
+    return new ClientLink(this.#parts, client);
+  }
+
+  async openRemoting(config: ProxyConfig): Promise<RemotingDoor> {
+    const { RemotingRelay } = await import('../remoting/remoting-relay.ts');
+    return new RemotingRelay({ ...this.#parts, access: this.access, config, logger: this.#logger });
+  }
+
+  async close(): Promise<void> {
+    this.#teller?.cancel();
+    await this.#parts.cluster?.close();
+  }
+
+  #denied(address: string): void {
+    if (this.#hasCredentials || !this.access.config.authentication.enabled) return;
+    this.#parts.cluster!.noteFailure(address);
+    this.report({
+      id: 'proxy-lacks-credentials',
+      severity: 'error',
+      text: `The broker at ${address} refuses the requests of the proxy, so gRPC clients can't use its queues.`,
+      advice: 'Set innerClientAuthenticationCredentials for the proxy to a user that may use all topics and groups.',
+      forMs: DENIED_MS,
+    });
+  }
+
+  /** `gantry doctor` asks brokers, so a proxy that has none beside it leaves its findings with all that it knows. */
+  #tellFindings(): void {
+    const findings = this.#logger.findings!.list();
+    if (findings.length === 0) return;
+    const { client } = this.#parts.cluster!;
+    const ext = { gantryFindings: JSON.stringify(findings) };
+    const body = heartbeatBody(client.clientId, { producers: [], consumer: undefined });
+    for (const address of client.routes.brokerAddresses(true))
+      client.invokeBroker(address, RequestCode.HEART_BEAT, ext, body).catch(() => {});
+  }
+}

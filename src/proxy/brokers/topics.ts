@@ -1,0 +1,128 @@
+// The queues of each topic in the whole cluster. They come from the topic's route, except those of a master in this process:
+// its table is read directly, so that a change there counts at once, and it is served even when no name server answers.
+// RocketMQ: TopicRouteService.
+
+import type { TopicRoute } from '../../client/index.ts';
+import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
+import { WRITE, writable } from '../calls/queue-choice.ts';
+import type { TopicInfo, TopicQueues } from './brokers.ts';
+import type { Cluster } from './cluster.ts';
+import type { ClusterTables, TopicSettings } from './cluster-tables.ts';
+import type { OwnBroker, TopicConfig } from './own-broker.ts';
+import { Remembered } from './remembered.ts';
+
+export interface TopicSources {
+  readonly own: OwnBroker | undefined;
+  /** Undefined for a broker that has no name server. */
+  readonly others: { readonly cluster: Cluster; readonly tables: ClusterTables } | undefined;
+  readonly refreshMs: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A topic that exists. */
+interface Found {
+  /** What another broker has told, and when. Undefined if the broker of this process has the topic. */
+  told?: { readonly settings: TopicSettings; readonly at: number };
+  /** The last result, with what it was made from. A send reuses it as long as these are the same. */
+  made?: {
+    readonly route: TopicRoute | undefined;
+    readonly own: TopicConfig | undefined;
+    readonly ownPermission: number;
+    readonly info: TopicInfo | undefined;
+  };
+}
+
+/** Stands for the permission of a broker that is not a master. */
+const NOT_MASTER = -1;
+
+export class Topics {
+  readonly #sources: TopicSources;
+  readonly #found: Remembered<Found>;
+  readonly #warnings: SeldomWarning;
+
+  constructor(sources: TopicSources) {
+    this.#sources = sources;
+    this.#found = new Remembered(sources.clock, sources.refreshMs, (name, before) => this.#lookUp(name, before));
+    this.#warnings = new SeldomWarning(sources.clock, sources.logger);
+  }
+
+  /** Undefined if the topic has to be looked up. */
+  known(name: string): TopicInfo | undefined {
+    const found = this.#found.known(name);
+    return found && this.#infoOf(name, found);
+  }
+
+  /** Looks a topic up. Undefined if no broker has it. @throws GantryError if that can't be told now */
+  async fresh(name: string): Promise<TopicInfo | undefined> {
+    const found = await this.#found.fresh(name);
+    return found && this.#infoOf(name, found);
+  }
+
+  /** As `fresh`, but from the cache if the topic is there. */
+  async get(name: string): Promise<TopicInfo | undefined> {
+    return this.known(name) ?? (await this.fresh(name));
+  }
+
+  async #lookUp(name: string, before: Found | undefined): Promise<Found | undefined> {
+    const { clock, others, own, refreshMs } = this.#sources;
+    if (others === undefined) return own?.topic(name) && (before ?? {});
+    const { cluster, tables } = others;
+    const isListed = await cluster.loadRoute(name).catch((error: unknown) => {
+      if (own?.topic(name) === undefined) throw error;
+      this.#warnings.warn('route', `the queues of ${name} on other brokers are not known: ${errorText(error)}`);
+      return false;
+    });
+    if (own?.topic(name) !== undefined) return {};
+    if (isListed && before?.told !== undefined && clock.monotonic() - before.told.at < refreshMs) return before;
+    // A name server forgets a topic when its brokers are down, and when it restarts itself. So the brokers of the last known
+    // route are asked, and only their answer makes the topic a deleted one.
+    const route = cluster.client.routes.get(name);
+    if (route === undefined) {
+      if (own?.isMaster || (await tables.brokers()).length > 0) return undefined;
+      throw new GantryError('NO_ROUTE', `no broker is registered, so it is not known whether ${name} exists`);
+    }
+    const settings = await tables.topic(name, route);
+    if (settings !== undefined) return { told: { settings, at: clock.monotonic() } };
+    // A slave may not have copied a new topic yet.
+    if (isListed) return before ?? {};
+    cluster.client.routes.forget(name);
+    return undefined;
+  }
+
+  #infoOf(name: string, found: Found): TopicInfo | undefined {
+    const { others, own } = this.#sources;
+    const route = others?.cluster.client.routes.get(name);
+    const topic = own?.topic(name);
+    const ownPermission = own?.isMaster ? own.permission : NOT_MASTER;
+    const { made } = found;
+    if (made !== undefined && made.route === route && made.own === topic && made.ownPermission === ownPermission)
+      return made.info;
+    const queues = queuesOf(route?.queueDatas ?? [], own, topic);
+    const settings = topic
+      ? { messageType: topic.attributes.get('message.type'), perm: topic.perm }
+      : found.told?.settings;
+    const messageType = settings?.messageType ?? (own?.createsTopics ? 'MIXED' : 'NORMAL');
+    const isAllHere = queues.every(({ brokerName }) => own?.isMasterOf(brokerName));
+    const awaitsMaster = !isAllHere && !queues.some(writable) && ((settings?.perm ?? 0) & WRITE) !== 0;
+    const info = queues.length === 0 ? undefined : { queues, awaitsMaster, messageType };
+    found.made = { route, own: topic, ownPermission, info };
+    return info;
+  }
+}
+
+function queuesOf(
+  listed: readonly TopicQueues[],
+  own: OwnBroker | undefined,
+  topic: TopicConfig | undefined,
+): TopicQueues[] {
+  const queues = listed.filter(({ brokerName }) => own?.isMasterOf(brokerName) !== true);
+  if (own !== undefined && topic !== undefined && !queues.some(({ brokerName }) => brokerName === own.name)) {
+    // `mqadmin wipeWritePerm` moves sends to the other brokers, and it changes only the route.
+    const isWiped = queues.some(writable) && listed.some((data) => data.brokerName === own.name && !writable(data));
+    const perm = topic.perm & own.permission & (isWiped ? ~WRITE : -1);
+    const { readQueueNums, topicSysFlag, writeQueueNums } = topic;
+    queues.push({ brokerName: own.name, perm, readQueueNums, topicSysFlag, writeQueueNums });
+  }
+  return queues.sort((a, b) => (a.brokerName < b.brokerName ? -1 : 1));
+}
