@@ -106,8 +106,7 @@ export async function start(options: StartOptions, environment: Environment): Pr
     const others = namesrvAddresses(settings).filter((address) => address !== own);
     const { broker, facts } = await openBroker(plan, [own, ...others], running, logger);
     undoStore.keep();
-    const withoutFiles = settings.file === undefined && proxy.file === undefined;
-    const grpc = await openLocalProxy(proxy, host, broker, withoutFiles, running, logger);
+    const grpc = await openLocalProxy(proxy, host, broker, settings, running, logger);
     const dashboard = await openDashboard({ settings, options, environment }, broker, running, logger);
     return { namesrv: own, controller, broker: { ...facts, namesrvAddrs: others }, grpc, dashboard };
   });
