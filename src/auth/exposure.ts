@@ -1,3 +1,4 @@
+import { type Logger, raiseFinding } from '../common/index.ts';
 import { addressMatcher } from './address-ranges.ts';
 
 /** Whether other machines can reach a server that listens on this address. */
@@ -14,11 +15,35 @@ export function exposureWarning(host: string, authenticates: boolean): string | 
   );
 }
 
-/** The warning for a broker whose log other machines can copy in spite of access control. */
-export function replicaExposureWarning(host: string, isRestricted: boolean): string | undefined {
-  if (isRestricted || !isExposed(host)) return undefined;
+/** The warning for a name server or controller that other machines can change without a password. */
+export function changeExposureWarning(host: string, server: string, requiresSignature: boolean): string | undefined {
+  if (requiresSignature || !isExposed(host)) return undefined;
   return (
-    `serving replicas on ${host} without a password, so anyone who reaches their port has access to all messages: ` +
-    'set gantryHaAllowedAddresses to the addresses of the replicas, or to 127.0.0.1 if there are none'
+    `the ${server} listens on ${host} and asks for no signature, so anyone who reaches it can take brokers out of ` +
+    `service: set gantrySignatureRequired=true in the ${server}'s own file (docs/security.md)`
   );
+}
+
+/**
+ * Logs what other machines can do on a broker without a password. Returns the warning if that is everything. With access
+ * control, an open port for replicas is a finding, because the operator means to keep strangers out.
+ */
+export function reportExposure(
+  broker: { readonly host: string; readonly authenticates: boolean; readonly hasOpenReplicaPort: boolean },
+  logger: Logger,
+): string | undefined {
+  const { authenticates, hasOpenReplicaPort, host } = broker;
+  const exposure = exposureWarning(host, authenticates);
+  if (exposure !== undefined) logger.warn(exposure);
+  else if (hasOpenReplicaPort && isExposed(host)) {
+    raiseFinding(logger, {
+      id: 'replica-port-open',
+      severity: 'warning',
+      text: `The port for replicas on ${host} bypasses access control: whoever can connect to it can read all messages.`,
+      advice:
+        'Set gantryHaLoginRequired=true if all replicas are Gantry brokers. Otherwise name the replicas in ' +
+        'gantryHaAllowedAddresses or gantryHaTrustedSubjects (docs/security.md).',
+    });
+  }
+  return exposure;
 }

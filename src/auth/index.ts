@@ -1,11 +1,13 @@
 export { AccessControl } from './access-control.ts';
 export { type AuthConfig, authConfigOf, innerCredentials } from './auth-config.ts';
 export { protectBroker } from './broker-access.ts';
-export { exposureWarning, replicaExposureWarning } from './exposure.ts';
+export { guardChanges } from './change-guard.ts';
+export { exposureWarning, reportExposure } from './exposure.ts';
 export { GrpcGuard } from './grpc-guard.ts';
 export type { Action, Need } from './model.ts';
 export { RemoteAccounts } from './remote-accounts.ts';
 export { RemotingGuard } from './remoting-guard.ts';
-export { type ReplicaAccess, replicaAccessOf } from './replica-access.ts';
+export { ReplicaAccess } from './replica-access.ts';
+export { ReplicaLogin } from './replica-login.ts';
 export { groupNeed, topicNeed } from './request-needs.ts';
 export { hasTlsSettings, tlsOf } from './tls-settings.ts';

@@ -1,7 +1,7 @@
 // Checks signatures. `signedFields` in src/remoting says what they cover.
 
 import { createHmac, hash } from 'node:crypto';
-import { type HeaderView, PeerVersion, type Request, unescapeInto } from '../remoting/index.ts';
+import { type Credentials, type HeaderView, PeerVersion, type Request, unescapeInto } from '../remoting/index.ts';
 
 /** Bytes of a SHA-1 block and of its digest. */
 const BLOCK = 64;
@@ -81,5 +81,23 @@ export class SignatureCheck {
     at += bodyEnd - bodyStart;
     this.#views[at] ??= content.subarray(0, at);
     return this.#views[at]!;
+  }
+}
+
+/** A few users that are known from the settings. */
+export class Signers {
+  readonly #keys: ReadonlyArray<readonly [name: string, key: SigningKey]>;
+  readonly #check = new SignatureCheck();
+
+  constructor(users: ReadonlyArray<Credentials | undefined>) {
+    this.#keys = users.flatMap((user) =>
+      user === undefined ? [] : [[user.accessKey, new SigningKey(user.secretKey)]],
+    );
+  }
+
+  /** Whether one of them has signed the request. */
+  signed(request: Request): boolean {
+    const claimed = request.header.get('AccessKey');
+    return this.#keys.some(([name, key]) => name === claimed && this.#check.passes(request, key, undefined));
   }
 }

@@ -1,9 +1,9 @@
 // The network as replication sees it. It is passed in, so that a simulation can delay, split and drop.
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import type { ReplicaAccess } from '../auth/index.ts';
+import { type ReplicaAccess, ReplicaLogin } from '../auth/index.ts';
 import { GantryError } from '../common/index.ts';
-import { addressText, dial, plainIp, splitAddress } from '../remoting/index.ts';
+import { addressText, dial, earlyCloseText, failureText, plainIp, splitAddress } from '../remoting/index.ts';
 
 const READ_BYTES = 1024 * 1024;
 
@@ -41,7 +41,7 @@ export interface HANetwork {
   connect(address: string, receiver: HAReceiver): HASocket;
 }
 
-/** TCP, with the TLS and the allowed addresses of `access`. */
+/** TCP, with the TLS, the allowed addresses and the login of `access`. */
 export const guardedNetwork = (access?: ReplicaAccess): HANetwork => ({
   listen(host, port, accept) {
     const serve = (socket: Socket): void => {
@@ -64,30 +64,38 @@ export const guardedNetwork = (access?: ReplicaAccess): HANetwork => ({
 
   connect(address, receiver) {
     const buffer = new Uint8Array(READ_BYTES);
+    const login = new ReplicaLogin(access?.credentials);
     const callback = (length: number): boolean => {
-      receiver.received(buffer.subarray(0, length));
+      const bytes = login.take(buffer.subarray(0, length), socket);
+      if (bytes.length > 0) receiver.received(bytes);
       return true;
     };
-    const socket = dial(
+    const socket: Socket = dial(
       { ...splitAddress(address), noDelay: true, onread: { buffer, callback } },
       access?.tls,
       () => {},
     );
-    report(socket, receiver);
+    report(socket, receiver, (error) => login.failure ?? (error ? failureText(error) : earlyCloseText(socket, undefined)));
     return wrap(socket, address);
   },
 });
 
 export const tcpNetwork: HANetwork = guardedNetwork();
 
-function report(socket: Socket, receiver: HAReceiver): void {
-  let reason = 'the peer closed the connection';
+/** `explain` tells why the connection has ended, if it knows. */
+function report(
+  socket: Socket,
+  receiver: HAReceiver,
+  explain = (error?: Error): string | undefined => error?.message,
+): void {
+  let failure: Error | undefined;
   socket.on('data', (bytes) => receiver.received(bytes));
   socket.on('error', (error) => {
-    reason = error.message;
+    failure ??= error;
+    socket.destroy();
   });
   socket.on('end', () => socket.destroy());
-  socket.on('close', () => receiver.closed(reason));
+  socket.on('close', () => receiver.closed(explain(failure) ?? 'the peer closed the connection'));
 }
 
 function wrap(socket: Socket, address: string): HASocket {

@@ -4,6 +4,7 @@ import { X509Certificate } from 'node:crypto';
 import type * as tls from 'node:tls';
 import type { SecureContext, SecureContextOptions } from 'node:tls';
 import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
+import { readableKey } from './tls-keys.ts';
 
 /** Paths of PEM files. */
 export interface TlsPaths {
@@ -22,16 +23,40 @@ export interface TlsDependencies {
 }
 
 export interface LoadedTls {
+  /** What the files held, to notice a change. */
+  readonly given: SecureContextOptions;
+  /** The same in the form that Node takes. */
   readonly options: SecureContextOptions;
   readonly context: SecureContext;
 }
 
 /** New connections make us look at the files, but not more often than this. */
 const RELOAD_MS = 1_000;
+const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
+/** What `openssl x509 -addtrust serverAuth -addtrust clientAuth` appends to a certificate. */
+const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex');
 
 /** Loads node:tls on first use. Most processes never need it. */
 export function nodeTls(): typeof tls {
   return process.getBuiltinModule('node:tls');
+}
+
+/** The certificates of a PEM text. @throws if one of them is damaged. */
+export function certificatesIn(pem: string): X509Certificate[] {
+  return (pem.match(CERTIFICATES) ?? []).map((one) => new X509Certificate(one));
+}
+
+/**
+ * Java trusts each certificate of a trust file by itself. OpenSSL follows a chain up to a root, unless a certificate on
+ * the way is marked as trusted. So we mark them: Node's servers don't take the option allowPartialTrustChain.
+ */
+function asAnchor(pem: string): string {
+  const { issuer, raw, subject } = new X509Certificate(pem);
+  if (issuer === subject) return pem;
+  const lines = Buffer.concat([raw, TRUSTED_FOR_TLS])
+    .toString('base64')
+    .replace(/.{1,64}/g, '$&\n');
+  return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}-----END TRUSTED CERTIFICATE-----`;
 }
 
 export class TlsFiles {
@@ -68,7 +93,7 @@ export class TlsFiles {
     const { logger } = this.#deps;
     try {
       const options = this.#read();
-      if (JSON.stringify(options) === JSON.stringify(this.#loaded.options)) return;
+      if (JSON.stringify(options) === JSON.stringify(this.#loaded.given)) return;
       const loaded = this.#load(options);
       const fault = options.cert === this.#loaded.options.cert ? undefined : this.#dateFault(options);
       if (fault !== undefined) throw new GantryError('CONFIG_FILE', fault);
@@ -97,9 +122,12 @@ export class TlsFiles {
     throw new GantryError('CONFIG_FILE', `${path} holds no ${kind.toLowerCase()} in PEM format`);
   }
 
-  #load(options: SecureContextOptions): LoadedTls {
+  #load(given: SecureContextOptions): LoadedTls {
     try {
-      return { options, context: nodeTls().createSecureContext(options) };
+      const options = { ...given };
+      if (given.key !== undefined) options.key = readableKey(String(given.key), given.passphrase);
+      if (given.ca !== undefined) options.ca = String(given.ca).replace(CERTIFICATES, asAnchor);
+      return { given, options, context: nodeTls().createSecureContext(options) };
     } catch (error) {
       throw new GantryError('CONFIG_FILE', `TLS cannot use ${this.#names()}: ${errorText(error)}`, { cause: error });
     }

@@ -1,12 +1,13 @@
 // TLS for the connections that a server accepts and opens. One port serves both kinds: the first byte tells them apart.
 // RocketMQ: TlsHelper, and TlsModeHandler in NettyRemotingServer.
 
+import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { ConnectionOptions, SecureContextOptions, Server, TLSSocket } from 'node:tls';
 import { SeldomWarning } from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
 import { selfSignedCertificate } from './certificate.ts';
-import { type LoadedTls, nodeTls, type TlsDependencies, TlsFiles, type TlsPaths } from './tls-files.ts';
+import { certificatesIn, type LoadedTls, nodeTls, type TlsDependencies, TlsFiles, type TlsPaths } from './tls-files.ts';
 
 export type TlsMode = 'disabled' | 'permissive' | 'enforcing';
 
@@ -70,6 +71,20 @@ export class Tls implements TlsDialer {
     const options = { secureContext: this.#clientFiles.current().context, rejectUnauthorized: authServer };
     // RocketMQ never compares the name in a certificate. That is safe only with an authority of one's own.
     return client?.trustCertPath === undefined ? options : { ...options, checkServerIdentity: () => undefined };
+  }
+
+  /** The certificate that this server shows now. */
+  get certificate(): X509Certificate {
+    return certificatesIn(String(this.#files().current().options.cert))[0]!;
+  }
+
+  /**
+   * Reads a file of trusted certificates. The function returns them, and follows changes of the file.
+   * @throws GantryError CONFIG_FILE
+   */
+  authorities(trustCertPath: string): () => X509Certificate[] {
+    const file = new TlsFiles({ trustCertPath }, {}, this.#deps);
+    return () => certificatesIn(String(file.current().given.ca));
   }
 
   /** Says why a connection that begins with this byte is not served. */
@@ -160,6 +175,13 @@ export class Tls implements TlsDialer {
     else if (ready === undefined) socket.destroy();
     else ready(socket);
   }
+}
+
+/** The certificate that the client of an accepted connection has shown, if the handshake has found it trustworthy. */
+export function peerCertificateOf(socket: Socket): X509Certificate | undefined {
+  return 'encrypted' in socket && (socket as TLSSocket).authorized
+    ? (socket as TLSSocket).getPeerX509Certificate()
+    : undefined;
 }
 
 function endsOf(socket: Socket): string {

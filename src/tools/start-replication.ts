@@ -20,7 +20,7 @@ export function haPortOption(settings: Settings): { haPort?: number } {
 export function roleText({ context: { config, role, store }, haAddress }: Broker): string | undefined {
   if (!role.isOnline) return 'none yet: this broker serves no clients until it has joined its group';
   if (role.isSlave) return `slave ${config.brokerId} of ${role.masterAddr ?? 'a master that is not known yet'}`;
-  return haAddress && `${store.config.brokerRole}; slaves copy the log from ${haAddress}, without a login`;
+  return haAddress && `${store.config.brokerRole}; slaves copy the log from ${haAddress}`;
 }
 
 export function brokerIdOf(settings: Settings): number {

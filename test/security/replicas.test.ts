@@ -1,10 +1,29 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaAccessOf, replicaExposureWarning } from '../../src/auth/index.ts';
+import { type ConnectionOptions, connect as connectTls } from 'node:tls';
+import { guardChanges, ReplicaAccess, reportExposure, tlsOf } from '../../src/auth/index.ts';
+import type { Broker } from '../../src/broker/index.ts';
+import { readNamesrvSettings } from '../../src/common/config/index.ts';
+import { withFindings } from '../../src/common/index.ts';
+import { Controller } from '../../src/controller/index.ts';
+import { CONTROLLER_RAFT_MESSAGE } from '../../src/controller/raft-wire.ts';
 import { writeWhole } from '../../src/io/index.ts';
-import { RemotingServer, selfSignedCertificate, splitAddress, Tls } from '../../src/remoting/index.ts';
+import { NameServer } from '../../src/namesrv/index.ts';
+import { RemotingServer, selfSignedCertificate, splitAddress } from '../../src/remoting/index.ts';
 import { RawPeer, until } from '../../src/remoting/raw-peer.test.support.ts';
-import { ACL_CONF, ADMIN, createShop, ok, sendFields, settingsOf, World } from './world.ts';
+import {
+  ACL_CONF,
+  ADMIN,
+  type Ask,
+  createShop,
+  mutualTls,
+  ok,
+  SHOP,
+  sendFields,
+  settingsOf,
+  showing,
+  World,
+} from './world.ts';
 
 const HA = { ...ACL_CONF, brokerRole: 'ASYNC_MASTER' };
 
@@ -39,25 +58,186 @@ test('gantryHaAllowedAddresses keeps other machines from the log', async (t) => 
   const admin = world.asker((await world.broker({ ...HA, gantryHaAllowedAddresses: '192.0.2.0/24' })).address, ADMIN);
   await ok(admin('SEND_MESSAGE_V2', sendFields('orders'), 'x'));
   assert.equal(await bytesForStranger((await ok(admin('EXCHANGE_BROKER_HA_INFO'))).ext['masterHaAddress']!), 0);
-  assert.match(replicaExposureWarning('0.0.0.0', false)!, /gantryHaAllowedAddresses/);
 });
 
-test("a remoting server such as DLedger's serves only the allowed addresses", async (t) => {
+/** Asks for the log over TLS, and returns whether the message of `withMessage` came before the close. */
+async function readsLog(world: World, master: Broker, tls: ConnectionOptions): Promise<boolean> {
+  const socket = connectTls({ ...splitAddress(master.haAddress!), ...tls });
+  // Too many bytes without a login end the wait for one. A master that serves this peer reads them as the offset 0.
+  socket.write(Buffer.alloc(8192));
+  let text = '';
+  socket.on('data', (bytes) => (text += bytes)).on('error', () => {});
+  world.atEnd.push(() => socket.destroy());
+  await until(() => socket.closed || text.includes('a secret'));
+  return text.includes('a secret');
+}
+
+async function withMessage(world: World, conf: Record<string, string>): Promise<Broker> {
+  const master = await world.broker({ brokerRole: 'ASYNC_MASTER', ...conf });
+  await ok(world.asker(master.address, ADMIN, master.server.tls)('SEND_MESSAGE_V2', sendFields('orders'), 'a secret'));
+  return master;
+}
+
+async function startSlave(world: World, conf: Record<string, string>, store = '/slave'): Promise<() => boolean> {
+  const { context } = await world.broker({ ...conf, brokerRole: 'SLAVE', brokerId: 1 }, store);
+  return () => context.store.maxOffsetInQueue('orders', 0) === 1;
+}
+
+test("with mutual TLS and access control, a slave logs in, and an application's certificate gets no log", async (t) => {
   const world = new World(t);
-  for (const [gantryHaAllowedAddresses, outcome] of [
-    ['192.0.2.1, 127.0.0.1', 3],
-    ['192.0.2.1', 'closed'],
+  const master = await withMessage(world, { ...ACL_CONF, ...mutualTls(world, 'broker-0.pem') });
+  await until(await startSlave(world, { ...ACL_CONF, ...mutualTls(world, 'broker-1.pem') }));
+  assert.equal(await readsLog(world, master, showing('app.pem')), false);
+  assert.match(world.logger.texts('warn').join(), /a replica needs the same .*its certificate: O=Shop,CN=app/);
+  assert.equal(await readsLog(world, master, showing('broker-0.pem')), true);
+});
+
+test('named subjects or an authority decide which certificates may copy the log', async (t) => {
+  for (const [rule, expected] of [
+    [{}, [true, true]],
+    [{ gantryHaTrustedSubjects: 'CN=other; CN = broker-1, O=Shop' }, [true, false]],
+    [{ gantryHaTrustedSubjects: 'CN=broker-1,O=Other;CN=broker' }, [false, false]],
+    [{ gantryHaTrustCertPath: '/conf/replicas.pem' }, [true, false]],
+    [{ gantryHaTrustCertPath: '/conf/replicas.pem', gantryHaTrustedSubjects: 'CN=app' }, [false, false]],
   ] as const) {
-    const { admit } = replicaAccessOf(settingsOf({ gantryHaAllowedAddresses }), new Tls({}, world.deps));
-    const server = new RemotingServer({ ...world.deps, admit });
-    world.atEnd.push(() => server.close(0));
-    const ask = world.asker(`127.0.0.1:${await server.listen('127.0.0.1', 0)}`);
-    assert.equal(
-      await ask(1).then(
-        ({ code }) => code,
-        () => 'closed',
-      ),
-      outcome,
-    );
+    const world = new World(t);
+    const master = await withMessage(world, { ...mutualTls(world, 'broker-0.pem'), ...rule });
+    const reads = ['broker-1.pem', 'app.pem'].map((own) => readsLog(world, master, showing(own)));
+    assert.deepEqual(await Promise.all(reads), expected, JSON.stringify(rule));
   }
+});
+
+test('gantryHaLoginRequired works without TLS, and a slave with another password is told so', async (t) => {
+  const world = new World(t);
+  const inner = (secretKey: string) => ({
+    innerClientAuthenticationCredentials: JSON.stringify({ ...ADMIN, secretKey }),
+  });
+  await withMessage(world, { ...inner('right'), gantryHaLoginRequired: 'true' });
+  const hasWrongOneCopied = await startSlave(world, inner('wrong'), '/wrong');
+  await until(() => /the master asks for a login/.test(JSON.stringify(world.logger.lines)));
+  await until(await startSlave(world, inner('right')));
+  assert.equal(hasWrongOneCopied(), false);
+});
+
+function outcome(asked: ReturnType<Ask>): Promise<number | 'closed'> {
+  return asked.then(
+    ({ code }) => code,
+    () => 'closed',
+  );
+}
+
+test("DLedger's port serves only the allowed addresses, certificates and signatures", async (t) => {
+  const world = new World(t);
+  const [SERVED, REFUSED] = [3, 16];
+  const named = { ...ACL_CONF, gantryHaTrustedSubjects: 'CN=broker-1' };
+  for (const [conf, credentials, own, expected] of [
+    [{ gantryHaAllowedAddresses: '192.0.2.1, 127.0.0.1' }, undefined, 'app.pem', SERVED],
+    [{ gantryHaAllowedAddresses: '192.0.2.1' }, undefined, 'app.pem', 'closed'],
+    [ACL_CONF, undefined, 'app.pem', REFUSED],
+    [ACL_CONF, { ...ADMIN, secretKey: 'wrong' }, 'app.pem', REFUSED],
+    [ACL_CONF, ADMIN, 'app.pem', SERVED],
+    [{ ...ACL_CONF, gantryHaLoginRequired: false }, undefined, 'app.pem', SERVED],
+    [named, undefined, 'broker-1.pem', SERVED],
+    [named, SHOP, 'app.pem', REFUSED],
+  ] as const) {
+    const settings = settingsOf({ ...mutualTls(world, 'broker-0.pem'), ...conf });
+    const tls = tlsOf(settings, world.deps);
+    const access = new ReplicaAccess(settings, tls, world.deps);
+    const server = new RemotingServer({ ...world.deps, tls, admit: access.admit });
+    server.setGuard(access);
+    world.atEnd.push(() => server.close(0));
+    const ask = world.asker(`127.0.0.1:${await server.listen('127.0.0.1', 0)}`, credentials, showing(own));
+    assert.equal(await outcome(ask(1)), expected, JSON.stringify([conf, credentials, own]));
+  }
+});
+
+test('the members of a DLedger group log in to each other, and a stranger is refused', async (t) => {
+  const world = new World(t);
+  const holders = [0, 1].map(() => new RemotingServer(world.deps));
+  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
+  const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';');
+  const conf = { ...ACL_CONF, gantryHaLoginRequired: true, enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers };
+  const brokers: Broker[] = [];
+  for (const [i, holder] of holders.entries()) {
+    await holder.close(0);
+    brokers.push(await world.broker({ ...conf, dLegerSelfId: `n${i}` }, `/n${i}`));
+  }
+  assert.equal(await outcome(world.asker(`127.0.0.1:${ports[0]}`)(50_000, {}, { group: 'g', remoteId: 'n0' })), 16);
+  await until(() => brokers.some(({ context }) => !context.role.isSlave));
+});
+
+const SIGNED = {
+  gantrySignatureRequired: 'true',
+  innerClientAuthenticationCredentials: JSON.stringify(ADMIN),
+  initAuthenticationUser: '{"username":"operator","password":"operator-secret"}',
+};
+const OPERATOR = { accessKey: 'operator', secretKey: 'operator-secret' };
+
+function namesrvSettings(conf: Record<string, string>) {
+  const lines = Object.entries({ 'tls.config.file': '', ...conf }).map(([key, value]) => `${key}=${value}\n`);
+  return readNamesrvSettings({ file: { path: '/conf/namesrv.conf', text: lines.join('') } });
+}
+
+test('a name server that requires signatures lets anyone read, and only its two users change anything', async (t) => {
+  const world = new World(t);
+  const options = { host: '127.0.0.1', port: 0, kvConfigPath: '/kv.json', deps: world.deps };
+  const namesrv = await NameServer.start({ ...options, settings: namesrvSettings(SIGNED) });
+  world.atEnd.push(() => namesrv.stop());
+  world.namesrvAddr = namesrv.address;
+  await world.broker(ACL_CONF);
+  await ok(world.asker(namesrv.address)('GET_ROUTEINFO_BY_TOPIC', { topic: 'TBW102' }));
+  const config = String((await ok(world.asker(namesrv.address)('GET_NAMESRV_CONFIG'))).body);
+  assert.match(config, /gantrySignatureRequired=true/);
+  assert.doesNotMatch(config, /secret/);
+  const users = [undefined, SHOP, { ...OPERATOR, secretKey: 'wrong' }, OPERATOR];
+  const wipes = users.map((user) =>
+    world.asker(namesrv.address, user)('WIPE_WRITE_PERM_OF_BROKER', { brokerName: 'a' }),
+  );
+  assert.deepEqual(await Promise.all(wipes.map(outcome)), [16, 16, 16, 0]);
+  const lacking = namesrvSettings({ gantrySignatureRequired: 'true' });
+  await assert.rejects(NameServer.start({ ...options, settings: lacking }), /set innerClientAuthenticationCredentials/);
+});
+
+test('a controller takes changes from its users, and Raft messages only from replicas', async (t) => {
+  const world = new World(t);
+  const group = { controllerDLegerSelfId: 'n0', controllerDLegerPeers: 'n0-127.0.0.1:0' };
+  const conf = { ...group, ...SIGNED, ...mutualTls(world, 'broker-0.pem'), gantryHaTrustedSubjects: 'CN=broker-1' };
+  const controller = await Controller.start({ settings: namesrvSettings(conf), storePath: '/c', deps: world.deps });
+  world.atEnd.push(() => controller.stop());
+  const raft = { group: 'DefaultControllerGroup', from: 'n1', to: 'n0' };
+  for (const [credentials, own, isChangeRefused, isRaftRefused] of [
+    [undefined, 'app.pem', true, true],
+    [OPERATOR, 'app.pem', false, true],
+    [ADMIN, 'app.pem', false, false],
+    [undefined, 'broker-1.pem', true, false],
+  ] as const) {
+    const ask = world.asker(controller.address, credentials, showing(own));
+    await ok(ask('CONTROLLER_GET_METADATA_INFO'));
+    const change = await outcome(ask('UPDATE_CONTROLLER_CONFIG', {}, 'notifyBrokerRoleChanged=true'));
+    assert.equal(change, isChangeRefused ? 16 : 0);
+    assert.equal((await outcome(ask(CONTROLLER_RAFT_MESSAGE, raft))) === 16, isRaftRefused);
+  }
+});
+
+test('ports that bypass access control are named at the start', (t) => {
+  const world = new World(t);
+  const idsOf = (host: string, conf: Record<string, string>): string[] => {
+    const settings = settingsOf(conf);
+    const logger = withFindings(world.logger, world.clock);
+    const { isRestricted } = new ReplicaAccess(settings, tlsOf(settings, world.deps), world.deps);
+    reportExposure({ host, authenticates: true, hasOpenReplicaPort: !isRestricted }, logger);
+    return logger.findings!.list().map(({ id }) => id);
+  };
+  const mutual = { ...ACL_CONF, ...mutualTls(world, 'broker-0.pem') };
+  assert.deepEqual(idsOf('192.0.2.1', ACL_CONF), ['replica-port-open']);
+  assert.deepEqual(idsOf('192.0.2.1', { ...mutual, gantryHaLoginRequired: 'false' }), ['replica-port-open']);
+  assert.deepEqual([...idsOf('192.0.2.1', mutual), ...idsOf('127.0.0.1', ACL_CONF)], []);
+  assert.throws(() => idsOf('192.0.2.1', { gantryHaTrustedSubjects: 'CN=a' }), /no peer is asked for a certificate/);
+  assert.throws(() => idsOf('192.0.2.1', { ...mutual, gantryHaTrustedSubjects: 'a' }), /use subjects such as/);
+
+  const server = new RemotingServer(world.deps);
+  guardChanges(server, { ...world.deps, host: '192.0.2.1', settings: namesrvSettings(SIGNED) });
+  assert.doesNotMatch(world.logger.texts('warn').join(), /gantrySignatureRequired/);
+  guardChanges(server, { ...world.deps, host: '192.0.2.1', settings: namesrvSettings({}) });
+  assert.match(world.logger.texts('warn').join(), /the name server listens on .* set gantrySignatureRequired=true/);
 });

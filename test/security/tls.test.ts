@@ -10,7 +10,7 @@ import { FakeClock, silentLogger } from '../../src/common/index.ts';
 import { writeWhole } from '../../src/io/index.ts';
 import { RemotingServer, selfSignedCertificate } from '../../src/remoting/index.ts';
 import { RawPeer, requestFrame, stop, until } from '../../src/remoting/raw-peer.test.support.ts';
-import { ok, settingsOf, World } from './world.ts';
+import { mutualTls, ok, pem, settingsOf, showing, World } from './world.ts';
 
 const [OURS, OTHER, EXPIRED] = [
   selfSignedCertificate(Date.now()),
@@ -131,6 +131,48 @@ test("tls.properties sets a key's password, versions and ciphers by Java's names
   });
   const served = await serves(trusting(OURS), { ...ANY, minVersion: 'TLSv1.3' }, { ...ANY, ciphers: 'AES128' });
   assert.deepEqual(served, [true, false, false]);
+});
+
+test('keys that are encrypted in the old ways that Java reads work, and a wrong password is named', async (t) => {
+  for (const scheme of ['PBE-SHA1-RC4-128', 'PBE-SHA1-RC4-40', 'PBE-MD5-DES', 'PBE-SHA1-3DES']) {
+    const world = install(new World(t), { key: pem(`${scheme}.key`), cert: pem('broker-0.pem') });
+    const { serves } = await echo(world, { ...FILES, 'tls.server.keyPassword': '123456' });
+    world.skippedMs += 1000;
+    assert.deepEqual(await serves(ANY), [true], scheme);
+    assert.doesNotMatch(world.logger.texts('info').join(), /changed/);
+    const wrong = settingsOf({ ...FILES, 'tls.server.keyPassword': '654321' });
+    assert.throws(() => tlsOf(wrong, world.deps), /cannot use \/conf\/key.*(password|decrypt)/);
+  }
+});
+
+test('an intermediate authority is trusted without its root, and its sibling is not', async (t) => {
+  const world = new World(t);
+  const conf = { ...mutualTls(world, 'broker-0.pem'), 'tls.server.trustCertPath': '/conf/replicas.pem' };
+  const { serves, server } = await echo(world, conf);
+  const checking = (ca: string) => ({
+    ...showing('broker-1.pem'),
+    rejectUnauthorized: true,
+    ca: pem(ca),
+    servername: 'broker-0',
+  });
+  assert.deepEqual(await serves(checking('replicas.pem'), server.tls.clientOptions()!), [true, true]);
+  assert.deepEqual(await serves(checking('apps.pem'), showing('app.pem')), [false, false]);
+});
+
+test('a client is told why its handshake has failed', async (t) => {
+  const world = new World(t);
+  const { client } = await echo(world, { ...mutualTls(world, 'broker-0.pem'), 'tls.protocols': 'TLSv1.3' });
+  for (const [options, cause] of [
+    [true, /the server's certificate is not trusted; name its authority in GANTRY_TLS_CA/],
+    [{ ca: pem('replicas.pem') }, /made out to another host name/],
+    [ANY, /asks for a client certificate/],
+    [{ ...ANY, ...OTHER }, /may not trust the client certificate/],
+    [{ ...ANY, maxVersion: 'TLSv1.2' }, /no version of TLS in common/],
+  ] as const) {
+    await assert.rejects(client(options)(1), cause);
+  }
+  const plain = await echo(world, { 'tls.server.mode': 'disabled' });
+  await assert.rejects(plain.client(ANY)(1), /may have TLS turned off/);
 });
 
 test('TLS settings that cannot work prevent the start', () => {

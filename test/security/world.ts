@@ -1,11 +1,12 @@
 // A name server and brokers in this process, configured by the text of a broker.conf.
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { Broker, defaultBrokerConfig } from '../../src/broker/index.ts';
 import { clientSecurity, type SecurityOptions } from '../../src/client/index.ts';
 import { readBrokerSettings, type Settings } from '../../src/common/config/index.ts';
 import { type Clock, CollectingLogger, systemClock, systemRandom } from '../../src/common/index.ts';
-import { MemoryFileSystem } from '../../src/io/index.ts';
+import { MemoryFileSystem, writeWhole } from '../../src/io/index.ts';
 import { NameServer } from '../../src/namesrv/index.ts';
 import {
   type Credentials,
@@ -40,6 +41,30 @@ export function sendFields(topic: string): ExtFields {
 export function settingsOf(conf: Conf): Settings {
   const lines = Object.entries({ 'tls.config.file': '', ...conf }).map(([key, value]) => `${key}=${value}\n`);
   return readBrokerSettings({ file: { path: '/conf/broker.conf', text: lines.join('') } });
+}
+
+/** The text of a file in test/fixtures/tls. */
+export function pem(name: string): string {
+  return readFileSync(`test/fixtures/tls/${name}`, 'utf8');
+}
+
+/** Mutual TLS with the certificate of a fixture. Both the authority of applications and that of replicas are trusted. */
+export function mutualTls(world: World, own: string): Record<string, string> {
+  for (const name of [own, 'replicas.pem']) writeWhole(world.fs, `/conf/${name}`, pem(name));
+  writeWhole(world.fs, '/conf/both.pem', pem('apps.pem') + pem('replicas.pem'));
+  return {
+    'tls.server.mode': 'enforcing',
+    'tls.server.need.client.auth': 'require',
+    'tls.server.keyPath': `/conf/${own}`,
+    'tls.server.certPath': `/conf/${own}`,
+    'tls.server.trustCertPath': '/conf/both.pem',
+    'tls.client.trustCertPath': '/conf/replicas.pem',
+  };
+}
+
+/** What a client with the certificate of a fixture passes to `tls.connect`. */
+export function showing(own: string): { key: string; cert: string; rejectUnauthorized: boolean } {
+  return { key: pem(own), cert: pem(own), rejectUnauthorized: false };
 }
 
 export async function ok(asked: Promise<RemotingResponse>): Promise<RemotingResponse> {
