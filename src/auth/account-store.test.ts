@@ -8,7 +8,7 @@ import { Account } from './account.ts';
 import { readAclInfo, readUserInfo } from './account-info.ts';
 import { AccountStore } from './account-store.ts';
 import { type Action, resourceKey } from './model.ts';
-import { migratePlainAcl } from './plain-acl.ts';
+import { migratePlainAcl, readPlainAcl } from './plain-acl.ts';
 import { RocksFolder } from './rocksdb/folder.ts';
 
 /** Written by RocketMQ 5.5.0 in two runs. The first left tables; the second was killed, so its changes are in logs. */
@@ -156,9 +156,30 @@ test('plain_acl.yml is migrated once, with passwords as they are written', () =>
     'Allow Pub,Sub Topic:orders',
     'Allow Sub Topic:prices',
     'Deny All Group:billing',
+    'Allow Pub Topic:RMQ_SYS_TRACE_TOPIC',
     'Deny All Topic:*',
     'Allow Sub Group:*',
   ]);
+});
+
+test('a migrated account may store traces, also after an earlier migration, unless the file denies it', () => {
+  const fs = new MemoryFileSystem({ directories: ['/conf'] });
+  const logger = new CollectingLogger();
+  const text = `accounts:
+- {accessKey: earlier, secretKey: s, defaultTopicPerm: DENY}
+- {accessKey: bare, secretKey: s}
+- {accessKey: denied, secretKey: s, topicPerms: [RMQ_SYS_TRACE_TOPIC=DENY]}`;
+  writeWhole(fs, '/conf/plain_acl.yml', text);
+  new AccountStore(fs, '/c').put(readPlainAcl(Buffer.from(text), 'plain_acl.yml', logger)[0]!);
+  for (let start = 0; start < 2; start++) migratePlainAcl(fs, '/conf', new AccountStore(fs, '/c'), logger);
+  const store = new AccountStore(fs, '/c');
+  const decisions = (action: Action) =>
+    ['earlier', 'bare', 'denied'].map((name) =>
+      store.get(name)!.decide({ type: 'Topic', name: 'RMQ_SYS_TRACE_TOPIC', actions: [action] }, '127.0.0.1'),
+    );
+  assert.deepEqual(decisions('Pub'), ['Allow', 'Allow', 'Deny']);
+  assert.deepEqual(decisions('Sub'), ['Deny', undefined, 'Deny']);
+  assert.deepEqual(logger.texts('warn'), []);
 });
 
 test('a mistake in plain_acl.yml is named and grants nothing', () => {

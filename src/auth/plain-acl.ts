@@ -19,6 +19,7 @@ const PERMISSIONS = new Map<string, Action[]>([
   ['ANY', ['Pub', 'Sub']],
   ['DENY', ['All']],
 ]);
+const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
 const ACCOUNT_KEYS = /^(accessKey|secretKey|whiteRemoteAddress|admin|default(Topic|Group)Perm|(topic|group)Perms)$/;
 
 /**
@@ -32,15 +33,34 @@ export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountSt
   for (const path of paths) {
     for (const account of readPlainAcl(readWhole(fs, path)!, path, logger)) {
       const { username } = account.user;
-      const known = store.get(username) ?? added.get(username);
-      if (known === undefined) added.set(username, account);
-      else if (!isDeepStrictEqual([known.user, known.entries], [account.user, account.entries])) {
+      const known = added.get(username) ?? store.get(username);
+      const wanted = withTraces(account);
+      if (known !== undefined && isSame(known, wanted)) continue;
+      // RocketMQ and earlier versions of Gantry have migrated the account as the file has it, without traces.
+      if (known === undefined || isSame(known, account)) added.set(username, wanted);
+      else {
         logger.warn(`${path}: ${username} exists already with other settings, which stay; change them with mqadmin`);
       }
     }
   }
   store.put(...added.values());
   if (added.size > 0) logger.info(`migrated from ${paths.join(', ')}: ${[...added.keys()].join(', ')}`);
+}
+
+function isSame(a: Account, b: Account): boolean {
+  return isDeepStrictEqual([a.user, a.entries], [b.user, b.entries]);
+}
+
+/**
+ * With plain_acl.yml every account could store traces without an entry. Unlike RocketMQ's migration, ours keeps that
+ * right, unless the file has an entry for the topic.
+ */
+function withTraces(account: Account): Account {
+  const isNamed = account.entries.some(({ resource }) => resource.type === 'Topic' && resource.name === TRACE_TOPIC);
+  if (isNamed || account.decide({ type: 'Topic', name: TRACE_TOPIC, actions: ['Pub'] }, '') === 'Allow') return account;
+  const entry = entryOf('Custom', { type: 'Topic', pattern: 'LITERAL', name: TRACE_TOPIC }, 'PUB');
+  const custom = account.entries.filter(({ policyType }) => policyType === 'Custom');
+  return new Account(account.user, [...custom, entry, ...account.entries.slice(custom.length)]);
 }
 
 function yamlFiles(fs: FileSystem, path: string): string[] {
