@@ -75,7 +75,11 @@ export const guardedNetwork = (access?: ReplicaAccess): HANetwork => ({
       access?.tls,
       () => {},
     );
-    report(socket, receiver, (error) => login.failure ?? (error ? failureText(error) : earlyCloseText(socket, undefined)));
+    report(
+      socket,
+      receiver,
+      (error) => login.failure ?? (error ? failureText(error) : earlyCloseText(socket, undefined)),
+    );
     return wrap(socket, address);
   },
 });
