@@ -22,6 +22,7 @@ import { registerLite } from './lite/register-lite.ts';
 import { registerConsumerManage } from './offset/consumer-manage.ts';
 import { registerPeekMessage } from './pop/peek-message.ts';
 import type { HandlerRegistry } from './requests/handler-registry.ts';
+import { ChangeFeed } from './role/change-feed.ts';
 import { registerRecallMessage } from './send/recall-message.ts';
 import { registerSendBack } from './send/send-back.ts';
 import { withStaticOffsets } from './statictopic/static-offsets.ts';
@@ -60,6 +61,7 @@ export function registerProcessors(server: HandlerRegistry, context: BrokerConte
   registerBrokerAdmin(registry, context);
   registerColdDataAdmin(registry, context);
   registerReplicaAdmin(registry, context);
+  new ChangeFeed(context).register(registry);
   registerRocksDbAdmin(registry, context);
   registerMissingAdmin(registry);
   registerResumeCheck(registry, context);

@@ -2,7 +2,7 @@
 
 import { GantryError, type JsonObject } from '../../common/index.ts';
 import { type ExtFields, parseJson, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { readDataVersion, readInteger, readObject } from '../json-fields.ts';
+import { readBoolean, readDataVersion, readInteger, readObject, readText } from '../json-fields.ts';
 import { type Invoke, refused } from '../name-servers.ts';
 
 /** A table that is sent in pages: its request, the names of its header fields, and its maps, the main one first. */
@@ -30,15 +30,33 @@ export const GROUPS: PagedTable = {
   maps: ['subscriptionGroupTable', 'forbiddenTable'],
 };
 
+/** Gantry's own request, which ChangeFeed answers. */
+export const GET_PROGRESS_CHANGES = 32_200;
+
 /** How far consumers and the broker's own services have come. */
 export interface Progress {
   readonly offsets: JsonObject;
   readonly delays: JsonObject;
   /** Undefined if the broker's timer is off. */
-  readonly timer: { readonly checkpoint: Uint8Array; readonly metrics: JsonObject } | undefined;
+  readonly timer: { readonly checkpoint: Uint8Array; readonly metrics: JsonObject | undefined } | undefined;
+}
+
+/** One answer of a ChangeFeed. */
+export interface Changes extends Omit<Progress, 'offsets'> {
+  /** With page 0, the broker begins to send all entries. */
+  readonly page: number;
+  readonly hasMore: boolean;
+  /** The changed entries of each table. One that was removed is null. */
+  readonly entries: Readonly<Record<'offsets' | 'orderedPops' | 'groupStarts', JsonObject>>;
+  /** The version of the consumer offsets. */
+  readonly version: NonNullable<ReturnType<typeof readDataVersion>>;
+  readonly isMaster: boolean;
+  readonly logEnd: number;
 }
 
 const TIMEOUT_MS = 5000;
+/** A large table takes longer to write and to send. */
+const TABLE_TIMEOUT_MS = 30_000;
 const PAGE_ENTRIES = 2000;
 
 /** All methods throw GantryError REMOTING_..., RESPONSE, JSON or CONFIG_FILE. */
@@ -51,20 +69,20 @@ export class PeerBroker {
     this.#address = address;
   }
 
-  async ask(code: number, ext: ExtFields = {}): Promise<RemotingResponse> {
-    const response = await this.#invoke(this.#address, code, ext, null, TIMEOUT_MS);
-    if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${this.#address} refuses request ${code}: `);
-    return response;
+  async ask(code: number, ext: ExtFields = {}, timeoutMs: number = TIMEOUT_MS): Promise<RemotingResponse> {
+    return this.#accepted(code, await this.#invoke(this.#address, code, ext, null, timeoutMs));
   }
 
-  async json(code: number, ext: ExtFields = {}): Promise<JsonObject> {
-    return parseJson((await this.ask(code, ext)).body) as JsonObject;
+  async json(code: number, ext: ExtFields = {}, timeoutMs: number = TIMEOUT_MS): Promise<JsonObject> {
+    return parseJson((await this.ask(code, ext, timeoutMs)).body) as JsonObject;
   }
 
-  /** The body of an answer; undefined if the broker lacks the feature. */
+  /** The body of an answer; undefined if the broker lacks the feature, which RocketMQ may report as a system error. */
   async optional(code: number): Promise<Uint8Array | undefined> {
     const response = await this.#invoke(this.#address, code, {}, null, TIMEOUT_MS);
-    return response.code === ResponseCode.SUCCESS ? response.body : undefined;
+    const isLacking =
+      response.code === ResponseCode.SYSTEM_ERROR || response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED;
+    return isLacking ? undefined : this.#accepted(code, response).body;
   }
 
   /** A text that changes whenever the table does. */
@@ -82,9 +100,9 @@ export class PeerBroker {
       const page = parseJson(response.body) as JsonObject;
       const version = JSON.stringify(readDataVersion(page));
       const entries = Object.keys(readObject(page, table.maps[0]) ?? {}).length;
-      if (entries === 0 || (count > 0 && version !== dataVersion)) {
-        throw new GantryError('RESPONSE', `${table.maps[0]} is incomplete, or has changed while it was read`);
-      }
+      // Each change sends the pages back to the first, so a table that keeps changing can only be read in one piece.
+      if (count > 0 && version !== dataVersion) return this.json(table.code, {}, TABLE_TIMEOUT_MS);
+      if (entries === 0) throw new GantryError('RESPONSE', `${table.maps[0]} is incomplete`);
       dataVersion = version;
       count += entries;
       for (const name of table.maps) Object.assign(maps[name]!, readObject(page, name));
@@ -92,18 +110,39 @@ export class PeerBroker {
     }
   }
 
+  /** What has changed since the page before this one; undefined if the broker can only send whole tables. */
+  async changes(page: number, timerMetrics: boolean): Promise<Changes | undefined> {
+    const response = await this.#invoke(this.#address, GET_PROGRESS_CHANGES, { page, timerMetrics }, null, TIMEOUT_MS);
+    if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return undefined;
+    return readChanges(parseJson(this.#accepted(GET_PROGRESS_CHANGES, response).body) as JsonObject);
+  }
+
+  /** All progress at once. */
   async progress(): Promise<Progress> {
-    const [offsets, delays, checkpoint, metrics] = await Promise.all([
-      this.json(RequestCode.GET_ALL_CONSUMER_OFFSET),
-      this.json(RequestCode.GET_ALL_DELAY_OFFSET),
-      this.optional(RequestCode.GET_TIMER_CHECK_POINT),
-      this.optional(RequestCode.GET_TIMER_METRICS),
-    ]);
-    const timer = checkpoint && {
-      checkpoint,
-      metrics: metrics === undefined ? {} : (parseJson(metrics) as JsonObject),
-    };
-    return { offsets, delays, timer };
+    const offsetTable: JsonObject = Object.create(null);
+    for (let page = 0; ; ) {
+      const changes = await this.changes(page, true);
+      if (changes === undefined) break;
+      Object.assign(offsetTable, changes.entries.offsets);
+      const { delays, hasMore, timer, version } = changes;
+      if (!hasMore) return { offsets: { offsetTable, dataVersion: version }, delays, timer };
+      page = changes.page + 1;
+    }
+    return { offsets: await this.offsets(), delays: await this.delays(), timer: await this.timer() };
+  }
+
+  offsets(): Promise<JsonObject> {
+    return this.json(RequestCode.GET_ALL_CONSUMER_OFFSET, {}, TABLE_TIMEOUT_MS);
+  }
+
+  delays(): Promise<JsonObject> {
+    return this.json(RequestCode.GET_ALL_DELAY_OFFSET);
+  }
+
+  async timer(): Promise<Progress['timer']> {
+    const checkpoint = await this.optional(RequestCode.GET_TIMER_CHECK_POINT);
+    const metrics = checkpoint && (await this.optional(RequestCode.GET_TIMER_METRICS));
+    return checkpoint && { checkpoint, metrics: metrics && (parseJson(metrics) as JsonObject) };
   }
 
   /** The end of the master's log. A DLedger broker has no HA status, and tells it only among its other figures. */
@@ -125,4 +164,35 @@ export class PeerBroker {
   async haAddress(): Promise<string | undefined> {
     return (await this.ask(RequestCode.EXCHANGE_BROKER_HA_INFO)).ext['masterHaAddress'];
   }
+
+  #accepted(code: number, response: RemotingResponse): RemotingResponse {
+    if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${this.#address} refuses request ${code}: `);
+    return response;
+  }
+}
+
+function readChanges(json: JsonObject): Changes {
+  const field = <T>(read: (json: JsonObject, name: string) => T | undefined, name: string): T => {
+    const value = read(json, name);
+    if (value === undefined) throw new GantryError('RESPONSE', `its answer about changes lacks the field ${name}`);
+    return value;
+  };
+  const timer = readText(json, 'timer');
+  return {
+    page: field(readInteger, 'page'),
+    hasMore: field(readBoolean, 'hasMore'),
+    entries: {
+      offsets: field(readObject, 'offsets'),
+      orderedPops: field(readObject, 'orderedPops'),
+      groupStarts: field(readObject, 'groupStarts'),
+    },
+    version: field(readDataVersion, 'dataVersion'),
+    delays: field(readObject, 'delayOffsets'),
+    timer:
+      timer === undefined
+        ? undefined
+        : { checkpoint: Buffer.from(timer, 'base64'), metrics: readObject(json, 'timerMetrics') },
+    isMaster: field(readBoolean, 'isMaster'),
+    logEnd: field(readInteger, 'logEnd'),
+  };
 }

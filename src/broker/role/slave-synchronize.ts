@@ -1,8 +1,5 @@
-// Copies what is not in the log from the master: topics, groups, and the progress of consumers, delay levels and timer.
-//
-// Progress describes messages, so it must not arrive before them. The slave fetches the progress, then asks where the
-// master's log ends, and keeps both until its own log is durable up to there. Otherwise it would skip messages after a
-// failover. RocketMQ: SlaveSynchronize takes the progress at once.
+// Copies what is not in the log from the master: topics, groups and request modes here, and progress in ProgressCopy.
+// Each table is copied by itself, so that one that fails holds up no other. RocketMQ's name is SlaveSynchronize too.
 
 import { errorText, GantryError, type JsonObject } from '../../common/index.ts';
 import { parseJson, RequestCode } from '../../remoting/index.ts';
@@ -10,27 +7,13 @@ import { isLightQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { saveInTurn } from '../config-manager.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
-import { GROUPS, type PagedTable, PeerBroker, type Progress, TOPICS } from './peer-broker.ts';
+import { type CopiedTable, CopyStatus } from './copy-status.ts';
+import { GROUPS, type PagedTable, PeerBroker, TOPICS } from './peer-broker.ts';
+import { ProgressCopy, type ProgressParts, refuseShorterLog } from './progress-copy.ts';
 import { Rounds } from './rounds.ts';
 
-export type SynchronizeParts = Pick<
-  BrokerContext,
-  | 'config'
-  | 'peerClock'
-  | 'logger'
-  | 'store'
-  | 'reach'
-  | 'topics'
-  | 'mappings'
-  | 'groups'
-  | 'requestModes'
-  | 'offsets'
-  | 'schedule'
-  | 'timer'
->;
-
-/** Ms between two looks whether the log has reached the progress that waits. */
-const LOOK_MS = 50;
+export type SynchronizeParts = ProgressParts &
+  Pick<BrokerContext, 'reach' | 'topics' | 'mappings' | 'groups' | 'requestModes'>;
 
 export class SlaveSynchronize {
   readonly masterAddr: string;
@@ -40,10 +23,10 @@ export class SlaveSynchronize {
   readonly #master: PeerBroker;
   readonly #isFollowing: () => boolean;
   readonly #fetching: Rounds;
-  readonly #taking: Rounds;
+  readonly #status: CopyStatus;
+  readonly #progress: ProgressCopy;
   readonly #versions = new Map<PagedTable, string>();
   #requestModes = '';
-  #waiting: { readonly progress: Progress; readonly logEnd: number } | undefined;
   /** Topics with messages here that the master's table has left out; true until the master was asked about them. */
   #strays = new Map<string, boolean>();
 
@@ -60,26 +43,24 @@ export class SlaveSynchronize {
       work: () => this.#fetch(),
       pauseMs: () => config.gantrySlaveSyncInterval,
     });
-    this.#taking = new Rounds({
-      clock,
-      logger,
-      failure: `cannot take the offsets of the master ${masterAddr}`,
-      work: () => this.#takeProgress(),
-      pauseMs: () => (this.#waiting === undefined ? config.gantrySlaveSyncInterval : LOOK_MS),
-    });
+    this.#status = new CopyStatus(parts, masterAddr);
+    this.#progress = new ProgressCopy(parts, this.#master, this.#status, isFollowing);
   }
 
   get hasTopics(): boolean {
     return this.#versions.has(TOPICS);
   }
 
-  run(): Promise<void> {
-    return this.#fetching.run();
+  /** Copies all tables now. The offsets come last, because a topic's settings decide how its queues count. */
+  async run(): Promise<void> {
+    await this.#fetching.run();
+    await this.#progress.run();
   }
 
   stop(): void {
     this.#fetching.stop();
-    this.#taking.stop();
+    this.#progress.stop();
+    this.#status.stop();
   }
 
   /** For a new master: creates the topics whose messages have arrived since the table was last copied. */
@@ -97,27 +78,38 @@ export class SlaveSynchronize {
   }
 
   async #fetch(): Promise<void> {
-    const { groups, mappings, requestModes, store, topics } = this.#parts;
-    const { dispatched } = store.watermarks;
+    const { groups, mappings, peerClock, requestModes, store, topics } = this.#parts;
+    const copies = new Map<CopiedTable, () => Promise<void>>([
+      ['topics', () => this.#copyTopics()],
+      ['groups', () => this.#copyGroups()],
+      ['request modes', () => this.#copyRequestModes()],
+    ]);
+    const askedAtMs = peerClock.monotonic();
+    const masterEnd = await this.#masterEnd().catch((error: unknown) => this.#status.failed([...copies.keys()], error));
+    if (masterEnd === undefined) return;
+    this.#progress.limitTo(masterEnd);
+    for (const [table, copy] of copies) {
+      await copy().then(
+        () => this.#status.copied(table, askedAtMs),
+        (error: unknown) => this.#status.failed([table], error),
+      );
+    }
+    await saveInTurn([topics, mappings, groups, requestModes]);
+    if (this.#isFollowing() && store.watermarks.dispatched >= masterEnd) await this.#deleteStrays();
+  }
+
+  async #masterEnd(): Promise<number> {
+    const { replication, watermarks } = this.#parts.store;
+    const { dispatched } = watermarks;
     const masterEnd = await this.#master.logEnd().catch((error: unknown) => {
       this.isReachable = false;
       throw error;
     });
     this.isReachable = true;
-    // A master that has lost its disk must not wipe out the only copy of the tables.
-    if (masterEnd < dispatched) throw new GantryError('RESPONSE', 'its log ends before the log of this slave');
-    if (this.#waiting !== undefined && this.#waiting.logEnd > masterEnd) this.#waiting = undefined;
-    await this.#copyTopics();
-    await this.#copyGroups();
-    await this.#copyRequestModes();
-    await saveInTurn([topics, mappings, groups, requestModes]);
-    // Newer progress would only move the goal, and a slave that always lags would never take any.
-    if (this.#waiting === undefined) {
-      const progress = await this.#master.progress();
-      this.#waiting = { progress, logEnd: await this.#master.logEnd() };
-    }
-    await this.#taking.run();
-    if (this.#isFollowing() && store.watermarks.dispatched >= masterEnd) await this.#deleteStrays();
+    refuseShorterLog(masterEnd, dispatched);
+    if (replication.standing.stopped !== undefined)
+      throw new GantryError('RESPONSE', 'it lacks messages of this slave');
+    return masterEnd;
   }
 
   async #copyTopics(): Promise<void> {
@@ -128,6 +120,9 @@ export class SlaveSynchronize {
     const table = await this.#master.whole(TOPICS);
     if (this.#fetching.stopped) return;
     topics.replace(table);
+    // Offsets that were taken before were cut down to the end of a queue of the wrong kind.
+    const isWrong = (topic: string) => topics.select(topic)?.isBatchQueue && !store.replication.hasBatchQueues(topic);
+    if (stored.some(isWrong)) this.#progress.restart();
     store.replication.correctQueueKinds();
     mappings.replace({
       dataVersion: table['mappingDataVersion'] ?? null,
@@ -152,20 +147,6 @@ export class SlaveSynchronize {
     if (text === undefined || text === this.#requestModes || this.#fetching.stopped) return;
     this.#parts.requestModes.replace(parseJson(text) as JsonObject);
     this.#requestModes = text;
-  }
-
-  async #takeProgress(): Promise<void> {
-    const { offsets, schedule, store, timer } = this.#parts;
-    if (this.#waiting === undefined) return;
-    const { progress, logEnd } = this.#waiting;
-    const isHere = (): boolean => this.#isFollowing() && store.watermarks.dispatched >= logEnd;
-    if (!isHere()) return;
-    this.#waiting = undefined;
-    if (store.watermarks.flushed < logEnd) await store.flushLog();
-    if (this.#taking.stopped || !isHere()) return;
-    offsets.adopt(progress.offsets, store, 'all');
-    schedule.offsets.adopt(progress.delays, 'all');
-    if (progress.timer !== undefined) timer.adopt(progress.timer.checkpoint, progress.timer.metrics, 'all');
   }
 
   /** Deletes the queues that the master has deleted. If their topic is created again, its offsets begin at 0. */

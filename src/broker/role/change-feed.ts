@@ -1,0 +1,130 @@
+// Tells another Gantry broker what has changed in this broker's progress since it last asked
+// (docs/formats/replica-progress.md). Unlike RocketMQ, which sends whole tables, the cost follows what has changed. So a
+// slave can ask five times a second, however large the tables are.
+//
+// For each connection that asks, the feed keeps the keys that have changed and were not sent yet. At first these are all
+// keys. An answer carries the present values of the oldest of them, so an entry that changes often is sent only once.
+
+import { toJson } from '../../common/index.ts';
+import { type Channel, type Request, ResponseCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { bytesInTurns } from '../in-turns.ts';
+import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
+import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { GET_PROGRESS_CHANGES } from './peer-broker.ts';
+
+type Parts = Pick<BrokerContext, 'clock' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'>;
+
+/** An answer takes no more entries of a table once it has this many characters of them. */
+const MAX_TABLE_CHARS = 256 * 1024;
+/** Connections whose changes are kept. Beyond that, the one that has not asked for longest must begin again. */
+const MAX_READERS = 32;
+
+interface Reader {
+  /** The number of the answer that comes next. */
+  page: number;
+  readonly offsets: Set<GroupOffsets>;
+  readonly orders: Set<string>;
+  readonly starts: Set<string>;
+}
+
+export class ChangeFeed {
+  readonly #parts: Parts;
+  /** In the order of their last requests. */
+  readonly #readers = new Map<Channel, Reader>();
+  readonly #watched = new WeakSet<Channel>();
+
+  constructor(parts: Parts) {
+    const { offsets, orders } = parts;
+    const readers = this.#readers;
+    this.#parts = parts;
+    offsets.onChange = (entry) => {
+      if (readers.size > 0) for (const reader of readers.values()) reader.offsets.add(entry);
+    };
+    orders.onChange = (key) => {
+      if (readers.size > 0) for (const reader of readers.values()) reader.orders.add(key);
+    };
+    offsets.starts.onChange = (group) => {
+      for (const reader of readers.values()) reader.starts.add(group);
+    };
+  }
+
+  register(registry: HandlerRegistry): void {
+    registry.register(GET_PROGRESS_CHANGES, (request) => this.#answer(request));
+  }
+
+  #answer(request: Request): void {
+    const { channel, header } = request;
+    const reader = this.#readerOf(channel, header.intOr('page', 0));
+    const pieces = this.#pieces(reader, reader.page++, header.bool('timerMetrics', false));
+    answerLater(request, async (responder) => {
+      responder.respond(ResponseCode.SUCCESS, null, null, await bytesInTurns(this.#parts.clock, pieces));
+    });
+  }
+
+  /** A peer that asks for another page than the next has missed an answer, and gets everything again. */
+  #readerOf(channel: Channel, page: number): Reader {
+    const { offsets, orders } = this.#parts;
+    const readers = this.#readers;
+    let reader = readers.get(channel);
+    if (reader?.page !== page) {
+      const starts = new Set(offsets.starts.keys());
+      reader = { page: 0, offsets: new Set(offsets.entries()), orders: new Set(orders.keys()), starts };
+    }
+    readers.delete(channel);
+    if (readers.size >= MAX_READERS) readers.delete(readers.keys().next().value!);
+    readers.set(channel, reader);
+    if (!this.#watched.has(channel)) channel.onClose(() => readers.delete(channel));
+    this.#watched.add(channel);
+    return reader;
+  }
+
+  /** Other work runs between the pieces. The end of the log comes last, so that it covers all that the answer describes. */
+  *#pieces(reader: Reader, page: number, withMetrics: boolean): Generator<string> {
+    const { offsets, orders, role, schedule, store, timer } = this.#parts;
+    const committed = ({ group, key, topic }: GroupOffsets): Entry => [key, offsets.find(group, topic)?.committed];
+    yield '{"offsets":';
+    const moreOffsets = yield* oldestOf(reader.offsets, committed);
+    yield ',"orderedPops":';
+    const moreOrders = yield* oldestOf(reader.orders, (key) => [key, orders.entry(key)]);
+    yield ',"groupStarts":';
+    const moreStarts = yield* oldestOf(reader.starts, (group) => [group, offsets.starts.entry(group)]);
+    if (withMetrics && timer.enabled) yield `,"timerMetrics":${timer.metrics.text()}`;
+    const checkpoint = timer.liveProgress();
+    const rest = {
+      page,
+      hasMore: moreOffsets || moreOrders || moreStarts,
+      dataVersion: offsets.dataVersion.fields(),
+      delayOffsets: {
+        dataVersion: schedule.offsets.dataVersion.fields(),
+        offsetTable: new Map(schedule.offsets.entries()),
+      },
+      timer: checkpoint && Buffer.from(checkpoint).toString('base64'),
+      isMaster: !role.isSlave,
+      logEnd: store.watermarks.wrote,
+    };
+    yield `,${toJson(rest).slice(1)}`;
+  }
+}
+
+/** The value is undefined if the entry was removed. */
+type Entry = readonly [key: string, value: unknown];
+
+/** Takes the oldest changes out of the set, and yields them as a JSON object. Returns whether some had no room. */
+function* oldestOf<Key>(changed: Set<Key>, entryOf: (key: Key) => Entry): Generator<string, boolean> {
+  // What changes again meanwhile goes to the end of the set, and waits for the next answer.
+  let left = changed.size;
+  let chars = 0;
+  yield '{';
+  for (const key of changed) {
+    if (left === 0 || chars >= MAX_TABLE_CHARS) break;
+    left--;
+    changed.delete(key);
+    const [name, value] = entryOf(key);
+    const piece = `${chars === 0 ? '' : ','}${JSON.stringify(name)}:${value === undefined ? 'null' : toJson(value)}`;
+    chars += piece.length;
+    yield piece;
+  }
+  yield '}';
+  return left > 0;
+}

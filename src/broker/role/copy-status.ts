@@ -1,0 +1,73 @@
+// Knows for each table that a slave copies when the copy last equalled the master's. A copy that stays behind becomes a
+// finding of `gantry doctor`, because nothing else shows it before a failover.
+
+import { clearFinding, errorText, raiseFinding, type Timer } from '../../common/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+
+type Parts = Pick<BrokerContext, 'config' | 'logger' | 'peerClock'>;
+
+const TABLES = ['topics', 'groups', 'request modes', 'consumer offsets', 'delay offsets', 'timer'] as const;
+/** The consumer offsets include the state of ordered pops, and where groups have begun. */
+export type CopiedTable = (typeof TABLES)[number];
+
+const FINDING = 'table-not-copied';
+/** A copy may be this much older than gantrySlaveSyncInterval. */
+const MAX_LATE_MS = 15_000;
+const CHECK_MS = 1000;
+
+export class CopyStatus {
+  readonly #parts: Parts;
+  readonly #masterAddr: string;
+  readonly #tables: ReadonlyMap<CopiedTable, { currentAtMs: number; failure: string | undefined }>;
+  readonly #timer: Timer;
+  #stopped = false;
+
+  constructor(parts: Parts, masterAddr: string) {
+    const currentAtMs = parts.peerClock.monotonic();
+    this.#parts = parts;
+    this.#masterAddr = masterAddr;
+    this.#tables = new Map(TABLES.map((table) => [table, { currentAtMs, failure: undefined }]));
+    this.#timer = parts.peerClock.every(CHECK_MS, () => this.#check());
+  }
+
+  /** Notes that the copy equals the table as it was at a time of the monotonic clock. */
+  copied(table: CopiedTable, atMs: number): void {
+    Object.assign(this.#tables.get(table)!, { currentAtMs: atMs, failure: undefined });
+  }
+
+  /** Notes why tables were not copied. A lasting reason is logged once. */
+  failed(tables: readonly CopiedTable[], error: unknown): void {
+    const failure = errorText(error);
+    const news = tables.filter((table) => this.#tables.get(table)!.failure !== failure);
+    for (const table of news) this.#tables.get(table)!.failure = failure;
+    if (news.length === 0 || this.#stopped) return;
+    this.#parts.logger.warn(
+      `cannot copy the ${news.join(', ')} of the master ${this.#masterAddr}: ${failure}; trying again`,
+    );
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer.cancel();
+    clearFinding(this.#parts.logger, FINDING);
+  }
+
+  #check(): void {
+    const { config, logger, peerClock } = this.#parts;
+    const now = peerClock.monotonic();
+    const late = [...this.#tables].filter(
+      ([, { currentAtMs }]) => now - currentAtMs > config.gantrySlaveSyncInterval + MAX_LATE_MS,
+    );
+    if (late.length === 0) return clearFinding(logger, FINDING);
+    const seconds = Math.round((now - Math.min(...late.map(([, { currentAtMs }]) => currentAtMs))) / 1000);
+    const reasons = new Set(late.map(([, { failure }]) => failure ?? "its log has not caught up with the master's"));
+    raiseFinding(logger, {
+      id: FINDING,
+      severity: 'warning',
+      text:
+        `For ${seconds} s this slave has not copied the ${late.map(([table]) => table).join(', ')} of its master ` +
+        `${this.#masterAddr}: ${[...reasons].join('; ')}. After a failover it would go on from its older copy.`,
+      advice: 'Check that the master runs, and that both have the same innerClientAuthenticationCredentials.',
+    });
+  }
+}

@@ -1,0 +1,236 @@
+// Copies from the master how far consumers, delay levels and the timer have come. What the slave lacks of this at a
+// failover is repeated. So it asks a Gantry master for the changes five times a second. Any other master can only send
+// whole tables, and is asked every gantrySlaveSyncInterval.
+//
+// Progress describes messages, so it must not arrive before them. Each answer says where the master's log ended, and
+// waits here until the slave's log is durable up to there. Otherwise the slave would skip messages after a failover.
+// RocketMQ's SlaveSynchronize takes the progress at once.
+
+import { GantryError, type JsonObject } from '../../common/index.ts';
+import { groupAt } from '../../store/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { forEachInTurns } from '../in-turns.ts';
+import { readIntegerMap, readObject } from '../json-fields.ts';
+import type { CopiedTable, CopyStatus } from './copy-status.ts';
+import type { Changes, PeerBroker } from './peer-broker.ts';
+import { Rounds } from './rounds.ts';
+
+export type ProgressParts = Pick<
+  BrokerContext,
+  'config' | 'peerClock' | 'logger' | 'store' | 'offsets' | 'orders' | 'schedule' | 'timer'
+>;
+
+/** Progress that was fetched, and waits for the log. */
+interface Waiting {
+  /** When it was asked for, on the monotonic clock. */
+  readonly askedAtMs: number;
+  readonly logEnd: number;
+  /** What takes each table. */
+  readonly steps: ReadonlyMap<CopiedTable, () => Promise<void> | void>;
+}
+
+/** A table that is copied entry by entry. */
+interface KeyedTable {
+  keys(): Iterable<string>;
+  /** Takes the entry of that key from `entries`, or removes it if they lack it. */
+  adopt(key: string, entries: JsonObject): void;
+}
+
+const PROGRESS: readonly CopiedTable[] = ['consumer offsets', 'delay offsets', 'timer'];
+const POLL_MS = 200;
+/** A failure is followed by a copy of everything, so that is not tried as often. */
+const RETRY_MS = 1000;
+/** Ms between two looks whether the log has reached the progress that waits. */
+const LOOK_MS = 20;
+/** Answers that wait for the log together. This bounds their memory. */
+const MAX_PAGES = 16;
+
+export class ProgressCopy {
+  readonly #parts: ProgressParts;
+  readonly #master: PeerBroker;
+  readonly #status: CopyStatus;
+  readonly #isFollowing: () => boolean;
+  readonly #rounds: Rounds;
+  readonly #tables: Readonly<Record<keyof Changes['entries'], KeyedTable>>;
+  #waiting: Waiting | undefined;
+  /** The answer to ask for next; 0 asks for everything. Undefined if the master knows only whole tables. */
+  #page: number | undefined = 0;
+  #hasMore = false;
+  #hasFailed = false;
+  /** While everything is being copied: the keys of this slave that the master has not named so far. */
+  #unnamed: Map<KeyedTable, Set<string>> | undefined;
+  /** When the timer's metrics were last asked for. They are only shown, so they need not be as fresh as the rest. */
+  #metricsAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(parts: ProgressParts, master: PeerBroker, status: CopyStatus, isFollowing: () => boolean) {
+    this.#parts = parts;
+    this.#master = master;
+    this.#status = status;
+    this.#isFollowing = isFollowing;
+    this.#tables = keyedTables(parts);
+    this.#rounds = new Rounds({
+      clock: parts.peerClock,
+      logger: parts.logger,
+      failure: 'cannot take the progress of the master',
+      work: () => this.#round(),
+      pauseMs: () => this.#pauseMs(),
+    });
+  }
+
+  run(): Promise<void> {
+    return this.#rounds.run();
+  }
+
+  stop(): void {
+    this.#rounds.stop();
+  }
+
+  /** Drops what waits, and copies everything again. */
+  restart(): void {
+    this.#waiting = undefined;
+    this.#page = 0;
+    this.#hasMore = false;
+  }
+
+  /** Drops progress that describes more than the master's log holds by now. */
+  limitTo(masterEnd: number): void {
+    if (this.#waiting !== undefined && this.#waiting.logEnd > masterEnd) this.restart();
+  }
+
+  #pauseMs(): number {
+    const { gantrySlaveSyncInterval } = this.#parts.config;
+    if (this.#waiting !== undefined) return LOOK_MS;
+    if (this.#hasMore) return 0;
+    const pollMs = this.#hasFailed ? RETRY_MS : POLL_MS;
+    return this.#page === undefined ? gantrySlaveSyncInterval : Math.min(gantrySlaveSyncInterval, pollMs);
+  }
+
+  async #round(): Promise<void> {
+    this.#hasFailed = false;
+    // A master that comes back may have another log, or be another program.
+    if (!this.#isFollowing()) return this.restart();
+    try {
+      // Newer progress would only move the goal, and a slave that always lags would never take any.
+      this.#waiting ??= await this.#fetch();
+      await this.#take(this.#waiting);
+    } catch (error) {
+      this.#failed(PROGRESS, error);
+    }
+  }
+
+  /** Changes are sent only once, so only a new beginning brings back what was not taken. */
+  #failed(tables: readonly CopiedTable[], error: unknown): void {
+    this.#hasFailed = true;
+    this.restart();
+    this.#status.failed(tables, error);
+  }
+
+  async #fetch(): Promise<Waiting> {
+    const { peerClock, store } = this.#parts;
+    const { dispatched } = store.watermarks;
+    const askedAtMs = peerClock.monotonic();
+    const fetched = (await this.#fetchChanges(askedAtMs)) ?? (await this.#fetchWhole());
+    refuseShorterLog(fetched.logEnd, dispatched);
+    return { askedAtMs, ...fetched };
+  }
+
+  async #fetchChanges(nowMs: number): Promise<Omit<Waiting, 'askedAtMs'> | undefined> {
+    const { config, schedule, timer } = this.#parts;
+    const withMetrics = nowMs - this.#metricsAtMs >= config.gantrySlaveSyncInterval;
+    if (withMetrics) this.#metricsAtMs = nowMs;
+    const pages: Changes[] = [];
+    do {
+      const page = this.#page;
+      const changes = page === undefined ? undefined : await this.#master.changes(page, withMetrics);
+      // `restart` may have been called meanwhile.
+      if (this.#page === page) this.#page = changes && changes.page + 1;
+      this.#hasMore = changes?.hasMore ?? false;
+      if (changes === undefined) return undefined;
+      if (!changes.isMaster) throw new GantryError('RESPONSE', 'it is no master at the moment');
+      pages.push(changes);
+    } while (this.#hasMore && pages.length < MAX_PAGES && !this.#rounds.stopped);
+    const last = pages.at(-1)!;
+    const steps = new Map<CopiedTable, () => Promise<void> | void>();
+    steps.set('delay offsets', () => schedule.offsets.adopt(last.delays, 'all'));
+    steps.set('timer', () => last.timer && timer.adopt(last.timer.checkpoint, last.timer.metrics, 'all'));
+    steps.set('consumer offsets', async () => {
+      for (const page of pages) await this.#takeEntries(page);
+    });
+    return { logEnd: last.logEnd, steps };
+  }
+
+  async #fetchWhole(): Promise<Omit<Waiting, 'askedAtMs'>> {
+    const { offsets, schedule, store, timer } = this.#parts;
+    const master = this.#master;
+    const steps = new Map<CopiedTable, () => void>();
+    const fetch = <T>(table: CopiedTable, asked: Promise<T>, adopt: (content: T) => void): Promise<unknown> =>
+      asked.then(
+        (content) => steps.set(table, () => adopt(content)),
+        (error: unknown) => this.#status.failed([table], error),
+      );
+    // One after the other, since an answer that is too large ends the connection.
+    await fetch('consumer offsets', master.offsets(), (json) => offsets.adopt(json, store, 'all'));
+    await fetch('delay offsets', master.delays(), (json) => schedule.offsets.adopt(json, 'all'));
+    await fetch('timer', master.timer(), (found) => found && timer.adopt(found.checkpoint, found.metrics, 'all'));
+    return { logEnd: await master.logEnd(), steps };
+  }
+
+  async #take(waiting: Waiting): Promise<void> {
+    const { store } = this.#parts;
+    const { askedAtMs, logEnd, steps } = waiting;
+    const isHere = (): boolean => this.#isFollowing() && store.watermarks.dispatched >= logEnd;
+    if (!isHere()) return;
+    if (store.watermarks.flushed < logEnd) await store.flushLog();
+    if (this.#waiting !== waiting || !isHere()) return;
+    this.#waiting = undefined;
+    for (const [table, step] of steps) {
+      if (this.#rounds.stopped) return;
+      try {
+        await step();
+        if (!this.#hasMore) this.#status.copied(table, askedAtMs);
+      } catch (error) {
+        if (table === 'consumer offsets' && this.#page !== undefined) this.#failed([table], error);
+        else this.#status.failed([table], error);
+      }
+    }
+  }
+
+  async #takeEntries({ entries, hasMore, page, version }: Changes): Promise<void> {
+    const { offsets, peerClock } = this.#parts;
+    const tables = Object.entries(this.#tables) as Array<[keyof Changes['entries'], KeyedTable]>;
+    const adopt = (table: KeyedTable, keys: Iterable<string>, from: JsonObject): Promise<void> =>
+      forEachInTurns(peerClock, keys, (key) => {
+        this.#unnamed?.get(table)?.delete(key);
+        if (!this.#rounds.stopped) table.adopt(key, from);
+      });
+    if (page === 0) this.#unnamed = new Map(tables.map(([, table]) => [table, new Set(table.keys())]));
+    for (const [name, table] of tables) await adopt(table, Object.keys(entries[name]), entries[name]);
+    if (hasMore) return;
+    for (const [table, keys] of this.#unnamed ?? []) await adopt(table, keys, Object.create(null));
+    this.#unnamed = undefined;
+    if (!this.#rounds.stopped) offsets.dataVersion.assign(version);
+  }
+}
+
+/** A master that has lost its disk must not wipe out the only copy of the tables. @throws GantryError RESPONSE */
+export function refuseShorterLog(masterEnd: number, ownEnd: number): void {
+  if (masterEnd < ownEnd) throw new GantryError('RESPONSE', 'its log ends before the log of this slave');
+}
+
+function keyedTables({ offsets, orders, store }: ProgressParts): Record<keyof Changes['entries'], KeyedTable> {
+  const byEntry = (table: typeof orders | typeof offsets.starts): KeyedTable => ({
+    keys: () => table.keys(),
+    adopt: (key, entries) => table.adoptEntry(key, readObject(entries, key)),
+  });
+  return {
+    offsets: {
+      keys: () => Array.from(offsets.entries(), ({ key }) => key),
+      adopt(key, entries) {
+        const at = groupAt(key);
+        offsets.adoptEntry(key.slice(at + 1), key.slice(0, at), readIntegerMap(entries, key), store);
+      },
+    },
+    orderedPops: byEntry(orders),
+    groupStarts: byEntry(offsets.starts),
+  };
+}
