@@ -5,11 +5,10 @@
 
 import {
   type AccessControl,
-  exposureWarning,
   innerCredentials,
   protectBroker,
-  replicaAccessOf,
-  replicaExposureWarning,
+  ReplicaAccess,
+  reportExposure,
   tlsOf,
 } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
@@ -106,6 +105,8 @@ const STOP_GRACE_MS = 1500;
 const FILTER_PERIOD_MS = 10_000;
 /** RocketMQ: the second port lies this far below the first. */
 const VIP_PORT_OFFSET = 2;
+/** A Java master sends its slave all consumer offsets in one answer, however many they are. */
+const MAX_ANSWER_BYTES = 256 * 1024 * 1024;
 
 /** A background task of the broker. */
 interface Service {
@@ -192,7 +193,14 @@ export class Broker {
     const tls = tlsOf(settings, { ...environment, clock: peerClock });
     // The time of a request becomes the store time of its message.
     const server = new RemotingServer({ clock: withWallTime(peerClock, clock), logger, tls });
-    const client = new RemotingClient({ clock: peerClock, logger, tls, credentials: innerCredentials(settings) });
+    const limits = { frameLimit: MAX_ANSWER_BYTES };
+    const client = new RemotingClient({
+      clock: peerClock,
+      logger,
+      tls,
+      limits,
+      credentials: innerCredentials(settings),
+    });
     const undo: Array<() => Promise<unknown>> = [() => client.close(), () => server.close(0)];
     try {
       refuseHalfChangedStore(environment.fs, options.storeConfig.storePathRootDir);
@@ -204,12 +212,11 @@ export class Broker {
         folder: `${options.storeConfig.storePathRootDir}/config`,
         topicAt: async (offset) => topicAt(store, offset),
       });
-      const replicaAccess = replicaAccessOf(settings, tls);
+      const replicaAccess = new ReplicaAccess(settings, tls, { clock: peerClock, logger });
       const hasReplicaPort = options.haPort !== undefined || options.storeConfig.enableDLegerCommitLog === true;
-      const exposure =
-        exposureWarning(host, access.config.authentication.enabled) ??
-        replicaExposureWarning(host, !hasReplicaPort || replicaAccess.isRestricted);
-      if (exposure !== undefined) logger.warn(exposure);
+      const hasOpenReplicaPort = hasReplicaPort && !replicaAccess.isRestricted;
+      const authenticates = access.config.authentication.enabled;
+      const exposure = reportExposure({ host, authenticates, hasOpenReplicaPort }, logger);
       // Stored messages contain the broker's port. With port 0 the system chooses it, so the server must listen first.
       const early = config.listenPort === 0 ? await server.listen(host, 0) : undefined;
       const port = early ?? config.listenPort;
@@ -256,7 +263,7 @@ export class Broker {
       context.role.announce = async () => registration?.start();
       if (store.ledger !== undefined) {
         const { LedgerRole } = await import('./ledger-role.ts');
-        ledger = new LedgerRole(context, registration, { tls, admit: replicaAccess.admit });
+        ledger = new LedgerRole(context, registration, { tls, access: replicaAccess });
       } else if (options.haPort !== undefined) {
         const { Replication } = await import('./role/replication.ts');
         replication = new Replication(context, registration, client, replicaAccess);

@@ -26,7 +26,7 @@ export class LedgerRole {
   /** Name servers may still name the old master when a new one is elected, so they are asked a few times. */
   #searchesLeft = 0;
 
-  constructor(parts: Parts, registration: NameServerRegistration, port: Pick<LedgerServerOptions, 'tls' | 'admit'>) {
+  constructor(parts: Parts, registration: NameServerRegistration, port: Pick<LedgerServerOptions, 'tls' | 'access'>) {
     const { fs, peerClock: clock, logger, random, role, store } = parts;
     this.#parts = parts;
     this.#server = new LedgerServer({ fs, clock, logger, random, store, ...port, changed: () => this.#changed() });

@@ -14,7 +14,7 @@ const DONE: Decision = { code: ResponseCode.SUCCESS };
 export function listConfig(settings: NamesrvSettings, member: GroupMember): string {
   const peers = Object.entries(member.members).map(([id, address]) => `${id}-${address}`);
   settings.show({ [PEERS]: peers.join(';') });
-  return settings.list(['controller']);
+  return settings.list(['controller', 'signatures']);
 }
 
 /** @throws GantryError CONFIG_FILE or CONFIG_VALUE for text that cannot be read. */

@@ -1,6 +1,6 @@
 // A running controller: one port for brokers, mqadmin and the other controllers of its group.
 
-import { tlsOf } from '../auth/index.ts';
+import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { type Clock, errorText, type Logger, type Random, type Timer, toJsonBytes } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -65,7 +65,15 @@ export class Controller {
     const folder = folderOf(options.storePath, plan);
     const { host, port } = splitAddress(plan.peers[plan.selfId]!);
     const server = new RemotingServer({ clock, logger, tls: tlsOf(options.settings, options.deps) });
-    const bound = await server.listen(options.host ?? host, port);
+    const listenHost = options.host ?? host;
+    guardChanges(server, {
+      settings: options.settings,
+      host: listenHost,
+      raftCode: CONTROLLER_RAFT_MESSAGE,
+      clock,
+      logger,
+    });
+    const bound = await server.listen(listenHost, port);
     try {
       const peers = { ...plan.peers, [plan.selfId]: addressText(host, bound) };
       const saved = readRaftFile(fs, folder, logger) ?? importJavaLog(fs, options.storePath, { ...plan, peers });
@@ -97,7 +105,8 @@ export class Controller {
     this.#options = options;
     this.#plan = plan;
     this.#server = server;
-    this.#client = new RemotingClient({ clock, logger, connectTimeoutMs: 1_000, tls: server.tls });
+    const credentials = innerCredentials(settings);
+    this.#client = new RemotingClient({ clock, logger, connectTimeoutMs: 1_000, tls: server.tls, credentials });
     this.#core = new ControllerCore(rules, clock);
     const send = (envelope: Envelope) => this.#sendToPeer(envelope);
     this.#member = new GroupMember({

@@ -14,7 +14,7 @@ const NO_ANSWER: Packet = { code: LedgerCode.NETWORK_ERROR };
 
 export interface LedgerServerOptions extends MemberOptions {
   readonly tls: RemotingServer['tls'];
-  readonly admit?: ReplicaAccess['admit'];
+  readonly access?: ReplicaAccess;
 }
 
 export class LedgerServer {
@@ -28,14 +28,21 @@ export class LedgerServer {
 
   /** @throws GantryError CONFIG_VALUE, STORE_DAMAGED, IO */
   constructor(options: LedgerServerOptions) {
-    const { store, clock, logger, tls } = options;
+    const { access, store, clock, logger, tls } = options;
     this.#peers = parsePeers(store.config.dLegerPeers ?? '', 'dLegerPeers');
     this.#address = this.#peers[store.config.dLegerSelfId ?? ''] ?? '';
     this.member = new LedgerMember(options, this.#peers, (to, code, packet, done) =>
       this.#send(to, code, packet, done),
     );
-    this.#server = new RemotingServer({ clock, logger, tls, admit: options.admit });
-    this.#client = new RemotingClient({ clock, logger, tls, connectTimeoutMs: 1_000 });
+    this.#server = new RemotingServer({ clock, logger, tls, admit: access?.admit });
+    if (access !== undefined) this.#server.setGuard(access);
+    this.#client = new RemotingClient({
+      clock,
+      logger,
+      tls,
+      credentials: access?.credentials,
+      connectTimeoutMs: 1_000,
+    });
     for (const code of Object.values(LedgerRequest)) this.#server.register(code, (request) => this.#receive(request));
     this.#server.onTurnEnd(() => store.endTurn());
     this.#server.onDisconnect((channel) => this.member.disconnected(channel.id));

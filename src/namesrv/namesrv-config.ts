@@ -55,7 +55,7 @@ export function defaultNamesrvConfig(): NamesrvConfig {
 const ALWAYS_FIXED = ['configBlackList', 'configStorePath', 'kvConfigPath', 'rocketmqHome'];
 
 /** The groups of settings that RocketMQ shows too. The file may also have those of a controller in the same process. */
-const OWN_PARTS = ['name server', 'listening side'];
+const OWN_PARTS = ['name server', 'listening side', 'signatures'];
 
 /** Why an update was not made. */
 export interface UpdateRefused {

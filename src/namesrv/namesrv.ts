@@ -1,6 +1,6 @@
 // A name server: it listens, answers requests, and removes brokers that no longer send heartbeats.
 
-import { tlsOf } from '../auth/index.ts';
+import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import { readNamesrvSettings, type Settings } from '../common/config/index.ts';
 import { type Clock, errorText, type Logger, type Timer } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -8,10 +8,10 @@ import {
   addressText,
   type ExtFields,
   RemotingClient,
+  type RemotingClientOptions,
   RemotingServer,
   RequestCode,
   type RequestGate,
-  type Tls,
 } from '../remoting/index.ts';
 import { KvConfig } from './kv-config.ts';
 import { type NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
@@ -64,11 +64,12 @@ export class NameServer {
   /** Starts a name server. @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE if the KV configuration cannot be read. */
   static async start(options: NameServerOptions): Promise<NameServer> {
     const { fs, clock, logger } = options.deps;
-    const settings = new NamesrvSettings(settingsOf(options), fs, logger);
+    const given = settingsOf(options);
+    const settings = new NamesrvSettings(given, fs, logger);
     const kvConfigPath = settings.path('kvConfigPath') ?? options.kvConfigPath;
     const kvConfig = KvConfig.open(kvConfigPath, { fs, logger });
     const tls = tlsOf(options.tlsSettings ?? options.settings, options.deps);
-    const notifier = new MinBrokerNotifier(clock, logger, tls);
+    const notifier = new MinBrokerNotifier({ clock, logger, tls, credentials: innerCredentials(given) });
     const processor = new NamesrvProcessor({
       routes: new RouteInfo(settings.config),
       kvConfig,
@@ -78,6 +79,7 @@ export class NameServer {
       notifyBroker: (address, ext) => notifier.notify(address, ext),
     });
     const server = new RemotingServer({ clock, logger, tls });
+    guardChanges(server, { settings: given, host: options.host, clock, logger });
     server.setDefault((request) => processor.handle(request));
     const port = await server.listen(options.host, options.port);
     settings.show({ bindAddress: options.host, listenPort: String(port), kvConfigPath });
@@ -127,26 +129,17 @@ export class NameServer {
 
 /** Tells brokers that the smallest id of their group has changed, over connections of its own, as RocketMQ does. */
 class MinBrokerNotifier {
-  readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #tls: Tls;
+  readonly #options: RemotingClientOptions;
   #client: RemotingClient | undefined;
 
-  constructor(clock: Clock, logger: Logger, tls: Tls) {
-    this.#tls = tls;
-    this.#clock = clock;
-    this.#logger = logger;
+  constructor(options: RemotingClientOptions) {
+    this.#options = options;
   }
 
   notify(address: string, ext: ExtFields): void {
-    this.#client ??= new RemotingClient({
-      clock: this.#clock,
-      logger: this.#logger,
-      connectTimeoutMs: 300,
-      tls: this.#tls,
-    });
+    this.#client ??= new RemotingClient({ ...this.#options, connectTimeoutMs: 300 });
     this.#client.invokeOneway(address, RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE, ext, null).catch((error) => {
-      this.#logger.warn(`cannot tell ${address} of the new smallest broker id: ${errorText(error)}`);
+      this.#options.logger.warn(`cannot tell ${address} of the new smallest broker id: ${errorText(error)}`);
     });
   }
 

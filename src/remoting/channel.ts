@@ -19,7 +19,8 @@ import { PendingCalls } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
 import { type Credentials, signedFields } from './signing.ts';
 import type { SlabPool } from './slab-pool.ts';
-import { TLS_HELLO, type Tls } from './tls.ts';
+import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
+import { earlyCloseText } from './tls-failures.ts';
 import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
 
 /** A peer that does not end its side after we ended ours is cut off after so long. */
@@ -61,6 +62,7 @@ export class SocketChannel implements ServedChannel {
 
   #open = true;
   #gone = false;
+  #error: Error | undefined;
   /** The peer has sent its last byte. */
   #inputEnded = false;
   /** Input is thrown away: the connection is being ended. */
@@ -123,6 +125,10 @@ export class SocketChannel implements ServedChannel {
 
   get remoteHost(): Uint8Array {
     return this.#remoteHost;
+  }
+
+  get peerCertificate(): ServedChannel['peerCertificate'] {
+    return peerCertificateOf(this.#socket);
   }
 
   get isOpen(): boolean {
@@ -551,6 +557,7 @@ export class SocketChannel implements ServedChannel {
   }
 
   #onError(error: Error): void {
+    this.#error ??= error;
     this.#hub.logger.debug(`the connection of ${this.#remoteAddress} broke: ${errorText(error)}`);
     this.destroy();
   }
@@ -561,7 +568,7 @@ export class SocketChannel implements ServedChannel {
     this.#gone = true;
     this.#output.abandon();
     this.#reader.abandon();
-    this.#calls.fail();
+    this.#calls.fail(earlyCloseText(this.#socket, this.#error));
     for (const fn of this.#closeListeners.splice(0)) fn();
     this.#hub.remove(this);
   }

@@ -7,7 +7,8 @@ export function dial(options: TcpNetConnectOpts, tls: TlsDialer | undefined, con
   const secure = tls?.clientOptions();
   if (secure === undefined) return createConnection(options, connected);
   const servername = isIP(options.host ?? '') === 0 ? options.host : undefined;
+  // As in Java, a trusted intermediate authority needs no root.
   return nodeTls()
-    .connect({ servername, ...secure, ...options }, connected)
+    .connect({ servername, allowPartialTrustChain: true, ...secure, ...options }, connected)
     .setNoDelay(options.noDelay ?? false);
 }

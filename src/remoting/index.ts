@@ -40,7 +40,8 @@ export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
 export { type Credentials, signedFields } from './signing.ts';
 export { SlabPool } from './slab-pool.ts';
-export { TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
+export { peerCertificateOf, TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
+export { earlyCloseText, failureText } from './tls-failures.ts';
 export type { TlsPaths } from './tls-files.ts';
 export type {
   AnswerWriter,

@@ -19,6 +19,7 @@ export class PendingCalls {
   readonly #peer: () => string;
   readonly #calls = new Map<number, PendingCall>();
   #opaque: number = FIRST_OPAQUE;
+  #closeCause = '';
 
   constructor(clock: Clock, peer: () => string) {
     this.#clock = clock;
@@ -65,8 +66,9 @@ export class PendingCalls {
     call.done(undefined, response);
   }
 
-  /** Fails all open calls: the connection has gone. */
-  fail(): void {
+  /** Fails all open calls: the connection has gone. `cause` says why, if that is known. */
+  fail(cause?: string): void {
+    if (cause !== undefined) this.#closeCause = `: ${cause}`;
     const calls = [...this.#calls.values()];
     this.#calls.clear();
     for (const call of calls) {
@@ -78,7 +80,7 @@ export class PendingCalls {
   closedError(code: number): GantryError {
     return new GantryError(
       'REMOTING_CLOSED',
-      `the connection to ${this.#peer()} was closed before it answered request ${code}`,
+      `the connection to ${this.#peer()} was closed before it answered request ${code}${this.#closeCause}`,
     );
   }
 }

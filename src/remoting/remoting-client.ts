@@ -10,6 +10,7 @@ import { dial } from './dial.ts';
 import { FrameDispatcher } from './dispatcher.ts';
 import type { Credentials } from './signing.ts';
 import type { TlsDialer } from './tls.ts';
+import { failureText } from './tls-failures.ts';
 import type { Channel, ExtFields, RemotingResponse, RequestHandler } from './types.ts';
 
 export interface RemotingClientOptions {
@@ -166,7 +167,7 @@ export class RemotingClient {
         reject(new GantryError('REMOTING_CONNECT', `cannot connect to ${address}: ${reason}`, { cause }));
       };
       const timer = this.#clock.after(this.#connectTimeoutMs, () => fail(`no answer in ${this.#connectTimeoutMs} ms`));
-      const onError = (error: NodeJS.ErrnoException): void => fail(error.code ?? error.message, error);
+      const onError = (error: NodeJS.ErrnoException): void => fail(failureText(error), error);
       socket.once('error', onError);
     }).finally(() => this.#connecting.delete(address));
   }

@@ -1,6 +1,7 @@
 // The interfaces between the network layer and request handlers. A handler gets a request with a responder, never a
 // socket.
 
+import type { X509Certificate } from 'node:crypto';
 import type { GantryError } from '../common/index.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { HeaderView } from './header-view.ts';
@@ -123,6 +124,8 @@ export interface Channel {
   /** Peer address as in a record: 4 or 16 address bytes, then the port as i32. */
   readonly remoteHost: Uint8Array;
   readonly localAddress: string;
+  /** The certificate of a client that has passed mutual TLS. */
+  readonly peerCertificate?: X509Certificate | undefined;
   readonly isOpen: boolean;
   /** LanguageCode name of the last request frame, and its version. */
   readonly language: string;

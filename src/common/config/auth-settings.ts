@@ -2,6 +2,54 @@
 
 import { honoured, moot, type SettingTable } from './setting.ts';
 
+const REPLICA_CERTIFICATES = [
+  honoured(
+    'gantryHaTrustedSubjects',
+    'text',
+    null,
+    '',
+    'Under mutual TLS, the subjects of the certificates that may replicate, such as CN=broker-0;CN=broker-1,O=Shop.',
+  ),
+  honoured(
+    'gantryHaTrustCertPath',
+    'text',
+    null,
+    '',
+    'Under mutual TLS, a PEM file with the certificates that may replicate, or with the authority that has issued them.',
+  ),
+];
+
+/** Gantry's own, for name servers and controllers. */
+export const SIGNATURE_SETTINGS: SettingTable = {
+  part: 'signatures',
+  settings: [
+    honoured(
+      'gantrySignatureRequired',
+      'bool',
+      false,
+      '',
+      'Whether every request that changes something must be signed by one of the two users below.',
+    ),
+    honoured(
+      'innerClientAuthenticationCredentials',
+      'text',
+      null,
+      '',
+      'The user with which brokers, controllers and name servers sign their requests: {"accessKey":"NAME","secretKey":"PASSWORD"}.',
+      { secret: true },
+    ),
+    honoured(
+      'initAuthenticationUser',
+      'text',
+      null,
+      '',
+      'The user with which administrators sign their requests: {"username":"NAME","password":"PASSWORD"}.',
+      { secret: true },
+    ),
+    ...REPLICA_CERTIFICATES,
+  ],
+};
+
 export const AUTH_SETTINGS: SettingTable = {
   part: 'access control',
   settings: [
@@ -73,6 +121,14 @@ export const AUTH_SETTINGS: SettingTable = {
       '',
       'Addresses or ranges that may connect to haListenPort and to the port of DLedger. Default: all.',
     ),
+    honoured(
+      'gantryHaLoginRequired',
+      'bool',
+      null,
+      '',
+      'Whether replicas must prove that they have innerClientAuthenticationCredentials, which Java brokers cannot do. Default: with both access control and mutual TLS.',
+    ),
+    ...REPLICA_CERTIFICATES,
     honoured(
       'gantryHaTlsEnable',
       'bool',

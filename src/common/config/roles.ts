@@ -1,7 +1,7 @@
 // The roles: which tables each reads from its one file, and the checks that need more than one setting.
 
 import { GantryError } from '../index.ts';
-import { AUTH_SETTINGS } from './auth-settings.ts';
+import { AUTH_SETTINGS, SIGNATURE_SETTINGS } from './auth-settings.ts';
 import { BROKER_SETTINGS } from './broker-settings.ts';
 import { DASHBOARD_SETTINGS } from './dashboard-settings.ts';
 import { checkDLedger } from './dledger-settings.ts';
@@ -31,6 +31,7 @@ export const NAMESRV_TABLES: readonly SettingTable[] = [
   CLIENT_SETTINGS,
   TLS_SETTINGS,
   CONTROLLER_SETTINGS,
+  SIGNATURE_SETTINGS,
 ];
 
 /** What an rmq-proxy.json may hold. */
