@@ -13,6 +13,7 @@ import { LedgerCode, type Packet, type Reply } from './protocol.ts';
 const { SUCCESS, INCONSISTENT_STATE } = LedgerCode;
 
 interface Session {
+  readonly leaderId: string;
   readonly connection: number;
   hasCompared: boolean;
   isPrefix: boolean;
@@ -45,9 +46,11 @@ export class Follower {
   }
 
   /** Takes a push of the current leader. */
-  push({ type, term = -1, entries, commitIndex = -1 }: Packet, connection: number, reply: Reply): void {
+  push({ type, term = -1, leaderId = '', entries, commitIndex = -1 }: Packet, connection: number, reply: Reply): void {
     const ledger = this.#ledger;
-    if (this.#session?.connection !== connection) this.#session = { connection, hasCompared: false, isPrefix: false };
+    if (this.#session?.connection !== connection) {
+      this.#session = { leaderId, connection, hasCompared: false, isPrefix: false };
+    }
     const session = this.#session;
     const answer = (code: number, index = -1, count = 1): void =>
       reply({ code, term, index, count, beginIndex: ledger.beginIndex, endIndex: ledger.endIndex });
@@ -108,6 +111,7 @@ export class Follower {
       const isPrefix = isEqual && index === this.#ledger.endIndex;
       if (isPrefix) await this.#ledger.cutLastFiller();
       session.isPrefix = isPrefix;
+      if (isPrefix) this.#store.replication.standing.resume();
       answer(isEqual ? SUCCESS : INCONSISTENT_STATE, index);
     } catch (error) {
       this.#warn(`cannot follow the leader: ${errorText(error)}`);
@@ -123,11 +127,24 @@ export class Follower {
     return entry.equals((await this.#ledger.read(index, 0)).bytes);
   }
 
+  /** Raft never takes a committed entry back. A leader that asks for it was elected by members that lost data. */
+  #protectCommitted(lastKept: number, { leaderId }: Session): void {
+    const { config, replication } = this.#store;
+    const { committedIndex } = this.#ledger;
+    if (committedIndex <= lastKept || config.gantryUncleanElections) return;
+    throw replication.standing.stop(
+      leaderId,
+      `the committed entries from ${lastKept + 1} to ${committedIndex}`,
+      'To keep them, stop the group and start the other members with empty stores; what they stored since is lost then.',
+    );
+  }
+
   /** Makes `entry` the last one. If it is not here, it is the oldest that the leader has. */
   async #truncate(entry: Buffer, head: EntryHead, session: Session): Promise<boolean> {
     const ledger = this.#ledger;
     const isHere = await this.#has(entry, head);
     if (session !== this.#session) return false;
+    this.#protectCommitted(isHere ? head.index : head.index - 1, session);
     if (isHere) await ledger.cutAfter(head.index);
     else {
       const continues =

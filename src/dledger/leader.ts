@@ -21,6 +21,7 @@ export interface LeaderOptions {
   readonly send: Send;
   /** The first entry of the term is committed, and with it the whole log. */
   established(): void;
+  stepDown(): void;
   warn(about: string, text: string): void;
 }
 
@@ -33,6 +34,7 @@ export class Leader {
   #lastRead: { readonly index: number; readonly entries: Entries } | undefined;
   #transfer: { readonly to: string; readonly reply: Reply; ticksLeft: number; isAsked: boolean } | undefined;
   #ticksToPreferred = 0;
+  #hasResigned = false;
   #stopped = false;
 
   constructor(options: LeaderOptions) {
@@ -82,6 +84,7 @@ export class Leader {
     const pusher = this.#pushers.get(to);
     if (pusher === undefined) return reply({ code: LedgerCode.UNKNOWN_MEMBER });
     if (this.#transfer !== undefined || !this.isEstablished) return reply({ code: LedgerCode.LEADER_TRANSFERRING });
+    if (!pusher.isFit) return reply({ code: LedgerCode.TAKE_LEADERSHIP_FAILED });
     if (pusher.steadyTicks === 0 || this.#ledger.committedIndex - pusher.matched >= TRANSFER_LAG) {
       return reply({ code: LedgerCode.FALL_BEHIND_TOO_MUCH });
     }
@@ -89,6 +92,21 @@ export class Leader {
     this.#transfer = { to, reply, ticksLeft: TRANSFER_TICKS, isAsked: false };
     this.#ticksToPreferred = PREFERRED_TICKS;
     this.#handOver();
+  }
+
+  /**
+   * Gives up the lead because this disk takes nothing, if the others are a majority that can go on. Otherwise this
+   * member keeps it, so that consumers are still served.
+   */
+  resign(): void {
+    const fit = [...this.#pushers].filter(([, pusher]) => pusher.isFit);
+    if (this.#transfer !== undefined || 2 * fit.length <= this.#pushers.size + 1) return;
+    // A transfer is quicker than an election after a silence. But it needs all entries committed, and so may fail.
+    const { endIndex, committedIndex } = this.#ledger;
+    const successor = fit.find(([, pusher]) => pusher.matched === endIndex)?.[0];
+    if (this.#hasResigned || successor === undefined || committedIndex < endIndex) return this.#options.stepDown();
+    this.#hasResigned = true;
+    this.transfer(successor, () => {});
   }
 
   stop(): void {

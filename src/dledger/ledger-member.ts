@@ -3,10 +3,11 @@
 import { type Clock, errorText, type Logger, type Random, SeldomWarning, type Timer } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { Election, type Members, type VoteRequest } from '../raft/index.ts';
-import type { Ledger, MessageStore } from '../store/index.ts';
+import type { Ledger, MessageStore, Standing } from '../store/index.ts';
 import { BallotFile } from './ballot-file.ts';
 import { Follower } from './follower.ts';
 import { Leader } from './leader.ts';
+import { Probation } from './probation.ts';
 import {
   LedgerCode,
   LedgerRequest,
@@ -43,6 +44,8 @@ export class LedgerMember {
   readonly #ballots: BallotFile;
   readonly #election: Election;
   readonly #follower: Follower;
+  readonly #standing: Standing;
+  readonly #probation: Probation;
   readonly #seldom: SeldomWarning;
   #leader: Leader | undefined;
   #patience: number = Patience.ANY_LEADER;
@@ -63,6 +66,14 @@ export class LedgerMember {
     this.#seldom = new SeldomWarning(clock, logger);
     this.#ballots = new BallotFile(fs, ledger.folder, ledger.endTerm);
     this.#follower = new Follower(store, ledger, (text) => this.#warn('follow', text));
+    this.#standing = store.replication.standing;
+    this.#probation = new Probation({
+      standing: this.#standing,
+      ledger,
+      others: this.#others,
+      ask: (to, request, done) => this.#send(to, LedgerRequest.VOTE, request, done),
+      observe: (term) => this.#election.observe(term),
+    });
     this.#election = new Election(
       {
         id: this.#id,
@@ -70,7 +81,7 @@ export class LedgerMember {
         electionTicks: () => this.#patience * TICKS_PER_SECOND,
         voters: () => Object.keys(peers),
         lastEntry: () => ({ index: ledger.endIndex, term: ledger.endTerm }),
-        mayLead: () => !ledger.hasFailed && this.#follower.work === undefined,
+        mayLead: () => this.#isFit && this.#probation.isOver && this.#follower.work === undefined,
         askForVote: (to, request) => this.#askForVote(to, request),
         changed: () => this.#roleChanged(),
       },
@@ -93,6 +104,15 @@ export class LedgerMember {
 
   get term(): number {
     return this.#election.term;
+  }
+
+  get #others(): string[] {
+    return Object.keys(this.#peers).filter((id) => id !== this.#id);
+  }
+
+  /** A lone member leads even on a full disk, so that its consumers go on. */
+  get #isFit(): boolean {
+    return !this.#ledger.hasFailed && (!this.#standing.isUnfit || this.#others.length === 0);
   }
 
   /** For monitors: who follows this leader, and how many must for a majority. */
@@ -148,18 +168,33 @@ export class LedgerMember {
     const { leaderId: from = '', term = -1 } = packet;
     const election = this.#election;
     if (from === this.#id || !Object.hasOwn(this.#peers, from)) return reply({ code: LedgerCode.UNKNOWN_MEMBER });
-    if (code === LedgerRequest.VOTE) {
-      const voteResult = castVote(election, from, packet);
-      this.#ballots.save(election.ballot);
-      return reply({ voteResult });
-    }
+    this.#probation.met(from);
+    if (code === LedgerRequest.VOTE) return this.#vote(from, packet, reply);
     if (term < election.term) return reply({ code: LedgerCode.EXPIRED_TERM });
     this.#patience = packet.gantry ? Patience.GANTRY_LEADER : Patience.ANY_LEADER;
     election.follow(from, term);
     this.#leaderConnection = connection;
     this.#ballots.save(election.ballot);
-    if (code === LedgerRequest.PUSH) this.#follower.push(packet, connection, reply);
-    else reply({});
+    if (!this.#probation.mayAcknowledge) return reply({ code: LedgerCode.TERM_NOT_READY });
+    if (code !== LedgerRequest.PUSH) return reply(this.#isFit ? {} : { gantryUnfit: true });
+    this.#follower.push(packet, connection, reply);
+    const { commitIndex = -1 } = packet;
+    if (this.#follower.isFollowing && commitIndex >= 0) this.#probation.followed(term, commitIndex);
+  }
+
+  #vote(candidate: string, packet: Packet, reply: Reply): void {
+    const cast = (): void => {
+      const voteResult = castVote(this.#election, candidate, packet);
+      this.#ballots.save(this.#election.ballot);
+      reply({ voteResult });
+    };
+    // The question of a member on probation is answered at once, or two such members would ask each other for ever.
+    const isQuestion = (packet.gantryPreVoteTerm ?? packet.term ?? -1) < 0;
+    if (this.#probation.isOver || isQuestion) return cast();
+    this.#probation.check(candidate, packet, (isFit) => {
+      if (isFit) cast();
+      else reply({ voteResult: 'REJECT_SMALL_LEDGER_END_INDEX' });
+    });
   }
 
   /** The same request asks a leader to hand over, and its successor to take over. */
@@ -172,8 +207,11 @@ export class LedgerMember {
   }
 
   #tick(): void {
+    this.#standing.watchDisk();
+    this.#probation.tick();
     this.#election.tick();
     this.#leader?.tick();
+    if (this.#standing.isUnfit) this.#leader?.resign();
     const takeOver = this.#takeOver;
     if (takeOver === undefined) return;
     if (this.#leader !== undefined || --takeOver.ticksLeft <= 0) {
@@ -231,10 +269,15 @@ export class LedgerMember {
       selfId: this.#id,
       term: this.term,
       ledger: this.#ledger,
-      followers: Object.keys(this.#peers).filter((id) => id !== this.#id),
+      followers: this.#others,
       preferred: this.#options.store.config.preferredLeaderId?.split(';').map((id) => id.trim()) ?? [],
       send: (to, code, request, done) => this.#send(to, code, request, done),
-      established: () => this.#options.changed(),
+      established: () => {
+        this.#standing.becomeCurrent();
+        this.#standing.resume();
+        this.#options.changed();
+      },
+      stepDown: () => this.#election.stepDown(),
       warn: (about, text) => this.#warn(about, text),
     });
   }

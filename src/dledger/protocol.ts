@@ -63,9 +63,11 @@ export interface Packet {
   readonly transfereeId?: string;
   readonly takeLeadershipLedgerIndex?: number;
 
-  /** The sender is a Gantry broker. Java ignores this field and the next. */
+  /** The sender is a Gantry broker. Java ignores this field and the next ones. */
   readonly gantry?: boolean;
   readonly gantryPreVoteTerm?: number;
+  /** In the answer to a heartbeat: the disk of this member is full or has failed. */
+  readonly gantryUnfit?: boolean;
 }
 
 export type Reply = (answer: Packet) => void;

@@ -30,6 +30,8 @@ interface Stream {
 export class Pusher {
   /** The last entry that the follower has acknowledged. */
   matched = -1;
+  /** Whether the follower has answered the last heartbeat, and reported no trouble with its disk. */
+  isFit = false;
   readonly #host: PusherHost;
   #stream: Stream | undefined;
   #ticksToHeartbeat = 0;
@@ -79,7 +81,8 @@ export class Pusher {
   /** A Java member leaves pushes unanswered until a heartbeat has made it a follower. */
   #heartbeat(): void {
     this.#awaitsHeartbeat = true;
-    this.#host.send(LedgerRequest.HEART_BEAT, {}, ({ code }) => {
+    this.#host.send(LedgerRequest.HEART_BEAT, {}, ({ code, gantryUnfit }) => {
+      this.isFit = code === LedgerCode.SUCCESS && gantryUnfit !== true;
       this.#awaitsHeartbeat = false;
       this.#ticksToHeartbeat = HEARTBEAT_TICKS;
       if (code !== LedgerCode.SUCCESS) return this.stop();

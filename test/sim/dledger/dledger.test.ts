@@ -46,14 +46,19 @@ test('a leader without a majority acknowledges nothing, shows nothing, and later
   assert.equal(leader.fs.list('/store/gantry/cut').length, 1);
 });
 
-test('the committed index does not stay beyond the end when a Java leader cuts committed entries', async () => {
+test('a member cuts committed entries only with unclean elections, and then lowers its committed index', async () => {
   const { group, leader, follower } = await setUp();
   await send(group, leader, 5);
   await group.inStep();
   group.cutOff = [follower];
   const entries = (await leader.ledger.read(2, 0)).bytes;
-  for (const type of ['COMPARE', 'TRUNCATE'] as const)
-    await ask(group, leader, follower, LedgerRequest.PUSH, { type, entries });
+  const push = (type: 'COMPARE' | 'TRUNCATE') => ask(group, leader, follower, LedgerRequest.PUSH, { type, entries });
+  await push('COMPARE');
+  assert.equal((await push('TRUNCATE')).code, LedgerCode.DISK_ERROR);
+  assert.match(follower.warnings.join(), /has stopped copying .* lacks the committed entries from 3 to 5/);
+  assert.equal(follower.ledger.endIndex, 5);
+  follower.store.config.gantryUncleanElections = true;
+  await push('TRUNCATE');
   assert.deepEqual([follower.ledger.endIndex, follower.ledger.committedIndex], [2, 2]);
   assert.equal(follower.store.maxOffsetInQueue(TOPIC, 0), 2);
 });
@@ -78,7 +83,7 @@ test('a member with a higher term and a shorter log is neither elected nor left 
 });
 
 test('a vote outlives a power cut, and is not given if it cannot be saved', async () => {
-  const { group, leader, follower, other } = await setUp();
+  const { group, leader, follower, other } = await setUp({ gantryElectionWaitMillis: 0 });
   const vote = (from: Node, term: number) => ask(group, from, follower, LedgerRequest.VOTE, { term, ledgerEndTerm: 8 });
   group.cutOff = [follower];
   assert.equal((await vote(leader, 9)).voteResult, 'ACCEPT');

@@ -1,0 +1,112 @@
+// What a member must find out after its start, before it takes a full part in the group. Raft assumes that a member
+// remembers its terms and entries, and one on an empty or restored disk does not. Whatever it helped to decide, a
+// majority decided. So it asks so many others that each majority has one of them: in a group of three, both.
+//
+//   it acknowledges entries   once it has heard their terms, so that it helps no leader that was deposed
+//   it votes for a candidate  if none of them has a newer log than the candidate
+//   its probation ends        if none of them has a newer log than itself, or it has caught up with the leader
+//
+// The question is a request for a vote in the term -1. Every member, Java's too, compares the logs, names its term and
+// refuses without changing anything.
+
+import type { Ledger, Standing } from '../store/index.ts';
+import { type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';
+
+export interface ProbationHost {
+  readonly standing: Standing;
+  readonly ledger: Ledger;
+  readonly others: readonly string[];
+  /** Sends a request for a vote. */
+  ask(to: string, request: Packet, done: Reply): void;
+  observe(term: number): void;
+}
+
+const ASK_TICKS = TICKS_PER_SECOND / 4;
+
+export class Probation {
+  readonly #host: ProbationHost;
+  readonly #needed: number;
+  /** Members whose term is known. */
+  readonly #heard = new Set<string>();
+  /** Members whose log was not newer than ours at some time since our start. */
+  readonly #notAhead = new Set<string>();
+  readonly #asked = new Set<string>();
+  #ticks = 0;
+
+  constructor(host: ProbationHost) {
+    const { length } = host.others;
+    this.#host = host;
+    this.#needed = Math.min(length, (length >> 1) + 1);
+    if (length === 0) host.standing.becomeCurrent();
+  }
+
+  get isOver(): boolean {
+    return this.#host.standing.trust !== 'waiting';
+  }
+
+  get mayAcknowledge(): boolean {
+    return this.isOver || this.#heard.size >= this.#needed;
+  }
+
+  tick(): void {
+    const { standing, ledger, others } = this.#host;
+    if (standing.trust === 'current' || this.#ticks++ % ASK_TICKS !== 0) return;
+    // A majority of members that have never stored anything is a new group, which may begin without the rest.
+    const isNewGroup = ledger.endIndex < 0 && this.#notAhead.size === this.#heard.size;
+    if (isNewGroup && standing.isWaitOver && 2 * (this.#heard.size + 1) > others.length + 1) {
+      return standing.becomeCurrent();
+    }
+    if (this.mayAcknowledge) standing.endWaiting();
+    else standing.sayWaiting(`the members ${others.filter((id) => !this.#heard.has(id)).join(', ')}`);
+    for (const id of others) if (!this.#notAhead.has(id)) this.#survey(id);
+  }
+
+  /** A member has sent a request, so it runs, and need not wait for the next round of questions. */
+  met(id: string): void {
+    if (!this.isOver && !this.#heard.has(id)) this.#survey(id);
+  }
+
+  /** This log is a prefix of the leader's. It has all committed entries if it reaches the leader's term and commit. */
+  followed(term: number, commitIndex: number): void {
+    const { ledger, standing } = this.#host;
+    if (standing.trust !== 'current' && ledger.endTerm === term && ledger.safeIndex >= commitIndex) {
+      standing.becomeCurrent();
+    }
+  }
+
+  /** Finds out whether a candidate, whose request for a vote is given, has a log as new as those of the others. */
+  check(candidate: string, { ledgerEndIndex = -1, ledgerEndTerm = -1 }: Packet, done: (isFit: boolean) => void): void {
+    const asked = this.#host.others.filter((id) => id !== candidate);
+    let [lacking, open] = [this.#needed - 1, asked.length];
+    if (lacking === 0) return done(true);
+    for (const id of asked) {
+      this.#compare(id, ledgerEndIndex, ledgerEndTerm, (isNotAhead) => {
+        if (lacking === 0) return;
+        if (isNotAhead) lacking--;
+        if (--open === 0 || lacking === 0) done(lacking === 0);
+      });
+    }
+  }
+
+  #survey(id: string): void {
+    const { ledger, standing } = this.#host;
+    if (this.#asked.has(id)) return;
+    this.#asked.add(id);
+    this.#compare(id, ledger.endIndex, ledger.endTerm, (isNotAhead) => {
+      this.#asked.delete(id);
+      if (isNotAhead) this.#notAhead.add(id);
+      if (this.#notAhead.size >= this.#needed) standing.becomeCurrent();
+    });
+  }
+
+  /** Tells `done` whether the member has answered that its log is no newer than one with this last entry. */
+  #compare(id: string, ledgerEndIndex: number, ledgerEndTerm: number, done: (isNotAhead: boolean) => void): void {
+    this.#host.ask(id, { term: -1, ledgerEndIndex, ledgerEndTerm }, ({ voteResult, term = -1 }) => {
+      if (voteResult !== undefined) {
+        this.#host.observe(term);
+        this.#heard.add(id);
+      }
+      done(voteResult === 'REJECT_EXPIRED_VOTE_TERM');
+    });
+  }
+}
