@@ -6,11 +6,9 @@ import type { BrokerContext } from './broker-context.ts';
 import type { NameServerRegistration } from './register/name-server-registration.ts';
 import { MASTER_ID } from './role/role.ts';
 import { pause, Rounds } from './role/rounds.ts';
+import { type RouteWatchParts, watchRoute } from './role/route-watch.ts';
 
-type Parts = Pick<
-  BrokerContext,
-  'fs' | 'peerClock' | 'logger' | 'random' | 'store' | 'role' | 'brokerAddress' | 'watch'
->;
+type Parts = RouteWatchParts & Pick<BrokerContext, 'fs' | 'random' | 'store' | 'watch'>;
 
 const FIND_MASTER_MS = 1000;
 /** How long a stopping leader waits for its last entries to be committed, and how often it looks. */
@@ -20,7 +18,9 @@ const DRAIN_LOOK_MS = 10;
 export class LedgerRole {
   readonly #parts: Parts;
   readonly #server: LedgerServer;
+  readonly #registration: NameServerRegistration;
   readonly #search: Rounds;
+  #endRouteWatch: (() => void) | undefined;
   /** The term in which this broker is master, or becomes it. */
   #masterTerm: number | undefined;
   /** Name servers may still name the old master when a new one is elected, so they are asked a few times. */
@@ -29,6 +29,7 @@ export class LedgerRole {
   constructor(parts: Parts, registration: NameServerRegistration, port: Pick<LedgerServerOptions, 'tls' | 'access'>) {
     const { fs, peerClock: clock, logger, random, role, store } = parts;
     this.#parts = parts;
+    this.#registration = registration;
     this.#server = new LedgerServer({ fs, clock, logger, random, store, ...port, changed: () => this.#changed() });
     store.config.brokerRole = 'SLAVE';
     role.isolate();
@@ -54,12 +55,14 @@ export class LedgerRole {
     await this.#server.listen(host);
     await this.#becomeSlave();
     this.#server.member.start();
+    this.#endRouteWatch = watchRoute(this.#parts, this.#registration, true);
     void this.#search.run();
   }
 
   /** The role changes no more. The log is still copied, because the last answers wait for that. */
   stop(): void {
     this.#search.stop();
+    this.#endRouteWatch?.();
   }
 
   /** Called when nothing is appended any more, before the store closes. */
@@ -87,6 +90,7 @@ export class LedgerRole {
     return role.become({ brokerRole: 'SYNC_MASTER', brokerId: MASTER_ID }, async () => {
       if (this.#masterTerm === term) await store.replication.prepareToLead();
       if (this.#masterTerm !== term) throw new GantryError('STORE_UNWRITABLE', `term ${term} is over`);
+      this.#registration.term = term;
     });
   }
 

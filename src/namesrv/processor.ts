@@ -17,6 +17,7 @@ import {
 } from '../remoting/index.ts';
 import type { MinBrokerChange } from './broker-group.ts';
 import { type KvConfig, ORDER_TOPIC_CONFIG } from './kv-config.ts';
+import { LostBrokers } from './lost-brokers.ts';
 import type { NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
 import { RegisterBodies, readDataVersion, readQueueDatas } from './register-body.ts';
 import { sameDataVersion } from './route-data.ts';
@@ -52,6 +53,7 @@ export class NamesrvProcessor {
   readonly #routes: RouteInfo;
   readonly #config: NamesrvConfig;
   readonly #bodies = new RegisterBodies();
+  readonly #lost = new LostBrokers();
   /** Channels that brokers have registered over, by id. */
   readonly #channels = new Map<number, Channel>();
   readonly #startedAt: number;
@@ -81,7 +83,7 @@ export class NamesrvProcessor {
       case RequestCode.GET_BROKER_MEMBER_GROUP:
         return this.#memberGroup(request);
       case RequestCode.GET_BROKER_CLUSTER_INFO:
-        return succeed(request, this.#routes.clusterInfo());
+        return this.#clusterInfo(request);
       case RequestCode.REGISTER_TOPIC_IN_NAMESRV:
         return this.#registerTopic(request);
       case RequestCode.DELETE_TOPIC_IN_NAMESRV:
@@ -138,6 +140,12 @@ export class NamesrvProcessor {
     succeed(request, route);
   }
 
+  #clusterInfo(request: Request): void {
+    const info = this.#routes.clusterInfo();
+    if (!request.header.bool('gantryLost', false)) return succeed(request, info);
+    succeed(request, { ...info, gantryLostBrokers: this.#lost.list(this.#deps.clock.monotonic()) });
+  }
+
   #registerBroker(request: Request): void {
     const { header, channel } = request;
     const body = request.buffer.subarray(request.bodyStart, request.bodyEnd);
@@ -156,6 +164,7 @@ export class NamesrvProcessor {
         header.get('enableActingMaster') === undefined ? undefined : header.bool('enableActingMaster', false),
       heartbeatTimeoutMs:
         header.get('heartbeatTimeoutMillis') === undefined ? undefined : header.long('heartbeatTimeoutMillis'),
+      term: header.get('gantryTerm') === undefined ? undefined : header.long('gantryTerm'),
       tables: this.#bodies.read(channel.id, body, compressed, header.version),
       channelId: channel.id,
     };
@@ -168,6 +177,7 @@ export class NamesrvProcessor {
     if (result.outcome === 'ignored') {
       this.#deps.logger.warn(`${nameOf(who)} is ignored: a broker with a newer state holds its id`);
     } else if (result.fresh) {
+      this.#lost.arrived(who.brokerName, who.brokerAddr);
       this.#deps.logger.info(`${nameOf(who)} registered with ${registration.tables.topics.length} topics`);
     }
     if (result.minBrokerChange !== undefined) this.#notify(result.minBrokerChange);
@@ -319,6 +329,8 @@ export class NamesrvProcessor {
   }
 
   #brokerGone(gone: ExpiredBroker, reason: string): void {
+    const { clusterName: cluster, brokerName, brokerAddr: address } = gone;
+    this.#lost.add({ cluster, brokerName, address }, this.#deps.clock.monotonic());
     this.#deps.logger.warn(`broker ${gone.brokerAddr} of the cluster ${gone.clusterName} removed: ${reason}`);
     if (gone.minBrokerChange !== undefined) this.#notify(gone.minBrokerChange);
   }

@@ -57,13 +57,15 @@ export interface Registration extends BrokerIdentity {
   enableActingMaster: boolean | undefined;
   /** undefined: DEFAULT_BROKER_TIMEOUT_MS. */
   heartbeatTimeoutMs: number | undefined;
+  /** Only from Gantry's DLedger masters. A Java leader has none, and its state version says nothing of its term. */
+  term?: number | undefined;
   tables: RegisteredTables;
   /** Channel.id of the connection. When it ends, the broker is removed. */
   channelId: number;
 }
 
 /**
- * `registered`; `ignored`: another address holds this id with a larger state version (answered as success);
+ * `registered`; `ignored`: another address holds this id with a later term or state version (answered as success);
  * `refused`: a first registration with exactly one topic, which can only be an increment that came too early.
  */
 export interface RegisterResult {
@@ -79,6 +81,7 @@ export interface RegisterResult {
 /** A broker that was removed because it sent no heartbeat for too long. */
 export interface ExpiredBroker {
   clusterName: string;
+  brokerName: string;
   brokerAddr: string;
   timeoutMs: number;
   channelId: number;
@@ -87,10 +90,12 @@ export interface ExpiredBroker {
 
 interface Live {
   clusterName: string;
+  brokerName: string;
   brokerAddr: string;
   lastUpdate: number;
   timeoutMs: number;
   dataVersion: DataVersion;
+  term: number | undefined;
   channelId: number;
   haServerAddr: string | undefined;
 }
@@ -155,10 +160,12 @@ export class RouteInfo {
     result.fresh = !this.#live.has(key);
     this.#live.set(key, {
       clusterName: r.clusterName,
+      brokerName: r.brokerName,
       brokerAddr: r.brokerAddr,
       lastUpdate: now,
       timeoutMs: r.heartbeatTimeoutMs ?? DEFAULT_BROKER_TIMEOUT_MS,
       dataVersion: r.tables.dataVersion,
+      term: r.term,
       channelId: r.channelId,
       haServerAddr: r.haServerAddr,
     });
@@ -213,8 +220,7 @@ export class RouteInfo {
     const expired: ExpiredBroker[] = [];
     for (const live of [...this.#live.values()]) {
       if (live.lastUpdate + live.timeoutMs >= now) continue;
-      const { clusterName, brokerAddr, timeoutMs, channelId } = live;
-      expired.push({ clusterName, brokerAddr, timeoutMs, channelId, minBrokerChange: this.#removeLive(live) });
+      expired.push(this.#expire(live));
     }
     return expired;
   }
@@ -227,8 +233,7 @@ export class RouteInfo {
     const gone: ExpiredBroker[] = [];
     for (const live of [...this.#live.values()]) {
       if (live.channelId !== channelId) continue;
-      const { clusterName, brokerAddr, timeoutMs } = live;
-      gone.push({ clusterName, brokerAddr, timeoutMs, channelId, minBrokerChange: this.#removeLive(live) });
+      gone.push(this.#expire(live));
     }
     return gone;
   }
@@ -350,6 +355,7 @@ export class RouteInfo {
 
   #isOlder(r: Registration, heldBy: string): boolean {
     const live = this.#live.get(liveKey(r.clusterName, heldBy));
+    if (r.brokerId === MASTER_ID && r.term !== undefined && live?.term !== undefined) return live.term > r.term;
     return live !== undefined && live.dataVersion.stateVersion > r.tables.dataVersion.stateVersion;
   }
 
@@ -400,6 +406,11 @@ export class RouteInfo {
     if (master === undefined) return;
     result.masterAddr = masterAddr;
     result.haServerAddr = master.haServerAddr;
+  }
+
+  #expire(live: Live): ExpiredBroker {
+    const { clusterName, brokerName, brokerAddr, timeoutMs, channelId } = live;
+    return { clusterName, brokerName, brokerAddr, timeoutMs, channelId, minBrokerChange: this.#removeLive(live) };
   }
 
   #removeLive(live: Live): MinBrokerChange | undefined {

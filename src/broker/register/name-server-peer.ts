@@ -31,6 +31,7 @@ export interface BrokerIdentity {
 
 export interface PeerOptions {
   readonly identity: BrokerIdentity;
+  readonly term: () => number | undefined;
   readonly bodies: RegistrationBodies;
   /** Opens a connection. Rejects with GantryError REMOTING_CONNECT. */
   readonly connect: (address: string) => Promise<Channel>;
@@ -239,6 +240,7 @@ export class NameServerPeer {
   #register(channel: Channel, body: RegistrationBody): Promise<RemotingResponse> {
     const { clusterName, brokerName, brokerAddr, brokerId, haServerAddr, heartbeatTimeoutMillis } =
       this.#options.identity;
+    const gantryTerm = this.#options.term();
     const ext: ExtFields = {
       bodyCrc32: body.crc,
       brokerAddr,
@@ -248,6 +250,7 @@ export class NameServerPeer {
       compressed: false,
       enableActingMaster: heartbeatTimeoutMillis !== undefined,
       haServerAddr,
+      ...(gantryTerm === undefined ? {} : { gantryTerm }),
       ...(heartbeatTimeoutMillis === undefined ? {} : { heartbeatTimeoutMillis }),
     };
     return channel.invoke(RequestCode.REGISTER_BROKER, ext, body.bytes, this.#options.requestTimeoutMs);
@@ -293,7 +296,8 @@ export class NameServerPeer {
     this.#error = text;
     const pause = Math.min(LONGEST_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(this.#failures, 10));
     this.#failures++;
-    this.#retryAfter(pause);
+    // A try to connect costs little, and a name server that is back knows no route until it succeeds.
+    this.#retryAfter(this.#channel === undefined ? FIRST_RETRY_MS : pause);
   }
 
   #retryAfter(pauseMs: number): void {

@@ -355,7 +355,7 @@ test('a name server that forgot the broker refuses a single topic, and gets the 
   assert.equal(registration.states()[0]!.registered, true);
 });
 
-test('a name server that cannot be reached is tried again after 1, 2, 4, 5, 5 s, with one line in the log', async () => {
+test('a name server that cannot be reached is tried again every second, with one line in the log', async () => {
   const { registration, servers, clock, logger } = harness();
   servers['n:1']!.refuseConnections = true;
   await registration.start();
@@ -369,16 +369,16 @@ test('a name server that cannot be reached is tried again after 1, 2, 4, 5, 5 s,
     return connect();
   };
   const seen: number[] = [];
-  for (let second = 1; second <= 17; second++) {
+  for (let second = 1; second <= 5; second++) {
     clock.advance(1000);
     await settle();
     if (attempts > 0) seen.push(second);
     attempts = 0;
   }
-  assert.deepEqual(seen, [1, 3, 7, 12, 17]);
+  assert.deepEqual(seen, [1, 2, 3, 4, 5]);
   assert.equal(logger.texts('warn').length, 1);
   server.refuseConnections = false;
-  clock.advance(5000);
+  clock.advance(1000);
   await settle();
   assert.equal(registration.states()[0]!.registered, true);
   assert.equal(logger.texts('info').length, 1);

@@ -3,7 +3,8 @@
 // BrokerOuterAPI, BrokerController.
 //
 // RocketMQ: after a failure or a lost connection, it registers again only in the next period, and until then clients find no
-// route. Here it is repeated after 1, 2, 4 and then every 5 s, and at once when a connection ends.
+// route. Here it is repeated at once when a connection ends, every second while the name server is down, and after 1, 2, 4 and
+// then every 5 s while it refuses.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import { type Channel, parseJson, type RemotingResponse } from '../../remoting/index.ts';
@@ -66,6 +67,8 @@ const READ_WRITE = 6;
 export class NameServerRegistration {
   /** Called when a name server tells a slave where its master serves clients and its log. */
   onMaster: (masterAddr: string, haServerAddr: string) => void = () => {};
+  /** The last DLedger term in which this broker was master. Of two masters, a name server believes the later one. */
+  term: number | undefined;
   readonly #options: RegistrationOptions;
   readonly #deps: RegistrationDeps;
   readonly #peerOptions: PeerOptions;
@@ -81,6 +84,7 @@ export class NameServerRegistration {
     this.#deps = deps;
     this.#peerOptions = {
       identity: options.identity,
+      term: () => this.term,
       bodies: new RegistrationBodies(
         options.topics,
         options.permission ?? (() => READ_WRITE),
@@ -116,6 +120,11 @@ export class NameServerRegistration {
   /** Sends all topics to every name server. Resolves when each has succeeded or failed. */
   async registerAll(): Promise<void> {
     await Promise.all(this.#peers.map((peer) => peer.registerWhole(false)));
+  }
+
+  /** As `registerAll`, for one name server of the list. */
+  async registerAt(address: string): Promise<void> {
+    await this.#peers.find((peer) => peer.address === address)?.registerWhole(false);
   }
 
   /**

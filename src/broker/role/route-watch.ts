@@ -1,0 +1,75 @@
+// Lets a master notice within a second that a name server doesn't name it. A deposed master can take its place there:
+// Java's name servers know no terms, and any name server that has just started believes the first who calls. Unlike
+// RocketMQ, where clients then find no master until its next periodic registration.
+
+import { clearFinding, raiseFinding } from '../../common/index.ts';
+import { RequestCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { readObject, readStringMap } from '../json-fields.ts';
+import { askNameServers } from '../name-servers.ts';
+import type { NameServerRegistration } from '../register/name-server-registration.ts';
+import { MASTER_ID } from './role.ts';
+
+export type RouteWatchParts = Pick<
+  BrokerContext,
+  'config' | 'peerClock' | 'logger' | 'role' | 'reach' | 'brokerAddress'
+>;
+
+const LOOK_MS = 500;
+const TIMEOUT_MS = 3000;
+/** After so many looks in a row that found another master, this is no passing state any more. */
+const LASTING_LOOKS = 10;
+const FINDING = 'master-not-routed';
+
+/** Returns the function that ends the watch. `isElected`: this master has a better claim than any other broker. */
+export function watchRoute(
+  parts: RouteWatchParts,
+  registration: NameServerRegistration,
+  isElected: boolean,
+): () => void {
+  const { brokerAddress, config, logger, peerClock, reach, role } = parts;
+  const busy = new Set<string>();
+  const misses = new Map<string, number>();
+  const isMaster = (): boolean => role.isOnline && !role.isSlave && config.brokerId === MASTER_ID;
+
+  const note = (nameServer: string, named: string | undefined): number => {
+    const count = named === brokerAddress || !isMaster() ? 0 : (misses.get(nameServer) ?? 0) + 1;
+    misses.set(nameServer, count);
+    if (count === 0) clearFinding(logger, FINDING, nameServer);
+    if (count !== LASTING_LOOKS) return count;
+    raiseFinding(logger, {
+      id: FINDING,
+      subject: nameServer,
+      severity: 'warning',
+      text: `The name server ${nameServer} names ${named ?? 'nobody'} as the master of ${config.brokerName}, and not this broker.`,
+      advice: 'Make sure that no other group, and no second master, has this brokerName.',
+    });
+    return count;
+  };
+
+  const look = async (nameServer: string): Promise<void> => {
+    const names = { clusterName: config.brokerClusterName, brokerName: config.brokerName };
+    const server = { invoke: reach.invoke, nameServers: () => [nameServer] };
+    const body = await askNameServers(server, RequestCode.GET_BROKER_MEMBER_GROUP, names, TIMEOUT_MS);
+    const group = readObject(body ?? {}, 'brokerMemberGroup');
+    if (group === undefined) return;
+    const named = readStringMap(group, 'brokerAddrs').get(String(MASTER_ID));
+    const count = note(nameServer, named);
+    // Another master is displaced only at the second look: by then this broker knows if it is the deposed one itself.
+    // Two masters with fixed roles would take the route from each other for ever.
+    if (named === undefined ? count > 0 : isElected && count > 1) await registration.registerAt(nameServer);
+  };
+
+  const timer = peerClock.every(LOOK_MS, () => {
+    for (const nameServer of registration.knownAt()) {
+      if (!isMaster()) note(nameServer, undefined);
+      if (!isMaster() || busy.has(nameServer)) continue;
+      busy.add(nameServer);
+      // The registration itself reports a name server that fails.
+      void look(nameServer)
+        .catch(() => {})
+        .finally(() => busy.delete(nameServer));
+    }
+  });
+  return () => timer.cancel();
+}

@@ -1,0 +1,34 @@
+// Brokers that vanished without unregistering. Routes forget them at once, so without this list `gantry doctor` could
+// not tell a cluster that has lost a whole broker group from one that never had it.
+
+export interface LostBroker {
+  readonly cluster: string;
+  readonly brokerName: string;
+  readonly address: string;
+}
+
+const MAX_LOST_BROKERS = 1000;
+const KEEP_MS = 24 * 3_600_000;
+
+export class LostBrokers {
+  /** By address, the oldest first. */
+  readonly #lost = new Map<string, { broker: LostBroker; at: number }>();
+
+  add(broker: LostBroker, now: number): void {
+    this.#lost.delete(broker.address);
+    this.#lost.set(broker.address, { broker, at: now });
+    if (this.#lost.size > MAX_LOST_BROKERS) this.#lost.delete(this.#lost.keys().next().value!);
+  }
+
+  /** A broker has registered that was not registered before. At a new address, it stands for a lost one of its name. */
+  arrived(brokerName: string, address: string): void {
+    if (this.#lost.delete(address)) return;
+    const moved = [...this.#lost.values()].find(({ broker }) => broker.brokerName === brokerName);
+    if (moved !== undefined) this.#lost.delete(moved.broker.address);
+  }
+
+  list(now: number): Array<LostBroker & { agoMs: number }> {
+    const all = [...this.#lost.values()].map(({ broker, at }) => ({ ...broker, agoMs: Math.round(now - at) }));
+    return all.filter(({ agoMs }) => agoMs < KEEP_MS);
+  }
+}
