@@ -3,6 +3,7 @@
 
 import type { Clock } from '../common/index.ts';
 import { type ExtFields, ResponseCode } from '../remoting/index.ts';
+import { Candidates } from './candidates.ts';
 import { Liveness } from './liveness.ts';
 import type {
   AlterSyncStateSetRequest,
@@ -15,10 +16,13 @@ import type {
   RegisterBrokerRequest,
   SyncStateSet,
 } from './protocol.ts';
+import { beyondForgotten, forgottenSet, isAhead, relearned, withForgotten } from './relearn.ts';
 import {
   type Change,
   emptySet,
   FIRST_BROKER_ID,
+  isReplaced,
+  MAX_REPLICAS,
   masterHeaderOf,
   type ReplicaSet,
   replicaOf,
@@ -41,8 +45,10 @@ export interface ElectionRules {
 }
 
 const { SUCCESS } = ResponseCode;
-const MAX_REPLICAS = 256;
+const MAX_BROKER_ID = 2 ** 31 - 1;
 const MAX_REPLICA_SETS = 10_000;
+/** A forgotten replica set is rebuilt after its brokers have been heard so long. By then all that run have called. */
+const RELEARN_MS = 3000;
 
 export class ControllerCore {
   readonly liveness: Liveness;
@@ -78,6 +84,7 @@ export class ControllerCore {
     const set = this.#sets.get(brokerName) ?? emptySet(clusterName, brokerName);
     const granted = { code: SUCCESS, header: { clusterName, brokerName } };
     if (set.clusterName !== clusterName) return refuse(`${brokerName} belongs to the cluster ${set.clusterName}`);
+    if (this.#isBehind(brokerName)) return stillLearning(brokerName);
     const holder = replicaOf(set, id);
     if (holder?.registerCheckCode === registerCheckCode) return granted;
     if (holder !== undefined) return refuse(`id ${id} of ${brokerName} belongs to ${holder.address}`);
@@ -93,14 +100,16 @@ export class ControllerCore {
   registerBroker({ clusterName, brokerName, brokerId, brokerAddress }: RegisterBrokerRequest): Decision {
     const before = this.#sets.get(brokerName);
     const replica = before && replicaOf(before, brokerId);
-    if (before === undefined || replica === undefined) return notRegistered(`${brokerName} with id ${brokerId}`);
-    let set = replica.address === brokerAddress ? before : withReplica(before, { ...replica, address: brokerAddress });
+    let set = before ?? forgottenSet(clusterName, brokerName);
+    if (replica === undefined) {
+      const added = this.#mayLearn(clusterName, brokerName, brokerId) && withForgotten(set, brokerId, brokerAddress);
+      if (!added) return notRegistered(`${brokerName} with id ${brokerId}`);
+      set = added;
+    } else if (replica.address !== brokerAddress) set = withReplica(set, { ...replica, address: brokerAddress });
+    this.liveness.restarted(brokerName, brokerId);
     // A master that registers has restarted, and may have lost the end of its log. Its epoch ends here.
     // RocketMQ: lets it continue if it is back before its heartbeat expires.
-    if (set.masterBrokerId === brokerId) {
-      const others = set.syncStateSet.filter((id) => id !== brokerId);
-      set = withMaster(set, this.#best(set, others));
-    }
+    if (set.masterBrokerId === brokerId) set = elected(set, this.#winner(set));
     return {
       code: SUCCESS,
       header: { clusterName, brokerName, ...(this.#hasMaster(set) ? masterHeaderOf(set) : {}) },
@@ -112,33 +121,65 @@ export class ControllerCore {
   getReplicaInfo(brokerName: string): Decision {
     const set = this.#sets.get(brokerName);
     if (set === undefined) return refusal('CONTROLLER_BROKER_METADATA_NOT_EXIST', `${brokerName} is not registered`);
+    if (this.#isBehind(brokerName)) return stillLearning(brokerName);
     return { code: SUCCESS, header: masterHeaderOf(set), body: syncStateSetOf(set) };
   }
 
   electMaster({ brokerName, brokerId, designateElect }: ElectMasterRequest): Decision {
     const set = this.#sets.get(brokerName);
     if (set === undefined) return notRegistered(brokerName);
+    if (this.#isBehind(brokerName)) return stillLearning(brokerName);
     if (this.#hasMaster(set) && (!designateElect || brokerId === set.masterBrokerId)) {
       const remark = `broker ${set.masterBrokerId} is the master of ${brokerName} and alive`;
       return { ...electionAnswer(set), ...refusal('CONTROLLER_MASTER_STILL_EXIST', remark) };
     }
-    const winner =
-      set.masterEpoch === 0 ? replicaOf(set, brokerId)?.id : this.#winner(set, designateElect ? brokerId : undefined);
+    const isFirst = set.masterEpoch === 0 && !set.isRelearned;
+    const winner = isFirst || designateElect ? this.#named(set, brokerId, isFirst) : this.#winner(set);
     if (winner === undefined) {
-      const who = designateElect ? `broker ${brokerId} is not` : 'no replica is';
       const code = brokerId === -1 ? 'CONTROLLER_MASTER_NOT_AVAILABLE' : 'CONTROLLER_ELECT_MASTER_FAILED';
-      return refusal(code, `${brokerName}: ${who} both alive and in sync`);
+      const why = designateElect ? `broker ${brokerId} is not both alive and in sync` : this.whyNoMaster(set);
+      return refusal(code, `${brokerName}: ${why}`);
     }
-    const next = withMaster(set, winner);
+    const next = elected(set, winner);
     return { ...electionAnswer(next), change: changeTo(next) };
   }
 
-  /** The election that is due because the master is dead or missing; undefined if there is nothing to do. */
+  whyNoMaster(set: ReplicaSet): string {
+    const force = 'mqadmin electMaster ends the wait, and may lose messages';
+    if (set.isRelearned) return `the controller has forgotten who is in sync, and waits for more replicas (${force})`;
+    const { absent } = new Candidates(set, this.liveness);
+    const inSync = set.syncStateSet.filter((id) => this.liveness.isAlive(set.brokerName, id));
+    if (inSync.length === 0)
+      return `no replica is both alive and in sync; one of the brokers [${set.syncStateSet}] must come back`;
+    return `the brokers [${inSync}] have restarted, and their logs must be compared with those of [${absent}] (${force})`;
+  }
+
+  /** The names of the replica sets in which `failover` may have something to do. */
+  get names(): Set<string> {
+    return new Set([...this.#sets.keys(), ...this.liveness.names]);
+  }
+
+  /** The change that nobody asks for: what the brokers know better, or an election. Undefined if there is none. */
   failover(brokerName: string): Change | undefined {
     const set = this.#sets.get(brokerName);
-    if (set === undefined || set.masterEpoch === 0 || this.#hasMaster(set)) return undefined;
-    const winner = this.#winner(set, undefined);
-    return winner === set.masterBrokerId ? undefined : changeTo(withMaster(set, winner));
+    const heard = this.#heardOf(brokerName);
+    const news = heard.filter(({ heartbeat }) => isAhead(set, heartbeat) || this.#isMissing(set, heartbeat));
+    if (news.length > 0) {
+      const isTime = heard.some(({ forMs }) => forMs >= RELEARN_MS);
+      return isTime
+        ? changeTo(
+            relearned(
+              set,
+              heard.map(({ heartbeat }) => heartbeat),
+            ),
+          )
+        : undefined;
+    }
+    if (set === undefined || (set.masterEpoch === 0 && !set.isRelearned)) return undefined;
+    const winner = this.#hasMaster(set)
+      ? (new Candidates(set, this.liveness).relief ?? set.masterBrokerId)
+      : this.#winner(set);
+    return winner === set.masterBrokerId ? undefined : changeTo(elected(set, winner));
   }
 
   alterSyncStateSet(request: AlterSyncStateSetRequest, wanted: SyncStateSet): Decision {
@@ -146,6 +187,7 @@ export class ControllerCore {
     const { brokerName, masterBrokerId, masterEpoch } = request;
     const set = this.#sets.get(brokerName);
     if (set === undefined) return failed(`${brokerName} is not registered`);
+    if (this.#isBehind(brokerName)) return stillLearning(brokerName);
     const ids = [...new Set(wanted.syncStateSet)].sort((a, b) => a - b);
     if (ids.join() === set.syncStateSet.join()) return failed('the sync state set is already as asked');
     if (masterBrokerId !== set.masterBrokerId) {
@@ -163,7 +205,10 @@ export class ControllerCore {
       if (!this.liveness.isAlive(brokerName, id)) return refusal('CONTROLLER_BROKER_NOT_ALIVE', `broker ${id} is dead`);
     }
     if (!ids.includes(masterBrokerId)) return failed('the sync state set must contain the master');
-    const next = withSyncStateSet(set, ids);
+    for (const id of ids) if (!set.syncStateSet.includes(id)) this.liveness.caughtUp(brokerName, id);
+    // The id of an emptied store never calls again. It is dropped, so that nobody takes it for a missing replica.
+    const replicas = set.replicas.filter(({ id }) => !isReplaced(set, id) || !this.liveness.isDead(brokerName, id));
+    const next = withSyncStateSet({ ...set, replicas }, ids);
     const header = { newSyncStateSetEpoch: next.syncStateSetEpoch };
     return { code: SUCCESS, header, body: syncStateSetOf(next), change: changeTo(next) };
   }
@@ -198,12 +243,13 @@ export class ControllerCore {
     const ids = named.length > 0 ? named.map(Number) : set.replicas.map(({ id }) => id);
     const living = ids.find((id) => replicaOf(set, id) !== undefined && !this.liveness.isDead(brokerName, id));
     if (living !== undefined && !isCleanLivingBroker) return refuse(`broker ${living} of ${brokerName} is still alive`);
+    for (const id of ids) this.liveness.dismiss(brokerName, id);
     const replicas = set.replicas.filter(({ id }) => !ids.includes(id));
     if (replicas.length === 0) return { code: SUCCESS, change: { brokerName } };
     let next: ReplicaSet = { ...set, replicas };
     const inSync = set.syncStateSet.filter((id) => !ids.includes(id));
     if (inSync.length < set.syncStateSet.length) next = withSyncStateSet(next, inSync);
-    if (ids.some((id) => id === set.masterBrokerId)) next = withMaster(next, this.#winner(next, undefined));
+    if (ids.some((id) => id === set.masterBrokerId)) next = elected(next, this.#winner(next));
     return { code: SUCCESS, change: changeTo(next) };
   }
 
@@ -211,20 +257,48 @@ export class ControllerCore {
     return set.masterBrokerId !== undefined && !this.liveness.isDead(set.brokerName, set.masterBrokerId);
   }
 
-  #winner(set: ReplicaSet, designated: number | undefined): number | undefined {
-    const allowed = (id: number) => designated === undefined || id === designated;
-    const clean = this.#best(set, set.syncStateSet.filter(allowed));
-    if (clean !== undefined || !this.#rules.enableElectUncleanMaster) return clean;
-    return this.#best(set, set.replicas.map(({ id }) => id).filter(allowed));
+  #winner(set: ReplicaSet): number | undefined {
+    const candidates = new Candidates(set, this.liveness);
+    return candidates.clean ?? (this.#rules.enableElectUncleanMaster ? candidates.unclean : undefined);
   }
 
-  #best(set: ReplicaSet, ids: readonly number[]): number | undefined {
-    return ids.flatMap((id) => this.liveness.latest(set.brokerName, id) ?? []).sort(longestLogFirst)[0]?.brokerId;
+  /** In the first election of a set, the broker that asks wins. Later ones may name a master, too. */
+  #named(set: ReplicaSet, id: number, isFirst: boolean): number | undefined {
+    const isUnclean = this.#rules.enableElectUncleanMaster && this.liveness.isAlive(set.brokerName, id);
+    const isAllowed = isFirst || isUnclean || new Candidates(set, this.liveness).allows(id, this.#hasMaster(set));
+    return isAllowed ? replicaOf(set, id)?.id : undefined;
+  }
+
+  /** The living brokers of this name, as far as they could be replicas of the set. */
+  #heardOf(brokerName: string): Array<{ heartbeat: BrokerHeartbeat; forMs: number }> {
+    const heard = this.liveness.alive(brokerName);
+    return heard.filter(({ heartbeat }) => this.#mayLearn(heartbeat.clusterName, brokerName, heartbeat.brokerId));
+  }
+
+  #mayLearn(clusterName: string, brokerName: string, id: number): boolean {
+    const set = this.#sets.get(brokerName);
+    if (id < FIRST_BROKER_ID || id > MAX_BROKER_ID) return false;
+    return set === undefined ? this.#sets.size < MAX_REPLICA_SETS : set.clusterName === clusterName;
+  }
+
+  #isMissing(set: ReplicaSet | undefined, { brokerId }: BrokerHeartbeat): boolean {
+    return set !== undefined && set.replicas.length < MAX_REPLICAS && replicaOf(set, brokerId) === undefined;
+  }
+
+  /** While brokers know more than the controller, it decides nothing about them. */
+  #isBehind(brokerName: string): boolean {
+    const set = this.#sets.get(brokerName);
+    return this.#heardOf(brokerName).some(({ heartbeat }) => isAhead(set, heartbeat));
   }
 }
 
-function longestLogFirst(a: BrokerHeartbeat, b: BrokerHeartbeat): number {
-  return b.epoch - a.epoch || b.maxOffset - a.maxOffset || a.electionPriority - b.electionPriority;
+function elected(set: ReplicaSet, winner: number | undefined): ReplicaSet {
+  return withMaster(set.isRelearned ? beyondForgotten(set) : set, winner);
+}
+
+function stillLearning(brokerName: string): Decision {
+  const remark = `the controller has forgotten ${brokerName}, and is learning it again from the brokers`;
+  return refusal('CONTROLLER_BROKER_METADATA_NOT_EXIST', remark);
 }
 
 function electionAnswer(set: ReplicaSet): Decision {

@@ -118,7 +118,7 @@ export class Controller {
       logger,
       send,
     });
-    this.#queue = new DecisionQueue(this.#core, this.#member, (set) => this.#announceMaster(set));
+    this.#queue = new DecisionQueue(this.#core, this.#member, (set, before) => this.#announceMaster(set, before));
     this.#timer = this.#startTicks(settings.number('jRaftElectionTimeoutMs') / ELECTION_TICKS);
     this.#serveBrokersAndPeers();
     this.#serveConfig();
@@ -158,7 +158,7 @@ export class Controller {
       if (late > tickMs) this.#core.liveness.paused(late);
       this.#core.liveness.forgetDead();
       this.#member.tick();
-      this.#queue.replaceDeadMasters();
+      this.#queue.decideOverdue();
     });
   }
 
@@ -173,7 +173,7 @@ export class Controller {
     server.register(RequestCode.BROKER_HEARTBEAT, (request) => {
       const isBack = this.#core.liveness.heartbeat(readHeartbeat(request.header), request.channel.id);
       request.respond(ResponseCode.SUCCESS);
-      if (isBack) this.#queue.replaceDeadMasters();
+      if (isBack) this.#queue.decideOverdue();
     });
     server.register(CONTROLLER_RAFT_MESSAGE, (request) => this.#receiveFromPeer(request));
     server.onDisconnect((channel) => this.#disconnected(channel));
@@ -210,7 +210,7 @@ export class Controller {
       this.#member.suspect(id);
     }
     this.#core.liveness.disconnected(channel.id);
-    this.#queue.replaceDeadMasters();
+    this.#queue.decideOverdue();
   }
 
   #receiveFromPeer(request: Request): void {
@@ -241,11 +241,16 @@ export class Controller {
     return Object.hasOwn(known, id) ? known[id] : undefined;
   }
 
-  #announceMaster(set: ReplicaSet): void {
+  #announceMaster(set: ReplicaSet, epochBefore: number): void {
     const { logger } = this.#options.deps;
     const { brokerName, masterBrokerId, masterEpoch } = set;
+    if (masterEpoch > epochBefore + 1) {
+      logger.warn(
+        `${brokerName}: this controller had lost its state, and goes on from the epochs that the brokers know`,
+      );
+    }
     if (masterBrokerId === undefined) {
-      logger.warn(`${brokerName} has no master until one of the brokers [${set.syncStateSet}] is back`);
+      logger.warn(`${brokerName} has no master: ${this.#core.whyNoMaster(set)}`);
       return;
     }
     const header = masterHeaderOf(set);

@@ -7,6 +7,8 @@ import type { GroupMember } from './group-member.ts';
 import type { ReplicaSet } from './replica-set.ts';
 import type { Decide } from './requests.ts';
 
+type MasterChanged = (set: ReplicaSet, epochBefore: number) => void;
+
 const MAX_WAITING = 10_000;
 
 export const NOT_LEADER: Decision = refusal('CONTROLLER_NOT_LEADER', 'this controller is not the leader of its group');
@@ -14,12 +16,12 @@ export const NOT_LEADER: Decision = refusal('CONTROLLER_NOT_LEADER', 'this contr
 export class DecisionQueue {
   readonly #core: ControllerCore;
   readonly #member: GroupMember;
-  readonly #masterChanged: (set: ReplicaSet) => void;
-  readonly #failovers = new Set<string>();
+  readonly #masterChanged: MasterChanged;
+  readonly #overdue = new Set<string>();
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
-  constructor(core: ControllerCore, member: GroupMember, masterChanged: (set: ReplicaSet) => void) {
+  constructor(core: ControllerCore, member: GroupMember, masterChanged: MasterChanged) {
     this.#core = core;
     this.#member = member;
     this.#masterChanged = masterChanged;
@@ -37,14 +39,14 @@ export class DecisionQueue {
     return decided;
   }
 
-  /** Begins an election in each replica set that needs one. */
-  replaceDeadMasters(): void {
+  /** Begins the elections that are due, and takes over what the brokers know better. */
+  decideOverdue(): void {
     if (!this.#member.isLeader) return;
-    for (const name of this.#core.sets.keys()) {
-      if (this.#failovers.has(name) || this.#core.failover(name) === undefined) continue;
-      this.#failovers.add(name);
+    for (const name of this.#core.names) {
+      if (this.#overdue.has(name) || this.#core.failover(name) === undefined) continue;
+      this.#overdue.add(name);
       const decided = this.decide((core) => ({ code: ResponseCode.SUCCESS, change: core.failover(name) }));
-      void decided.then(() => this.#failovers.delete(name));
+      void decided.then(() => this.#overdue.delete(name));
     }
   }
 
@@ -57,7 +59,7 @@ export class DecisionQueue {
     if (!(await this.#member.commit(JSON.stringify(decision.change)))) {
       return refusal('SYSTEM_ERROR', 'this controller lost the lead; the change may or may not take effect');
     }
-    if (set !== undefined && set.masterEpoch > epochBefore) this.#masterChanged(set);
+    if (set !== undefined && set.masterEpoch > epochBefore) this.#masterChanged(set, epochBefore);
     return decision;
   }
 }

@@ -7,14 +7,19 @@ import type { BrokerHeartbeat } from './protocol.ts';
 export const HEARTBEAT_TIMEOUT_MS = 10_000;
 
 interface Heard {
-  readonly heartbeat: BrokerHeartbeat;
+  heartbeat: BrokerHeartbeat;
   readonly connection: number;
+  /** Since when the broker has been alive without a break. */
+  readonly since: number;
   aliveUntil: number;
 }
 
 export class Liveness {
   readonly #clock: Pick<Clock, 'monotonic'>;
-  readonly #heard = new Map<string, Heard>();
+  /** By broker name and id. Never holds an empty inner map. */
+  readonly #heard = new Map<string, Map<number, Heard>>();
+  /** Brokers that an operator has removed while they ran. Their heartbeats must not bring them back. */
+  readonly #dismissed = new Set<string>();
   #patientUntil: number;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
@@ -25,15 +30,53 @@ export class Liveness {
   /** Returns true if the broker was not known to be alive before. */
   heartbeat(heartbeat: BrokerHeartbeat, connection: number): boolean {
     const { brokerName, brokerId, heartbeatTimeoutMills } = heartbeat;
+    if (this.#dismissed.has(keyOf(brokerName, brokerId))) return false;
+    const group = this.#heard.get(brokerName) ?? new Map<number, Heard>();
+    const now = this.#clock.monotonic();
     const wasAlive = this.isAlive(brokerName, brokerId);
-    const aliveUntil = this.#clock.monotonic() + heartbeatTimeoutMills;
-    this.#heard.set(keyOf(brokerName, brokerId), { heartbeat, connection, aliveUntil });
+    const since = wasAlive ? group.get(brokerId)!.since : now;
+    this.#heard.set(
+      brokerName,
+      group.set(brokerId, { heartbeat, connection, since, aliveUntil: now + heartbeatTimeoutMills }),
+    );
     return !wasAlive;
+  }
+
+  /** The broker has started again, so its last heartbeat describes a log that it may no longer have. */
+  restarted(brokerName: string, id: number): void {
+    const heard = this.#heard.get(brokerName)?.get(id);
+    if (heard !== undefined) heard.aliveUntil = Number.NEGATIVE_INFINITY;
+    this.#dismissed.delete(keyOf(brokerName, id));
+  }
+
+  /** A master has taken this broker into its sync state set. So it has caught up, as its next heartbeat will say. */
+  caughtUp(brokerName: string, id: number): void {
+    const heard = this.#heard.get(brokerName)?.get(id);
+    if (heard !== undefined) heard.heartbeat = { ...heard.heartbeat, gantryTrust: 'current' };
+  }
+
+  /** Ignores a living broker until it starts again. */
+  dismiss(brokerName: string, id: number): void {
+    if (!this.isAlive(brokerName, id)) return;
+    this.restarted(brokerName, id);
+    this.#dismissed.add(keyOf(brokerName, id));
+  }
+
+  get names(): Iterable<string> {
+    return this.#heard.keys();
+  }
+
+  /** The latest heartbeat of each living broker of this name, and for how many ms the broker has been heard. */
+  alive(brokerName: string): Array<{ heartbeat: BrokerHeartbeat; forMs: number }> {
+    const now = this.#clock.monotonic();
+    return [...(this.#heard.get(brokerName)?.values() ?? [])]
+      .filter(({ aliveUntil }) => aliveUntil >= now)
+      .map(({ heartbeat, since }) => ({ heartbeat, forMs: now - since }));
   }
 
   /** A broker is dead as soon as the connection of its latest heartbeat closes. */
   disconnected(connection: number): void {
-    for (const heard of this.#heard.values()) {
+    for (const heard of this.#all()) {
       if (heard.connection === connection) heard.aliveUntil = Number.NEGATIVE_INFINITY;
     }
   }
@@ -42,18 +85,21 @@ export class Liveness {
   paused(ms: number): void {
     const pausedAt = this.#clock.monotonic() - ms;
     if (this.#patientUntil > pausedAt) this.#patientUntil += ms;
-    for (const heard of this.#heard.values()) if (heard.aliveUntil > pausedAt) heard.aliveUntil += ms;
+    for (const heard of this.#all()) if (heard.aliveUntil > pausedAt) heard.aliveUntil += ms;
   }
 
   forgetDead(): void {
     const now = this.#clock.monotonic();
     if (now < this.#patientUntil) return;
-    for (const [key, heard] of this.#heard) if (heard.aliveUntil < now) this.#heard.delete(key);
+    for (const [brokerName, group] of this.#heard) {
+      for (const [id, heard] of group) if (heard.aliveUntil < now) group.delete(id);
+      if (group.size === 0) this.#heard.delete(brokerName);
+    }
   }
 
   /** The latest heartbeat of a broker that is alive. */
   latest(brokerName: string, id: number): BrokerHeartbeat | undefined {
-    const heard = this.#heard.get(keyOf(brokerName, id));
+    const heard = this.#heard.get(brokerName)?.get(id);
     return heard !== undefined && heard.aliveUntil >= this.#clock.monotonic() ? heard.heartbeat : undefined;
   }
 
@@ -63,7 +109,11 @@ export class Liveness {
 
   /** Shortly after the controller's start, a broker that has not been heard yet is neither alive nor dead. */
   isDead(brokerName: string, id: number): boolean {
-    return (this.#heard.get(keyOf(brokerName, id))?.aliveUntil ?? this.#patientUntil) < this.#clock.monotonic();
+    return (this.#heard.get(brokerName)?.get(id)?.aliveUntil ?? this.#patientUntil) < this.#clock.monotonic();
+  }
+
+  *#all(): Iterable<Heard> {
+    for (const group of this.#heard.values()) yield* group.values();
   }
 }
 

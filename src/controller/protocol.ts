@@ -1,5 +1,7 @@
 // What brokers and a controller send each other. Field names are RocketMQ's. Header fields travel as text.
 
+import type { Trust } from '../store/index.ts';
+
 /** Header of CONTROLLER_GET_NEXT_BROKER_ID. The answer's header has `nextBrokerId`. */
 export type GetNextBrokerIdRequest = { clusterName: string; brokerName: string };
 
@@ -38,6 +40,15 @@ export type BrokerHeartbeat = {
   heartbeatTimeoutMills: number;
   /** Among equal logs the smallest wins. */
   electionPriority: number;
+  /** This field and the next ones come only from Gantry brokers. */
+  gantryTrust?: Trust | undefined;
+  /** Its disk is full or has failed. */
+  gantryUnfit?: boolean | undefined;
+  /** The last election that it has heard of. */
+  gantryMasterEpoch?: number | undefined;
+  /** Only from a master. The ids travel separated by commas. */
+  gantrySyncStateSet?: readonly number[] | undefined;
+  gantrySyncStateSetEpoch?: number | undefined;
 };
 
 /** Header of the answers that name a master, and of NOTIFY_BROKER_ROLE_CHANGED (whose body is a SyncStateSet). */

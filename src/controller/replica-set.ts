@@ -18,6 +18,8 @@ export interface ReplicaSet {
   readonly masterEpoch: number;
   readonly syncStateSet: readonly number[];
   readonly syncStateSetEpoch: number;
+  /** The controller had forgotten this set, and no master has told it who is in sync. Ends with the next election. */
+  readonly isRelearned?: true | undefined;
 }
 
 /** The new value of a replica set. Without `set` it is removed. */
@@ -27,6 +29,7 @@ export interface Change {
 }
 
 export const FIRST_BROKER_ID = 1;
+export const MAX_REPLICAS = 256;
 
 export function emptySet(clusterName: string, brokerName: string): ReplicaSet {
   return {
@@ -42,6 +45,12 @@ export function emptySet(clusterName: string, brokerName: string): ReplicaSet {
 
 export function replicaOf(set: ReplicaSet, id: number | undefined): Replica | undefined {
   return set.replicas.find((replica) => replica.id === id);
+}
+
+/** Whether a newer replica got its id at this one's address, which means that the store there was emptied. */
+export function isReplaced(set: ReplicaSet, id: number): boolean {
+  const claim = `${replicaOf(set, id)?.address};`;
+  return set.replicas.some((other) => other.id > id && other.registerCheckCode.startsWith(claim));
 }
 
 export function withReplica(set: ReplicaSet, replica: Replica): ReplicaSet {

@@ -5,11 +5,13 @@ import { type HeaderView, type Request, RequestCode, ResponseCode } from '../rem
 import type { ControllerCore, Decision } from './controller-core.ts';
 import { HEARTBEAT_TIMEOUT_MS } from './liveness.ts';
 import type { BrokerHeartbeat, SyncStateSet } from './protocol.ts';
+import { MAX_REPLICAS } from './replica-set.ts';
 
 export type Decide = (core: ControllerCore) => Decision;
 
 const MAX_TEXT_LENGTH = 255;
 const LOWEST_PRIORITY = 2 ** 31 - 1;
+const TRUSTS = ['waiting', 'waited', 'current'] as const;
 
 /** The requests that only the leader answers, by their code. */
 export const LEADER_REQUESTS: Readonly<Record<number, (request: Request) => Decide>> = {
@@ -71,7 +73,19 @@ export function readHeartbeat(header: HeaderView): BrokerHeartbeat {
     confirmOffset: header.longOr('confirmOffset', -1),
     heartbeatTimeoutMills: header.longOr('heartbeatTimeoutMills', HEARTBEAT_TIMEOUT_MS),
     electionPriority: header.intOr('electionPriority', LOWEST_PRIORITY),
+    gantryTrust: TRUSTS.find((trust) => trust === header.get('gantryTrust')),
+    gantryUnfit: header.bool('gantryUnfit', false),
+    gantryMasterEpoch: header.intOr('gantryMasterEpoch', 0),
+    gantrySyncStateSet: idsOf(header.get('gantrySyncStateSet')),
+    gantrySyncStateSetEpoch: Math.max(0, header.intOr('gantrySyncStateSetEpoch', 0)),
   };
+}
+
+function idsOf(text: string | undefined): number[] | undefined {
+  if (text === undefined) return undefined;
+  const ids = text.split(',', MAX_REPLICAS + 1);
+  if (ids.length <= MAX_REPLICAS && ids.every((id) => /^\d{1,15}$/.test(id))) return ids.map(Number);
+  throw invalid(`gantrySyncStateSet must be up to ${MAX_REPLICAS} broker ids, separated by commas`);
 }
 
 function readSyncStateSet(request: Request): SyncStateSet {

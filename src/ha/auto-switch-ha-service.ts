@@ -3,6 +3,7 @@
 import { assert } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { type EpochEntry, EpochFile, withEnds } from './epochs.ts';
+import type { Objection } from './follower.ts';
 import { type HAOptions, HAService } from './ha-service.ts';
 import type { SlaveFeed } from './slave-feed.ts';
 import { type AlterSyncStateSet, SyncState, type SyncStateSet } from './sync-state.ts';
@@ -10,6 +11,8 @@ import { type AlterSyncStateSet, SyncState, type SyncStateSet } from './sync-sta
 export interface AutoSwitchOptions extends HAOptions {
   fs: FileSystem;
   alterSyncStateSet: AlterSyncStateSet;
+  /** Asks the controller for its enableElectUncleanMaster. Rejects with a GantryError if it doesn't answer. */
+  electsUnclean?: () => Promise<boolean>;
 }
 
 export class AutoSwitchHAService extends HAService {
@@ -67,6 +70,8 @@ export class AutoSwitchHAService extends HAService {
       this.#state = new SyncState({ ...this.#options, masterEpoch, brokerId, onAnswer: () => this.update() }, set);
       this.update();
       if (!wasMaster) await this.store.replication.settle();
+      this.store.replication.standing.becomeCurrent();
+      this.store.replication.standing.resume();
     });
   }
 
@@ -114,6 +119,23 @@ export class AutoSwitchHAService extends HAService {
     this.#confirmsAll = false;
     this.store.replication.hold();
     this.dropSlaves(reason);
+  }
+
+  protected override tick(): void {
+    super.tick();
+    this.store.replication.standing.watchDisk();
+  }
+
+  /** Without allAckInSyncStateSet a master confirms what it alone has, so every failover may take that back. */
+  protected override async objectToCut(offset: number): Promise<Objection | undefined> {
+    const { confirmed } = this.store.watermarks;
+    if (!this.store.config.allAckInSyncStateSet || offset >= confirmed) return undefined;
+    if (await this.#options.electsUnclean?.()) return undefined;
+    return {
+      lacks: `the confirmed messages from offset ${offset} to ${confirmed}`,
+      advice:
+        'To keep them, stop the group and start the other replicas with empty stores; what they stored since is lost then.',
+    };
   }
 
   protected override get isMaster(): boolean {

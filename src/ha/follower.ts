@@ -17,11 +17,19 @@ import type { HANetwork } from './network.ts';
 const FIRST_PAUSE_MS = 25;
 const LONGEST_PAUSE_MS = 1000;
 
+export interface Objection {
+  /** What the master lacks. */
+  readonly lacks: string;
+  readonly advice: string;
+}
+
 export interface FollowerOptions {
   store: MessageStore;
   clock: Clock;
   logger: Logger;
   network: HANetwork;
+  /** Why the log must not be cut at `offset` for this master; undefined if it may. @throws GantryError */
+  objectToCut(offset: number): Promise<Objection | undefined>;
   /** Only with elections. */
   election: { epochs: EpochFile; brokerId: number } | undefined;
 }
@@ -48,6 +56,8 @@ export class Follower {
   #pauseMs = FIRST_PAUSE_MS;
   #endPause: () => void = () => {};
   #masterEpochs: Epoch[] = [];
+  /** With elections: where the master's log ended at the handshake, until this log has come so far. */
+  #goal = Number.POSITIVE_INFINITY;
   /** Number of the master's epochs that are in our epoch file; -1 before the first save of a connection. */
   #savedEpochs = -1;
 
@@ -77,8 +87,12 @@ export class Follower {
     if (!this.#isAppending) return;
     const { flushed, committed } = this.#store.watermarks;
     // RocketMQ: reports bytes that are not synced, also with SYNC_FLUSH.
-    this.link?.acknowledge(this.#store.config.flushDiskType === 'SYNC_FLUSH' ? flushed : committed);
+    const safe = this.#store.config.flushDiskType === 'SYNC_FLUSH' ? flushed : committed;
+    this.link?.acknowledge(safe);
     this.link?.pause(this.#store.pressed);
+    if (safe < this.#goal) return;
+    this.#goal = Number.POSITIVE_INFINITY;
+    this.#store.replication.standing.becomeCurrent();
   }
 
   async #run(): Promise<void> {
@@ -131,6 +145,7 @@ export class Follower {
     const { syncFromLastFile, asyncLearner } = this.#store.config;
     const master = await link.handshake({ brokerId, syncFromLastFile, asyncLearner });
     this.#masterEpochs = master.epochs;
+    this.#goal = master.end;
     this.#savedEpochs = -1;
     const { minimum, wrote } = this.#store.watermarks;
     const masterEpoch = master.epochs.at(-1)!.epoch;
@@ -145,7 +160,10 @@ export class Follower {
   }
 
   async #cut(offset: number): Promise<Search> {
+    const objection = this.#store.config.gantryUncleanElections ? undefined : await this.#options.objectToCut(offset);
     if (this.#isStopped) return {};
+    if (objection !== undefined)
+      throw this.#store.replication.standing.stop(this.address, objection.lacks, objection.advice);
     const { wrote } = this.#store.watermarks;
     const path = await this.#store.replication.cutAndKeep(offset);
     this.#options.logger.warn(
@@ -213,7 +231,7 @@ export class Follower {
       this.#complain(
         'ahead',
         `this log ends at ${wrote}, and the master ${this.address} has nothing behind ${offset}; ` +
-          'when the master writes something else there, the rest is cut and kept aside',
+          'if the master runs on an empty or restored store, stop it before it takes messages',
       );
     }
   }
@@ -228,6 +246,8 @@ export class Follower {
     this.#take(first);
     this.#isAppending = true;
     this.problem = undefined;
+    this.#store.replication.standing.resume();
+    if (this.#options.election === undefined) this.#store.replication.standing.becomeCurrent();
     this.#options.logger.info(`following the master ${this.address} from offset ${first.offset}`);
     const endRead = (): void => {
       this.#store.replication.endRead();

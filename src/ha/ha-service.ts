@@ -3,7 +3,7 @@
 import { type Clock, type Logger, SeldomWarning, type Timer, wallTimeOf } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import type { EpochFile } from './epochs.ts';
-import { Follower, type FollowerOptions } from './follower.ts';
+import { Follower, type FollowerOptions, type Objection } from './follower.ts';
 import { type HAListener, type HANetwork, type HASocket, tcpNetwork } from './network.ts';
 import type { HARuntimeInfo } from './runtime-info.ts';
 import { SlaveFeed } from './slave-feed.ts';
@@ -55,6 +55,8 @@ export abstract class HAService {
   protected abstract isInSync(slave: SlaveFeed): boolean;
   /** Tells the store what follows from the state of the slaves. */
   protected abstract update(): void;
+
+  protected abstract objectToCut(offset: number): Promise<Objection | undefined>;
 
   /** Sets the replication address of the master to follow. A master ignores it. */
   abstract setMaster(address: string | undefined): void;
@@ -123,7 +125,8 @@ export abstract class HAService {
     this.#followersEnded = this.#follower?.stop() ?? this.#followersEnded;
     this.#follower = undefined;
     if (address !== undefined && !this.#isClosed) {
-      this.#follower = new Follower({ ...this.#options, election }, address, this.#followersEnded);
+      const objectToCut = (offset: number) => this.objectToCut(offset);
+      this.#follower = new Follower({ ...this.#options, objectToCut, election }, address, this.#followersEnded);
     }
     return this.#followersEnded;
   }

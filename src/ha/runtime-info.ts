@@ -21,4 +21,6 @@ export type HARuntimeInfo = {
   };
   /** On a slave: why it does not follow. On a master: why the last slave that connected was refused. */
   gantryProblem?: string;
+  /** On a master with a fixed role: the places at which a slave may cut its log. */
+  gantryForks?: number[];
 };

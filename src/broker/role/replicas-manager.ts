@@ -2,7 +2,7 @@
 // it. The controller announces each election; the broker also asks regularly, in case that news was lost. Only an
 // election with a higher number (epoch) changes anything. RocketMQ: ReplicasManager.
 
-import { GantryError, type JsonObject, type Timer } from '../../common/index.ts';
+import { clearFinding, GantryError, type JsonObject, raiseFinding, type Timer } from '../../common/index.ts';
 import { AutoSwitchHAService, type HANetwork, type SyncStateSet } from '../../ha/index.ts';
 import {
   parseJson,
@@ -46,6 +46,12 @@ const SET_REFUSALS: readonly number[] = [
   ResponseCode.CONTROLLER_INVALID_REPLICAS,
   ResponseCode.CONTROLLER_BROKER_NOT_ALIVE,
 ];
+const CONTROLLER_FORGOT = {
+  id: 'controller-forgot',
+  severity: 'warning',
+  text: 'The controller does not know the last election of this group, and could not replace its master now.',
+  advice: "A Gantry controller learns it from the brokers within seconds. RocketMQ's needs its store back.",
+} as const;
 
 export class ReplicasManager {
   readonly ha: AutoSwitchHAService;
@@ -75,6 +81,7 @@ export class ReplicasManager {
       logger,
       fs,
       alterSyncStateSet: (...wish) => this.#alter(...wish),
+      electsUnclean: () => this.#electsUnclean(),
     });
     this.#polls = new Rounds({
       clock,
@@ -130,10 +137,23 @@ export class ReplicasManager {
   }
 
   async #poll(): Promise<void> {
-    const answer =
-      this.#id < 0 ? await this.#join() : await this.#controller.ask(RequestCode.CONTROLLER_GET_REPLICA_INFO);
+    const answer = this.#id < 0 ? await this.#join() : await this.#replicaInfo();
     if (this.#polls.stopped) return;
-    await this.#obey(electionOf(answer) ?? (await this.#elect()));
+    const election = electionOf(answer) ?? (await this.#elect());
+    this.#parts.store.replication.standing.endWaiting();
+    await this.#obey(election);
+  }
+
+  async #replicaInfo(): Promise<Answer> {
+    const { logger } = this.#parts;
+    const known = this.#election?.epoch ?? 0;
+    const response = await this.#controller.invoke(RequestCode.CONTROLLER_GET_REPLICA_INFO, {});
+    const epoch = readInteger(response.ext, 'masterEpoch') ?? Number.POSITIVE_INFINITY;
+    const isUnknown = response.code === ResponseCode.CONTROLLER_BROKER_METADATA_NOT_EXIST;
+    if (isUnknown || epoch < known) raiseFinding(logger, CONTROLLER_FORGOT);
+    else clearFinding(logger, CONTROLLER_FORGOT.id);
+    if (response.code !== ResponseCode.SUCCESS) throw refused(response, 'it names no master: ');
+    return response;
   }
 
   async #join(): Promise<Answer> {
@@ -152,8 +172,15 @@ export class ReplicasManager {
     const isElected =
       response.code === ResponseCode.SUCCESS || response.code === ResponseCode.CONTROLLER_MASTER_STILL_EXIST;
     const election = isElected ? electionOf(response) : undefined;
-    if (election === undefined) throw refused(response, 'the group has no master, and none can be elected: ');
-    return election;
+    if (election !== undefined) return election;
+    const { standing } = this.#parts.store.replication;
+    if (standing.trust === 'waiting') standing.sayWaiting('the other replicas of its group');
+    throw refused(response, 'the group has no master, and none can be elected: ');
+  }
+
+  async #electsUnclean(): Promise<boolean> {
+    const { body } = await this.#controller.ask(RequestCode.GET_CONTROLLER_CONFIG);
+    return /^enableElectUncleanMaster=true\s*$/m.test(Buffer.from(body).toString());
   }
 
   #obey(election: Election): Promise<void> {
@@ -203,6 +230,8 @@ export class ReplicasManager {
     if (this.#id < 0) return;
     const { brokerAddress, config, store } = this.#parts;
     const { committed, confirmed } = store.watermarks;
+    const { standing } = store.replication;
+    const set = this.ha.syncStateSet;
     this.#controller.heartbeat({
       clusterName: config.brokerClusterName,
       brokerName: config.brokerName,
@@ -213,6 +242,10 @@ export class ReplicasManager {
       confirmOffset: confirmed,
       heartbeatTimeoutMills: config.controllerHeartBeatTimeoutMills,
       electionPriority: config.brokerElectionPriority,
+      gantryTrust: standing.trust,
+      gantryUnfit: standing.isUnfit,
+      gantryMasterEpoch: this.#election?.epoch ?? 0,
+      ...(set && { gantrySyncStateSet: set.members.join(), gantrySyncStateSetEpoch: set.epoch }),
     });
   }
 

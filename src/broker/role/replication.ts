@@ -13,11 +13,14 @@ import {
   toJsonBytes,
 } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { readList, toInteger } from '../json-fields.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { MemberGroup } from './member-group.ts';
+import { PeerBroker } from './peer-broker.ts';
 import { ReplicasManager } from './replicas-manager.ts';
 import { pause, Rounds } from './rounds.ts';
+import { watchRoute } from './route-watch.ts';
 
 export type ReplicationParts = Pick<
   BrokerContext,
@@ -50,6 +53,7 @@ export class Replication {
   readonly #replicas: ReplicasManager | undefined;
   readonly #group: MemberGroup | undefined;
   readonly #search: Rounds;
+  #endRouteWatch: (() => void) | undefined;
 
   /** @throws GantryError CONFIG_FILE if the store belongs to another group. */
   constructor(
@@ -64,7 +68,8 @@ export class Replication {
     this.#parts = parts;
     this.#registration = registration;
     this.#replicas = store.config.enableControllerMode ? new ReplicasManager(parts, client, network) : undefined;
-    this.ha = this.#replicas?.ha ?? new DefaultHAService({ store, network, clock, logger, enableSlaveActingMaster });
+    const fixed = { store, network, clock, logger, enableSlaveActingMaster, masterForks: () => this.#masterForks() };
+    this.ha = this.#replicas?.ha ?? new DefaultHAService(fixed);
     if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(parts, registration, this);
     role.isFollowing = () => this.ha.isFollowing;
     registration.onMaster = (masterAddr, haAddress) => void this.follow(masterAddr, haAddress);
@@ -99,6 +104,7 @@ export class Replication {
   /** Resolves after the first try to join the group. If that fails, further tries follow in the background. */
   async start(): Promise<void> {
     const { role, store } = this.#parts;
+    this.#endRouteWatch = watchRoute(this.#parts, this.#registration, this.#replicas !== undefined);
     if (this.#replicas !== undefined) await this.#replicas.start();
     else if (role.isSlave) {
       this.ha.setMaster(store.config.haMasterAddress || undefined);
@@ -132,6 +138,7 @@ export class Replication {
   /** Stops role changes. Replication continues until `close`, because pending responses may be waiting for it. */
   stop(): void {
     this.#search.stop();
+    this.#endRouteWatch?.();
     this.#group?.stop();
     this.#replicas?.stop();
     this.#registration.onMaster = () => {};
@@ -146,6 +153,13 @@ export class Replication {
     for (let ms = 0; ms < DRAIN_MS && isBehind(); ms += DRAIN_LOOK_MS) await pause(peerClock, DRAIN_LOOK_MS);
     this.#replicas?.close();
     await this.ha.close();
+  }
+
+  async #masterForks(): Promise<number[]> {
+    const { reach, role } = this.#parts;
+    if (role.masterAddr === undefined) return [];
+    const status = await new PeerBroker(reach.invoke, role.masterAddr).json(RequestCode.GET_BROKER_HA_STATUS);
+    return (readList(status, 'gantryForks') ?? []).map((fork) => toInteger(fork, 'gantryForks'));
   }
 
   /** A request with `masterHaAddress` announces that the master is back. One without it asks for that address. */

@@ -9,9 +9,13 @@ import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '..
 export interface Origin {
   /** Whether the store last ran as a master. */
   readonly isMaster: boolean;
+  /** Where the log ended when a master found this store empty or copied. What lay behind may exist elsewhere. */
+  readonly foundAt: number;
   /** The places at which this master went on after a crash or a promotion, oldest first. */
   readonly forks: readonly number[];
 }
+
+const CONTENT = /^file=(.+)\nmaster=(true|false)\nfoundAt=(\d+)\nforks=([\d,]*)\n$/;
 
 export class OriginFile {
   readonly #fs: FileSystem;
@@ -27,18 +31,27 @@ export class OriginFile {
   /** Undefined if the file is missing, damaged or a copy. @throws GantryError IO */
   read(): Origin | undefined {
     const text = Buffer.from(readWhole(this.#fs, this.#path) ?? []).toString();
-    const [, identity, isMaster, forks = ''] = /^file=(.+)\nmaster=(true|false)\nforks=([\d,]*)\n$/.exec(text) ?? [];
+    const [, identity, isMaster, foundAt, forks = ''] = CONTENT.exec(text) ?? [];
     if (identity === undefined || identity !== this.#identityOf(this.#path)) return undefined;
-    return { isMaster: isMaster === 'true', forks: forks.split(',').filter(Boolean).map(Number) };
+    return {
+      isMaster: isMaster === 'true',
+      foundAt: Number(foundAt),
+      forks: forks.split(',').filter(Boolean).map(Number),
+    };
   }
 
   /** Makes a new file each time, so that an older content fits no more if it is copied over it. @throws GantryError */
-  write({ isMaster, forks }: Origin): void {
+  write({ isMaster, foundAt, forks }: Origin): void {
     const fs = this.#fs;
     const fresh = `${this.#path}.tmp`;
     makeDirectoryDurably(fs, this.#folder);
     writeWhole(fs, fresh, '');
-    writeWhole(fs, fresh, `file=${this.#identityOf(fresh)}\nmaster=${isMaster}\nforks=${forks}\n`, true);
+    writeWhole(
+      fs,
+      fresh,
+      `file=${this.#identityOf(fresh)}\nmaster=${isMaster}\nfoundAt=${foundAt}\nforks=${forks}\n`,
+      true,
+    );
     fs.rename(fresh, this.#path);
     fs.syncDirectory(this.#folder);
   }

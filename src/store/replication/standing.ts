@@ -64,7 +64,7 @@ export class Standing {
   }
 
   /** This log is known to have all that the replica ever acknowledged. From now on the store counts as its own. */
-  becomeCurrent(origin: Origin = { isMaster: false, forks: [] }): void {
+  becomeCurrent(origin: Origin = { isMaster: false, foundAt: 0, forks: [] }): void {
     if (this.#isCurrent) return;
     this.#isCurrent = true;
     this.endWaiting();

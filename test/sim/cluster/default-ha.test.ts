@@ -161,7 +161,7 @@ describe('a slave', () => {
     ['from the first byte on', 0, 3, 5, 0],
   ] as const;
   for (const [how, common, own, others, at] of divergences) {
-    it(`whose log differs ${how} says where, keeps its bytes aside, and follows`, async () => {
+    it(`whose log differs ${how} stops; with unclean elections it keeps its bytes aside, and follows`, async () => {
       const pair = new Pair();
       await pair.start(pair.master);
       await pair.start(pair.slave);
@@ -174,7 +174,13 @@ describe('a slave', () => {
       const lost = logBytes(pair.slave, at, pair.slave.store!.watermarks.wrote);
       pair.slave.end('kill');
       await pair.start(pair.slave);
+      const { config, replication, watermarks } = pair.slave.store!;
+      await pair.time.pass(3000);
+      assert.match(replication.standing.stopped!, new RegExp(`lacks the messages from offset ${at} to`));
+      assert.equal(pair.slave.log().end, watermarks.wrote);
+      config.gantryUncleanElections = true;
       await pair.expectCopy();
+      assert.equal(replication.standing.stopped, undefined);
       pair.slave.end('powerCut');
       const said = /diverged from the master master at (\d+).*kept in (\S+)/.exec(pair.slave.warnings.join('\n'))!;
       assert.equal(Number(said[1]), at);
@@ -190,18 +196,18 @@ describe('a slave', () => {
     pair.slave.end('kill');
     await pair.time.settle(pair.master.store!.truncateTo(0));
     await pair.send(6, pair.master, 4000);
-    await pair.start(pair.slave);
+    await pair.start(pair.slave, { gantryUncleanElections: true });
     await pair.expectCopy();
     assert.equal(pair.slave.store!.minOffsetInQueue('T', 0), 4);
   });
 
-  it('cuts nothing for a master that has lost its disk until that writes, nor if the bytes cannot be kept', async () => {
+  it('cuts nothing, even with unclean elections, until an empty master writes, nor if the bytes cannot be kept', async () => {
     const pair = new Pair();
     await pair.start(pair.slave, { brokerRole: 'ASYNC_MASTER' });
     await pair.send(3, pair.slave);
     pair.slave.end('kill');
     await pair.start(pair.master);
-    const ha = await pair.start(pair.slave);
+    const ha = await pair.start(pair.slave, { gantryUncleanElections: true });
     await pair.time.pass(30_000);
     assert.match(ha.runtimeInfo().gantryProblem!, /ends at 3000.*nothing behind 0/);
     const full = pair.slave.fs.fail({ operation: 'write', path: 'gantry/cut', code: 'DISK_FULL', times: Infinity });

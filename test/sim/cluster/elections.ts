@@ -57,6 +57,7 @@ export class Elections {
     const call = (decide: (core: ControllerCore) => Decision) => this.#call(brokerId, clock, decide);
     const ha = new AutoSwitchHAService({
       ...running,
+      electsUnclean: async () => this.#isUnclean,
       alterSyncStateSet: async (masterEpoch, syncStateSet, syncStateSetEpoch) => {
         const request = { ...GROUP, masterBrokerId: brokerId, masterEpoch };
         const answer = await call((core) => core.alterSyncStateSet(request, { syncStateSet, syncStateSetEpoch }));
@@ -89,7 +90,14 @@ export class Elections {
   #heartbeat(brokerId: number, { store }: Running, ha: AutoSwitchHAService): void {
     const { wrote: maxOffset, confirmed: confirmOffset } = store.watermarks;
     const who = { ...GROUP, brokerId, brokerAddr: String(brokerId), electionPriority: 0 };
-    const beat = { ...who, epoch: ha.lastEpoch, maxOffset, confirmOffset, heartbeatTimeoutMills: HEARTBEAT_TIMEOUT_MS };
+    const beat = {
+      ...who,
+      epoch: ha.lastEpoch,
+      maxOffset,
+      confirmOffset,
+      heartbeatTimeoutMills: HEARTBEAT_TIMEOUT_MS,
+      gantryTrust: store.replication.standing.trust,
+    };
     this.#network.message(String(brokerId), CONTROLLER, () => this.#core.liveness.heartbeat(beat, brokerId));
   }
 

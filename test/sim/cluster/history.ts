@@ -67,6 +67,7 @@ class History {
   readonly #promised: Array<{ position: number; body: Buffer }> = [];
   /** Machines with a crash that is not over. */
   readonly #crashing = new Set<Machine>();
+  #fixedMaster: DefaultHAService | undefined;
   #acknowledgedTo = 0;
   #isLoaded = true;
 
@@ -129,7 +130,11 @@ class History {
     running.clock.every(90, () => this.#offer(machine));
     if (this.#mode === 'strict') this.#watchVisible(machine, running);
     if (this.#elections !== undefined) return await this.#elections.join(Number(machine.name), running);
-    const ha = new DefaultHAService(running);
+    const ha = new DefaultHAService({
+      ...running,
+      masterForks: async () => this.#fixedMaster?.runtimeInfo().gantryForks ?? [],
+    });
+    if (machine === this.#master) this.#fixedMaster = ha;
     await ha.listen(undefined, 0);
     ha.setMaster('1');
   }
@@ -244,6 +249,9 @@ class History {
       for (const machine of this.#machines) {
         // An operator restarts a broker that asks for it.
         if (machine.store?.unwritableReason?.includes('a sync of the CommitLog failed')) this.#crash(machine, 'kill');
+        // A master that lost its first unsynced bytes, and so all, looks like one on a new disk. An operator knows better.
+        const isEmptied = this.#mode === 'fixed' && machine.store?.replication.standing.stopped?.includes('offset 0 ');
+        if (isEmptied) machine.store!.config.gantryUncleanElections = true;
       }
       await this.#time.until(() => this.#crashing.size === 0, 'all machines run');
       const master = this.#master;

@@ -36,12 +36,15 @@ export class Pair {
   readonly network: Network = new Network(this.time);
   readonly master: Machine = new Machine('master', this.network);
   readonly slave: Machine = new Machine('slave', this.network);
+  #masterService: DefaultHAService | undefined;
   #sent = 0;
 
   async start(machine: Machine, settings: Settings = {}, enableSlaveActingMaster = false): Promise<DefaultHAService> {
     const brokerRole = machine === this.master ? 'SYNC_MASTER' : 'SLAVE';
     const running = await this.time.settle(machine.start({ brokerRole, ...settings }));
-    const ha = new DefaultHAService({ ...running, enableSlaveActingMaster });
+    const masterForks = async () => this.#masterService?.runtimeInfo().gantryForks ?? [];
+    const ha = new DefaultHAService({ ...running, enableSlaveActingMaster, masterForks });
+    if (machine === this.master) this.#masterService = ha;
     await ha.listen(undefined, 0);
     ha.setMaster('master');
     await this.time.pass(100);

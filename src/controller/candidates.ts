@@ -1,0 +1,85 @@
+// Who may become the master of a replica set.
+//
+// The sync state set names the brokers that have every acknowledged message. That is only known of a broker that has run
+// since: one that has restarted may be on a restored disk. Its heartbeats say so until it has caught up with a master,
+// and it is elected only in comparison with others. Unlike RocketMQ, which elects the first member that returns.
+
+import type { Liveness } from './liveness.ts';
+import type { BrokerHeartbeat } from './protocol.ts';
+import { isReplaced, type ReplicaSet } from './replica-set.ts';
+
+export class Candidates {
+  readonly #set: ReplicaSet;
+  /** The latest heartbeats of the living replicas, the best one first. */
+  readonly #alive: BrokerHeartbeat[];
+  readonly #inSync: BrokerHeartbeat[];
+
+  constructor(set: ReplicaSet, liveness: Liveness) {
+    const isInSync = ({ brokerId }: BrokerHeartbeat): boolean => set.syncStateSet.includes(brokerId);
+    this.#set = set;
+    this.#alive = set.replicas
+      .flatMap(({ id }) => liveness.latest(set.brokerName, id) ?? [])
+      .sort(
+        (a, b) =>
+          b.epoch - a.epoch ||
+          b.maxOffset - a.maxOffset ||
+          Number(isInSync(b)) - Number(isInSync(a)) ||
+          Number(isUnfit(a)) - Number(isUnfit(b)) ||
+          a.electionPriority - b.electionPriority,
+      );
+    this.#inSync = this.#alive.filter(isInSync);
+  }
+
+  /** The replica that is elected without the loss of an acknowledged message; undefined if that can't be told yet. */
+  get clean(): number | undefined {
+    const current = this.#inSync.find(isCurrent);
+    if (current !== undefined) return current.brokerId;
+    if (this.#set.isRelearned) {
+      // Nobody knows who was in sync, or how many replicas there are.
+      const isEnough = this.#alive.length > 1 && this.#alive.some(({ gantryTrust }) => gantryTrust !== 'waiting');
+      return isEnough ? this.unclean : undefined;
+    }
+    const hasWaited = this.#inSync.some(({ gantryTrust }) => gantryTrust === 'waited');
+    if (!hasWaited && this.absent.length > 0) return undefined;
+    return (this.#asksAll ? this.#alive : this.#inSync)[0]?.brokerId;
+  }
+
+  /** The living replica with the newest log. */
+  get unclean(): number | undefined {
+    return this.#alive[0]?.brokerId;
+  }
+
+  /** The replicas that an election waits for, if no member of the sync state set has kept running. */
+  get absent(): number[] {
+    const set = this.#set;
+    const needed = this.#asksAll ? set.replicas.map(({ id }) => id) : set.syncStateSet;
+    return needed.filter((id) => !isReplaced(set, id) && !this.#alive.some(({ brokerId }) => brokerId === id));
+  }
+
+  /** A single member has nobody in the set to be compared with. Those that left the set have the older messages. */
+  get #asksAll(): boolean {
+    return this.#set.syncStateSet.length === 1;
+  }
+
+  /** Whether an operator may name this master. Without a master, that is how the wait for absent replicas is ended. */
+  allows(id: number, hasMaster: boolean): boolean {
+    const pool = this.#set.isRelearned ? this.#alive : this.#inSync;
+    return pool.some((heartbeat) => heartbeat.brokerId === id && (isCurrent(heartbeat) || !hasMaster));
+  }
+
+  /** Who takes over from a living master whose disk is full or has failed. It must have the master's whole log. */
+  get relief(): number | undefined {
+    const master = this.#alive.find(({ brokerId }) => brokerId === this.#set.masterBrokerId);
+    if (master === undefined || !isUnfit(master)) return undefined;
+    return this.#inSync.find((one) => isCurrent(one) && !isUnfit(one) && one.maxOffset >= master.maxOffset)?.brokerId;
+  }
+}
+
+/** A Java broker says nothing of the kind, and is believed. */
+function isCurrent({ gantryTrust = 'current' }: BrokerHeartbeat): boolean {
+  return gantryTrust === 'current';
+}
+
+function isUnfit({ gantryUnfit }: BrokerHeartbeat): boolean {
+  return gantryUnfit === true;
+}
