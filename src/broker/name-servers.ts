@@ -70,6 +70,11 @@ export async function askNameServers(
   throw failure;
 }
 
+/** The names of the broker groups in a TopicRouteData. */
+export function brokerNames(route: JsonObject): string[] {
+  return ((readList(route, 'brokerDatas') ?? []) as JsonObject[]).flatMap((data) => readText(data, 'brokerName') ?? []);
+}
+
 /** Addresses of the brokers of one name in a TopicRouteData, by id, the lowest first. */
 export function brokerAddresses(route: JsonObject, brokerName: string): Map<number, string> {
   const groups = (readList(route, 'brokerDatas') ?? []) as JsonObject[];

@@ -5,7 +5,11 @@ import type { AckTarget, MessageStore, PutMessageStatus, PutRequest, PutResult, 
 
 /** The part of the store that takes messages. */
 export interface MessageSink extends Pick<MessageStore, 'put' | 'park' | 'whenDurable'> {
-  readonly watermarks: Pick<Watermarks, 'committed' | 'flushed'>;
+  readonly watermarks: Pick<Watermarks, 'wrote' | 'committed' | 'flushed'>;
+  /** A store has this. Its records behind `limit` are not confirmed, so another master may cut them. */
+  readonly replication?: { readonly limit: number };
+  /** Why the check points and acknowledgements of pops are refused, if there is no broker that takes them. */
+  readonly popRefusal?: string | undefined;
 }
 
 export class OwnLog implements MessageSink {
@@ -18,6 +22,21 @@ export class OwnLog implements MessageSink {
 
   get watermarks(): MessageSink['watermarks'] {
     return this.sink.watermarks;
+  }
+
+  /** The records up to here are not taken back while this process lives. */
+  get keptEnd(): number {
+    return this.sink.replication?.limit ?? this.sink.watermarks.flushed;
+  }
+
+  /** The records up to here also survive a power cut. Only progress that rests on them may be saved. */
+  get safeEnd(): number {
+    return Math.min(this.keptEnd, this.sink.watermarks.flushed);
+  }
+
+  /** Whether all records are safe. */
+  get isSafe(): boolean {
+    return this.safeEnd >= this.sink.watermarks.wrote;
   }
 
   put(request: PutRequest, result: PutResult): void {

@@ -2,7 +2,7 @@
 
 import { MATCH_ALL } from '../filter/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
-import { GetMessageStatus, GetResult, type MessageStore } from '../store/index.ts';
+import { GetMessageStatus, GetResult, type MessageStore, type TagFilter } from '../store/index.ts';
 
 /** Repeats `attempt` until all needed data was loaded from disk. If nothing has to be loaded, it finishes at once. */
 export async function repeated(attempt: (ready: (error?: Error) => void) => boolean): Promise<void> {
@@ -30,9 +30,10 @@ export async function selectLater(
   offset: number,
   maxMessages: number,
   maxBytes: number,
+  filter: TagFilter = MATCH_ALL,
 ): Promise<GetResult> {
   const result = new GetResult();
-  const request = { topic, queueId, offset, maxMessages, maxBytes, filter: MATCH_ALL };
+  const request = { topic, queueId, offset, maxMessages, maxBytes, filter };
   await repeated((ready) => store.select(request, result, ready));
   return result;
 }

@@ -1,11 +1,9 @@
 // Consumer groups as administrators see them: create, change, delete, show. RocketMQ: AdminBrokerProcessor.
 
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
-import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import { readText } from '../json-fields.ts';
-import { bindTopicOf } from '../lite/lite-metadata.ts';
-import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import {
   groupFields,
   readGroupConfig,
@@ -14,9 +12,8 @@ import {
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { queueNumsFault } from '../topic/topic-config.ts';
 import { groupNameFault } from '../topic/topic-names.ts';
+import { type GroupRemovalContext as Context, removeGroup } from './removal.ts';
 import { pageStart } from './topic-admin.ts';
-
-type Context = Pick<BrokerContext, 'config' | 'groups' | 'offsets' | 'orders'>;
 
 export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, (request) => {
@@ -39,11 +36,10 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
   registry.register(RequestCode.DELETE_SUBSCRIPTIONGROUP, (request) => {
     // RocketMQ: without cleanOffset, a look-up after the deletion recreates the group. Here it stays deleted.
     const group = request.header.required('groupName');
-    const isLite = bindTopicOf(context.groups.find(group)) !== undefined;
-    context.groups.delete(group);
-    context.orders.removeGroup(group);
-    if (isLite || request.header.bool('cleanOffset', false)) context.offsets.removeGroup(group);
-    request.respond(ResponseCode.SUCCESS);
+    const cleanOffset = request.header.bool('cleanOffset', false);
+    answerLater(request, async (responder) => {
+      responder.respond(ResponseCode.SUCCESS, (await removeGroup(context, group, cleanOffset)) ?? null);
+    });
   });
   registry.register(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, (request) => {
     // An unknown group gets the defaults, which Java's proxy needs. RocketMQ: also creates the group, typos included.

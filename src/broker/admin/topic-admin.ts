@@ -7,18 +7,15 @@ import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import type { DataVersion } from '../data-version.ts';
 import { bytesInTurns, mapPieces } from '../in-turns.ts';
 import { readText } from '../json-fields.ts';
-import { isLiteTopic } from '../lite/lite-metadata.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { detailFields } from '../statictopic/topic-queue-mapping.ts';
 import { parseAttributes } from '../topic/attributes.ts';
 import { queueNumsFault, TopicConfig } from '../topic/topic-config.ts';
 import { readTopicConfig, topicFields } from '../topic/topic-json.ts';
-import { popRetryTopicV1, popRetryTopicV2, topicNameFault } from '../topic/topic-names.ts';
+import { topicNameFault } from '../topic/topic-names.ts';
+import { removeTopic, type TopicRemovalContext } from './removal.ts';
 
-type Context = Pick<
-  BrokerContext,
-  'clock' | 'config' | 'consumers' | 'lite' | 'mappings' | 'offsets' | 'orders' | 'store' | 'timer' | 'topics'
->;
+type Context = TopicRemovalContext & Pick<BrokerContext, 'clock'>;
 
 export function registerTopicAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC, (request) => updateTopic(context, request));
@@ -33,7 +30,7 @@ export function registerTopicAdmin(registry: HandlerRegistry, context: Context):
 }
 
 /** Returns why an administrator may not change a topic of this name, or undefined. */
-export function topicFault(context: Context, topic: string): string | undefined {
+export function topicFault(context: Pick<Context, 'config' | 'topics'>, topic: string): string | undefined {
   const fault = topicNameFault(topic);
   if (fault !== undefined) return fault;
   const ours = context.config.validateSystemTopicWhenUpdateTopic && context.topics.systemTopics.isSystem(topic);
@@ -122,31 +119,8 @@ function deleteTopic(context: Context, request: Request): void {
     request.respond(ResponseCode.INVALID_PARAMETER, `The topic[${topic}] is conflict with system topic.`);
     return;
   }
-  const doomed = [topic];
-  if (context.config.clearRetryTopicWhenDeleteTopic) {
-    for (const group of context.offsets.groupsOf(topic)) {
-      for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
-        if (context.topics.has(retry)) doomed.push(retry);
-      }
-    }
-  }
   answerLater(request, async (responder) => {
-    const isParent = isLiteTopic(context.topics.select(topic));
-    if (isParent) await context.lite.lifecycle.deleteAll(topic);
-    await context.store.deleteTopics(doomed);
-    let offsetsChanged = false;
-    for (const name of doomed) {
-      context.topics.delete(name);
-      context.mappings.delete(name);
-      context.timer.metrics.remove(name);
-      context.orders.removeTopic(name);
-      if (context.offsets.removeTopic(name, context.consumers.groupsOfTopic(name))) offsetsChanged = true;
-    }
-    // Deletes the lite topics that sends created while the parent was being deleted.
-    if (isParent) await context.lite.lifecycle.deleteAll(topic);
-    // A group that comes back with its old progress would skip what is sent to the topic from now on.
-    await context.topics.saved();
-    if (offsetsChanged) await context.offsets.saved();
+    await removeTopic(context, topic);
     responder.respond(ResponseCode.SUCCESS);
   });
 }

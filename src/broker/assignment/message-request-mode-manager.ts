@@ -35,6 +35,15 @@ export class MessageRequestModeManager extends ConfigManager {
     this.persist();
   }
 
+  /** Removes the settings of a group, and saves before it returns. @throws as `set` */
+  removeGroup(group: string): void {
+    for (const [topic, groups] of this.#modes) {
+      if (groups.delete(group)) this.markChanged();
+      if (groups.size === 0) this.#modes.delete(topic);
+    }
+    if (this.changed) this.persist();
+  }
+
   /** The table for a slave. RocketMQ: encode(false). */
   toJson(): JsonObject {
     const groups = [...this.#modes].map(([topic, modes]) => [topic, Object.fromEntries(modes)] as const);

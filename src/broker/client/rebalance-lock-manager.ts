@@ -74,6 +74,11 @@ export class RebalanceLockManager {
     if (locks.size === 0) this.#groups.delete(group);
   }
 
+  removeGroup(group: string): void {
+    this.#count -= this.#groups.get(group)?.size ?? 0;
+    this.#groups.delete(group);
+  }
+
   #hasRunOut(lock: Lock, now: number): boolean {
     return now - lock.renewedMs > this.#config.gantryRebalanceLockMaxLiveTime;
   }

@@ -110,6 +110,13 @@ export class ConsumerFilterManager extends ConfigManager {
     }
   }
 
+  removeGroup(group: string): void {
+    for (const [topic, groups] of this.#topics) {
+      if (groups.delete(group)) this.markChanged();
+      if (groups.size === 0) this.#topics.delete(topic);
+    }
+  }
+
   /** Removes filters that have been dead for `filterDataCleanTimeSpan`. */
   clean(): void {
     const now = this.environment.clock.now();

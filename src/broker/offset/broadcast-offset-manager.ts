@@ -86,6 +86,11 @@ export class BroadcastOffsetManager {
     return client.offsets.get(queueId) ?? this.#committed(topic, group, queueId);
   }
 
+  removeGroup(group: string): void {
+    for (const [key, known] of this.#groups) if (known.group === group) this.#groups.delete(key);
+    this.#offsets.removeGroup(broadcastGroup(group));
+  }
+
   /** Commits the lowest offset of each queue, and removes clients that are gone. */
   scan(): void {
     const now = this.#clock.now();

@@ -5,23 +5,25 @@ import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remo
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { isYoungQueue } from '../store-reads.ts';
-import { lightQueueOf } from '../topic/topic-names.ts';
-import { EmptyStarts } from './empty-starts.ts';
+import { lightQueueOf, RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
+import { BEGAN_MS_AGO } from './beginnings.ts';
+import { ToldEnds } from './told-ends.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'config' | 'consumers' | 'groups' | 'offsets' | 'store' | 'topics'>;
+type Context = Pick<
+  BrokerContext,
+  'beginnings' | 'clock' | 'config' | 'consumers' | 'groups' | 'offsets' | 'store' | 'topics'
+>;
 
 export function registerConsumerManage(registry: HandlerRegistry, context: Context): void {
-  const emptyStarts = new EmptyStarts(context.clock);
+  const toldEnds = new ToldEnds(context.clock);
   registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
   registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, request));
-  registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) => queryConsumerOffset(context, emptyStarts, request));
+  registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) => queryConsumerOffset(context, toldEnds, request));
   registry.register(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, (request) => searchOffset(context, request));
   registry.register(RequestCode.GET_MAX_OFFSET, (request) => {
     const topic = request.header.required('topic');
     const queueId = request.header.int('queueId');
-    const offset = emptyStarts.take(request.channel, topic, queueId)
-      ? 0
-      : context.store.maxOffsetInQueue(topic, queueId);
+    const offset = toldEnds.take(request.channel, topic, queueId) ?? context.store.maxOffsetInQueue(topic, queueId);
     request.respond(ResponseCode.SUCCESS, null, { offset });
   });
   registry.register(RequestCode.GET_MIN_OFFSET, (request) => {
@@ -77,6 +79,7 @@ function updateConsumerOffset(context: Context, request: Request): void {
     request.respond(ResponseCode.SUCCESS, 'Offset has been previously reset', {});
     return;
   }
+  context.beginnings.noteReading(group, topic);
   context.offsets.commit(request.channel.remoteAddress, group, topic, queueId, commitOffset);
   request.respond(ResponseCode.SUCCESS, null, {});
 }
@@ -90,40 +93,42 @@ function numberOrNone(read: () => number): number | undefined {
   }
 }
 
-function queryConsumerOffset(context: Context, emptyStarts: EmptyStarts, request: Request): void {
-  const { header } = request;
+function queryConsumerOffset(context: Context, toldEnds: ToldEnds, request: Request): void {
+  const { beginnings, clock, config, consumers, offsets, store } = context;
+  const { channel, header } = request;
   const topic = header.required('topic');
   const queueId = header.int('queueId');
-  const offset = context.offsets.query(header.required('consumerGroup'), topic, queueId);
+  const group = header.required('consumerGroup');
+  const sinceMs = header.get(BEGAN_MS_AGO) === undefined ? undefined : beginnings.sinceMs(group, topic);
+  const began = sinceMs === undefined ? {} : { [BEGAN_MS_AGO]: Math.max(0, clock.now() - sinceMs) };
+  const offset = offsets.query(group, topic, queueId);
   if (offset >= 0) {
-    request.respond(ResponseCode.SUCCESS, null, { offset });
+    request.respond(ResponseCode.SUCCESS, null, { offset, ...began });
     return;
   }
   if (!header.bool('setZeroIfNotFound', true)) {
-    request.respond(ResponseCode.QUERY_NOT_FOUND, 'Not found, do not set to zero, maybe this group boot first', {});
+    request.respond(ResponseCode.QUERY_NOT_FOUND, 'Not found, do not set to zero, maybe this group boot first', began);
     return;
   }
-  const notFound = 'Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first';
-  if (!context.config.gantryYoungQueueFromZero || context.store.minOffsetInQueue(topic, queueId) > 0) {
-    request.respond(ResponseCode.QUERY_NOT_FOUND, notFound, {});
-    return;
-  }
-  if (context.store.maxOffsetInQueue(topic, queueId) === 0) {
-    emptyStarts.note(request.channel, topic, queueId);
-    request.respond(ResponseCode.QUERY_NOT_FOUND, notFound, {});
-    return;
-  }
-  answerYoungQueue(context, request, topic, queueId, notFound);
-}
-
-/** Responds with offset 0 if the queue's first message is recent, as RocketMQ does; otherwise "not found". */
-function answerYoungQueue(context: Context, request: Request, topic: string, queueId: number, notFound: string): void {
+  const end = store.maxOffsetInQueue(topic, queueId);
   answerLater(request, async (responder) => {
-    if (await isYoungQueue(context.store, topic, queueId)) {
-      responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
-    } else {
-      responder.respond(ResponseCode.QUERY_NOT_FOUND, notFound, {});
+    const first = await beginnings.firstOffset(group, topic, queueId, consumers.find(group) !== undefined);
+    const min = store.minOffsetInQueue(topic, queueId);
+    // All messages came after the group began, or the earlier ones are the retries of a deleted group.
+    const isDecided = first !== undefined && end > min && (first <= min || topic.startsWith(RETRY_GROUP_TOPIC_PREFIX));
+    if (isDecided) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first, min) });
+    // As RocketMQ, a new group gets all of a queue whose first message is recent.
+    const mayBeYoung = config.gantryYoungQueueFromZero && min === 0 && end > 0;
+    if (mayBeYoung && (await isYoungQueue(store, topic, queueId))) {
+      return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
     }
+    // The client decides: it may want all messages, those since a time, or new ones only.
+    if (first !== undefined || config.gantryYoungQueueFromZero) toldEnds.note(channel, topic, queueId, first ?? end);
+    responder.respond(
+      ResponseCode.QUERY_NOT_FOUND,
+      'Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first',
+      {},
+    );
   });
 }
 

@@ -16,6 +16,7 @@ import { type Adoption, type ConfigEnvironment, ConfigManager, type ConfigSource
 import { DataVersion } from '../data-version.ts';
 import { mapPieces } from '../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../json-fields.ts';
+import { RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 import type { TrafficCount } from '../traffic-stats.ts';
 import { GroupStarts } from './group-starts.ts';
 
@@ -220,35 +221,57 @@ export class ConsumerOffsetManager extends ConfigManager {
     return groups;
   }
 
-  removeGroup(group: string): void {
-    const topics = this.#byGroup.get(group);
-    if (topics === undefined) return;
-    for (const offsets of topics.values()) this.#remove(offsets);
-    this.environment.logger.info(`offsets of group ${group} are removed`);
+  /** Removes the offsets of a group: in all topics, or in those that `isDoomed` chooses. */
+  removeGroup(group: string, isDoomed: (topic: string) => boolean = () => true): void {
+    const doomed = [...(this.#byGroup.get(group)?.values() ?? [])].filter(({ topic }) => isDoomed(topic));
+    if (doomed.length === 0) return;
+    for (const offsets of doomed) this.#remove(offsets);
+    this.environment.logger.info(`offsets of group ${group} in ${doomed.length} topics are removed`);
     this.#changedTable();
   }
 
-  /**
-   * Removes all offsets of a topic. Returns whether there were any.
-   * @param readers groups whose clients still ask for the topic. If it is created again, their next pull starts at 0 instead of
-   * their old offset.
-   */
-  removeTopic(topic: string, readers: readonly string[] = []): boolean {
+  /** Removes all offsets of a topic. Returns whether there were any. */
+  removeTopic(topic: string): boolean {
     let removed = false;
-    const anew: Array<[group: string, queues: Set<number>]> = [];
-    for (const [group, topics] of this.#byGroup) {
+    for (const topics of this.#byGroup.values()) {
       const offsets = topics.get(topic);
       if (offsets === undefined) continue;
       this.#remove(offsets);
-      if (readers.includes(group)) anew.push([group, new Set([...offsets.committed.keys(), ...offsets.pulled.keys()])]);
       this.environment.logger.info(`offsets of ${offsets.key} are removed`);
       this.#changedTable();
       removed = true;
     }
-    for (const [group, queues] of anew) {
-      this.of(group, topic).resets = new Map([...queues].map((queueId) => [queueId, 0]));
-    }
     return removed;
+  }
+
+  /**
+   * As `removeTopic`, but if the topic is created again, its groups begin at its first message.
+   * @param readers groups whose clients still ask for the topic, and would go on at their old offsets
+   */
+  topicDeleted(topic: string, readers: readonly string[]): void {
+    const groups = new Set([...this.groupsOf(topic), ...this.starts.groupsOf(topic), ...readers]);
+    for (const group of groups) {
+      const { committed, pulled, resets } = this.of(group, topic);
+      const queues = new Set([...committed.keys(), ...pulled.keys(), ...(resets?.keys() ?? [])]);
+      const staleQueues = readers.includes(group) ? [...queues] : [];
+      // A group reads a retry topic from its start anyway.
+      const isNeeded = staleQueues.length > 0 || !topic.startsWith(RETRY_GROUP_TOPIC_PREFIX);
+      if (isNeeded) this.starts.topicDeleted(group, topic, staleQueues);
+    }
+    this.removeTopic(topic);
+    this.resetStaleClients(topic);
+  }
+
+  /**
+   * Sends the clients that still know the offsets of a deleted topic to the start of its queues. Resets are not saved, so a new
+   * master must call this too. A queue that has got an offset since then needs no reset.
+   */
+  resetStaleClients(only?: string): void {
+    for (const { group, topic, queueId } of this.starts.staleQueues()) {
+      if (only !== undefined && topic !== only) continue;
+      const offsets = this.of(group, topic);
+      if (!offsets.committed.has(queueId)) offsets.resets = (offsets.resets ?? new Map()).set(queueId, 0);
+    }
   }
 
   /** Copies the offsets of `from` in a topic to `to`. */

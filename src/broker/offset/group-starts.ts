@@ -47,16 +47,29 @@ export class GroupStarts extends ConfigManager {
     this.#changed(group);
   }
 
-  /** When a group of this name was last deleted; -1 if none was. Pops and retries up to then were the old group's. */
+  /** When a group of this name was last deleted; -1 if none was. Earlier pops and retries were the old group's. */
   deletedMs(group: string): number {
     return this.#table.get(group)?.deletedMs ?? -1;
   }
 
-  /** Notes that a group is deleted. With `forgetStarts`, the next group of this name is a new one. */
-  groupDeleted(group: string, forgetStarts: boolean): void {
-    const entry = this.#of(group);
-    entry.deletedMs = this.environment.clock.now();
-    if (forgetStarts) entry.topics.clear();
+  groupDeleted(group: string): void {
+    this.#of(group).deletedMs = this.environment.clock.now();
+    this.#changed(group);
+  }
+
+  /** Notes a pop. If the clock was set back since a deletion, the pop must not be taken for one of the old group. */
+  popped(group: string, popTime: number): void {
+    const entry = this.#table.get(group);
+    if (entry?.deletedMs === undefined || entry.deletedMs <= popTime) return;
+    entry.deletedMs = popTime;
+    this.#changed(group);
+  }
+
+  /** Makes the group a new one in all topics. */
+  forgetStarts(group: string): void {
+    const topics = this.#table.get(group)?.topics;
+    if (topics === undefined || topics.size === 0) return;
+    topics.clear();
     this.#changed(group);
   }
 

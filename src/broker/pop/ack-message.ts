@@ -114,7 +114,7 @@ export class AckMessageProcessor {
     }
     const { brokerName, startOffset } = handle;
     const ack = { ackOffset: offset, startOffset, group, topic, queueId, popTime, brokerName };
-    if (pop.buffer.ack(ack, [offset])) {
+    if (pop.ackInMemory(ack, [offset])) {
       traffic.acknowledged(topic, group, 1);
       pop.queues.landed(topic, group, queueId, popTime, 1);
       request.respond(ResponseCode.SUCCESS);
@@ -191,7 +191,7 @@ export class AckMessageProcessor {
     const { offsets: ackOffsets, topic } = of;
     const record = { ackOffset: -1, ackOffsets, startOffset, group, topic, queueId, popTime, brokerName };
     const reviveTime = popTime + ack.invisibleTimeMs;
-    if (!pop.buffer.ack(record, ackOffsets)) {
+    if (!pop.ackInMemory(record, ackOffsets)) {
       for (let at = 0; at < ackOffsets.length; at += MOST_OFFSETS) {
         record.ackOffsets = ackOffsets.slice(at, at + MOST_OFFSETS);
         if (!pop.revive.batchAck(record, reviveQueueId, reviveTime)) return false;

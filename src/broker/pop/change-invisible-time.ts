@@ -59,7 +59,7 @@ export class ChangeInvisibleTimeProcessor {
 
   #handle(request: Request): void {
     const { header } = request;
-    const { pop, store, topics } = this.#context;
+    const { offsets, pop, store, topics } = this.#context;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
     const queueId = header.int('queueId');
@@ -99,6 +99,11 @@ export class ChangeInvisibleTimeProcessor {
       request.respond(ResponseCode.MESSAGE_ILLEGAL, noReviveQueue(handle.reviveQueueId), NO_FIELDS);
       return;
     }
+    if (handle.popTime < offsets.starts.deletedMs(group)) {
+      const remark = `subscription group [${group}] was deleted after this message was popped`;
+      request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, remark, NO_FIELDS);
+      return;
+    }
     this.#change(request, change);
   }
 
@@ -113,6 +118,11 @@ export class ChangeInvisibleTimeProcessor {
     // In kvStore the same holds for the deadline, which is part of a row's key. RocketMQ: loses the message then.
     if (config.popConsumerKVServiceEnable && popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs)
       popTime++;
+    const fields = { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId };
+    if (pop.unstored.change(topic, group, queueId, offset, popTime + invisibleTimeMs)) {
+      request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, fields);
+      return;
+    }
     const ck = {
       startOffset: offset,
       popTime,
@@ -138,7 +148,6 @@ export class ChangeInvisibleTimeProcessor {
     traffic.checkPointed(topic, group, 1);
     traffic.acknowledged(topic, group, 1);
     const replaced = revive.replace(handle, () => this.#ackOrigin(change));
-    const fields = { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId };
     if (replaced !== undefined) {
       const responder = request.defer();
       replaced.then(

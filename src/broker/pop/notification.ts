@@ -7,7 +7,6 @@
 
 import type { GantryError } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
-import { popRetryTopicV1, popRetryTopicV2 } from '../../message/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -20,15 +19,18 @@ import { GetResult, type TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
+import { ownRetries } from '../subscription/shared-retry-topics.ts';
+import { deletedGroup } from '../subscription/subscription-group-manager.ts';
 import { isReadable } from '../topic/topic-config.ts';
 import { illegalQueue, type PopRefusal } from './pop-checks.ts';
 import { PopFilters } from './pop-filters.ts';
 import type { WaitingPop } from './pop-parts.ts';
 import type { PopWaits } from './pop-waits.ts';
+import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'groups' | 'orders' | 'peerClock' | 'pop' | 'random' | 'store' | 'topics'
+  'clock' | 'config' | 'groups' | 'logger' | 'orders' | 'peerClock' | 'pop' | 'random' | 'store' | 'topics'
 >;
 
 /** RocketMQ: primitive header fields are present even in a refusal. */
@@ -121,7 +123,7 @@ export class NotificationProcessor {
   /** Resumes a waiting notification. Permissions are checked again. */
   resume(notification: Notification): void {
     const { topic, group, queueId, channel } = notification;
-    const refusal = this.#refusalOf(topic, group, queueId, channel);
+    const refusal = deletedGroup(this.#context.groups, group) ?? this.#refusalOf(topic, group, queueId, channel);
     if (refusal !== undefined) notification.answer(refusal.code, refusal.remark, NOTHING);
     else this.look(notification);
   }
@@ -177,9 +179,8 @@ export class NotificationProcessor {
     };
     if (queueId < 0) addAll(topic, wants.filter);
     else places.push(placeOf(topic, queueId, wants.filter));
-    addAll(config.enableRetryTopicV2 ? popRetryTopicV2(topic, group) : popRetryTopicV1(topic, group), MATCH_ALL);
-    if (config.enableRetryTopicV2 && config.retrieveMessageFromPopRetryTopicV1)
-      addAll(popRetryTopicV1(topic, group), MATCH_ALL);
+    for (const retry of retryTopicsToRead(config, topic, group))
+      addAll(retry, ownRetries(this.#context, retry, group, MATCH_ALL));
     return places;
   }
 

@@ -1,15 +1,17 @@
 // PEEK_MESSAGE (200052): what a group would pop next, without popping it. Rare: proxies ask it. RocketMQ: PeekMessageProcessor.
 
-import { popRetryTopic } from '../../message/index.ts';
+import { MATCH_ALL } from '../../filter/index.ts';
 import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { copyLater, selectLater } from '../store-reads.ts';
+import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import { isReadable } from '../topic/topic-config.ts';
 import { illegalQueue, type PopRefusal } from './pop-checks.ts';
+import { retryTopicsToRead } from './retry-topics.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'groups' | 'pop' | 'random' | 'store' | 'topics'>;
+type Context = Pick<BrokerContext, 'config' | 'groups' | 'logger' | 'pop' | 'random' | 'store' | 'topics'>;
 
 /** Limit for all queues together. The last message may exceed it. */
 const MAX_BYTES = 4 * 1024 * 1024;
@@ -91,7 +93,7 @@ function queuesOf(context: Context, peek: Peek): Array<{ topic: string; queueId:
     return Array.from({ length: queues }, (_, i) => ({ topic, queueId: (chance + i) % queues }));
   };
   const own = peek.queueId < 0 ? all(peek.topic) : [{ topic: peek.topic, queueId: peek.queueId }];
-  const retries = all(popRetryTopic(peek.topic, peek.group, config.enableRetryTopicV2));
+  const retries = retryTopicsToRead(config, peek.topic, peek.group).flatMap(all);
   return chance % RETRY_FIRST === 0 ? [...retries, ...own] : [...own, ...retries];
 }
 
@@ -107,11 +109,12 @@ async function look(context: Context, peek: Peek): Promise<{ body: Uint8Array; r
     rest += store.maxOffsetInQueue(topic, queueId) - offset;
     const wanted = peek.maxMessages - count;
     if (wanted <= 0 || room <= 0) continue;
-    let result = await selectLater(store, topic, queueId, offset, wanted, room);
+    const filter = ownRetries(context, topic, peek.group, MATCH_ALL);
+    let result = await selectLater(store, topic, queueId, offset, wanted, room, filter);
     const { nextBeginOffset, status } = result;
     if (status === GetMessageStatus.OFFSET_TOO_SMALL || status === GetMessageStatus.OFFSET_OVERFLOW_BADLY) {
       offset = nextBeginOffset;
-      result = await selectLater(store, topic, queueId, offset, wanted, room);
+      result = await selectLater(store, topic, queueId, offset, wanted, room, filter);
     }
     if (result.count === 0) continue;
     const bytes = new Uint8Array(result.totalBytes);

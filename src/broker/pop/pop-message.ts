@@ -6,7 +6,7 @@
 //
 // Allocates one object for each pop and each queue visit, and none for a message.
 
-import { POP_ORDER_REVIVE_QUEUE, popRetryTopic, popRetryTopicV1 } from '../../message/index.ts';
+import { POP_ORDER_REVIVE_QUEUE } from '../../message/index.ts';
 import { type ExtFields, FrameWriter, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetResult, PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -14,15 +14,18 @@ import { Polling, sentAt } from '../longpolling/waiting-request.ts';
 import { lacksOnlyReplicas } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
+import { deletedGroup } from '../subscription/subscription-group-manager.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 import { Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopChecks } from './pop-checks.ts';
 import { PopFilters } from './pop-filters.ts';
 import { QueueVisit, type VisitParts } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
+import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<
   BrokerContext,
+  | 'beginnings'
   | 'clock'
   | 'config'
   | 'groups'
@@ -35,6 +38,7 @@ type Context = Pick<
   | 'store'
   | 'topics'
   | 'traffic'
+  | 'unordered'
 >;
 
 const SPARE_RESULTS = 32;
@@ -116,16 +120,18 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
       return;
     }
     if (this.context.config.enablePopLog) this.#log(pop, 'looks again');
-    const refusal = this.#checks.refusalOf(pop);
+    const refusal = deletedGroup(this.context.groups, pop.group) ?? this.#checks.refusalOf(pop);
     if (refusal !== undefined) this.#refuse(pop, refusal.code, refusal.remark);
     else this.#begin(pop);
   }
 
   /** Of a pop that `#checks` let through. */
   #begin(pop: Pop): void {
-    const { clock, config, random } = this.context;
+    const { clock, config, offsets, random, unordered } = this.context;
     const { isOrder } = pop.wants;
     const { group, topic } = this.#checks;
+    unordered.popped(pop.group, topic, isOrder);
+    offsets.starts.popped(pop.group, clock.now());
     const chance = random.int(HUNDRED);
     const byPriority =
       topic.attributes.get('message.type') === 'PRIORITY' && !isOrder && chance < priorityFactor(group);
@@ -152,25 +158,20 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     return lead > LEAST_LEAD && lead < MOST_LEAD ? other : chance;
   }
 
-  /** RocketMQ: a pop reads one kind of retry topic. Here it also reads the other kind if it finds nothing else. */
+  /** As RocketMQ, a pop reads one kind of retry topic. Unlike RocketMQ, it also reads the other kind if it finds nothing else. */
   #stages(pop: Pop, { topicName, readQueueNums }: TopicConfig, chance: number, retryFirst: boolean): PopStage[] {
     const { config, topics } = this.context;
     const { group, isOrder, queueId } = pop.wants;
     const own: PopStage = { topic: topicName, isRetry: false, queues: readQueueNums, only: queueId };
     if (isOrder) return [own];
-    const { enableRetryTopicV2, retrieveMessageFromPopRetryTopicV1 } = config;
-    const isV1 = enableRetryTopicV2 && retrieveMessageFromPopRetryTopicV1 && chance % 2 === 0;
-    const name = isV1 ? popRetryTopicV1(topicName, group) : popRetryTopic(topicName, group, enableRetryTopicV2);
-    const retryStage = (topic: string, isLast: boolean): PopStage[] => {
-      const queues = topics.select(topic)?.readQueueNums ?? 0;
-      return queues === 0 ? [] : [{ topic, isRetry: true, queues, only: -1, isLast }];
+    const names = retryTopicsToRead(config, topicName, group);
+    if (config.enableRetryTopicV2 && chance % 2 === 0) names.reverse();
+    const retryStage = (topic: string | undefined, isLast: boolean): PopStage[] => {
+      const queues = topic === undefined ? 0 : (topics.select(topic)?.readQueueNums ?? 0);
+      return queues === 0 ? [] : [{ topic: topic!, isRetry: true, queues, only: -1, isLast }];
     };
-    const retry = retryStage(name, false);
-    const stages = retryFirst ? [...retry, own] : [own, ...retry];
-    if (!enableRetryTopicV2 || !retrieveMessageFromPopRetryTopicV1) return stages;
-    // RocketMQ: a pop that is woken by a message of the other kind does not see it.
-    const other = isV1 ? popRetryTopic(topicName, group, true) : popRetryTopicV1(topicName, group);
-    return [...stages, ...retryStage(other, true)];
+    const retry = retryStage(names[0], false);
+    return [...(retryFirst ? [...retry, own] : [own, ...retry]), ...retryStage(names[1], true)];
   }
 
   /** Visits what is left of the queues. */
@@ -209,7 +210,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
     const { topic } = stage;
     const queue = pops.queues.of(topic, pop.group, queueId);
     const at = Math.max(queue.latest, queue.committed);
-    if (at >= 0 && !pop.wants.isOrder && !queue.hasReset) {
+    if (at >= 0 && !pop.wants.isOrder && !queue.hasReset && pops.unstored.due(queue) === undefined) {
       // The common case: the queue has no new messages, or the pop has enough.
       const left = store.maxOffsetInQueue(topic, queueId) - at;
       if (left === 0 || (left > 0 && pop.isFull)) {

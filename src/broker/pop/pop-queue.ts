@@ -13,6 +13,8 @@
 
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 
+const MANY_WAITING = 1024;
+
 /** One pop whose offset may not be saved yet. */
 export interface PoppedRange {
   /** The group's offset before this pop, assuming that earlier pops are committed. */
@@ -137,9 +139,21 @@ export class PopQueue {
     const offsets = this.#groupOffsets;
     const before = this.latest;
     const range = { start: before < 0 ? (offsets.committed.get(this.queueId) ?? start) : before, next, logEnd };
+    if (this.uncommitted % MANY_WAITING === MANY_WAITING - 1) this.#joinFinished();
     this.#ranges.push(range);
     this.advance();
     return range;
+  }
+
+  /** Pops that are over and wait behind an open one become one range, so that one slow message can't fill the memory. */
+  #joinFinished(): void {
+    const joined = this.#ranges.slice(0, this.#committed + 1);
+    for (const range of this.#ranges.slice(this.#committed + 1)) {
+      const last = joined.at(-1)!;
+      if (last.logEnd === 0 && range.logEnd === 0) joined[joined.length - 1] = { ...last, next: range.next };
+      else joined.push(range);
+    }
+    this.#ranges = joined;
   }
 
   /** Moves the group's offset over all pops whose check points are stored. */

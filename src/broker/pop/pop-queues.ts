@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { InTurns } from '../in-turns.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
-import type { MessageSink } from '../own-log.ts';
+import type { OwnLog } from '../own-log.ts';
 import { type PopOffsets, type PoppedRange, PopQueue } from './pop-queue.ts';
 
 /** RocketMQ: ms after which an unused queue is removed, and ms between two checks. */
@@ -18,7 +18,7 @@ export interface PopQueuesOptions {
   readonly clock: Clock;
   readonly store: MessageStore;
   /** Where check points are stored. */
-  readonly log: MessageSink;
+  readonly log: OwnLog;
   readonly offsets: ConsumerOffsetManager;
   readonly hasTopic: (topic: string) => boolean;
   readonly hasGroup: (group: string) => boolean;
@@ -30,7 +30,7 @@ export interface PopQueuesOptions {
 
 export class PopQueues {
   readonly #clock: Clock;
-  readonly #log: MessageSink;
+  readonly #log: OwnLog;
   readonly #options: PopQueuesOptions;
   readonly #positions: PopOffsets;
   readonly #topics = new Map<string, Map<string, PopQueue[]>>();
@@ -68,6 +68,8 @@ export class PopQueues {
   stop(): void {
     this.#timer?.cancel();
     this.#upkeep.stop();
+    // Pops whose check points have reached no other broker are undone.
+    if (this.#isActing) this.cut(this.#safeEnd);
   }
 
   of(topic: string, group: string, queueId: number): PopQueue {
@@ -109,7 +111,7 @@ export class PopQueues {
   add(queue: PopQueue, start: number, next: number, logEnd: number): PoppedRange {
     const range = queue.add(start, next, logEnd);
     this.#pending.add(queue);
-    if (queue.pending % MANY_PENDING === 0) queue.synced(this.#log.watermarks.flushed);
+    if (queue.pending % MANY_PENDING === 0) queue.synced(this.#safeEnd);
     return range;
   }
 
@@ -137,19 +139,36 @@ export class PopQueues {
 
   // --- Maintenance
 
+  get #isActing(): boolean {
+    return this.#log.sink !== this.#options.store;
+  }
+
+  /** A slave that acts as master never sets a check point aside, so all that it has tried are with other brokers. */
+  get #safeEnd(): number {
+    return this.#isActing ? this.#log.watermarks.committed : this.#log.safeEnd;
+  }
+
   /** Allows saving of synced offsets. Returns true if other offsets still have to wait. */
   #synced(): boolean {
-    const { flushed } = this.#log.watermarks;
+    const safeEnd = this.#safeEnd;
     for (const queue of this.#pending) {
-      queue.synced(flushed);
+      queue.synced(safeEnd);
       if (queue.pending === 0) this.#pending.delete(queue);
     }
     return this.#pending.size > 0;
   }
 
-  /** Forgets all pops, because another broker serves them from now on. */
+  /** Forgets all pops, because another broker serves them from now on. Those whose check points it may lack are undone. */
   forget(): void {
+    if (!this.#isActing) this.cut(this.#log.keptEnd);
     for (const topic of this.#topics.keys()) this.#forgetTopic(topic);
+  }
+
+  forgetGroup(group: string): void {
+    for (const groups of this.#topics.values()) {
+      this.#forget(groups.get(group) ?? []);
+      groups.delete(group);
+    }
   }
 
   /** Undoes the pops whose check points lie behind `end`. */

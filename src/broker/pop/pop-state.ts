@@ -2,6 +2,7 @@
 
 import type { Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
+import { type AckMsg, normalTopicOf } from '../../message/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
@@ -10,6 +11,7 @@ import { PopBufferMerge } from './pop-buffer-merge.ts';
 import { NO_ORDER, NO_WAITING, type PopOrder, type PopWaiting } from './pop-parts.ts';
 import { PopQueues } from './pop-queues.ts';
 import { RevivePut, type RevivePutParts } from './revive-put.ts';
+import { UnstoredPops } from './unstored-pops.ts';
 
 export interface PopStateParts extends RevivePutParts {
   readonly fs: FileSystem;
@@ -23,6 +25,7 @@ export class PopState {
   readonly queues: PopQueues;
   readonly revive: RevivePut;
   readonly buffer: PopBufferMerge;
+  readonly unstored: UnstoredPops;
   /** Both are set at startup, by PopWaits. */
   waiting: PopWaiting = NO_WAITING;
   order: PopOrder = NO_ORDER;
@@ -51,6 +54,15 @@ export class PopState {
     const { config, logger } = parts;
     const { queues, revive } = this;
     this.buffer = new PopBufferMerge({ config, clock, logger, queues, revive, hasGroup: (group) => groups.has(group) });
+    this.unstored = new UnstoredPops(clock, queues, ({ topic, group, queueId }) => {
+      const asked = normalTopicOf(topic, group);
+      if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);
+    });
+  }
+
+  /** Applies the acknowledgements of a pop that is kept in memory. Returns false if they must be stored instead. */
+  ackInMemory(ack: AckMsg, offsets: readonly number[]): boolean {
+    return this.unstored.ack(ack, offsets) || this.buffer.ack(ack, offsets);
   }
 
   /** Whether a receipt handle of this broker can contain this revive queue. The topic may have had more queues earlier. */
@@ -76,6 +88,7 @@ export class PopState {
   /** Stores what is still in memory. */
   stop(): void {
     this.buffer.stop();
+    this.unstored.stop();
     this.queues.stop();
   }
 

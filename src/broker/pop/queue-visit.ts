@@ -5,16 +5,31 @@
 //
 // A visit waits only for data from disk. Then the pop continues later, and the queue stays locked until then.
 
-import { errorText, type GantryError } from '../../common/index.ts';
+import { errorText, type GantryError, viewOf } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
-import { addItem, messageOffsetsItem, type PopCheckPoint, retryFlagOf, startOffsetItem } from '../../message/index.ts';
+import {
+  addItem,
+  messageOffsetsItem,
+  type PopCheckPoint,
+  RecordOutcome,
+  RecordView,
+  readRecord,
+  retryFlagOf,
+  startOffsetItem,
+  Verify,
+} from '../../message/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
 import type { PopQueue } from './pop-queue.ts';
 import type { RetryRecords } from './retry-records.ts';
+import { MAX_UNACKNOWLEDGED } from './unstored-pops.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'logger' | 'offsets' | 'pop' | 'stats' | 'store' | 'traffic'>;
+type Context = Pick<
+  BrokerContext,
+  'beginnings' | 'config' | 'groups' | 'logger' | 'offsets' | 'pop' | 'stats' | 'store' | 'traffic'
+>;
 
 /** Upper limit for the bytes of one read. */
 const MAX_BYTES = 128 * 1024 * 1024;
@@ -39,6 +54,10 @@ export class QueueVisit {
   #result: GetResult | undefined;
   #step: () => boolean;
   #hasMoved = false;
+  /** Whether the visit reads messages of unstored pops whose time is over. */
+  #isAgain = false;
+  /** Where a group without an offset begins, unless the queue is young. */
+  #first = 0;
   /** `queue.life` when the visit started to read. */
   #life: number | undefined;
 
@@ -105,14 +124,33 @@ export class QueueVisit {
     }
     const committed = queue.committed;
     if (committed >= 0) return this.#beginAt(Math.max(committed, queue.latest));
-    const min = context.store.minOffsetInQueue(topic, queueId);
-    if (this.#pop.wants.initMode === INIT_MIN || topic.startsWith(RETRY_PREFIX)) return this.#beginNew(min);
-    if (context.config.initPopOffsetByCheckMsgInMem && min <= 0) {
-      this.#life = queue.life;
-      this.#step = this.#lookAtFirst;
-      return this.#lookAtFirst();
+    return this.#findBeginning();
+  }
+
+  /** The group has no offset in this queue. It need not be a new group, because the queue may be the new one. */
+  #findBeginning(): boolean {
+    const { beginnings, offsets, store } = this.#parts.context;
+    const queue = this.#queue;
+    const { group, topic, queueId } = queue;
+    const min = store.minOffsetInQueue(topic, queueId);
+    const isRetry = topic.startsWith(RETRY_PREFIX);
+    const wantsAll = isRetry ? offsets.starts.deletedMs(group) < 0 : this.#pop.wants.initMode === INIT_MIN;
+    if (wantsAll || min === store.maxOffsetInQueue(topic, queueId)) {
+      beginnings.noteReading(group, topic);
+      return this.#beginNew(min);
     }
-    return this.#beginNew(this.#last());
+    this.#life = queue.life;
+    const last = this.#last();
+    beginnings.firstOffset(group, topic, queueId, true).then((first = last) => {
+      this.#first = Math.max(min, isRetry ? first : Math.min(first, last));
+      this.#step = isRetry ? this.#beginAtFirst : this.#lookAtOldest;
+      this.#ready();
+    }, this.#ready);
+    return false;
+  }
+
+  #beginAtFirst(): boolean {
+    return this.#beginNew(this.#first);
   }
 
   /** RocketMQ: starts at the last message, not behind it, so that the group gets an offset. */
@@ -122,15 +160,18 @@ export class QueueVisit {
   }
 
   /** A new group starts at the first message if that is so recent that it is still in memory. */
-  #lookAtFirst(): boolean {
+  #lookAtOldest(): boolean {
+    const { config, store } = this.#parts.context;
+    const { topic, queueId } = this.#queue;
+    if (!config.initPopOffsetByCheckMsgInMem || store.minOffsetInQueue(topic, queueId) > 0) return this.#beginAtFirst();
     const request = this.#request;
     request.offset = 0;
     request.maxMessages = 1;
     request.filter = MATCH_ALL;
     const result = this.#resultOf();
-    if (!this.#parts.context.store.select(request, result, this.#ready)) return false;
+    if (!store.select(request, result, this.#ready)) return false;
     const isYoung = result.status === GetMessageStatus.FOUND && !result.suggestPullingFromSlave;
-    return this.#beginNew(isYoung ? 0 : this.#last());
+    return this.#beginNew(isYoung ? 0 : this.#first);
   }
 
   #beginNew(offset: number): boolean {
@@ -154,9 +195,12 @@ export class QueueVisit {
       return true;
     }
     const request = this.#request;
-    request.offset = offset;
-    request.maxMessages = pop.wants.maxMessages - pop.count;
-    request.filter = pop.wants.filter;
+    const due = isOrder ? undefined : context.pop.unstored.due(queue);
+    const room = pop.wants.maxMessages - pop.count;
+    this.#isAgain = due !== undefined;
+    request.offset = due?.offset ?? offset;
+    request.maxMessages = Math.min(room, due?.count ?? room);
+    request.filter = this.#isAgain ? MATCH_ALL : ownRetries(context, topic, group, pop.wants.filter);
     this.#life = queue.life;
     this.#step = this.#select;
     return this.#select();
@@ -180,7 +224,7 @@ export class QueueVisit {
       status === GetMessageStatus.OFFSET_TOO_SMALL ||
       status === GetMessageStatus.OFFSET_OVERFLOW_BADLY ||
       status === GetMessageStatus.OFFSET_FOUND_NULL;
-    if (isLost && !this.#hasMoved) {
+    if (isLost && !this.#hasMoved && !this.#isAgain) {
       // RocketMQ: the check point keeps the wrong offset, and so may contain negative differences.
       this.#hasMoved = true;
       if (nextBeginOffset > request.offset && !this.#pop.wants.isOrder) {
@@ -212,6 +256,11 @@ export class QueueVisit {
 
   /** Moves past messages that don't match or no longer exist. RocketMQ: addCkMock. */
   #nothing(result: GetResult): boolean {
+    if (this.#isAgain) {
+      // The message no longer exists, so nobody can acknowledge it.
+      this.#parts.context.pop.unstored.ack(this.#queue, [this.#request.offset]);
+      return true;
+    }
     const { status, nextBeginOffset, maxOffset } = result;
     const isPassed =
       status === GetMessageStatus.NO_MATCHED_MESSAGE ||
@@ -235,8 +284,8 @@ export class QueueVisit {
     const { group, topic, queueId } = this.#queue;
     const { offset } = this.#request;
     const { count, nextBeginOffset, maxOffset } = result;
-    const taken = pop.wants.isOrder ? this.#takeInOrder(result) : this.#takeWithCheckPoint(result);
-    if (!taken) {
+    if (this.#isAgain) this.#takeAgain(result);
+    else if (!(pop.wants.isOrder ? this.#takeInOrder(result) : this.#takeWithCheckPoint(result))) {
       pop.rest += count;
       return true;
     }
@@ -256,7 +305,7 @@ export class QueueVisit {
       pop.bodyBytes += records.length;
     }
     // A batch is acknowledged and redelivered as one message. RocketMQ: counts its members, and so blocks the queue in the end.
-    this.#queue.inFlight += count;
+    if (!this.#isAgain) this.#queue.inFlight += count;
     const messages = count + result.batched;
     this.#queue.usedMs = pop.popTime;
     this.#queue.lastPosition = result.positions[count - 1]!;
@@ -268,6 +317,22 @@ export class QueueVisit {
     context.stats.getMessages += messages;
     if (result.suggestPullingFromSlave) context.stats.readCold(group, result.totalBytes);
     return true;
+  }
+
+  /** The copies in the answer get the number of deliveries that a copy in the retry topic would have. */
+  #takeAgain({ count, ordinals, sizes }: GetResult): void {
+    const { body, bodyBytes, popTime, wants } = this.#pop;
+    const view = viewOf(body);
+    const record = new RecordView();
+    for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
+      const retries = this.#parts.context.pop.unstored.poppedAgain(
+        this.#queue,
+        ordinals[i]!,
+        popTime + wants.invisibleTimeMs,
+      );
+      if (readRecord(body, view, at, at + sizes[i]!, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) continue;
+      view.setInt32(record.storeHostEnd, record.reconsumeTimes + retries);
+    }
   }
 
   #takeInOrder(result: GetResult): boolean {
@@ -292,7 +357,7 @@ export class QueueVisit {
 
   /** Returns false if the check point could not be stored. */
   #takeWithCheckPoint(result: GetResult): boolean {
-    const { config, pop: pops } = this.#parts.context;
+    const { config, pop: pops, store } = this.#parts.context;
     const pop = this.#pop;
     const queue = this.#queue;
     const { offset } = this.#request;
@@ -314,9 +379,16 @@ export class QueueVisit {
       rePutTimes: undefined,
       suspend: false,
     };
-    if (!pops.buffer.add(ck, pop.reviveQueueId, queue, nextBeginOffset)) {
+    const { popRefusal } = pops.revive.log.sink;
+    if (popRefusal !== undefined) {
+      if (!pops.unstored.add(ck, queue, nextBeginOffset)) {
+        pop.refused = `${popRefusal}, and ${MAX_UNACKNOWLEDGED} messages of this queue are not acknowledged`;
+        return false;
+      }
+    } else if (!pops.buffer.add(ck, pop.reviveQueueId, queue, nextBeginOffset)) {
       if (!pops.revive.checkPoint(ck, pop.reviveQueueId, pop.wants)) {
-        pop.refused = pops.revive.reason;
+        const lacksEscape = store.config.brokerRole === 'SLAVE' && !config.enableRemoteEscape;
+        pop.refused = lacksEscape ? 'this slave acts as master, and enableRemoteEscape is false' : pops.revive.reason;
         return false;
       }
       pop.logEnd = pops.revive.logEnd;

@@ -6,10 +6,11 @@ import { ResponseCode } from '../../remoting/index.ts';
 import type { TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { KeptFilters } from '../filter/kept-filters.ts';
+import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { Forbidden, type PullRefusal } from './pull-checks.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups'>;
+type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups' | 'logger'>;
 
 /** Shared by all pulls, like `PullChecks`. If a pull is allowed, `filter` holds its filter until the next call. */
 export class PullFilters {
@@ -28,6 +29,7 @@ export class PullFilters {
 
   /** Checks a pull that carries its own expression. */
   refusalOfSent(
+    group: string,
     topic: string,
     expression: string | undefined,
     expressionType: string | undefined,
@@ -37,7 +39,7 @@ export class PullFilters {
     this.#kept.compiledChars = 0;
     if (!isTag && text !== '' && !this.#context.config.enablePropertyFilter) return propertyFilterOff(expressionType!);
     try {
-      return this.#take(topic, this.#kept.of(topic, text, expressionType));
+      return this.#take(group, topic, this.#kept.of(topic, text, expressionType));
     } catch (error) {
       // RocketMQ: returns all messages if the expression is invalid.
       return {
@@ -83,7 +85,7 @@ export class PullFilters {
       return { code: ResponseCode.SUBSCRIPTION_NOT_LATEST, remark: "the consumer's subscription not latest" };
     }
     return isTagType(data.expressionType)
-      ? this.#take(topic, filter)
+      ? this.#take(group, topic, filter)
       : this.#refusalOfExpression(group, topic, subVersion, data.expressionType);
   }
 
@@ -105,12 +107,13 @@ export class PullFilters {
       return { code: ResponseCode.FILTER_DATA_NOT_LATEST, remark: "the consumer's consumer filter data not latest" };
     }
     if (!config.enablePropertyFilter) return propertyFilterOff(expressionType);
-    return this.#take(topic, data.filter ?? MATCH_ALL);
+    return this.#take(group, topic, data.filter ?? MATCH_ALL);
   }
 
-  #take(topic: string, filter: TagFilter): undefined {
+  #take(group: string, topic: string, filter: TagFilter): undefined {
     const { config, filters } = this.#context;
-    this.filter = config.filterSupportRetry ? filters.retryFilterOf(topic, filter) : filter;
+    const wanted = config.filterSupportRetry ? filters.retryFilterOf(topic, filter) : filter;
+    this.filter = ownRetries(this.#context, topic, group, wanted);
   }
 }
 

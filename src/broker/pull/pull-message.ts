@@ -28,6 +28,7 @@ import { MappedPull } from '../statictopic/mapped-pull.ts';
 import { logicQueueOf, staticTopicOf } from '../statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { isYoungQueue } from '../store-reads.ts';
+import { deletedGroup } from '../subscription/subscription-group-manager.ts';
 import { lightQueueOf } from '../topic/topic-names.ts';
 import { PullChecks, type PullRefusal } from './pull-checks.ts';
 import { PullFilters } from './pull-filters.ts';
@@ -35,6 +36,7 @@ import { slaveCode } from './slave-reads.ts';
 
 type Context = Pick<
   BrokerContext,
+  | 'beginnings'
   | 'broadcasts'
   | 'clock'
   | 'coldData'
@@ -42,6 +44,7 @@ type Context = Pick<
   | 'consumers'
   | 'filters'
   | 'groups'
+  | 'logger'
   | 'mappings'
   | 'offsets'
   | 'peerClock'
@@ -52,6 +55,7 @@ type Context = Pick<
   | 'store'
   | 'topics'
   | 'traffic'
+  | 'unordered'
 >;
 
 /** RocketMQ: PullSysFlag. */
@@ -166,7 +170,7 @@ export class PullMessageProcessor {
       checks.refusalOf(request.code, group, topic, queueId, request.channel.remoteAddress) ??
       (ofGroup
         ? this.#refusalOfGroup(group, topic, subVersion)
-        : filters.refusalOfSent(topic, header.get('subscription'), header.get('expressionType'))) ??
+        : filters.refusalOfSent(group, topic, header.get('subscription'), header.get('expressionType'))) ??
       checks.refusalOfStranger(group, request.channel);
     if (!ofGroup) restAfter(request.channel, this.#context.clock, filters.compiledChars);
     if (refusal !== undefined) {
@@ -175,6 +179,8 @@ export class PullMessageProcessor {
       return;
     }
 
+    this.#context.beginnings.noteReading(group, topic);
+    this.#context.unordered.pulled(group, checks.topic);
     const commits = (sysFlag & COMMIT_OFFSET) !== 0;
     if (commits && mapped !== undefined) this.#commitLogic(request, mapped, group, commitOffset);
     const maxBytes = Math.min(MAX_PULL_BYTES, Math.max(100, header.intOr('maxMsgBytes', MAX_PULL_BYTES)));
@@ -229,7 +235,8 @@ export class PullMessageProcessor {
       return;
     }
     const { group, askedTopic, queueId, subVersion } = wants;
-    const refusal =
+    const refusal: PullRefusal | undefined =
+      deletedGroup(this.#context.groups, group) ??
       this.#checks.refusalOf(pull.requestCode, group, askedTopic, queueId, pull.channel.remoteAddress) ??
       (wants.ofGroup ? this.#refusalOfGroup(group, askedTopic, subVersion) : undefined) ??
       this.#checks.refusalOfStranger(group, pull.channel);

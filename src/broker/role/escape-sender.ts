@@ -47,8 +47,7 @@ export class EscapeSender {
   async send(stored: EscapedMessage): Promise<void> {
     const { config, reach } = this.#parts;
     const { topic, flag, sysFlag, bornTimestamp, reconsumeTimes, body, properties } = this.#asSent(stored);
-    const targets = await this.#targets(topic, properties.get(PropertyName.ORIGIN_GROUP));
-    if (targets.length === 0) throw new GantryError('RESPONSE', `no other master has the topic ${topic}`);
+    const targets = await this.targetsOf(topic, properties.get(PropertyName.ORIGIN_GROUP));
     // A check point and its acknowledgements must meet in one queue.
     const isPopRecord = topic === reviveTopic(config.brokerClusterName);
     const turn = isPopRecord ? javaStringHash(config.brokerName) >>> 0 : this.#turn++;
@@ -71,6 +70,17 @@ export class EscapeSender {
     };
     const response = await reach.invoke(address, RequestCode.SEND_MESSAGE, header, body, SEND_TIMEOUT_MS);
     if (!STORED.includes(response.code)) throw refused(response, `${brokerName} refuses a message of ${topic}: `);
+  }
+
+  /** The masters that can take a message of a topic. @throws GantryError RESPONSE if there is none, REMOTING_... */
+  async targetsOf(topic: string, group?: string): Promise<Target[]> {
+    let targets = await this.#route(topic);
+    // A broker creates a retry topic with the first send. So the retries of a pop can go wherever their own topic is.
+    if (targets.length === 0 && group !== undefined && topic.startsWith(names.RETRY_GROUP_TOPIC_PREFIX)) {
+      targets = (await this.#route(normalTopicOf(topic, group))).map((target) => ({ ...target, queues: 1 }));
+    }
+    if (targets.length === 0) throw new GantryError('RESPONSE', `no other master has the topic ${topic}`);
+    return targets;
   }
 
   /** Turns a message of a system topic back into what its producer has sent. */
@@ -97,13 +107,6 @@ export class EscapeSender {
     return { ...message, topic, sysFlag, properties };
   }
 
-  /** A broker creates a retry topic with the first send. So the retries of a pop can go wherever their own topic is. */
-  async #targets(topic: string, group: string | undefined): Promise<Target[]> {
-    const targets = await this.#route(topic);
-    if (targets.length > 0 || group === undefined || !topic.startsWith(names.RETRY_GROUP_TOPIC_PREFIX)) return targets;
-    return (await this.#route(normalTopicOf(topic, group))).map((target) => ({ ...target, queues: 1 }));
-  }
-
   #route(topic: string): Promise<Target[]> {
     const { config, peerClock, reach } = this.#parts;
     if (peerClock.monotonic() >= this.#routesUntil) {
@@ -111,13 +114,13 @@ export class EscapeSender {
       this.#routesUntil = peerClock.monotonic() + ROUTE_KEPT_MS;
     }
     const targets =
-      this.#routes.get(topic) ?? topicRoute(reach, topic).then((route) => targetsOf(route ?? {}, config.brokerName));
+      this.#routes.get(topic) ?? topicRoute(reach, topic).then((route) => mastersIn(route ?? {}, config.brokerName));
     this.#routes.set(topic, targets);
     return targets;
   }
 }
 
-function targetsOf(route: JsonObject, ownName: string): Target[] {
+function mastersIn(route: JsonObject, ownName: string): Target[] {
   const targets: Target[] = [];
   for (const data of (readList(route, 'queueDatas') ?? []) as JsonObject[]) {
     const brokerName = readText(data, 'brokerName') ?? ownName;

@@ -87,8 +87,9 @@ export class DelayOffsets extends ConfigManager {
         `delay level ${level}: position ${offset} is outside its queue, ${min} to ${max}; it continues at ${corrected}`,
       );
       this.set(level, corrected);
+      this.#safe.set(level, corrected);
+      this.#pending = undefined;
     }
-    this.#safe = new Map(this.#offsets);
   }
 
   /** Sets the next offset of a level; everything before it must be in the log. */

@@ -46,7 +46,7 @@ import type { BrokerStats } from '../broker-stats.ts';
 import type { ConfigEnvironment } from '../config-manager.ts';
 import { copyOf, parseJavaInt, toPutRequest } from '../internal-put.ts';
 import { OwnLog } from '../own-log.ts';
-import { isHalfTopic, SCHEDULE_TOPIC, topicNameFault } from '../topic/topic-names.ts';
+import { isHalfTopic, RETRY_GROUP_TOPIC_PREFIX, SCHEDULE_TOPIC, topicNameFault } from '../topic/topic-names.ts';
 import type { TrafficStats } from '../traffic-stats.ts';
 import { DelayOffsets } from './delay-offsets.ts';
 
@@ -85,6 +85,7 @@ interface Flight {
   readonly count: number;
   /** End of the last one in the log. */
   readonly end: number;
+  /** Whether it no longer holds up its level. The offset still waits until the log keeps it. */
   done: boolean;
 }
 
@@ -98,7 +99,7 @@ interface Level {
   /** Ms since 1970 at which `timer` is due. */
   wakeMs: number;
   busy: boolean;
-  /** Runs that wait for the disk, oldest first, and the number of their messages. */
+  /** The runs that the offset has not passed, oldest first, and the number of messages in those that are not done. */
   flights: Flight[];
   pending: number;
   /** When to continue after enough of `pending` is done; undefined while the level doesn't wait for that. */
@@ -222,9 +223,19 @@ export class ScheduleMessageService implements RetentionFloor {
     for (const level of this.#levels.splice(0)) level.flights = [];
   }
 
+  /** Goes on from the new end of the log, after records were cut that may have been read. */
+  logCut(): void {
+    if (!this.#running) return this.offsets.correct();
+    this.stop();
+    this.forget();
+    // The store is still busy with the cut, so the first run must wait for the next turn.
+    this.#turnLeft = 0;
+    this.start();
+  }
+
   /** Saves the exact offsets. Called after the store has closed, when all deliveries are on disk. */
   close(): void {
-    const { flushed } = this.#parts.store.watermarks;
+    const { flushed } = this.log.watermarks;
     for (const level of this.#levels) {
       for (const flight of level.flights) flight.done ||= flight.end <= flushed;
       this.#settle(level);
@@ -250,6 +261,7 @@ export class ScheduleMessageService implements RetentionFloor {
   #look(): void {
     const now = this.#environment.clock.now();
     for (const level of this.#levels) {
+      this.#settle(level);
       if (level.timer !== undefined && now >= level.wakeMs) {
         // The clock was set ahead, which the timer doesn't notice.
         level.timer.cancel();
@@ -493,13 +505,14 @@ export class ScheduleMessageService implements RetentionFloor {
   #waitForFlush(level: Level, flight: Flight): void {
     this.#environment.clock.after(RETRY_MS, () => {
       if (!this.#running || !level.flights.includes(flight)) return;
-      if (this.#parts.store.watermarks.flushed >= flight.end) this.#landed(level, flight);
+      if (this.log.watermarks.flushed >= flight.end) this.#landed(level, flight);
       else this.#waitForFlush(level, flight);
     });
   }
 
   #landed(level: Level, flight: Flight): void {
     flight.done = true;
+    level.pending -= flight.count;
     this.#settle(level);
     const until = level.held;
     if (until === undefined || level.pending > this.#mostPending) return;
@@ -509,22 +522,20 @@ export class ScheduleMessageService implements RetentionFloor {
     else this.#rest(level, until);
   }
 
-  /** Moves the saved offset past the oldest runs that are durable. */
-  #settle(level: Level): void {
-    let done = 0;
-    while (level.flights[done]?.done === true) {
-      level.pending -= level.flights[done]!.count;
-      this.offsets.set(level.level, level.flights[done]!.next);
-      done++;
-    }
-    level.flights.splice(0, done);
+  /** Moves the saved offset past the oldest runs that are done, and that the log keeps. */
+  #settle({ flights, level }: Level): void {
+    const { keptEnd } = this.log;
+    while (flights[0]?.done && flights[0].end <= keptEnd) this.offsets.set(level, flights.shift()!.next);
+    // On an acting slave, any number of runs may pass one that no master takes. They become one.
+    while (flights[0]?.done && flights[1]?.done && flights[2]?.done) flights.splice(1, 1);
   }
 
   /** Restarts behind the last durable delivery. */
   #lost(level: Level): void {
-    level.flights = [];
+    const firstLost = level.flights.findIndex((flight) => !flight.done);
+    level.flights.length = firstLost;
     level.pending = 0;
-    level.offset = this.offsets.of(level.level);
+    level.offset = level.flights.at(-1)?.next ?? this.offsets.of(level.level);
     // The current run continues from there by itself.
     if (level.busy && level.held === undefined) return;
     level.held = undefined;
@@ -542,6 +553,10 @@ export class ScheduleMessageService implements RetentionFloor {
       const place = `topic "${topic}", queue ${message.properties.get(PropertyName.REAL_QID)}`;
       this.#setAside++;
       this.#environment.logger.error(`${name} is set aside: it belongs into ${place}`);
+      return 0;
+    }
+    if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX) && message.physicalOffset < this.#parts.store.deletedBelow(topic)) {
+      this.#seldom.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
       return 0;
     }
     // The properties DELAY, REAL_TOPIC and REAL_QID stay, as in RocketMQ.

@@ -26,9 +26,8 @@ const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
 /** Most records to read for one key: the message, its rolled copies, and delete orders. */
 const MOST_RECORDS = 32;
-/** Delay between retries while the index lags, and the number of tries. */
-const INDEX_WAIT_MS = 10;
-const INDEX_TRIES = 100;
+/** The index does not move while replicas confirm nothing. */
+const MAX_INDEX_WAIT_MS = 3000;
 
 export function registerRecallMessage(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.RECALL_MESSAGE, (request) => recall(context, request));
@@ -120,14 +119,18 @@ async function fateOf(
   handle: RecallHandle,
   slotMs: number,
 ): Promise<'there' | 'cancelled' | 'unknown'> {
-  const { store, clock } = context;
+  const { clock, store } = context;
   const { messageIndexEnable, indexFileWriteEnable, indexFileReadEnable } = store.config;
   const hasFiles = messageIndexEnable && indexFileWriteEnable && indexFileReadEnable;
+  // The message may be acknowledged and not yet be in the file.
+  await new Promise<void>((resolve) => {
+    const timer = clock.after(MAX_INDEX_WAIT_MS, resolve);
+    void store.whenDispatched(store.watermarks.wrote).then(() => {
+      timer.cancel();
+      resolve();
+    });
+  });
   if (!(store.rows?.answersQueries ? await store.rows.caughtUp() : hasFiles)) return 'there';
-  const end = store.watermarks.wrote;
-  for (let i = 0; store.watermarks.indexed < end && i < INDEX_TRIES; i++) {
-    await new Promise<void>((resolve) => clock.after(INDEX_WAIT_MS, resolve));
-  }
   const { records } = await store.queryMessage(
     TIMER_TOPIC,
     handle.messageId,

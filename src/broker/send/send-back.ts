@@ -8,6 +8,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { applyDelayLevel, copyOf, type InternalMessage, putInternal } from '../internal-put.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
+import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
 import { buildTopicSysFlag, isWriteable, Perm } from '../topic/topic-config.ts';
 import { dlqTopic, retryTopic, SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 
@@ -132,6 +133,10 @@ function makeCopy(context: Context, message: StoredMessage, wish: Wish, queueId:
   copy.waitStoreMsgOK = true;
   if (!dead) {
     copy.topic = retryTopic(wish.group);
+    // A producer may have sent on the properties of another group's retry. Then that group would get this copy.
+    const named = properties.get(PropertyName.ORIGIN_GROUP);
+    if (named !== undefined && mayBeRetryTopicOf(copy.topic, named))
+      properties.set(PropertyName.ORIGIN_GROUP, wish.group);
     copy.queueId = queueId;
     applyDelayLevel(copy, context.schedule.maxDelayLevel);
     return copy;

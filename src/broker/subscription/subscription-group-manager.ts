@@ -5,6 +5,7 @@
 // groups come back. Here only requests that consume create a group (`findOrCreate`); other requests use `find`.
 
 import { type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
+import { ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
@@ -211,6 +212,29 @@ export class SubscriptionGroupManager extends ConfigManager {
       this.saved().catch(() => {});
     });
   }
+}
+
+/** The refusal of a request that has waited, if its group was deleted meanwhile. Such a request must not create the group again. */
+export function deletedGroup(
+  groups: SubscriptionGroupManager,
+  group: string,
+): { code: number; remark: string } | undefined {
+  if (groups.has(group)) return undefined;
+  return {
+    code: ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+    remark: `subscription group [${group}] does not exist (it was deleted)`,
+  };
+}
+
+/** RocketMQ's refusal of a group that may not be created, with what would allow it. */
+export function missingGroupRemark(group: string): string {
+  const why = groupNameFault(group) ?? 'autoCreateSubscriptionGroup is false; create it with mqadmin updateSubGroup';
+  return `subscription group [${group}] does not exist (${why})`;
+}
+
+/** RocketMQ's refusal of a suspended group, with the setting that would allow it. */
+export function suspendedGroupRemark(group: string): string {
+  return `subscription group no permission, ${group} (consumeEnable of the group is false)`;
 }
 
 function readGroups(json: JsonObject) {

@@ -97,7 +97,8 @@ export class TimerDelivery {
           state.figures.delivered++;
           state.figures.events?.timerDelivered(realTopic.name);
         }
-        return result.wroteOffset + result.wroteBytes;
+        state.deliveredEnd = result.wroteOffset + result.wroteBytes;
+        return state.deliveredEnd;
       case PutMessageStatus.MESSAGE_ILLEGAL:
       case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
         state.setAside(message, `${request.topic} cannot take it: ${result.reason}`);

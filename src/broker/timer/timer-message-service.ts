@@ -294,8 +294,11 @@ export class TimerMessageService implements RetentionFloor {
   /** The queue was cut at `queueMax`. Returns true if the wheel names messages that are gone; `reload` must follow. */
   pauseAbove(queueMax: number): boolean {
     if (this.#work === undefined) return this.#parts.config.timerWheelEnable;
-    const { state, queue } = this.#work;
+    const { state, queue, saving } = this.#work;
     queue.adopt(Math.min(state.queueOffset, queueMax), state.readMs);
+    state.catchUpTo = Math.min(state.catchUpTo, queueMax);
+    this.#drainFor = -1;
+    saving.forgetPending();
     if (state.queueOffset <= queueMax) return false;
     state.running = false;
     return true;
@@ -304,13 +307,29 @@ export class TimerMessageService implements RetentionFloor {
   /** Repairs the timer's files after a cut of the log, and continues. @throws GantryError as `load`. */
   async reload(cut: Cut): Promise<void> {
     if (this.#work === undefined) return;
-    const { state, saving } = this.#work;
+    const { state } = this.#work;
     await this.stop();
+    await this.#reopen(this.#work, cut);
+    if (state.follows) this.follow();
+    else this.start();
+  }
+
+  /**
+   * Called after `stop`, when another broker goes on. If that broker may lack some deliveries, the timer goes back to its last
+   * save. Otherwise it would skip those messages if it became master again. @throws GantryError as `load`.
+   */
+  async forget(): Promise<void> {
+    if (this.#work === undefined) return;
+    const { state, saving } = this.#work;
+    if (state.deliveredEnd > this.log.keptEnd) return this.#reopen(this.#work);
+    state.deliveredEnd = 0;
+    saving.forgetPending();
+  }
+
+  async #reopen({ saving }: Work, cut?: Cut): Promise<void> {
     await saving.close();
     this.release();
     await this.load(cut);
-    if (state.follows) this.follow();
-    else this.start();
   }
 
   #run({ state, queue, slotDelivery }: Work): void {

@@ -78,9 +78,8 @@ export class TimerSaving implements TimerProgress {
     await this.#flushing;
     this.#settlePending();
     this.#pending = undefined;
-    const { flushed, wrote } = state.store.watermarks;
     // If the last sync failed, or the queue is still being read after a loss, the last safe positions are saved.
-    if (flushed >= wrote && !this.#queue.isHolding) {
+    if (state.sink.isSafe && !this.#queue.isHolding) {
       await leave?.();
       state.advance();
       this.#safe = this.#mark(0);
@@ -94,12 +93,12 @@ export class TimerSaving implements TimerProgress {
 
   async #save(): Promise<void> {
     const state = this.#state;
-    const { flushed, wrote } = state.store.watermarks;
+    const { wrote } = state.sink.watermarks;
     this.#settlePending();
     if (this.#pending === undefined) {
       state.advance();
       const mark = this.#queue.isHolding ? { ...this.#safe, end: wrote } : this.#mark(wrote);
-      if (flushed >= wrote) {
+      if (state.sink.isSafe) {
         this.#safe = mark;
         state.changed = false;
       } else this.#pending = mark;
@@ -109,8 +108,14 @@ export class TimerSaving implements TimerProgress {
     this.#saved();
   }
 
+  /** Drops the positions that wait for the log, because the log's end no longer means the same. */
+  forgetPending(): void {
+    this.#pending = undefined;
+    this.#state.changed = true;
+  }
+
   #settlePending(): void {
-    if (this.#pending === undefined || this.#state.store.watermarks.flushed < this.#pending.end) return;
+    if (this.#pending === undefined || this.#state.sink.safeEnd < this.#pending.end) return;
     this.#safe = this.#pending;
     this.#pending = undefined;
   }

@@ -39,6 +39,9 @@ export class TimerState {
   follows = false;
   /** For each slot that has got messages of earlier slots, the earliest of those slots. */
   readonly #moves = new Map<number, number>();
+  readonly #startMs: number;
+  /** Where the last delivery ends in `sink`. */
+  deliveredEnd = 0;
   /** Whether messages are read and delivered. */
   running = false;
   /** Whether there is something to save. */
@@ -76,6 +79,7 @@ export class TimerState {
     this.queueOffset = recovered.queueOffset;
     this.catchUpTo = queueMax;
     this.readMs = recovered.readMs;
+    this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());
   }
 
@@ -127,10 +131,9 @@ export class TimerState {
 
   /** All messages that were due before this time are delivered, and the deliveries are on disk. */
   deliveredMs(): number {
-    const { lastReadTimeMs } = this.checkpoint;
     // An idle timer saves nothing. A Java slave would go through every tick since the last save, or since 1970.
     this.advance();
-    const next = lastReadTimeMs === 0 ? -1 : this.next(lastReadTimeMs, this.readMs);
+    const next = this.next(this.checkpoint.lastReadTimeMs || this.#startMs, this.readMs);
     return this.#beforeMoves(next < 0 ? this.readMs : next);
   }
 

@@ -1,7 +1,6 @@
 // A producer can send a body that looks like a half message for any topic, and then commit its offset. Only a real
 // half message is listed in the half topic's queue.
 
-import type { Clock } from '../../common/index.ts';
 import { type MessageStore, QueueUnits } from '../../store/index.ts';
 import { repeated } from '../store-reads.ts';
 import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
@@ -14,8 +13,6 @@ interface Place {
   readonly physicalOffset: number;
 }
 
-const DISPATCH_WAIT_MS = 10;
-const DISPATCH_TRIES = 300;
 const units = new QueueUnits();
 const ignore = (): void => {};
 
@@ -25,11 +22,9 @@ export function isListed(store: MessageStore, half: Place, ready: () => void = i
   return units.count === 1 && units.positions[0] === half.physicalOffset;
 }
 
-/** Also waits for dispatch. If that takes too long, the answer is false, and a later check ends the transaction. */
-export async function isListedLater(store: MessageStore, clock: Clock, half: Place): Promise<boolean> {
-  for (let i = 0; store.watermarks.dispatched <= half.physicalOffset && i < DISPATCH_TRIES; i++) {
-    await new Promise<void>((resolve) => clock.after(DISPATCH_WAIT_MS, resolve));
-  }
+/** As `isListed`, but it waits until the record is dispatched and its queue is read. */
+export async function isListedLater(store: MessageStore, half: Place): Promise<boolean> {
+  await store.whenDispatched(half.physicalOffset + 1);
   let listed: boolean | undefined;
   await repeated((ready) => {
     listed = isListed(store, half, ready);

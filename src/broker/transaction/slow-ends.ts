@@ -56,11 +56,11 @@ export class SlowEnds {
 
   end(request: Request, end: End): void {
     answerLater(request, async (responder) => {
-      const { clock, store } = this.#context;
+      const { store } = this.#context;
       const found = await messageAt(store, end.commitLogOffset);
       const isHalf =
         found && (found.topic === TRANS_HALF_TOPIC || (await this.#rowsOf(found)?.knows(found.physicalOffset)));
-      const half = isHalf && (await isListedLater(store, clock, found)) ? found : undefined;
+      const half = isHalf && (await isListedLater(store, found)) ? found : undefined;
       const refusal = this.#refusalOf(half, end);
       if (refusal !== undefined) {
         this.#refuse(responder, refusal.code, refusal.remark, end);

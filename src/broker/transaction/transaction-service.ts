@@ -13,6 +13,7 @@ import type { ProducerManager } from '../client/producer-manager.ts';
 import type { ConfigEnvironment } from '../config-manager.ts';
 import { putInternal } from '../internal-put.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
+import { OwnLog } from '../own-log.ts';
 import { Perm } from '../topic/topic-config.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import {
@@ -61,6 +62,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   masterSince: number;
   readonly #environment: ConfigEnvironment;
   readonly #parts: TransactionParts;
+  readonly #log: OwnLog;
   readonly #check: TransactionCheck;
   readonly #queues = new Map<number, HalfQueue>();
   #timer: Timer | undefined;
@@ -75,6 +77,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     const { config, store, storeHost, producers, topics } = parts;
     this.#environment = environment;
     this.#parts = parts;
+    this.#log = new OwnLog(store);
     this.masterSince = store.recovery.end;
     this.metrics = new TransactionMetrics(environment, config);
     this.ops = new OpBatches({ config, store, clock, logger, storeHost });
@@ -157,10 +160,19 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.ops.forget();
   }
 
+  /** Goes on from the new end of the log, after records were cut that may have been read. The offsets must be lowered first. */
+  logCut(logEnd: number): void {
+    const queueIds = [...this.#queues.keys()];
+    this.forget();
+    this.masterSince = logEnd;
+    this.rows?.start();
+    for (const queueId of queueIds) this.queue(queueId);
+    this.wake();
+  }
+
   /** Commits the exact positions, if everything is on disk. Called after the store has closed: its last sync may have failed. */
   async close(): Promise<void> {
-    const { watermarks } = this.#parts.store;
-    if (watermarks.flushed >= watermarks.wrote) this.#commit(this.#positions());
+    if (this.#log.isSafe) this.#commit(this.#positions());
     else this.#saveIfFlushed();
     this.#pending = undefined;
     await this.metrics.persistLast();
@@ -302,7 +314,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   #saveIfFlushed(): void {
     const pending = this.#pending;
     if (pending === undefined) return;
-    if (this.#parts.store.watermarks.flushed >= pending.end) {
+    if (this.#log.safeEnd >= pending.end) {
       this.#pending = undefined;
       this.#commit(pending.positions);
       return;

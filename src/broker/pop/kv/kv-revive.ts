@@ -154,7 +154,8 @@ export class KvRevive {
     if (end === NEVER && row.attemptTimes >= parts.config.popReviveMaxAttemptTimes)
       return giveUp('dropped', 'no try has succeeded');
     // A retry topic that can't be made must not hold up the rows of others.
-    if (end === NEVER || (end === LATER && !this.#retries.isReady(ck))) return this.#backOff(row);
+    const lacksTopic = end === LATER && !this.#retries.isReady(this.#retries.retryTopicOf(ck), ck.group);
+    if (end === NEVER || lacksTopic) return this.#backOff(row);
     if (end > 0) {
       counts.revived++;
       events?.revived(ck, 1);

@@ -26,11 +26,12 @@ export class MessageReviver {
 
   /** Returns why a check point is no longer valid, or undefined. `physicalOffset`: its place, if it is in the log. */
   whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
-    const { config, store, topics } = this.#state.parts;
+    const { config, offsets, store, topics } = this.#state.parts;
     if (this.#isForeign(ck)) return undefined;
     const normal = normalTopicOf(ck.topic, ck.group);
     if (!topics.has(normal)) return `topic ${normal} is deleted`;
-    if (config.popReviveSkipIfGroupAbsent && !this.#hasGroup(ck)) return 'the group is deleted';
+    const isGroupGone = ck.popTime < offsets.starts.deletedMs(ck.group) || !this.#hasGroup(ck);
+    if (config.popReviveSkipIfGroupAbsent && isGroupGone) return 'the group is deleted';
     if (physicalOffset < store.deletedBelow(ck.topic)) return 'its topic was deleted and made again since';
     return undefined;
   }
@@ -50,7 +51,8 @@ export class MessageReviver {
       return NEVER;
     }
     if (message === undefined) return GONE;
-    if (!isDone && !this.#put.isReady(ck) && !(await this.#put.makeReady(ck))) return LATER;
+    const topic = this.#put.retryTopicOf(ck, message);
+    if (!isDone && !this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;
     // If a topic is deleted and created again, its offsets restart at 0. A message stored after the pop is a different one.
     if (parts.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
     if (isDone) {

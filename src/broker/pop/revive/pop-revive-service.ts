@@ -35,6 +35,7 @@ export class PopReviveService implements RetentionFloor {
   readonly #put: RetryPut;
   readonly #frontier: ReviveFrontier;
   #queues: ReviveQueue[] = [];
+  #mostOpen: number | undefined;
   #timer: Timer | undefined;
   #round: Promise<void> = Promise.resolve();
   /** Nothing is revived before this time; ms since 1970. */
@@ -70,21 +71,45 @@ export class PopReviveService implements RetentionFloor {
 
   /** Starts at the saved positions. `mostOpen`: most unfinished pops of one queue. */
   start(mostOpen?: number): void {
-    const { parts, topic } = this.#state;
+    const { parts } = this.#state;
     if (!parts.config.timerWheelEnable) return;
-    let count = Math.max(parts.config.reviveQueueNum, 1);
-    // Includes queues that were filled under an earlier setting.
-    for (const queue of parts.store.queues()) if (queue.topic === topic) count = Math.max(count, queue.queueId + 1);
-    this.#queues = [];
-    for (let queueId = 0; queueId < count; queueId++) {
-      this.#queues.push(new ReviveQueue(this.#state, this.#put, queueId, this.#savedPosition(queueId), mostOpen));
-    }
+    this.#mostOpen = mostOpen;
+    this.#openQueues();
     this.#state.running = true;
     this.#startAt = parts.clock.now() + parts.config.disappearTimeAfterStart;
-    this.#state.earlier = new EarlierCopies(parts);
     this.#quiet = 0;
     this.#sleep();
     this.kv?.start();
+  }
+
+  #openQueues(): void {
+    const { parts } = this.#state;
+    this.#queues = Array.from(
+      { length: this.#queueCount },
+      (_, queueId) => new ReviveQueue(this.#state, this.#put, queueId, this.#savedPosition(queueId), this.#mostOpen),
+    );
+    this.#state.earlier = new EarlierCopies(parts);
+  }
+
+  /** This includes queues that were filled under an earlier setting. */
+  get #queueCount(): number {
+    const { parts, topic } = this.#state;
+    let count = Math.max(parts.config.reviveQueueNum, 1);
+    for (const queue of parts.store.queues()) if (queue.topic === topic) count = Math.max(count, queue.queueId + 1);
+    return count;
+  }
+
+  /** Goes on from the new end of the log, after records were cut that may have been read. */
+  logCut(): void {
+    const { parts, running, topic } = this.#state;
+    for (let queueId = 0, count = this.#queueCount; queueId < count; queueId++) {
+      const position = this.#savedPosition(queueId);
+      if (position < parts.offsets.query(REVIVE_GROUP, topic, queueId)) {
+        parts.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
+      }
+    }
+    this.forget();
+    if (running) this.#openQueues();
   }
 
   /**
@@ -107,9 +132,8 @@ export class PopReviveService implements RetentionFloor {
    * Commits the last positions, if everything is on disk. Called after the store has closed, since its last sync may have failed.
    */
   close(): void {
-    const { flushed, wrote } = this.#state.parts.store.watermarks;
     this.#commitPending();
-    if (flushed >= wrote) this.#commit(this.#queues.map((queue) => queue.position));
+    if (this.#state.parts.checkPoints.log.isSafe) this.#commit(this.#queues.map((queue) => queue.position));
     this.forget();
   }
 
@@ -174,13 +198,13 @@ export class PopReviveService implements RetentionFloor {
     this.#commitPending();
     if (this.#pending !== undefined) return;
     const positions = this.#queues.map((queue) => queue.position);
-    this.#pending = { positions, end: this.#state.parts.store.watermarks.wrote };
+    this.#pending = { positions, end: this.#state.parts.checkPoints.log.watermarks.wrote };
     this.#commitPending();
   }
 
   #commitPending(): void {
     const pending = this.#pending;
-    if (pending === undefined || this.#state.parts.store.watermarks.flushed < pending.end) return;
+    if (pending === undefined || this.#state.parts.checkPoints.log.safeEnd < pending.end) return;
     this.#pending = undefined;
     this.#commit(pending.positions);
   }

@@ -45,8 +45,8 @@ export class RetryPut {
 
   /** Stores a copy in the retry topic. Returns where it ends in the log, or LATER or NEVER. */
   revive(ck: PopCheckPoint, message: StoredMessage): number {
-    const topic = this.retryTopicOf(ck);
-    if (!this.isReady(ck)) return LATER;
+    const topic = this.retryTopicOf(ck, message);
+    if (!this.isReady(topic, ck.group)) return LATER;
     const queueId = this.#queueOf(message, this.#state.parts.topics.select(topic)!.writeQueueNums);
     let end = NEVER;
     for (const one of this.#membersOf(message)) {
@@ -72,19 +72,26 @@ export class RetryPut {
   #copy(ck: PopCheckPoint, message: StoredMessage, topic: string, queueId: number): number {
     const { storeHost } = this.#state.parts;
     const copy = copyOf(message);
-    const { properties } = copy;
-    if (message.reconsumeTimes === 0 || !properties.has(FIRST_POP_TIME))
-      properties.set(FIRST_POP_TIME, String(ck.popTime));
-    properties.set(PropertyName.ORIGIN_GROUP, ck.group);
     copy.topic = topic;
     copy.queueId = queueId;
     copy.bornHost = storeHost;
     copy.preparedTransactionOffset = 0;
     if (!ck.suspend) copy.reconsumeTimes++;
+    // Properties that are too long are stored without those that this pop adds. RocketMQ can never store such a message.
+    const text =
+      this.#markedProperties(ck, message) ?? propertiesTextInJavaOrder(inJavaOrder(copy.properties), MAP_CAPACITY);
+    return this.#put(copy, text);
+  }
+
+  /** The properties of the copy, with the time of the first pop and the group. Undefined if they don't fit into a record. */
+  #markedProperties(ck: PopCheckPoint, message: StoredMessage): string | undefined {
+    const properties = new Map(message.properties);
+    properties.delete(PropertyName.CRC32);
+    if (message.reconsumeTimes === 0 || !properties.has(FIRST_POP_TIME))
+      properties.set(FIRST_POP_TIME, String(ck.popTime));
+    properties.set(PropertyName.ORIGIN_GROUP, ck.group);
     const text = propertiesTextInJavaOrder(inJavaOrder(properties), MAP_CAPACITY);
-    if (this.#fits(text)) return this.#put(copy, text);
-    // The properties are too long: leave out those that this pop adds. RocketMQ: such a message can never be stored.
-    return this.#put(copy, propertiesTextInJavaOrder(inJavaOrder(copyOf(message).properties), MAP_CAPACITY));
+    return this.#fits(text) ? text : undefined;
   }
 
   /** Whether the properties fit into a record. */
@@ -97,7 +104,7 @@ export class RetryPut {
   /** Whether this copy was already stored before the last restart. @throws GantryError IO. */
   async isDone(ck: PopCheckPoint, message: StoredMessage): Promise<boolean> {
     const { earlier, parts } = this.#state;
-    const topic = this.retryTopicOf(ck);
+    const topic = this.retryTopicOf(ck, message);
     const queues = parts.topics.select(topic)?.writeQueueNums ?? 0;
     if (queues === 0) return false;
     const tries = message.reconsumeTimes + (ck.suspend ? 0 : 1);
@@ -108,10 +115,15 @@ export class RetryPut {
     return this.#state.parts.config.useSeparateRetryQueue && message.queueId < queues ? message.queueId : 0;
   }
 
-  /** RocketMQ: a message from a retry topic stays in that topic. */
-  retryTopicOf(ck: PopCheckPoint): string {
+  /**
+   * As RocketMQ, a message from a retry topic stays in that topic. A copy that has no room for its group's name goes to the V2
+   * topic, because several groups may share the V1 topic.
+   */
+  retryTopicOf(ck: PopCheckPoint, message?: StoredMessage): string {
     if (ck.topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) return ck.topic;
-    return popRetryTopic(ck.topic, ck.group, this.#state.parts.config.enableRetryTopicV2);
+    const hasRoom = message === undefined || this.#markedProperties(ck, message) !== undefined;
+    const isV2 = this.#state.parts.config.enableRetryTopicV2 || !hasRoom;
+    return popRetryTopic(ck.topic, ck.group, isV2);
   }
 
   /**
@@ -172,18 +184,16 @@ export class RetryPut {
   }
 
   /** Whether the retry topic exists, is on disk and has the required number of queues. */
-  isReady(ck: PopCheckPoint): boolean {
-    const topic = this.retryTopicOf(ck);
-    return !this.#state.parts.topics.isUnsaved(topic) && this.#missing(topic, ck.group) === 0;
+  isReady(topic: string, group: string): boolean {
+    return !this.#state.parts.topics.isUnsaved(topic) && this.#missing(topic, group) === 0;
   }
 
   /** Creates or changes the retry topic accordingly, and gives the group offsets in it. Returns false if that fails now. */
-  async makeReady(ck: PopCheckPoint): Promise<boolean> {
+  async makeReady(topic: string, group: string): Promise<boolean> {
     const { offsets, topics } = this.#state.parts;
-    const topic = this.retryTopicOf(ck);
-    const wanted = this.#missing(topic, ck.group);
+    const wanted = this.#missing(topic, group);
     for (let queueId = 0; queueId < wanted; queueId++) {
-      if (offsets.query(ck.group, topic, queueId) < 0) offsets.commit('revive', ck.group, topic, queueId, 0);
+      if (offsets.query(group, topic, queueId) < 0) offsets.commit('revive', group, topic, queueId, 0);
     }
     try {
       if (wanted === 0) await topics.durable(topic);

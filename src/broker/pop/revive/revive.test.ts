@@ -322,7 +322,7 @@ test('messages that no retry topic takes are tried again after longer and longer
   }
 });
 
-test('a message whose properties leave no room for the marks of a pop comes back without them', async () => {
+test('a message whose properties leave no room for the marks of a pop comes back without them, in the retry topic that no other group shares', async () => {
   const w = await tenMessages(new ReviveWorld());
   const properties = new Map([
     ['UNIQ_KEY', 'full'],
@@ -331,7 +331,8 @@ test('a message whose properties leave no room for the marks of a pop comes back
   await w.send(1, 'T', { properties, body: Buffer.from('full') });
   await w.pop([9, 10]);
   await w.pass(5000 + ROUNDS_MS, 100);
-  const [marked, full] = await w.revived();
+  const [marked, full] = [...(await w.revived()), ...(await w.drain('%RETRY%G+T'))];
+  assert.equal(full!.topic, '%RETRY%G+T');
   assert.deepEqual([marked!.properties.get('ORIGIN_GROUP'), Buffer.from(full!.body).toString()], ['G', 'full']);
   assert.deepEqual([full!.reconsumeTimes, full!.properties.get('long')?.length], [1, 32_740]);
   assert.deepEqual([...full!.properties.keys()].sort(), ['UNIQ_KEY', 'long']);

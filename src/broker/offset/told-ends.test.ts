@@ -5,7 +5,7 @@ import { RequestCode } from '../../remoting/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { BrokerFixture, FakeChannel, messageWith } from '../broker-fixture.test.support.ts';
 import { registerProcessors } from '../simple-processors.ts';
-import { EmptyStarts } from './empty-starts.ts';
+import { ToldEnds } from './told-ends.ts';
 
 class Starts {
   readonly #broker: BrokerFixture;
@@ -77,14 +77,14 @@ test('who leaves the beginning to the client gets the real end of the queue', as
 });
 
 test('names that no topic can bear are not kept for a connection', () => {
-  const starts = new EmptyStarts(new FakeClock());
+  const starts = new ToldEnds(new FakeClock());
   const client = new FakeChannel();
   for (const [length, kept] of [
-    [255, true],
-    [256, false],
+    [255, 7],
+    [256, undefined],
   ] as const) {
     const topic = 'T'.repeat(length);
-    starts.note(client, topic, 0);
+    starts.note(client, topic, 0, 7);
     assert.equal(starts.take(client, topic, 0), kept);
   }
 });

@@ -1,0 +1,162 @@
+// Deletes a topic or a consumer group together with everything that the broker keeps for it.
+
+import { errorText, type JsonObject } from '../../common/index.ts';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { bindTopicOf, isLiteTopic } from '../lite/lite-metadata.ts';
+import { brokerAddresses, brokerNames, refused, topicRoute } from '../name-servers.ts';
+import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
+import {
+  dlqTopic,
+  popRetryTopicV1,
+  popRetryTopicV2,
+  RETRY_GROUP_TOPIC_PREFIX,
+  retryTopic,
+} from '../topic/topic-names.ts';
+
+export type TopicRemovalContext = Pick<
+  BrokerContext,
+  'config' | 'consumers' | 'groups' | 'lite' | 'mappings' | 'offsets' | 'orders' | 'store' | 'timer' | 'topics'
+>;
+
+export type GroupRemovalContext = TopicRemovalContext &
+  Pick<
+    BrokerContext,
+    'broadcasts' | 'coldData' | 'filters' | 'locks' | 'logger' | 'pop' | 'reach' | 'requestModes' | 'unordered'
+  >;
+
+const MAX_ASK_MS = 1000;
+
+/** Resolves when the deletion is on disk. @throws GantryError IO or DISK_FULL. */
+export async function removeTopic(context: TopicRemovalContext, topic: string): Promise<void> {
+  const { config, lite, offsets, store, topics } = context;
+  const doomed = [topic];
+  for (const group of config.clearRetryTopicWhenDeleteTopic ? offsets.groupsOf(topic) : []) {
+    for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
+      const queues = topics.select(retry)?.readQueueNums;
+      if (queues === undefined) continue;
+      if (!isUsedByOthers(context, retry, group)) doomed.push(retry);
+      else {
+        for (let queueId = 0; queueId < queues; queueId++)
+          offsets.assignReset(group, retry, queueId, store.maxOffsetInQueue(retry, queueId));
+      }
+    }
+  }
+  const isParent = isLiteTopic(topics.select(topic));
+  if (isParent) await lite.lifecycle.deleteAll(topic);
+  await removeTopics(context, doomed);
+  // This deletes the lite topics that sends created while the parent was being deleted.
+  if (isParent) await lite.lifecycle.deleteAll(topic);
+}
+
+/**
+ * Resolves when the deletion is on disk, with a sentence about what was kept, if anything was. Unlike RocketMQ, which keeps
+ * the retry topics, request modes and locks of a deleted group. @throws GantryError IO or DISK_FULL.
+ */
+export async function removeGroup(
+  context: GroupRemovalContext,
+  group: string,
+  cleanOffset: boolean,
+): Promise<string | undefined> {
+  const { groups, logger, offsets, topics } = context;
+  const forgetsOffsets = cleanOffset || bindTopicOf(groups.find(group)) !== undefined;
+  const hasRead = offsets.topicsOf(group).length > 0;
+  const retries = [...topics.all()].map(({ topicName }) => topicName).filter((name) => isRetryOf(context, name, group));
+  groups.delete(group);
+  // The check points of its pops lie in the log. The time of the deletion keeps them from the next group of this name.
+  if (hasRead) offsets.starts.groupDeleted(group);
+  if (forgetsOffsets) offsets.starts.forgetStarts(group);
+  context.pop.queues.forgetGroup(group);
+  context.orders.removeGroup(group);
+  context.locks.removeGroup(group);
+  context.filters.removeGroup(group);
+  context.coldData.removeThreshold(group);
+  context.unordered.groupDeleted(group);
+  if (forgetsOffsets) context.broadcasts.removeGroup(group);
+  offsets.removeGroup(group, (topic) => forgetsOffsets || topic.startsWith(RETRY_GROUP_TOPIC_PREFIX));
+  context.requestModes.removeGroup(group);
+
+  const deadLetters = countMessages(context, dlqTopic(group));
+  const isDeadTopicIdle = topics.has(dlqTopic(group)) && offsets.groupsOf(dlqTopic(group)).length === 0;
+  const doomed = retries.filter((retry) => !isUsedByOthers(context, retry, group));
+  if (deadLetters === 0 && isDeadTopicIdle) doomed.push(dlqTopic(group));
+  await removeTopics(context, doomed);
+  await Promise.all(doomed.map((topic) => unregister(context, topic)));
+
+  const kept: string[] = [];
+  if (offsets.topicsOf(group).length > 0) kept.push('its offsets are kept, because cleanOffset is not true');
+  if (deadLetters > 0) kept.push(`its ${deadLetters} dead letters are kept until ${dlqTopic(group)} is deleted`);
+  if (kept.length === 0) return undefined;
+  const remark = `group ${group} is deleted, but ${kept.join(', and ')}`;
+  logger.info(remark);
+  return remark;
+}
+
+async function removeTopics(context: TopicRemovalContext, doomed: readonly string[]): Promise<void> {
+  const { consumers, offsets, topics } = context;
+  await context.store.deleteTopics(doomed);
+  for (const name of doomed) {
+    topics.delete(name);
+    context.mappings.delete(name);
+    context.timer.metrics.remove(name);
+    context.orders.removeTopic(name);
+    offsets.topicDeleted(name, consumers.groupsOfTopic(name));
+  }
+  offsets.starts.forgetDeleted((topic) => topics.has(topic));
+  // A group that comes back with its old offsets, or as a new group, would skip what is sent to the topic from now on.
+  for (const table of [topics, offsets.starts, offsets]) await table.saved();
+}
+
+/** A name such as `%RETRY%pay_order` may be that of another group, so the group must have read the topic or its origin. */
+function isRetryOf(context: TopicRemovalContext, topic: string, group: string): boolean {
+  if (topic === retryTopic(group) || topic.startsWith(popRetryTopicV2('', group))) return true;
+  if (!mayBeRetryTopicOf(topic, group)) return false;
+  const read = context.offsets.topicsOf(group);
+  return read.includes(topic) || read.some((origin) => popRetryTopicV1(origin, group) === topic);
+}
+
+/** Another group uses a retry topic if it exists, and reads either this topic or the one whose retries it holds. */
+function isUsedByOthers({ groups, offsets }: TopicRemovalContext, retry: string, group: string): boolean {
+  const name = retry.slice(RETRY_GROUP_TOPIC_PREFIX.length);
+  for (let at = name.indexOf('_'); at >= 0; at = name.indexOf('_', at + 1)) {
+    const other = name.slice(0, at);
+    const read = other !== group && groups.has(other) ? offsets.topicsOf(other) : [];
+    if (read.includes(retry) || read.includes(name.slice(at + 1))) return true;
+  }
+  return name !== group && groups.has(name);
+}
+
+function countMessages({ store, topics }: TopicRemovalContext, topic: string): number {
+  let count = 0;
+  for (let queueId = 0; queueId < (topics.select(topic)?.readQueueNums ?? 0); queueId++) {
+    count += store.maxOffsetInQueue(topic, queueId, false) - store.minOffsetInQueue(topic, queueId);
+  }
+  return count;
+}
+
+/**
+ * Name servers keep a topic until they are told to delete it, and they delete it for a whole cluster. So the topic stays
+ * there while another broker still has it.
+ */
+async function unregister({ config, logger, reach }: GroupRemovalContext, topic: string): Promise<void> {
+  const hasTopic = async (brokerName: string, route: JsonObject): Promise<boolean> => {
+    const [address] = brokerAddresses(route, brokerName).values();
+    if (brokerName === config.brokerName || address === undefined) return false;
+    const { code } = await reach.invoke(address, RequestCode.GET_TOPIC_CONFIG, { topic }, null, MAX_ASK_MS);
+    return code !== ResponseCode.TOPIC_NOT_EXIST;
+  };
+  if (reach.nameServers().length === 0) return;
+  try {
+    const route = (await topicRoute(reach, topic, MAX_ASK_MS)) ?? {};
+    if ((await Promise.all(brokerNames(route).map((name) => hasTopic(name, route)))).includes(true)) return;
+    const header = { topic, clusterName: config.brokerClusterName };
+    const deleteAt = (address: string) =>
+      reach.invoke(address, RequestCode.DELETE_TOPIC_IN_NAMESRV, header, null, MAX_ASK_MS);
+    const refusal = (await Promise.all(reach.nameServers().map(deleteAt))).find(
+      ({ code }) => code !== ResponseCode.SUCCESS,
+    );
+    if (refusal !== undefined) throw refused(refusal);
+  } catch (error) {
+    logger.warn(`topic ${topic} is deleted here, but name servers may still list it: ${errorText(error)}`);
+  }
+}

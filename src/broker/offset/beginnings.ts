@@ -1,0 +1,144 @@
+// Decides where a group begins in a queue in which it has no offset. A group is new to a topic once, when it first reads
+// it on any broker. Every message that is stored after that moment is the group's, also in queues that come later.
+//
+// Unlike RocketMQ, which applies the client's wish ("new messages only") to each queue when the client first sees it.
+// There, a group skips what was sent to a new queue or broker before its client noticed that.
+
+import { type Clock, errorText, type JsonObject, type Logger, SeldomWarning } from '../../common/index.ts';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { isLightQueue, type MessageStore } from '../../store/index.ts';
+import type { BrokerConfig } from '../broker-config.ts';
+import type { ConsumerManager } from '../client/consumer-manager.ts';
+import { brokerAddresses, brokerNames, type NameServers, refused, topicRoute } from '../name-servers.ts';
+import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
+import { isSystemPullGroup, RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
+import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
+
+/** With this field in QUERY_CONSUMER_OFFSET a broker asks how many ms ago the group began. The answer has it too. */
+export const BEGAN_MS_AGO = 'gantryBeganMsAgo';
+/** A client waits while the name server and then the other brokers are asked. Java's gives up after five seconds. */
+const MAX_ASK_MS = 1500;
+
+export interface BeginningParts {
+  readonly config: BrokerConfig;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly store: MessageStore;
+  readonly reach: NameServers;
+  readonly topics: TopicConfigManager;
+  /** The static topics. */
+  readonly mappings: { find(topic: string): unknown };
+  readonly consumers: ConsumerManager;
+  readonly offsets: ConsumerOffsetManager;
+}
+
+export class Beginnings {
+  readonly #parts: BeginningParts;
+  readonly #seldom: SeldomWarning;
+  /** The questions to other brokers that are under way, by `topic@group`. */
+  readonly #asking = new Map<string, Promise<number | undefined>>();
+
+  constructor(parts: BeginningParts) {
+    this.#parts = parts;
+    this.#seldom = new SeldomWarning(parts.clock, parts.logger);
+  }
+
+  /** When the group began to read the topic, as far as this broker knows. Offsets without a noted start count as very old. */
+  sinceMs(group: string, topic: string): number | undefined {
+    const { offsets } = this.#parts;
+    return offsets.starts.sinceMs(group, topic) ?? (offsets.find(group, topic)?.committed.size ? 0 : undefined);
+  }
+
+  /** Notes that a group reads a topic. This must come before its first offset is committed. */
+  noteReading(group: string, topic: string): void {
+    if (this.sinceMs(group, topic) !== undefined || !this.#hasBeginning(group, topic)) return;
+    const { clock, consumers, offsets } = this.#parts;
+    // The clients of a broadcasting group keep their offsets themselves.
+    if (consumers.find(group)?.isBroadcasting) return;
+    offsets.starts.began(group, topic, clock.now());
+    void this.#askOthers(group, topic);
+  }
+
+  /**
+   * The first offset of a queue that the group must not skip. It is undefined if the group is new, or begins with this call.
+   * @param isReading false if the request may come from a tool, which must not fix the group's beginning
+   * @throws GantryError IO
+   */
+  async firstOffset(group: string, topic: string, queueId: number, isReading: boolean): Promise<number | undefined> {
+    const { offsets, store } = this.#parts;
+    let sinceMs: number | undefined;
+    if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) {
+      // A retry topic outlives a deleted group if another group uses it too. The next group of that name skips the old retries.
+      const deletedMs = offsets.starts.deletedMs(group);
+      sinceMs = deletedMs < 0 ? undefined : deletedMs;
+    } else if (this.#hasBeginning(group, topic)) {
+      const isNewHere = this.sinceMs(group, topic) === undefined;
+      if (isReading) this.noteReading(group, topic);
+      const elsewhereMs = await (isNewHere ? this.#askOthers(group, topic) : this.#asking.get(`${topic}@${group}`));
+      sinceMs = isNewHere ? elsewhereMs : this.sinceMs(group, topic);
+    }
+    if (sinceMs === undefined) return undefined;
+    if (sinceMs === 0) return store.minOffsetInQueue(topic, queueId);
+    return await store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER');
+  }
+
+  /** Retry topics and light queues are read from their start. The queues of a static topic move with their offsets. */
+  #hasBeginning(group: string, topic: string): boolean {
+    const { mappings, topics } = this.#parts;
+    if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX) || isLightQueue(topic) || isSystemPullGroup(group)) return false;
+    return topics.has(topic) && mappings.find(topic) === undefined;
+  }
+
+  /** Finds out when the group began on the other brokers of the topic, and notes that. It never rejects. */
+  #askOthers(group: string, topic: string): Promise<number | undefined> {
+    const key = `${topic}@${group}`;
+    const { starts } = this.#parts.offsets;
+    const deletedMs = starts.deletedMs(group);
+    const asking =
+      this.#asking.get(key) ??
+      this.#earliestElsewhere(group, topic).then((sinceMs) => {
+        this.#asking.delete(key);
+        const isNoted = starts.sinceMs(group, topic) !== undefined && starts.deletedMs(group) === deletedMs;
+        if (sinceMs !== undefined && isNoted) starts.began(group, topic, sinceMs);
+        return sinceMs;
+      });
+    this.#asking.set(key, asking);
+    return asking;
+  }
+
+  async #earliestElsewhere(group: string, topic: string): Promise<number | undefined> {
+    const { config, reach } = this.#parts;
+    if (reach.nameServers().length === 0) return undefined;
+    const unknown = (error: unknown): undefined => {
+      const text = `group ${group} may have read topic ${topic} on another broker, which cannot be asked (${errorText(error)})`;
+      this.#seldom.warn('ask', `${text}; it begins here as a new group, and "gantry reset" gives it earlier messages`);
+    };
+    const addresses = await topicRoute(reach, topic, MAX_ASK_MS)
+      .then((route) => otherBrokers(route ?? {}, config.brokerName))
+      .catch(unknown);
+    const answers = await Promise.all((addresses ?? []).map((at) => this.#ask(at, group, topic).catch(unknown)));
+    const times = answers.filter((sinceMs) => sinceMs !== undefined);
+    return times.length === 0 ? undefined : Math.min(...times);
+  }
+
+  /** The answer is an age and not a time, because the clocks of two brokers may differ. */
+  async #ask(address: string, consumerGroup: string, topic: string): Promise<number | undefined> {
+    const { clock, reach, store } = this.#parts;
+    const askedMs = clock.now();
+    const header = { consumerGroup, topic, queueId: 0, setZeroIfNotFound: false, [BEGAN_MS_AGO]: true };
+    const response = await reach.invoke(address, RequestCode.QUERY_CONSUMER_OFFSET, header, null, MAX_ASK_MS);
+    const msAgo = Number(response.ext[BEGAN_MS_AGO]);
+    if (Number.isSafeInteger(msAgo)) return Math.max(0, askedMs - msAgo);
+    if (response.code === ResponseCode.QUERY_NOT_FOUND) return undefined;
+    if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${address}: `);
+    // A Java broker tells only that the group has an offset, which it may have got a moment ago. So the group gets all
+    // messages only if the topic is so new here that it still has its first one.
+    return store.minOffsetInQueue(topic, 0) === 0 ? 0 : undefined;
+  }
+}
+
+/** One address for each broker group in a route but this broker's own: the master's, or else a slave's. */
+function otherBrokers(route: JsonObject, ownName: string): string[] {
+  const others = brokerNames(route).filter((name) => name !== ownName);
+  return others.flatMap((name) => [...brokerAddresses(route, name).values()].slice(0, 1));
+}

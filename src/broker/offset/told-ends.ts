@@ -1,0 +1,47 @@
+// The client of a group that wants new messages only asks for the group's offset (request 14), gets "not found", then asks for
+// the queue's maximum offset (request 30) and starts there. It would skip what has arrived since the group began.
+// So the second request of the same connection gets the end that the queue had then. Unlike RocketMQ, which tells the present end.
+
+import type { Clock } from '../../common/index.ts';
+import type { Channel } from '../../remoting/index.ts';
+
+/** Ms after which a client no longer sends the second request. */
+const VALID_MS = 5000;
+/** Most queues remembered for a connection; then the oldest is dropped. */
+const MOST_QUEUES = 4096;
+/** Topics with longer names can't have messages, so they are not remembered. */
+const LONGEST_TOPIC = 255;
+
+/** Which connections got "not found" for which queues, and the end that each is to be told. */
+export class ToldEnds {
+  readonly #clock: Clock;
+  readonly #told = new WeakMap<Channel, Map<string, { end: number; notedMs: number }>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Records that a connection got "not found" for a queue. */
+  note(channel: Channel, topic: string, queueId: number, end: number): void {
+    if (topic.length > LONGEST_TOPIC) return;
+    const queues = this.#told.get(channel) ?? new Map();
+    this.#told.set(channel, queues);
+    const key = keyOf(topic, queueId);
+    queues.delete(key);
+    queues.set(key, { end, notedMs: this.#clock.monotonic() });
+    if (queues.size > MOST_QUEUES) queues.delete(queues.keys().next().value!);
+  }
+
+  /** The end to tell, if this is the second request of such a connection. It is told only once. */
+  take(channel: Channel, topic: string, queueId: number): number | undefined {
+    const queues = this.#told.get(channel);
+    const key = keyOf(topic, queueId);
+    const told = queues?.get(key);
+    queues?.delete(key);
+    return told !== undefined && this.#clock.monotonic() - told.notedMs <= VALID_MS ? told.end : undefined;
+  }
+}
+
+function keyOf(topic: string, queueId: number): string {
+  return `${topic}@${queueId}`;
+}

@@ -1,0 +1,31 @@
+// Connects the services of a slave that acts as master to the other masters.
+
+import { reviveTopic } from '../../message/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import type { OwnLog } from '../own-log.ts';
+import { TIMER_TOPIC } from '../topic/topic-names.ts';
+import { Escape, type EscapeOptions } from './escape.ts';
+import type { EscapeParts, EscapeSender } from './escape-sender.ts';
+
+type Parts = EscapeParts & Pick<BrokerContext, 'logger' | 'schedule' | 'timer' | 'pop'>;
+
+/** Each service gets an Escape of its own, so that a message that no master takes holds back only that service's progress. */
+export function escapeServices(parts: Parts, sender: EscapeSender): Escape[] {
+  const { config, logger, peerClock: clock, pop, schedule, timer } = parts;
+  const connect = (log: OwnLog, options: Pick<EscapeOptions, 'name' | 'pops'>): Escape => {
+    const sink = new Escape({ clock, logger, send: (message) => sender.send(message), ...options });
+    log.sink = sink;
+    return sink;
+  };
+  const popTopic = reviveTopic(config.brokerClusterName);
+  const pops = {
+    isRecord: (topic: string) => topic === popTopic || topic === TIMER_TOPIC,
+    findMaster: () => sender.targetsOf(popTopic),
+    cut: (end: number) => pop.queues.cut(end),
+  };
+  return [
+    connect(schedule.log, { name: 'delayed messages' }),
+    connect(timer.log, { name: 'timed messages' }),
+    connect(pop.revive.log, { name: 'retries of pops', pops }),
+  ];
+}

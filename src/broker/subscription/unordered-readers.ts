@@ -1,0 +1,90 @@
+// Names the groups that read a FIFO topic without keeping its order. The group decides about order and the topic doesn't, so
+// a group that its first consumer has created gets the messages of one message group side by side. RocketMQ says nothing.
+
+import { type Clock, clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
+import type { ConsumerManager } from '../client/consumer-manager.ts';
+import type { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
+import type { TopicConfig } from '../topic/topic-config.ts';
+
+const ID = 'fifo-topic-read-without-order';
+/** The finding ends this long after the last such read. */
+const FINDING_MS = 300_000;
+/** The finding is renewed this often. It is also longer than the 20 s after which an orderly client renews its locks. */
+const RENEW_MS = 30_000;
+const MAX_READERS = 1000;
+
+interface Parts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly consumers: ConsumerManager;
+  readonly locks: RebalanceLockManager;
+}
+
+export class UnorderedReaders {
+  readonly #parts: Parts;
+  /** When each `topic@group` was last noted, on the monotonic clock. */
+  readonly #notedMs = new Map<string, number>();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  popped(group: string, topic: TopicConfig, isOrder: boolean): void {
+    if (!isFifo(topic)) return;
+    const subject = `${topic.topicName}@${group}`;
+    if (isOrder) return this.#end(subject);
+    if (this.#note(subject) < RENEW_MS) return;
+    raiseFinding(this.#parts.logger, {
+      id: ID,
+      subject,
+      severity: 'warning',
+      text: `Group ${group} is not orderly, so it may handle the messages of the FIFO topic ${topic.topicName} out of order.`,
+      advice: `Run "gantry groups set ${group} --orderly true", or mqadmin updateSubGroup with -o true, and start its consumers again.`,
+      forMs: FINDING_MS,
+    });
+  }
+
+  /** A push consumer keeps the order by locking its queues. Its code has chosen not to, so the finding is only a note. */
+  pulled(group: string, topic: TopicConfig): void {
+    if (!isFifo(topic)) return;
+    const { consumers, locks, logger } = this.#parts;
+    const info = consumers.find(group);
+    if (info?.behaviour.consumeType !== 'CONSUME_PASSIVELY' || info.isBroadcasting) return;
+    const subject = `${topic.topicName}@${group}`;
+    if (locks.hasLiveLock(group)) return this.#end(subject);
+    // A broker that has just started has no locks yet, so one look proves nothing.
+    const sinceMs = this.#note(subject);
+    if (sinceMs < RENEW_MS || sinceMs === Number.POSITIVE_INFINITY) return;
+    raiseFinding(logger, {
+      id: ID,
+      subject,
+      severity: 'note',
+      text: `Group ${group} locks no queues, so it may handle the messages of the FIFO topic ${topic.topicName} out of order.`,
+      advice: 'If the order matters, give its consumers an orderly listener (MessageListenerOrderly in Java).',
+      forMs: FINDING_MS,
+    });
+  }
+
+  groupDeleted(group: string): void {
+    for (const subject of this.#notedMs.keys()) if (subject.endsWith(`@${group}`)) this.#end(subject);
+  }
+
+  /** Returns the ms since the reader was last noted, and notes it anew if that is at least RENEW_MS ago. */
+  #note(subject: string): number {
+    const now = this.#parts.clock.monotonic();
+    const sinceMs = now - (this.#notedMs.get(subject) ?? Number.NEGATIVE_INFINITY);
+    if (sinceMs < RENEW_MS) return sinceMs;
+    this.#notedMs.delete(subject);
+    this.#notedMs.set(subject, now);
+    if (this.#notedMs.size > MAX_READERS) this.#notedMs.delete(this.#notedMs.keys().next().value!);
+    return sinceMs;
+  }
+
+  #end(subject: string): void {
+    if (this.#notedMs.delete(subject)) clearFinding(this.#parts.logger, ID, subject);
+  }
+}
+
+function isFifo(topic: TopicConfig): boolean {
+  return topic.attributes.get('message.type') === 'FIFO';
+}
