@@ -19,6 +19,7 @@ import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
 import { isBound } from './lite/lite-metadata.ts';
 import { LiteService } from './lite/lite-service.ts';
 import type { NameServers } from './name-servers.ts';
+import { Beginnings } from './offset/beginnings.ts';
 import { BroadcastOffsetManager } from './offset/broadcast-offset-manager.ts';
 import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
 import { SlowConsumers } from './offset/slow-consumers.ts';
@@ -34,6 +35,7 @@ import { BrokerPeers } from './statictopic/broker-peers.ts';
 import { MappingCleanService } from './statictopic/mapping-clean-service.ts';
 import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
 import { SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
+import { UnorderedReaders } from './subscription/unordered-readers.ts';
 import { TimerMessageService } from './timer/timer-message-service.ts';
 import { TopicConfigManager, type TopicCreated, type TopicsChanged } from './topic/topic-config-manager.ts';
 import { TrafficStats } from './traffic-stats.ts';
@@ -58,6 +60,8 @@ export interface BrokerContext {
   readonly mappingCleaner: MappingCleanService;
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;
+  readonly beginnings: Beginnings;
+  readonly unordered: UnorderedReaders;
   readonly filters: ConsumerFilterManager;
   readonly requestModes: MessageRequestModeManager;
   /** Messages popped in order and not acknowledged yet. */
@@ -185,6 +189,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   revive.onLanded = (ck) => pop.queues.landed(ck.topic, ck.group, ck.queueId, ck.popTime, 1);
   for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor);
+  const locks = new RebalanceLockManager(peerClock, logger, config);
   const parts = {
     reach,
     config,
@@ -205,7 +210,9 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     orders,
     consumers,
     producers,
-    locks: new RebalanceLockManager(peerClock, logger, config),
+    locks,
+    beginnings: new Beginnings({ config, clock, logger, store, reach, topics, mappings, consumers, offsets }),
+    unordered: new UnorderedReaders({ clock: peerClock, logger, consumers, locks }),
     schedule,
     transactions,
     timer,

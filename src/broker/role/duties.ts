@@ -1,10 +1,13 @@
 // The services that write messages by themselves: delay levels, timer, transaction checks and the return of popped
 // messages. Only one broker of a group may run them. RocketMQ: changeSpecialServiceStatus.
 
+import { errorText } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { Escape } from './escape.ts';
+import { TIMER_TOPIC } from '../topic/topic-names.ts';
+import type { Escape } from './escape.ts';
 import { escapeHalves } from './escape-halves.ts';
 import { type EscapeParts, EscapeSender } from './escape-sender.ts';
+import { escapeServices } from './escape-services.ts';
 import type { Rounds } from './rounds.ts';
 
 /** `acting`: a master's duties, with their messages sent to other brokers. `slave`: only the timer, which follows. */
@@ -24,10 +27,11 @@ export class Duties {
   }
 
   start(set: DutySet): void {
-    const { pop, revive, schedule, timer, transactions } = this.#parts;
+    const { offsets, pop, revive, schedule, timer, transactions } = this.#parts;
     this.#set = set;
     if (set === 'slave') return timer.follow();
     if (set === 'acting') this.#escape();
+    offsets.resetStaleClients();
     schedule.start();
     if (set === 'master') transactions.start();
     timer.start();
@@ -39,7 +43,7 @@ export class Duties {
   async change(set: DutySet, between?: () => void): Promise<void> {
     if (set === this.#set) return between?.();
     await this.stop();
-    this.#forget();
+    await this.#forget();
     between?.();
     this.start(set);
   }
@@ -53,8 +57,6 @@ export class Duties {
     await timer.stop();
     await transactions.stop();
     schedule.stop();
-    // Pops whose check points have reached no other broker are undone.
-    if (this.#set === 'acting') pop.queues.cut(pop.revive.log.watermarks.flushed);
   }
 
   async close(): Promise<void> {
@@ -70,23 +72,35 @@ export class Duties {
     }
   }
 
-  /** Each service gets a queue of its own, so that a message that no broker takes holds up only that service. */
+  /**
+   * Makes the services go on from the new end of a log that was cut. If the timer must be loaded again, it is paused, and
+   * the result does that.
+   */
+  logCut(logEnd: number): (() => Promise<void>) | undefined {
+    const { offsets, revive, schedule, store, timer, transactions } = this.#parts;
+    // A master's failed write takes only records that nobody has read, and their writers repeat them.
+    if (this.#set === 'master' && logEnd >= store.watermarks.dispatched) return undefined;
+    offsets.clampTo(store);
+    schedule.logCut();
+    revive.logCut();
+    transactions.logCut(logEnd);
+    const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    return timer.pauseAbove(queueMax) ? () => timer.reload({ logEnd, queueMax }) : undefined;
+  }
+
   #escape(): void {
-    const { logger, peerClock, pop, schedule, timer } = this.#parts;
     const sender = new EscapeSender(this.#parts);
-    for (const log of [schedule.log, timer.log, pop.revive.log]) {
-      // Clients wait for the records of pops, and need a quick answer.
-      const sink = new Escape(peerClock, logger, (message) => sender.send(message), log === pop.revive.log);
-      log.sink = sink;
-      this.#escapes.push(sink);
-    }
+    this.#escapes = escapeServices(this.#parts, sender);
     this.#halves = escapeHalves(this.#parts, sender);
   }
 
   /** Drops what the services hold in memory. Another broker continues their work, so it would be out of date. */
-  #forget(): void {
-    const { pop, revive, schedule, store, timer, transactions } = this.#parts;
+  async #forget(): Promise<void> {
+    const { logger, pop, revive, schedule, store, timer, transactions } = this.#parts;
     for (const service of [schedule, transactions, pop.queues, revive]) service.forget();
+    await timer.forget().catch((error: unknown) => {
+      logger.error(`the timer cannot be loaded again (${errorText(error)}); start this broker again`);
+    });
     for (const log of [schedule.log, timer.log, pop.revive.log]) log.sink = store;
     this.#escapes = [];
   }

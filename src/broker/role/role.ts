@@ -5,7 +5,6 @@
 
 import { errorText } from '../../common/index.ts';
 import type { BrokerRole } from '../../store/index.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { Duties, type DutyParts, type DutySet } from './duties.ts';
 import { SlaveSynchronize, type SynchronizeParts } from './slave-synchronize.ts';
 
@@ -166,15 +165,12 @@ export class Role {
     return done;
   }
 
-  /** A slave has cut its log to follow a master. No progress may describe what is gone. */
+  /** No progress may describe what a cut of the log has taken. */
   #logCut(logEnd: number): void {
-    if (!this.isSlave) return;
-    const { logger, offsets, schedule, store, timer } = this.#parts;
-    offsets.clampTo(store);
-    schedule.offsets.correct();
-    const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
-    if (!timer.pauseAbove(queueMax)) return;
-    this.#inTurn(() => timer.reload({ logEnd, queueMax })).catch((error: unknown) =>
+    const { logger } = this.#parts;
+    const reloadTimer = this.#duties.logCut(logEnd);
+    if (reloadTimer === undefined) return;
+    this.#inTurn(reloadTimer).catch((error: unknown) =>
       logger.error(`the timer cannot follow the cut of the log (${errorText(error)}); start this broker again`),
     );
   }
