@@ -1,123 +1,124 @@
-// The command `npm run chaos -- [--steps N] [--seed N]`: brokers and controllers are killed, frozen and cut off
-// under load. After each step the group must take messages again. In the end every broker must have all that was
-// acknowledged or read, and the logs must be equal. The seed fixes the faults, but not their timing.
+// The command `npm run chaos`: real clusters under faults, with real clients. docs/monitoring.md says what is checked.
 
-import assert from 'node:assert/strict';
-import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
-import { errorText, SeededRandom } from '../../src/common/index.ts';
-import { haStatus } from '../interop/replicas.ts';
-import { until } from '../interop/wait.ts';
-import { type Server, startServers } from './servers.ts';
-import { Witness } from './witness.ts';
+import { Command, InvalidArgumentError } from 'commander';
+import { countText, durationText } from '../../src/common/index.ts';
+import { print, table } from '../../src/tools/output/index.ts';
+import { Child } from '../interop/child.ts';
+import { dealFaults, faultsOf, MODES, type Mode, type Plan } from './plan.ts';
+import type { Outcome } from './seed.ts';
 
-type Fault = (server: Server, ms: number) => Promise<void>;
-
-const restart =
-  (signal: NodeJS.Signals): Fault =>
-  async (server, ms) => {
-    const { code } = await server.child.signal(signal);
-    assert.ok(!code, `${server.name} ended with ${code}`);
-    await delay(ms / 2);
-    await server.start();
-  };
-
-const between =
-  (begin: NodeJS.Signals, end: NodeJS.Signals): Fault =>
-  async (server, ms) => {
-    server.signal(begin);
-    await delay(ms);
-    server.signal(end);
-  };
-
-const FAULTS: ReadonlyArray<[string, Fault]> = [
-  ['kill', restart('SIGKILL')],
-  ['restart', restart('SIGTERM')],
-  ['freeze', between('SIGSTOP', 'SIGCONT')],
-  ['isolate', between('SIGURG', 'SIGUSR2')],
-  ['disconnect', async (server) => server.signal('SIGUSR2')],
-];
-const LONGEST_FAULT_MS = 4000;
-const SENDS_AFTER_STEP = 200;
-
-const print = (line: string): void => void process.stdout.write(`${line}\n`);
-const { values } = parseArgs({
-  options: { steps: { type: 'string', default: '200' }, seed: { type: 'string', default: '1' } },
-});
-const steps = Number(values.steps);
-assert.ok(steps > 0, '--steps takes a positive number');
-const random = new SeededRandom(Number(values.seed));
-const pick = <T>(items: readonly T[]): T => items[random.int(items.length)]!;
-
-const dir = mkdtempSync(join(tmpdir(), 'gantry-chaos-'));
-try {
-  await run();
-  rmSync(dir, { recursive: true, force: true });
-  print(`${steps} passed, 0 failed`);
-  process.exit(0);
-} catch (error) {
-  print(`${errorText(error)}\nlogs and stores: ${dir}\n0 passed, 1 failed`);
-  process.exit(1);
+interface Options {
+  seed: number;
+  seeds: number;
+  jobs: number;
+  steps: number;
+  groups?: number;
+  faults?: string[];
+  set?: string[];
+  keep?: boolean;
 }
 
-async function run(): Promise<void> {
-  const { brokers, controllers } = await startServers(dir);
-  const all = [...brokers, ...controllers];
-  const witness = new Witness(brokers.map(({ addr }) => addr));
-  let elections = 0;
-  await untilServing(witness, all);
-  for (let step = 1; step <= steps; step++) {
-    const master = brokers.find(({ addr }) => addr === witness.master)!;
-    const victims = new Set(Array.from({ length: pick([1, 1, 2, 3]) }, () => pick([master, master, master, ...all])));
-    const faults = await Promise.all([...victims].map((victim) => strike(victim, victim === master)));
-    const healed = performance.now();
-    await untilServing(witness, all).finally(() => {
-      const seconds = ((performance.now() - healed) / 1000).toFixed(1);
-      print(`${new Date().toISOString().slice(11, 19)} step ${step}: ${faults.join(', ')}; then ${seconds} s`);
-    });
-    if (witness.master !== master.addr) elections++;
+interface Result {
+  readonly plan: Plan;
+  readonly ms: number;
+  readonly outcome: Partial<Outcome> & Pick<Outcome, 'problems'>;
+}
+
+const FIRST_PORT = 22_000;
+const PORTS_PER_JOB = 100;
+const MAX_JOBS = 50;
+
+function wholeUpTo(most: number): (text: string) => number {
+  return (text) => {
+    if (/^[1-9]\d*$/.test(text) && Number(text) <= most) return Number(text);
+    throw new InvalidArgumentError(`It must be a whole number from 1 to ${most}.`);
+  };
+}
+
+const command = new Command('npm run chaos --')
+  .argument('[modes...]', `some of ${MODES.join(', ')}`, [...MODES])
+  .option('--seed <n>', 'the first seed', wholeUpTo(2 ** 30), 1)
+  .option('--seeds <n>', 'so many seeds for each mode', wholeUpTo(10_000), 1)
+  .option('--jobs <n>', 'so many clusters side by side', wholeUpTo(MAX_JOBS), 1)
+  .option('--steps <n>', 'so many faults in each seed', wholeUpTo(1000), 4)
+  .option('--groups <n>', 'broker groups (default: two for even seeds, else one)', wholeUpTo(2))
+  .option('--faults <a,b>', `these faults in this order, of: ${faultsOf('controller').join(', ')}`, (text) =>
+    text.split(','),
+  )
+  .option('--set <key=value...>', 'more settings for all brokers')
+  .option('--keep', 'keep the logs and stores of seeds that pass, too')
+  .parse();
+const options = command.opts<Options>();
+
+const plans = Array.from({ length: options.seeds }, (_, n) => options.seed + n).flatMap((seed) =>
+  (command.processedArgs[0] as Mode[]).map((mode) => planOf(mode, seed)),
+);
+const results: Result[] = [];
+await Promise.all(Array.from({ length: options.jobs }, (_, job) => work(job)));
+report();
+
+function planOf(mode: Mode, seed: number): Plan {
+  if (!MODES.includes(mode)) command.error(`${mode} is not one of ${MODES.join(', ')}`);
+  const faults = options.faults ?? dealFaults(mode, seed, options.steps);
+  for (const name of faults) if (!faultsOf(mode).includes(name)) command.error(`${mode} has no fault ${name}`);
+  const settings = Object.fromEntries((options.set ?? []).map((pair) => pair.split(/=(.*)/s, 2)));
+  return { mode, seed, groups: options.groups ?? 2 - (seed % 2), faults, settings };
+}
+
+async function work(job: number): Promise<void> {
+  const firstPort = FIRST_PORT + job * PORTS_PER_JOB;
+  // Starts are what takes most of the CPU, so the jobs don't begin together.
+  await delay(job * 5000);
+  for (let plan = plans.shift(); plan !== undefined; plan = plans.shift())
+    results.push(await runSeed(plan, `${firstPort}-${firstPort + PORTS_PER_JOB - 1}`));
+}
+
+async function runSeed(plan: Plan, ports: string): Promise<Result> {
+  const name = `${plan.mode} ${plan.seed}`;
+  const say = (text: string): void => print(`${name.padEnd(14)} ${text}`);
+  const dir = mkdtempSync(join(tmpdir(), `gantry-chaos-${plan.mode}-${plan.seed}-`));
+  const began = performance.now();
+  const args = [join(import.meta.dirname, 'seed.js'), JSON.stringify(plan), dir, ports];
+  const child = Child.client(name, process.execPath, args, {
+    cwd: dir,
+    env: { ...process.env, HOME: dir },
+    logFile: join(dir, 'clients.log'),
+  });
+  let outcome: Result['outcome'] | undefined;
+  while (!child.hasExited || child.rows.length > 0) {
+    const row = child.rows.shift();
+    if (row === undefined) await delay(200);
+    else if (row['outcome'] === undefined) say(String(row['progress']));
+    else outcome = row['outcome'] as Outcome;
   }
-  await witness.stop();
-  await assertEqualLogs(brokers);
-  for (const { addr } of brokers) await witness.assertComplete(addr);
-  for (const server of all) await server.child.kill();
-  print(`${witness.acknowledged} messages acknowledged, none lost; ${elections} changes of master; the logs are equal`);
+  outcome ??= { problems: [`the clients' process has ended by itself:\n${child.tail()}`] };
+  for (const problem of outcome.problems) say(`WRONG: ${problem}`);
+  if (outcome.problems.length > 0 || options.keep) say(`logs and stores: ${dir}`);
+  else rmSync(dir, { recursive: true, force: true });
+  return { plan, outcome, ms: performance.now() - began };
 }
 
-async function strike(victim: Server, isMaster: boolean): Promise<string> {
-  const [name, fault] = pick(FAULTS);
-  const ms = random.int(LONGEST_FAULT_MS);
-  await delay(random.int(300));
-  await fault(victim, ms);
-  return `${name} ${victim.name}${isMaster ? ' (master)' : ''}`;
-}
-
-async function untilServing(witness: Witness, servers: readonly Server[]): Promise<void> {
-  const wanted = witness.acknowledged + SENDS_AFTER_STEP;
-  await until('the group takes messages again', () => {
-    witness.assertNoConflict();
-    for (const { child, name } of servers) if (child.hasExited) assert.fail(`${name} has ended\n${child.tail()}`);
-    return witness.acknowledged >= wanted;
-  });
-}
-
-async function assertEqualLogs(brokers: readonly Server[]): Promise<void> {
-  const end = await until('both slaves have the whole log', async () => {
-    const status = (await Promise.all(brokers.map(({ addr }) => haStatus(addr)))).find(({ master }) => master);
-    const end = status?.masterCommitLogMaxOffset;
-    return status?.haConnectionInfo.filter(({ slaveAckOffset }) => slaveAckOffset === end).length === 2 && end;
-  });
-  const [first, ...others] = brokers.map((broker) => {
-    const folder = join(broker.dir, 'store/commitlog');
-    const names = readdirSync(folder).filter((name) => Number(name) < end);
-    return names.sort().map((name) => {
-      const bytes = readFileSync(join(folder, name)).subarray(0, end - Number(name));
-      return `${name} ${createHash('sha1').update(bytes).digest('hex')}`;
-    });
-  });
-  for (const other of others) assert.deepEqual(other, first);
+function report(): void {
+  results.sort((a, b) => MODES.indexOf(a.plan.mode) - MODES.indexOf(b.plan.mode) || a.plan.seed - b.plan.seed);
+  const figure = (title: string, text: (result: Result) => string) => ({ title, right: true, text });
+  const rows = table(results, [
+    { title: 'MODE', text: ({ plan }) => plan.mode },
+    figure('SEED', ({ plan }) => `${plan.seed}`),
+    figure('GROUPS', ({ plan }) => `${plan.groups}`),
+    figure('ACKED', ({ outcome }) => countText(outcome.acknowledged)),
+    figure('LOST', ({ outcome }) => countText(outcome.lost)),
+    figure('REPEATS', ({ outcome }) => countText(outcome.repeats)),
+    figure('NO MASTER', ({ outcome }) => durationText(outcome.longestOutageMs)),
+    figure('CLIENT GAP', ({ outcome }) => durationText(outcome.longestGapMs)),
+    figure('TOOK', ({ ms }) => durationText(ms)),
+    { title: 'RESULT', text: ({ outcome }) => (outcome.problems.length === 0 ? 'right' : 'WRONG') },
+    { title: 'FAULTS', text: ({ plan }) => plan.faults.join(',') },
+  ]);
+  const failed = results.filter(({ outcome }) => outcome.problems.length > 0).length;
+  print(`\n${rows}\n\n${results.length - failed} passed, ${failed} failed`);
+  process.exitCode = failed === 0 ? 0 : 1;
 }

@@ -1,82 +1,127 @@
-// Real processes on the loopback address: a name server, three controllers and a group of three brokers.
+// A cluster with the settings of the manual: a name server, a proxy, one or two broker groups, and controllers if they need any.
 
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { Child } from '../interop/child.ts';
-import { GantrySystem } from '../interop/gantry-system.ts';
-import { untilReady } from '../interop/java-system.ts';
 import { Ports } from '../interop/ports.ts';
 import { call } from '../interop/probe.ts';
-import { type Conf, underController } from '../interop/replicas.ts';
-import { confLines } from '../interop/system.ts';
+import type { Conf } from '../interop/replicas.ts';
+import { cutOff } from './loose-cables.ts';
+import type { Mode, Plan } from './plan.ts';
+import { HOST, Server } from './server.ts';
 
-const HOST = '127.0.0.1';
-const BUNDLE = join(import.meta.dirname, '../../lib/gantry.js');
-const LOOSE_CABLES = new URL('loose-cables.js', import.meta.url).href;
-const UNKNOWN_REQUEST = 9999;
+export interface Servers {
+  readonly namesrv: Server;
+  readonly proxy: Server;
+  readonly controllers: readonly Server[];
+  /** Faults hit the first group. A second one shows that they stay there. */
+  readonly groups: ReadonlyArray<readonly Server[]>;
+  readonly all: readonly Server[];
+}
+
+/** The process of this run, with all its clients. */
+export const CLIENTS = 'clients';
+export type Link = readonly [Server, Server | typeof CLIENTS];
+
+const MIB = 1024 * 1024;
+const CONTROLLER_GET_METADATA_INFO = 1005;
 
 /** Small files, and time limits that a fault of a few seconds exceeds. */
 const BROKER: Conf = {
-  brokerName: 'chaos',
   brokerIP1: HOST,
-  brokerIP2: HOST,
-  mappedFileSizeCommitLog: 1024 * 1024,
+  mappedFileSizeCommitLog: MIB,
   mappedFileSizeConsumeQueue: 200_000,
-  diskMaxUsedSpaceRatio: 95,
-  slaveTimeout: 2000,
-  brokerHeartbeatInterval: 300,
-  controllerHeartBeatTimeoutMills: 2000,
-  haMaxTimeSlaveNotCatchup: 2000,
-  haHousekeepingInterval: 3000,
+  mappedFileSizeTimerLog: MIB,
+  maxHashSlotNum: 10_000,
+  maxIndexNum: 100_000,
+  slaveReadEnable: true,
+  transactionTimeOut: 3000,
+  transactionCheckInterval: 3000,
+  transactionCheckMax: 1000,
 };
 
-export class Server {
-  readonly name: string;
-  readonly addr: string;
-  readonly dir: string;
-  readonly #command: string;
-  child!: Child;
-
-  constructor(base: string, command: 'broker' | 'controller', port: number, conf: Conf) {
-    this.#command = command;
-    this.name = `${command}-${port}`;
-    this.addr = `${HOST}:${port}`;
-    this.dir = join(base, this.name);
-    mkdirSync(this.dir);
-    const store = { [command === 'broker' ? 'storePathRootDir' : 'controllerStorePath']: join(this.dir, 'store') };
-    writeFileSync(join(this.dir, 'conf'), confLines({ bindAddress: HOST, ...store, ...conf }));
+function roleOf(mode: Mode, name: string, ports: readonly number[], at: number, controllerAddr: string): Conf {
+  if (mode === 'dledger') {
+    const dLegerPeers = ports.map((port, n) => `n${n}-${HOST}:${port + 1}`).join(';');
+    return { enableDLegerCommitLog: true, dLegerGroup: name, dLegerSelfId: `n${at}`, dLegerPeers };
   }
-
-  async start(): Promise<void> {
-    const { dir } = this;
-    const args = ['--import', LOOSE_CABLES, BUNDLE, this.#command, '-c', join(dir, 'conf')];
-    const options = { cwd: dir, env: { ...process.env, HOME: dir }, logFile: join(dir, 'process.log') };
-    this.child = Child.server(this.name, process.execPath, args, options);
-    await untilReady(this.child, 'answers', async () => Boolean(await call(this.addr, UNKNOWN_REQUEST)));
+  const ha = { brokerIP2: HOST, haListenPort: ports[at]! + 1, totalReplicas: ports.length };
+  if (mode === 'controller') {
+    const limits = {
+      controllerHeartBeatTimeoutMills: 4000,
+      haMaxTimeSlaveNotCatchup: 4000,
+      checkSyncStateSetPeriod: 1000,
+    };
+    return {
+      ...ha,
+      ...limits,
+      enableControllerMode: true,
+      controllerAddr,
+      allAckInSyncStateSet: true,
+      minInSyncReplicas: 2,
+    };
   }
-
-  signal(signal: NodeJS.Signals): void {
-    if (!this.child.hasExited) process.kill(this.child.pid, signal);
-  }
+  // Without a controller, a master sends an empty slave only its last file. So one file holds the whole run.
+  const pair = { ...ha, mappedFileSizeCommitLog: 64 * MIB };
+  return at === 0
+    ? { ...pair, brokerRole: 'SYNC_MASTER', inSyncReplicas: 2 }
+    : { ...pair, brokerRole: 'SLAVE', brokerId: 1 };
 }
 
-export async function startServers(dir: string): Promise<{ controllers: Server[]; brokers: Server[] }> {
-  const ports = new Ports();
-  const threePorts = (): Promise<number[]> => Promise.all([ports.take(), ports.take(), ports.take()]);
-  const { addr: namesrvAddr } = await new GantrySystem(ports, dir).startNamesrv();
-  const controllers = (await threePorts()).map(
-    (port, i, all) =>
-      new Server(dir, 'controller', port, {
+export async function startServers(dir: string, plan: Plan, portRange: string): Promise<Servers> {
+  const ports = new Ports(portRange, 0);
+  const take = (count: number): Promise<number[]> => Promise.all(Array.from({ length: count }, () => ports.take()));
+  const [namesrvPort, proxyPort] = (await take(2)) as [number, number];
+  const namesrv = new Server(dir, 'namesrv', 'namesrv', namesrvPort, (store) => ({
+    listenPort: namesrvPort,
+    kvConfigPath: `${store}/kvConfig.json`,
+  }));
+  const namesrvAddr = namesrv.addr;
+  const proxy = new Server(dir, 'proxy', 'proxy', proxyPort, () => ({
+    namesrvAddr,
+    rocketMQClusterName: 'DefaultCluster',
+    grpcServerPort: proxyPort,
+    remotingListenPort: proxyPort - 1,
+  }));
+  const controllers = (await take(plan.mode === 'controller' ? 3 : 0)).map(
+    (port, at, all) =>
+      new Server(dir, `controller-${at}`, 'controller', port, (controllerStorePath) => ({
         controllerDLegerGroup: 'controllers',
         controllerDLegerPeers: all.map((peer, n) => `n${n}-${HOST}:${peer}`).join(';'),
-        controllerDLegerSelfId: `n${i}`,
-        scanNotActiveBrokerInterval: 500,
-      }),
+        controllerDLegerSelfId: `n${at}`,
+        controllerStorePath,
+      })),
   );
-  const conf = { ...underController(controllers.map(({ addr }) => addr).join(';')), ...BROKER, namesrvAddr };
-  const brokers = (await threePorts()).map(
-    (port) => new Server(dir, 'broker', port, { ...conf, totalReplicas: 3, listenPort: port, haListenPort: port + 1 }),
-  );
-  for (const servers of [controllers, brokers]) await Promise.all(servers.map((server) => server.start()));
-  return { controllers, brokers };
+  const controllerAddr = controllers.map(({ addr }) => addr).join(';');
+  const segments = plan.faults.some((name) => name.startsWith('full-')) ? { gantrySegments: 'buffered' } : {};
+  const groups: Server[][] = [];
+  for (const brokerName of ['broker-a', 'broker-b'].slice(0, plan.groups)) {
+    const members = (await take(plan.mode === 'pair' ? 2 : 3)).map(
+      (listenPort, at, all) =>
+        new Server(dir, `${brokerName}${at}`, 'broker', listenPort, (storePathRootDir) => ({
+          ...BROKER,
+          ...roleOf(plan.mode, brokerName, all, at, controllerAddr),
+          ...segments,
+          ...plan.settings,
+          brokerName,
+          listenPort,
+          namesrvAddr,
+          storePathRootDir,
+        })),
+    );
+    groups.push(members);
+  }
+  await Promise.all([namesrv, ...controllers].map((server) => server.start()));
+  await Promise.all([...groups.flat(), proxy].map((server) => server.start()));
+  return { namesrv, proxy, controllers, groups, all: [namesrv, proxy, ...controllers, ...groups.flat()] };
+}
+
+/** Cuts these links in both directions, and mends all others. */
+export function cutLinks({ all }: Servers, links: readonly Link[]): void {
+  const portsAwayFrom = (end: Link[1]): number[] =>
+    links.flatMap(([a, b]) => (b === end ? a.ports : a === end && b !== CLIENTS ? b.ports : []));
+  for (const server of all) server.trouble({ cutPorts: portsAwayFrom(server) });
+  cutOff(portsAwayFrom(CLIENTS));
+}
+
+export async function leadingController({ controllers }: Servers): Promise<Server | undefined> {
+  const answers = await Promise.all(controllers.map(({ addr }) => call(addr, CONTROLLER_GET_METADATA_INFO)));
+  return controllers[answers.findIndex(({ fields }) => fields['isLeader'] === 'true')];
 }

@@ -1,0 +1,116 @@
+// The faults. Each begins, lasts as long as the run wants it to, and is undone as a supervisor or an operator would do it.
+
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Random } from '../../src/common/index.ts';
+import type { Server } from './server.ts';
+import { CLIENTS, cutLinks, type Link, type Servers } from './servers.ts';
+
+export interface Scene {
+  readonly servers: Servers;
+  readonly random: Random;
+  /** The first broker group, its master, and one of its slaves. */
+  readonly brokers: readonly Server[];
+  readonly master: Server;
+  readonly slave: Server;
+  /** The leader of the controllers. Only faults of that mode use it. */
+  readonly leader: Server;
+  /** Resolves when the fault has lasted long enough for `doctor` to name it, and for a failover. */
+  lasts(): Promise<void>;
+}
+
+export interface Fault {
+  readonly strike: (scene: Scene) => Promise<void>;
+  /** The modes that have this fault. Default: all. */
+  readonly only?: 'elections' | 'controller';
+  /** Where masters are elected, another broker must take messages while the fault lasts. */
+  readonly failsOver?: true;
+  /** The broker that goes on may have started again itself, and then knows only the progress that it had saved. */
+  readonly restarts?: true;
+}
+
+async function down(
+  servers: readonly Server[],
+  meanwhile: () => Promise<unknown>,
+  signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL',
+) {
+  await Promise.all(servers.map((server) => server.stop(signal)));
+  await meanwhile();
+  await Promise.all(servers.map((server) => server.start()));
+}
+
+async function paused(server: Server, meanwhile: () => Promise<unknown>): Promise<void> {
+  server.signal('SIGSTOP');
+  await meanwhile();
+  server.signal('SIGCONT');
+}
+
+async function apart({ servers, lasts }: Scene, server: Server, others: ReadonlyArray<Link[1]>): Promise<void> {
+  cutLinks(
+    servers,
+    others.filter((other) => other !== server).map((other) => [server, other]),
+  );
+  await lasts();
+  cutLinks(servers, []);
+}
+
+async function full({ lasts }: Scene, server: Server): Promise<void> {
+  server.trouble({ isDiskFull: true });
+  await lasts();
+  server.trouble({ isDiskFull: false });
+}
+
+function replaced({ lasts }: Scene, server: Server, by: 'nothing' | 'backup'): Promise<void> {
+  return down([server], () => Promise.all([server.replaceStore(by), lasts()]));
+}
+
+/** Up to three servers are hit at nearly the same time, each for a moment. */
+async function storm(scene: Scene): Promise<void> {
+  const { master, random } = scene;
+  const candidates = [master, ...peers(scene)];
+  const victims = new Set([0, 1, 2].map(() => candidates[random.int(candidates.length)]!));
+  const blows = [...victims].map(async (victim) => {
+    const [kind, beforeMs, ms] = [random.int(3), random.int(300), random.int(4000)];
+    await delay(beforeMs);
+    if (kind === 0) await down([victim], () => delay(ms / 2));
+    else if (kind === 1) await paused(victim, () => delay(ms));
+    else victim.signal('SIGURG');
+  });
+  await Promise.all(blows);
+}
+
+const peers = ({ brokers, servers }: Scene): Server[] => [...brokers, ...servers.controllers];
+const atOnce = async (): Promise<void> => {};
+
+export const FAULTS: Readonly<Record<string, Fault>> = {
+  'kill-master': { strike: (s) => down([s.master], s.lasts), failsOver: true },
+  'kill-slave': { strike: (s) => down([s.slave], s.lasts) },
+  'stop-master': { strike: (s) => down([s.master], s.lasts, 'SIGTERM'), failsOver: true },
+  'bounce-master': { strike: (s) => down([s.master], atOnce), restarts: true },
+  'kill-two': { strike: (s) => down([s.master, s.slave], s.lasts), restarts: true },
+  'kill-all': { strike: (s) => down(peers(s), s.lasts), restarts: true },
+  'pause-master': { strike: (s) => paused(s.master, s.lasts), failsOver: true },
+  'pause-slave': { strike: (s) => paused(s.slave, s.lasts) },
+  'cut-master': { strike: (s) => apart(s, s.master, peers(s)), failsOver: true },
+  'cut-slave': { strike: (s) => apart(s, s.slave, peers(s)) },
+  'cut-bridge': { strike: (s) => apart(s, s.master, [s.slave]), only: 'elections' },
+  'lose-master': { strike: (s) => apart(s, s.master, [...s.servers.all, CLIENTS]), failsOver: true },
+  'kill-namesrv': { strike: (s) => down([s.servers.namesrv], s.lasts) },
+  'bounce-proxy': { strike: (s) => down([s.servers.proxy], atOnce) },
+  'wipe-slave': { strike: (s) => replaced(s, s.slave, 'nothing') },
+  'restore-slave': { strike: (s) => replaced(s, s.slave, 'backup') },
+  'full-slave': { strike: (s) => full(s, s.slave) },
+  'full-master': { strike: (s) => full(s, s.master), failsOver: true },
+  'wipe-master': { strike: (s) => replaced(s, s.master, 'nothing'), only: 'elections', failsOver: true },
+  'restore-master': { strike: (s) => replaced(s, s.master, 'backup'), only: 'elections', failsOver: true },
+  storm: { strike: storm, restarts: true },
+  'kill-leader-and-master': { strike: (s) => down([s.master, s.leader], s.lasts), only: 'controller', failsOver: true },
+  'pause-leader': { strike: (s) => paused(s.leader, s.lasts), only: 'controller' },
+  'kill-controllers': { strike: (s) => down(s.servers.controllers, s.lasts), only: 'controller' },
+  'cut-master-controllers': {
+    strike: (s) => apart(s, s.master, s.servers.controllers),
+    only: 'controller',
+    failsOver: true,
+  },
+  'cut-master-leader': { strike: (s) => apart(s, s.master, [s.leader]), only: 'controller' },
+  'cut-master-slaves': { strike: (s) => apart(s, s.master, s.brokers), only: 'controller' },
+};

@@ -1,0 +1,36 @@
+// What a seed does. It fixes the faults, their order and their victims, but not their timing.
+
+import { SeededRandom } from '../../src/common/index.ts';
+import { FAULTS } from './faults.ts';
+
+export const MODES = ['dledger', 'controller', 'pair'] as const;
+export type Mode = (typeof MODES)[number];
+
+export interface Plan {
+  readonly mode: Mode;
+  readonly seed: number;
+  /** Number of broker groups. */
+  readonly groups: number;
+  readonly faults: readonly string[];
+  /** More settings for all brokers. */
+  readonly settings: Readonly<Record<string, string>>;
+}
+
+export function faultsOf(mode: Mode): string[] {
+  const has = { elections: mode !== 'pair', controller: mode === 'controller' };
+  return Object.entries(FAULTS).flatMap(([name, { only }]) => (only === undefined || has[only] ? name : []));
+}
+
+/**
+ * The faults of a seed, which counts from 1. They are dealt like cards: the seeds take `steps` each from a shuffled deck
+ * of all faults, and then from the next deck. So a few seeds in a row have every fault.
+ */
+export function dealFaults(mode: Mode, seed: number, steps: number): string[] {
+  const names = faultsOf(mode);
+  return Array.from({ length: steps }, (_, step) => {
+    const card = (seed - 1) * steps + step;
+    const random = new SeededRandom(1 + Math.floor(card / names.length));
+    const deck = names.map((name) => ({ name, place: random.fraction() })).sort((a, b) => a.place - b.place);
+    return deck[card % names.length]!.name;
+  });
+}

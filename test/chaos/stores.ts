@@ -1,0 +1,46 @@
+// Compares the stores of a broker group after it has stopped.
+
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { call } from '../interop/probe.ts';
+import type { Mode } from './plan.ts';
+import { GANTRY, run, type Server } from './server.ts';
+
+const GET_BROKER_RUNTIME_INFO = 28;
+/** Behind the marker that ends a full file the bytes mean nothing. No record of a run is longer than this. */
+const MAX_UNUSED_BYTES = 4096;
+
+/** Where the shortest log of these running brokers ends. */
+export async function commonLogEnd(brokers: readonly Server[]): Promise<number> {
+  const answers = await Promise.all(brokers.map(({ addr }) => call(addr, GET_BROKER_RUNTIME_INFO)));
+  return Math.min(...answers.map(({ body }) => Number(JSON.parse(body.toString()).table.commitLogMaxOffset)));
+}
+
+/** One line for each log that differs from the first before `end`, and for each store that `store verify` finds fault with. */
+export async function storeProblems(mode: Mode, brokers: readonly Server[], end: number): Promise<string[]> {
+  const logs = brokers.map(({ store }, at) =>
+    hashes(join(store, mode === 'dledger' ? `dledger-n${at}/data` : 'commitlog'), end),
+  );
+  const problems = brokers.flatMap(({ name }, at) =>
+    logs[at] === logs[0] && logs[0] !== ''
+      ? []
+      : `the log of ${name} has ${logs[at]}, that of ${brokers[0]!.name} ${logs[0]}`,
+  );
+  for (const { name, store, confFile } of brokers) {
+    await run(process.execPath, [GANTRY, 'store', 'verify', store, '-c', confFile]).catch(({ stdout, stderr }) =>
+      problems.push(`store verify of ${name}: ${`${stdout}${stderr}`.trim().slice(-500)}`),
+    );
+  }
+  return problems;
+}
+
+function hashes(folder: string, end: number): string {
+  const names = readdirSync(folder).filter((name) => Number(name) < end);
+  const files = names.sort().map((name) => {
+    const bytes = readFileSync(join(folder, name));
+    const used = bytes.subarray(0, Math.min(end - Number(name), bytes.length - MAX_UNUSED_BYTES));
+    return `${Number(name)}=${createHash('sha1').update(used).digest('hex').slice(0, 8)}`;
+  });
+  return files.join(' ');
+}

@@ -1,0 +1,150 @@
+// Judges a history afterwards: losses, gaps in the service, and repeats.
+//
+// How long an election takes is not assumed but measured, by a witness that tries every broker of the group all the time.
+
+import { GROUPS, type History, type Protocol, type Sent } from './history.ts';
+
+export interface Episode {
+  readonly name: string;
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** Whether the broker that went on may have started again, and not just taken over. */
+  readonly hasRestart: boolean;
+}
+
+/** A send of the witness that a broker has acknowledged. */
+export interface Beat {
+  readonly atMs: number;
+  readonly addr: string;
+}
+
+type Span = readonly [fromMs: number, toMs: number];
+
+/** A client may take this much longer than the election to be served again. */
+export const MAX_EXTRA_GAP_MS = 2000;
+/** What happened this long before a failover may be repeated. */
+const FAILOVER_REPEAT_MS = 1000;
+/** A broker that starts again knows the progress that it had saved: that of delay levels is saved every 10 s. */
+const RESTART_REPEAT_MS = 11_000;
+/** A longer time between two beats means that the group took no messages. */
+const MAX_BEAT_PAUSE_MS = 700;
+/** The gRPC client waits for a second or more before it dials a proxy again. */
+const REDIAL_MS = 5000;
+const EXAMPLES = 3;
+
+/** The times in which one and the same broker took messages without a break. */
+export function servedSpans(beats: readonly Beat[]): Span[] {
+  const spans: Array<[number, number]> = [];
+  for (const [at, { atMs, addr }] of beats.entries()) {
+    const before = beats[at - 1];
+    if (before?.addr === addr && atMs - before.atMs <= MAX_BEAT_PAUSE_MS) spans.at(-1)![1] = atMs;
+    else spans.push([atMs, atMs]);
+  }
+  return spans;
+}
+
+export class Verdict {
+  readonly #history: History;
+  readonly #episodes: readonly Episode[];
+  readonly #served: readonly Span[];
+  /** Formats a time for the report. */
+  readonly #timeText: (ms: number) => string;
+
+  constructor(
+    history: History,
+    episodes: readonly Episode[],
+    beats: readonly Beat[],
+    timeText: (ms: number) => string,
+  ) {
+    this.#history = history;
+    this.#episodes = episodes;
+    this.#served = servedSpans(beats);
+    this.#timeText = timeText;
+  }
+
+  /** The longest time for which the group took no messages. */
+  get longestOutageMs(): number {
+    return Math.max(0, ...this.#served.slice(1).map(([fromMs], at) => fromMs - this.#served[at]![1]));
+  }
+
+  /** The longest time in which the group took messages, but none from this producer, and when that began. */
+  longestGap(by: Protocol): { ms: number; fromMs: number } {
+    const sent = [...this.#history.sent.values()].filter((entry) => entry.by === by && entry.topic === 'single');
+    const acks = sent.flatMap(({ ackedMs }) => ackedMs ?? []).sort((a, b) => a - b);
+    const [firstMs, lastMs] = [sent[0]?.sentMs ?? 0, sent.at(-1)?.sentMs ?? 0];
+    let longest = { ms: 0, fromMs: 0 };
+    for (const span of this.#served) {
+      const [beginMs, endMs] = [Math.max(span[0], firstMs), Math.min(span[1], lastMs)];
+      const times = [beginMs, ...acks.filter((ms) => ms > beginMs && ms < endMs), endMs];
+      for (const [at, toMs] of times.slice(1).entries()) {
+        const away = by === 'grpc' ? this.#proxyAway().find(([from, to]) => times[at]! < to && toMs > from) : undefined;
+        const fromMs = away?.[1] ?? times[at]!;
+        if (toMs - fromMs > longest.ms) longest = { ms: toMs - fromMs, fromMs };
+      }
+    }
+    return longest;
+  }
+
+  get repeats(): number {
+    return GROUPS.flatMap((group) => [...this.#history.got.get(group)!.values()]).reduce(
+      (sum, { length }) => sum + length - 1,
+      0,
+    );
+  }
+
+  /** One line for each thing that is wrong. */
+  *problems(): Iterable<string> {
+    for (const [kind, examples] of this.#history.wrong) yield listed(kind, examples);
+    for (const by of ['remoting', 'grpc'] as const) {
+      const { ms, fromMs } = this.longestGap(by);
+      if (ms > MAX_EXTRA_GAP_MS)
+        yield `the ${by} producer was not served for ${ms} ms from ${this.#when(fromMs)}, while a master was`;
+    }
+    for (const group of GROUPS) {
+      const lost = this.#history.missing(group).map(({ id, sentMs }) => `${id}, sent ${this.#when(sentMs)}`);
+      if (lost.length > 0) yield listed(`${group} never got an acknowledged message`, lost);
+      const spans = [...this.#failovers(), ...(group.startsWith('grpc') ? this.#proxyAway() : [])];
+      const repeats = [...this.#history.got.get(group)!]
+        .filter(([id, times]) => !mayRepeat(this.#history.sent.get(id)!, times, spans))
+        .map(([id, times]) => `${id} at ${times.map((ms) => this.#when(ms)).join(' and ')}`);
+      if (repeats.length > 0) yield listed(`${group} got a message again that no failover explains`, repeats);
+    }
+  }
+
+  /** For each fault that interrupted the master: from shortly before it until clients have found the one that goes on. */
+  #failovers(): Span[] {
+    return this.#episodes.flatMap(({ fromMs, hasRestart }, at): Span[] => {
+      const nextMs = this.#episodes[at + 1]?.fromMs ?? Number.POSITIVE_INFINITY;
+      const resumed = this.#served.findLast(([beginMs]) => beginMs > fromMs && beginMs < nextMs);
+      const backMs = hasRestart ? RESTART_REPEAT_MS : FAILOVER_REPEAT_MS;
+      return resumed === undefined ? [] : [[fromMs - backMs, resumed[0] + MAX_EXTRA_GAP_MS]];
+    });
+  }
+
+  #proxyAway(): Span[] {
+    const bounces = this.#episodes.filter(({ name }) => name === 'bounce-proxy');
+    return bounces.map(({ fromMs, toMs }) => [fromMs - FAILOVER_REPEAT_MS, toMs + REDIAL_MS]);
+  }
+
+  /** A time, with its distance from the nearest beginning of a fault. */
+  #when(ms: number): string {
+    const [near] = this.#episodes.toSorted((a, b) => Math.abs(a.fromMs - ms) - Math.abs(b.fromMs - ms));
+    if (near === undefined) return this.#timeText(ms);
+    const seconds = (Math.abs(ms - near.fromMs) / 1000).toFixed(1);
+    return `${this.#timeText(ms)} (${seconds} s ${ms < near.fromMs ? 'before' : 'after'} ${near.name})`;
+  }
+}
+
+/**
+ * A message may be stored twice if it was sent, or fell due, around a failover. Otherwise each delivery but the last must
+ * lie there, because only then can the group's acknowledgement have been lost.
+ */
+function mayRepeat({ sentMs, dueMs, hasFailed }: Sent, deliveries: readonly number[], spans: readonly Span[]): boolean {
+  const isNear = (ms: number | undefined): boolean =>
+    spans.some(([fromMs, toMs]) => ms !== undefined && ms >= fromMs && ms <= toMs);
+  return hasFailed === true || isNear(sentMs) || isNear(dueMs) || deliveries.slice(0, -1).every(isNear);
+}
+
+function listed(kind: string, examples: readonly string[]): string {
+  return `${kind}, ${examples.length} times: ${examples.slice(0, EXAMPLES).join('; ')}`;
+}
