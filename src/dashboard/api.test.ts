@@ -7,7 +7,7 @@ import { RemotingClient, RequestCode } from '../remoting/index.ts';
 import type { TestBroker } from '../testing/index.ts';
 import type { MessageList } from './api.ts';
 import { position, world } from './dashboard.test.support.ts';
-import { Cached } from './server/snapshots.ts';
+import { Cached } from './server/cached.ts';
 
 const topic = 'orders';
 const group = 'billing';

@@ -42,6 +42,8 @@ export interface Problem {
   text: string;
   advice: string;
   watermark?: string;
+  /** The server or group of servers that it is about, unless that is this broker. */
+  place?: string;
   figures: Record<string, Maybe<string | number>>;
 }
 
@@ -100,6 +102,8 @@ export interface GroupRow {
 }
 
 export interface GroupQueue {
+  /** Absent for a queue of this broker. */
+  broker?: Maybe<string>;
   topic: string;
   queue: number;
   offset: number;
@@ -193,5 +197,6 @@ export interface Sent {
 export interface Reset {
   /** The `time` with which to apply a preview. */
   time: number;
-  moves: Array<{ queue: number; from?: Maybe<number>; to: number }>;
+  /** `broker` is absent for the queues of this broker. */
+  moves: Array<{ broker?: string; queue: number; from?: Maybe<number>; to: number }>;
 }

@@ -8,6 +8,7 @@ export {
   type Reported,
   TIMEOUT_MS,
 } from './requests.ts';
+export { applyReset, expectMasters, type Move, planReset, type ResetWish } from './reset.ts';
 export {
   type BrokerPlace,
   MASTER_ID,

@@ -92,15 +92,6 @@ export class AdminRequests {
     return new Map(Object.entries(all?.subscriptionGroupTable ?? {}));
   }
 
-  /** Gives a broker that a group has never come to the settings that the group has on another one. */
-  async copyGroup(group: string, from: string, to: string): Promise<void> {
-    const config = (await this.groups(from)).get(group) ?? {};
-    // A request names the attributes that it adds with a plus sign.
-    const attributes = Object.entries(config['attributes'] ?? {}).map(([key, value]) => [`+${key}`, value]);
-    const body = JSON.stringify({ ...config, groupName: group, attributes: Object.fromEntries(attributes) });
-    await this.ask(to, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body });
-  }
-
   /** The settings of a broker, or with another `request` those of a name server or controller. */
   async settings(address: string, request: Request = 'GET_BROKER_CONFIG'): Promise<Map<string, string>> {
     const { body } = await this.ask(address, request, null);

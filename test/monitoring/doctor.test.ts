@@ -1,9 +1,9 @@
-// Twelve faults, each seeded in a running broker, and what `gantry doctor` says about them.
+// Faults, each seeded in a running broker, and what `gantry doctor` says about them.
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Broker, type BrokerOptions, type Finding, type FindingId } from '../../src/broker/index.ts';
+import { Broker, type BrokerOptions, type Finding } from '../../src/broker/index.ts';
 import { FakeClock, silentLogger, systemClock } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { type ExtFields, RemotingClient, RemotingServer, RequestCode } from '../../src/remoting/index.ts';
@@ -91,7 +91,7 @@ class Patient {
   }
 
   /** The doctor names this fault, and no other. */
-  async has(id: FindingId, text: RegExp, exitCode = 1): Promise<void> {
+  async has(id: string, text: RegExp, exitCode = 1): Promise<void> {
     const [{ findings }] = JSON.parse(await this.doctor(' --json', exitCode)) as [{ findings: Finding[] }];
     assert.deepEqual(
       findings.map((finding) => finding.id),
@@ -243,4 +243,50 @@ test('a master that lacks a slave, and a slave that has lost its master', async 
   await master.stop();
   await until(() => !slave.broker.ha!.isFollowing);
   await slave.has('no-master', /stands still on this slave/);
+});
+
+/** A heartbeat of a consumer of the group G that subscribes to T. */
+function heartbeat(patient: Patient, fields: ExtFields = {}) {
+  const subscriptionDataSet = [{ topic: 'T', subString: '*', subVersion: 1, expressionType: 'TAG' }];
+  const consumer = {
+    groupName: 'G',
+    consumeType: 'CONSUME_PASSIVELY',
+    messageModel: 'CLUSTERING',
+    subscriptionDataSet,
+  };
+  return patient.ask(
+    RequestCode.HEART_BEAT,
+    fields,
+    Buffer.from(JSON.stringify({ clientID: 'c', consumerDataSet: [consumer] })),
+  );
+}
+
+test('a queue that a connected group subscribes to and never asks for', async (t) => {
+  const patient = await new Patient(t).start();
+  await patient.send(2);
+  await heartbeat(patient);
+  await patient.pass(35);
+  await patient.has('queues-not-read', /^No consumer of G asks for queue 0 of T, where 2 messages waited/);
+  await patient.pull(0);
+  await patient.doctor('', 0);
+});
+
+test('messages in a queue that takes sends and cannot be read', async (t) => {
+  const patient = await new Patient(t).start();
+  const topic = { topic: 'T', defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 2, perm: 6, order: false };
+  await patient.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...topic, topicFilterType: 'SINGLE_TAG' });
+  await patient.ask(RequestCode.SEND_MESSAGE_V2, sendFields('T', { e: 1 }) as ExtFields, new Uint8Array(1));
+  await heartbeat(patient);
+  await patient.pass(1);
+  await patient.has('queues-not-readable', /^G cannot get 1 message of T/);
+});
+
+test("a proxy's finding stands for as long as its heartbeats repeat it", async (t) => {
+  const patient = await new Patient(t).start();
+  const finding = { id: 'namespace-ignored', severity: 'warning', text: 'It separates nothing.', advice: 'Rename.' };
+  for (const gantryFindings of ['{', '[null, {"text": 1}]', JSON.stringify([finding])])
+    assert.equal((await heartbeat(patient, { gantryFindings })).code, 0);
+  await patient.has('proxy-reports', /^The proxy at 127.0.0.1 reports: It separates nothing\.$/);
+  await patient.pass(91);
+  await patient.doctor('', 0);
 });

@@ -227,8 +227,8 @@ export type FindingId =
   | 'open-to-all';
 
 export interface Finding {
-  /** A `FindingId`, or the id of a standing finding. */
-  readonly id: string;
+  /** Standing findings and those about a cluster have ids of their own. */
+  readonly id: FindingId | (string & {});
   /** An error stops messages now, and a warning delays or endangers them. With only notes a broker is healthy. */
   readonly severity: 'error' | 'warning' | 'note';
   readonly watermark?: keyof Watermarks;

@@ -8,7 +8,7 @@ import type { Visitor } from './visitor.ts';
 export interface Call {
   readonly input: Input;
   readonly visitor: Visitor;
-  readonly broker: Pick<Broker, 'connectLoopback'>;
+  readonly broker: Pick<Broker, 'connectLoopback' | 'context' | 'server'>;
   readonly context: BrokerContext;
   readonly snapshots: Snapshots;
   readonly history: RateHistory;

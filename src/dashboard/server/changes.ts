@@ -10,14 +10,13 @@ import {
   hostBytes,
   LanguageCode,
   MQ_VERSION,
-  parseJson,
   type RemotingResponse,
   RequestCode,
   ResponseCode,
 } from '../../remoting/index.ts';
-import type { Reset, Sent } from '../api.ts';
+import type { Sent } from '../api.ts';
 import type { Call } from './call.ts';
-import { MAX_QUEUE_ID, missing, Refusal } from './input.ts';
+import { MAX_QUEUE_ID, Refusal } from './input.ts';
 
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 const NEW_TOPIC_QUEUES = 4;
@@ -81,42 +80,8 @@ export async function sendEncoded(call: Call, message: EncodedMessage, queueId =
   };
 }
 
-/** Only a preview, unless `apply` is true. */
-export async function reset(call: Call): Promise<Reset> {
-  const {
-    context: { clock, config, offsets, topics },
-    input,
-    visitor,
-  } = call;
-  const group = input.required('group');
-  const topic = input.required('topic');
-  visitor.requireChange('Update', 'Group', group);
-  visitor.requireChange('Update', 'Topic', topic, group);
-  const queues = topics.select(topic)?.readQueueNums;
-  if (queues === undefined) throw new Refusal(404, 'There is no such topic.');
-  const queueId = input.whole('queue', queues - 1);
-  const offset = input.whole('offset');
-  if (offset !== undefined && queueId === undefined) missing('queue');
-  if (queueId !== undefined && !config.useServerSideResetOffset)
-    throw new Refusal(409, 'A reset of one queue needs useServerSideResetOffset=true.');
-  // The end is a time too, so that messages which arrive after the preview are not skipped.
-  const time = input.whole('time') ?? clock.now() + 1;
-  const apply = input.flag('apply');
-  const before = Array.from({ length: queues }, (_, queue) => offsets.query(group, topic, queue));
-  const header = { group, topic, queueId, offset, timestamp: time, isForce: true, gantryDryRun: !apply };
-  const { body } = await ask(call, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);
-  if (apply) logChange(call, `reset the offsets of ${group} in ${topic}`);
-  const { offsetTable } = parseJson(body) as unknown as { offsetTable: Map<{ queueId: number }, number> };
-  const moves = [...offsetTable].map(([{ queueId: queue }, to]) => ({
-    queue,
-    from: before[queue] === -1 ? undefined : before[queue],
-    to,
-  }));
-  return { time, moves };
-}
-
 /** The broker does not check permissions on this channel: callers do that first. */
-async function ask(
+export async function ask(
   { broker, context, visitor }: Call,
   code: number,
   header: ExtFields,

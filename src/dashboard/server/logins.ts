@@ -11,9 +11,14 @@ const MAX_FAILURES = 10;
 
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
 
+export interface Login {
+  readonly user: string;
+  readonly password: string;
+}
+
 export class Logins {
   readonly #options: DashboardOptions;
-  readonly #logins = new Map<string, { user: string; password: string; until: number }>();
+  readonly #logins = new Map<string, Login & { until: number }>();
   /** Wrong passwords in this period, by address. */
   readonly #failures = new Map<string, number>();
   #periodEnd = 0;
@@ -23,7 +28,7 @@ export class Logins {
   }
 
   /** A login also ends when its user is deleted or disabled, or gets another password. */
-  userOf(token: string): string | undefined {
+  loginOf(token: string): Login | undefined {
     const login = this.#logins.get(token);
     if (login === undefined) return undefined;
     const {
@@ -31,7 +36,7 @@ export class Logins {
       clock,
     } = this.#options;
     if (clock.monotonic() < login.until && (!access.enabled || access.hasPassword(login.user, login.password)))
-      return login.user;
+      return login;
     this.logOut(token);
     return undefined;
   }

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { errorText } from '../../common/index.ts';
 import type { Reads, Writes } from '../api.ts';
 import type { Call } from './call.ts';
-import { reset, send } from './changes.ts';
+import { send } from './changes.ts';
 import type { DashboardOptions } from './dashboard.ts';
 import { resend } from './dead-letters.ts';
 import { checkHost, checkOrigin, readJson, SAFE_HEADERS } from './http-rules.ts';
@@ -15,6 +15,7 @@ import { body, message } from './message-detail.ts';
 import { messages } from './message-search.ts';
 import { PageFiles } from './page-files.ts';
 import type { RateHistory } from './rate-history.ts';
+import { reset } from './reset.ts';
 import { Snapshots } from './snapshots.ts';
 import { group, groups, overview, session, topic, topics } from './views.ts';
 import { Visitor } from './visitor.ts';
@@ -41,7 +42,7 @@ export class Site {
   constructor(options: DashboardOptions, history: RateHistory) {
     this.#options = options;
     this.#history = history;
-    this.#snapshots = new Snapshots(options.broker.context, options.clock);
+    this.#snapshots = new Snapshots(options.broker, options.clock);
     this.#logins = new Logins(options);
     this.#http = createServer(
       { headersTimeout: TIMEOUT_MS, requestTimeout: TIMEOUT_MS },
@@ -79,7 +80,7 @@ export class Site {
   async #api(name: string, query: string, request: IncomingMessage): Promise<unknown> {
     const { broker } = this.#options;
     const token = String(request.headers['x-gantry-token'] ?? '');
-    const visitor = new Visitor(broker, this.#logins.userOf(token), request.socket);
+    const visitor = new Visitor(broker, this.#logins.loginOf(token), request.socket);
     const call = { broker, context: broker.context, visitor, snapshots: this.#snapshots, history: this.#history };
     if (request.method !== 'POST') {
       if (name !== 'session' && !visitor.mayRead) throw new Refusal(401, 'Please log in.');

@@ -2,6 +2,7 @@
 // taken less often there.
 
 import {
+  type Broker,
   type BrokerContext,
   type GroupSnapshot,
   groupSnapshots,
@@ -10,17 +11,19 @@ import {
 } from '../../broker/index.ts';
 import type { Clock } from '../../common/index.ts';
 import type { TopicRow } from '../api.ts';
-
-/** A value is kept this many times as long as it took to make. */
-const KEEP_FACTOR = 400;
-const MAX_KEEP_MS = 10_000;
+import { Cached } from './cached.ts';
+import { ClusterView } from './cluster-view.ts';
 
 export class Snapshots {
   /** The busiest first. */
   readonly topics: Cached<TopicRow[]>;
+  /** On this broker. */
   readonly groups: Cached<GroupSnapshot[]>;
+  readonly cluster: ClusterView;
 
-  constructor(context: BrokerContext, clock: Clock) {
+  constructor(broker: Broker, clock: Clock) {
+    const { context } = broker;
+    this.cluster = new ClusterView(broker, clock);
     this.groups = new Cached(clock, () => groupSnapshots(context));
     this.topics = new Cached(clock, async () => {
       const rows = (await topicSnapshots(context)).map((topic) => topicRow(context, topic));
@@ -31,6 +34,7 @@ export class Snapshots {
   forget(): void {
     this.topics.forget();
     this.groups.forget();
+    this.cluster.forget();
   }
 }
 
@@ -38,31 +42,4 @@ export function topicRow({ topics }: Pick<BrokerContext, 'topics'>, snapshot: To
   const { topic: name, kind, queues, messages, rateIn: rate } = snapshot;
   const type = topics.select(name)?.attributes.get('message.type') ?? 'NORMAL';
   return { name, system: kind !== 'normal', type, queues: queues.length, messages, rate };
-}
-
-export class Cached<T> {
-  readonly #clock: Clock;
-  readonly #make: () => Promise<T>;
-  #entry: { value: Promise<T>; until: number } | undefined;
-
-  constructor(clock: Clock, make: () => Promise<T>) {
-    this.#clock = clock;
-    this.#make = make;
-  }
-
-  get(): Promise<T> {
-    const start = this.#clock.monotonic();
-    if (this.#entry !== undefined && start < this.#entry.until) return this.#entry.value;
-    const value = this.#make().finally(() => {
-      const end = this.#clock.monotonic();
-      entry.until = end + Math.min(MAX_KEEP_MS, KEEP_FACTOR * (end - start));
-    });
-    const entry = { value, until: Number.POSITIVE_INFINITY };
-    this.#entry = entry;
-    return value;
-  }
-
-  forget(): void {
-    this.#entry = undefined;
-  }
 }

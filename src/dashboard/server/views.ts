@@ -1,21 +1,28 @@
 // The broker's snapshot, cut down to what one page shows and its visitor may see.
 
-import {
-  brokerSnapshot,
-  diagnose,
-  type Finding,
-  type GroupSnapshot,
-  groupSnapshots,
-  topicSnapshots,
-} from '../../broker/index.ts';
+import { brokerSnapshot, diagnose, type GroupSnapshot, groupSnapshots, topicSnapshots } from '../../broker/index.ts';
 import { deadLetterTopic } from '../../client/index.ts';
-import type { GroupDetail, GroupQueue, GroupRow, Listing, Overview, Session, TopicDetail, TopicRow } from '../api.ts';
+import { errorText } from '../../common/index.ts';
+import { type BrokerGroups, mergeGroups } from '../../survey/index.ts';
+import type {
+  GroupDetail,
+  GroupQueue,
+  GroupRow,
+  Listing,
+  Overview,
+  Problem,
+  Session,
+  TopicDetail,
+  TopicRow,
+} from '../api.ts';
 import type { Call } from './call.ts';
+import type { ClusterState } from './cluster-view.ts';
 import { type Input, Refusal } from './input.ts';
 import { topicRow } from './snapshots.ts';
 import type { Visitor } from './visitor.ts';
 
 const TOP_ROWS = 5;
+const RANK = { error: 0, warning: 1, note: 2 };
 
 export function session({ context: { config, brokerAddress }, visitor }: Call): Session {
   const broker = { name: config.brokerName, cluster: config.brokerClusterName, address: brokerAddress };
@@ -29,8 +36,11 @@ export async function overview(call: Call): Promise<Overview> {
   for (const row of await snapshots.topics.get()) {
     if (!row.system && visitor.sees('Topic', row.name) && busiest.push(row) === TOP_ROWS) break;
   }
-  const seen = (await visibleGroups(call)).filter(({ isSystem }) => !isSystem).sort((a, b) => b.lag - a.lag);
+  const cluster = await snapshots.cluster.get();
+  const seen = (await visibleGroups(call, cluster)).filter(({ isSystem }) => !isSystem).sort((a, b) => b.lag - a.lag);
   const broker = await brokerSnapshot(context);
+  const own = diagnose(broker, visibleOf(visitor, await snapshots.groups.get()));
+  const problems: Problem[] = [...own, ...cluster.problems].sort((a, b) => RANK[a.severity] - RANK[b.severity]);
   return {
     now: broker.atMs,
     startedAt: broker.bootMs,
@@ -40,7 +50,7 @@ export async function overview(call: Call): Promise<Overview> {
     fileBytes: broker.log.fileBytes,
     keptHours: broker.retention.hours,
     diskUsed: broker.disk?.used,
-    problems: diagnose(broker, seen).filter((finding) => seesSubjects(visitor, finding)),
+    problems: problems.filter((problem) => seesSubjects(visitor, problem)),
     samples: history.since(input.whole('since') ?? 0),
     lag: totalLag(seen),
     topics: busiest,
@@ -48,7 +58,7 @@ export async function overview(call: Call): Promise<Overview> {
   };
 }
 
-function seesSubjects(visitor: Visitor, { figures: { topic, group } }: Finding): boolean {
+function seesSubjects(visitor: Visitor, { figures: { topic, group } }: Problem): boolean {
   return (
     (topic === undefined || visitor.sees('Topic', `${topic}`)) &&
     (group === undefined || visitor.sees('Group', `${group}`))
@@ -98,32 +108,59 @@ export async function topic(call: Call): Promise<TopicDetail> {
   };
 }
 
-export async function group({ context, input, visitor }: Call): Promise<GroupDetail> {
+export async function group(call: Call): Promise<GroupDetail> {
+  const { context, input, visitor } = call;
   const name = input.required('name');
   visitor.requireSight('Group', name);
-  const [whole] = await groupSnapshots(context, name);
-  if (whole === undefined) throw new Refusal(404, 'There is no such group.');
-  const snapshot = visiblePart(visitor, whole);
-  const parts = snapshot.topics.toSorted((a, b) => Number(a.isRetry) - Number(b.isRetry));
-  const rows = parts.flatMap(({ topic, queues }) =>
-    queues.map(({ queueId: queue, consumerOffset = 0, maxOffset: max, lag, inFlight, lagMs }): GroupQueue => {
-      const offset = Math.max(consumerOffset, context.store.minOffsetInQueue(topic, queue));
-      return { topic, queue, offset, max, lag, inFlight, ageMs: offset < max ? lagMs : undefined };
-    }),
-  );
+  const brokers = (await groupByBroker(call, name)).map((broker) => ({
+    ...broker,
+    groups: visibleOf(visitor, broker.groups),
+  }));
+  const [snapshot] = mergeGroups(brokers);
+  if (snapshot === undefined) throw new Refusal(404, 'There is no such group.');
+  const topics = snapshot.topics.toSorted((a, b) => Number(a.isRetry) - Number(b.isRetry)).map((part) => part.topic);
   return {
-    ...input.pageOf(rows),
+    ...input.pageOf(topics.flatMap((topic) => brokers.flatMap((broker) => queueRows(call, broker, topic)))),
     now: context.clock.now(),
     group: groupRow(snapshot),
-    topics: parts.map((part) => part.topic),
+    topics,
     clients: snapshot.clients.map(({ clientId: id, address, language }) => ({ id, address, language })),
   };
 }
 
-async function visibleGroups({ snapshots, visitor }: Call): Promise<GroupSnapshot[]> {
-  return (await snapshots.groups.get())
-    .filter((each) => visitor.sees('Group', each.group))
-    .map((each) => visiblePart(visitor, each));
+async function groupByBroker({ context, snapshots }: Call, name: string): Promise<BrokerGroups[]> {
+  const { brokers } = await snapshots.cluster.get();
+  if (brokers.length === 0) {
+    const groups = await groupSnapshots(context, name);
+    return [{ brokerName: context.config.brokerName, address: context.brokerAddress, groups }];
+  }
+  return snapshots.cluster.group(brokers, name).catch((error) => {
+    snapshots.cluster.forget();
+    throw new Refusal(503, `A broker does not answer: ${errorText(error)}.`);
+  });
+}
+
+function queueRows({ context }: Call, { brokerName, groups }: BrokerGroups, topic: string): GroupQueue[] {
+  const broker = brokerName === context.config.brokerName ? undefined : brokerName;
+  const queues = groups[0]?.topics.find((part) => part.topic === topic)?.queues ?? [];
+  return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs }) => {
+    // Another broker's first offset is not known here, but without a position all that it holds is lag.
+    const offset =
+      broker === undefined
+        ? Math.max(consumerOffset ?? 0, context.store.minOffsetInQueue(topic, queue))
+        : Math.max(consumerOffset ?? 0, max - lag);
+    return { broker, topic, queue, offset, max, lag, inFlight, ageMs: offset < max ? lagMs : undefined };
+  });
+}
+
+/** With the sums over all brokers. */
+async function visibleGroups({ snapshots, visitor }: Call, known?: ClusterState): Promise<GroupSnapshot[]> {
+  const cluster = known ?? (await snapshots.cluster.get());
+  return visibleOf(visitor, cluster.brokers.length > 0 ? cluster.groups : await snapshots.groups.get());
+}
+
+function visibleOf(visitor: Visitor, groups: readonly GroupSnapshot[]): GroupSnapshot[] {
+  return groups.filter((each) => visitor.sees('Group', each.group)).map((each) => visiblePart(visitor, each));
 }
 
 function visiblePart(visitor: Visitor, whole: GroupSnapshot): GroupSnapshot {

@@ -4,8 +4,9 @@ import type { Socket } from 'node:net';
 import { type Action, type Need, topicNeed } from '../../auth/index.ts';
 import { type Broker, topicNames } from '../../broker/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
-import { plainIp } from '../../remoting/index.ts';
+import { type Credentials, plainIp } from '../../remoting/index.ts';
 import { Refusal } from './input.ts';
+import type { Login } from './logins.ts';
 
 const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
 const SEE: Action[] = ['Get'];
@@ -21,13 +22,16 @@ const WAITING_TOPICS = new Set([
 export class Visitor {
   /** Undefined before a login. */
   readonly user: string | undefined;
+  /** For requests to other brokers in the visitor's name. */
+  readonly credentials: Credentials | undefined;
   readonly ip: string;
   readonly port: number;
   readonly #access: Broker['access'];
 
-  constructor(broker: Broker, user: string | undefined, socket: Socket) {
+  constructor(broker: Broker, login: Login | undefined, socket: Socket) {
     this.#access = broker.access;
-    this.user = user;
+    this.user = login?.user;
+    this.credentials = login && this.isUnderAcl ? { accessKey: login.user, secretKey: login.password } : undefined;
     this.ip = plainIp(socket.remoteAddress ?? '0.0.0.0');
     this.port = socket.remotePort ?? 0;
   }

@@ -215,6 +215,23 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '{group} 在 {topic} 上堆积 {lag} 条消息，落后 {ms}，在线客户端 {clients} 个。',
     '请启动或增加消费者，检查消费逻辑是否卡住，或重置位点。',
   ],
+  'queues-not-read': [
+    '{group} 没有读取 {topic} 的部分队列，{lag} 条消息已等待 {ms}。',
+    '请确认所有消费者订阅相同的主题、客户端 ID 互不相同，并且能够连接每个 Broker。',
+  ],
+  'queues-not-readable': [
+    '{topic} 的写队列多于读队列，{group} 无法获取其中的 {lag} 条消息。',
+    '请将该主题的 readQueueNums 调到与 writeQueueNums 相同。',
+  ],
+  'group-without-master': ['此 Broker 组没有主节点，无法接收消息。', '请启动缺失的成员和 Controller。'],
+  'no-controller': [
+    '没有 Controller 担任 Leader，主节点故障时无法切换。',
+    '请启动过半数的 Controller，并检查它们之间的网络。',
+  ],
+  'not-in-sync': [
+    '{address} 不在同步副本集中，无法接替主节点。',
+    '追上主节点后它会自动加入；否则请确认其能连接 haListenPort。',
+  ],
   'long-restart': ['上次启动耗时 {ms}，扫描了 {bytes} 日志。', '请用 SIGTERM 停止 Broker，并等待其退出。'],
   'files-not-deleted': ['过期文件无法删除：{reason}。', '请检查目录权限。等待中的消息所在的文件会在投递后删除。'],
   'key-strangers': ['按 Key 查询缓慢：读取的 {reads} 条记录中有 {strangers} 条是哈希冲突。', '请缩小查询的时间范围。'],

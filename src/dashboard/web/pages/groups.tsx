@@ -113,9 +113,13 @@ function Queues({ detail }: { detail: GroupDetail }) {
   const next = (row: GroupQueue) =>
     row.ageMs !== undefined && (
       <span class="row">
-        <a href={link('message', { topic: row.topic, queue: row.queue, offset: row.offset })}>
-          {t('{0} old', duration(row.ageMs))}
-        </a>
+        {row.broker === undefined ? (
+          <a href={link('message', { topic: row.topic, queue: row.queue, offset: row.offset })}>
+            {t('{0} old', duration(row.ageMs))}
+          </a>
+        ) : (
+          t('{0} old', duration(row.ageMs))
+        )}
         <button type="button" onClick={() => asUser(() => setSkip(row))}>
           {t('Skip')}
         </button>
@@ -125,14 +129,15 @@ function Queues({ detail }: { detail: GroupDetail }) {
     <Card title={t('Queues')}>
       <Table
         rows={detail.rows}
-        id={(row) => `${row.topic} ${row.queue}`}
+        id={(row) => `${row.broker} ${row.topic} ${row.queue}`}
         empty="The broker has no offsets of this group."
         columns={[
           {
             title: 'Queue',
             cell: (row) => (
               <>
-                <Name of="topic" name={row.topic} /> / {row.queue}
+                <Name of="topic" name={row.topic} /> / {row.queue}{' '}
+                {row.broker && <span class="badge">{row.broker}</span>}
               </>
             ),
           },

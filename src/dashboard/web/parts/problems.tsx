@@ -4,6 +4,7 @@ import { bytes, count, duration, isChinese, t, visible } from '../text.ts';
 import { Name } from './basics.tsx';
 
 const OPEN_PROBLEMS = 2;
+const ABOUT_GROUPS = ['consumers-behind', 'queues-not-read', 'queues-not-readable'];
 const TONES = { error: 'bad', warning: 'warn', note: '' };
 const percent = (fraction: number) => `${count(100 * fraction)}%`;
 const UNITS: Record<string, (value: number) => string> = {
@@ -16,13 +17,14 @@ const UNITS: Record<string, (value: number) => string> = {
 export const isNote = (problem: Problem): boolean => problem.severity === 'note';
 
 /** What is wrong and what helps, in the visitor's language. */
-export function wordsOf({ id, text, advice, figures }: Problem): string[] {
+export function wordsOf({ id, text, advice, figures, place }: Problem): string[] {
   const figure = (_: string, name: string) => {
     const value = figures[name];
     return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '');
   };
   const chinese = isChinese() && CHINESE_PROBLEMS[id]?.map((words) => words.replace(/\{(\w+)\}/g, figure));
-  return (chinese || [text, advice]).map(visible);
+  const [what = text, remedy = advice] = chinese || [];
+  return [place === undefined ? what : `${place}: ${what}`, remedy].map(visible);
 }
 
 /** The worst ones, and the rest folded away. */
@@ -48,7 +50,7 @@ function notice(problem: Problem) {
     <div class={`notice ${TONES[problem.severity]}`}>
       <b>{text}</b>
       <p>
-        {advice} {problem.id === 'consumers-behind' && <Name of="group" name={`${problem.figures.group}`} />}
+        {advice} {ABOUT_GROUPS.includes(problem.id) && <Name of="group" name={`${problem.figures.group}`} />}
       </p>
     </div>
   );

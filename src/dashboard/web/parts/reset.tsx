@@ -21,7 +21,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
   };
   const submit = async (values: Query) => {
     const time = to === 'time' ? Date.parse(values.time!) : to === 'start' ? 0 : undefined;
-    const wish = { ...values, group, time };
+    const wish = { ...values, group, time, broker: skip?.broker };
     const editsBefore = edits.current;
     const reset = await post('reset', wish);
     if (edits.current === editsBefore) setPreview({ wish, reset });
@@ -105,9 +105,9 @@ function Moves({ reset }: { reset: Reset }) {
   return (
     <Table
       rows={reset.moves}
-      id={(row) => row.queue}
+      id={(row) => `${row.broker} ${row.queue}`}
       columns={[
-        { title: 'Queue', cell: (row) => row.queue },
+        { title: 'Queue', cell: (row) => (row.broker === undefined ? row.queue : `${row.broker} / ${row.queue}`) },
         { title: 'Before', class: 'number', cell: (row) => count(row.from) },
         { title: 'After', class: 'number', cell: (row) => count(row.to) },
       ]}

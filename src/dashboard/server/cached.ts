@@ -1,0 +1,34 @@
+// A costly value that all visitors share.
+
+import type { Clock } from '../../common/index.ts';
+
+/** A value is kept this many times as long as it took to make. */
+const KEEP_FACTOR = 400;
+const MAX_KEEP_MS = 10_000;
+
+export class Cached<T> {
+  readonly #clock: Clock;
+  readonly #make: () => Promise<T>;
+  #entry: { value: Promise<T>; until: number } | undefined;
+
+  constructor(clock: Clock, make: () => Promise<T>) {
+    this.#clock = clock;
+    this.#make = make;
+  }
+
+  get(): Promise<T> {
+    const start = this.#clock.monotonic();
+    if (this.#entry !== undefined && start < this.#entry.until) return this.#entry.value;
+    const value = this.#make().finally(() => {
+      const end = this.#clock.monotonic();
+      entry.until = end + Math.min(MAX_KEEP_MS, KEEP_FACTOR * (end - start));
+    });
+    const entry = { value, until: Number.POSITIVE_INFINITY };
+    this.#entry = entry;
+    return value;
+  }
+
+  forget(): void {
+    this.#entry = undefined;
+  }
+}

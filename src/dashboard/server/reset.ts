@@ -1,0 +1,122 @@
+// Moves a consumer group, on every broker that has the topic.
+//
+// Each broker has its own users. So the others are asked in the visitor's name, and decide themselves what they allow.
+
+import { errorText, GantryError } from '../../common/index.ts';
+import { parseJson, RemotingClient, RequestCode } from '../../remoting/index.ts';
+import {
+  AdminRequests,
+  applyReset,
+  expectMasters,
+  MASTER_ID,
+  type Move,
+  planReset,
+  type ResetWish,
+  routesAt,
+} from '../../survey/index.ts';
+import type { Reset } from '../api.ts';
+import type { Call } from './call.ts';
+import { ask, logChange } from './changes.ts';
+import { withLoopback } from './cluster-view.ts';
+import { MAX_QUEUE_ID, missing, Refusal } from './input.ts';
+
+/** Only a preview, unless `apply` is true. With `broker` it moves one broker, and a `queue` without that is this broker's. */
+export async function reset(call: Call): Promise<Reset> {
+  const { broker, context, input, visitor } = call;
+  const group = input.required('group');
+  const topic = input.required('topic');
+  visitor.requireChange('Update', 'Group', group);
+  visitor.requireChange('Update', 'Topic', topic, group);
+  const [queue, offset] = [input.whole('queue', MAX_QUEUE_ID), input.whole('offset')];
+  if (offset !== undefined && queue === undefined) missing('queue');
+  // The end is a time too, so that messages which arrive after the preview are not skipped.
+  const time = input.whole('time') ?? context.clock.now() + 1;
+  const only = input.text('broker') || (queue === undefined ? undefined : context.config.brokerName);
+  const { peerClock: clock, logger } = context;
+  const client = new RemotingClient({ clock, logger, tls: broker.server.tls, credentials: visitor.credentials });
+  try {
+    const requests = new AdminRequests(withLoopback(broker, (...request) => client.invoke(...request)));
+    return { time, moves: await moveAll(call, requests, { group, topic, to: time, queue, offset }, only) };
+  } catch (error) {
+    throw error instanceof GantryError ? new Refusal(409, `${errorText(error)}.`) : error;
+  } finally {
+    await client.close();
+  }
+}
+
+async function moveAll(call: Call, requests: AdminRequests, wish: ResetWish, only?: string): Promise<Reset['moves']> {
+  const { brokerAddress, groups, topics } = call.context;
+  const masters = await mastersOf(call, requests, wish.topic, only);
+  // This broker's own dry run tells which queues have no offset yet, so it is used wherever it can be.
+  const isHere =
+    masters.includes(brokerAddress) && topics.has(wish.topic) && (masters.length === 1 || groups.has(wish.group));
+  const others = masters.filter((address) => !isHere || address !== brokerAddress);
+  const plans = (await Promise.all(others.map((address) => planReset(requests, address, wish)))).filter(
+    ({ length }) => length > 0,
+  );
+  if (!isHere && plans.length === 0) throw new Refusal(404, 'There is no such topic.');
+  const knowing = await Promise.all(
+    others.map(async (address) => ((await requests.groups(address)).has(wish.group) ? [address] : [])),
+  );
+  const home = isHere || groups.has(wish.group) ? brokerAddress : knowing.flat()[0];
+  if (home === undefined) throw new Refusal(404, 'There is no such group.');
+  const apply = call.input.flag('apply');
+  const moves = isHere ? await moveHere(call, wish, apply) : [];
+  for (const plan of plans) {
+    const done = apply ? await applyThere(call, requests, plan, wish, home) : plan;
+    moves.push(...done.map(({ brokerName: broker, queueId: queue, from, to }) => ({ broker, queue, from, to })));
+  }
+  return moves;
+}
+
+/** The addresses of the masters that the reset is for. A broker that no name server knows has only itself. */
+async function mastersOf({ context }: Call, requests: AdminRequests, topic: string, only?: string): Promise<string[]> {
+  const { brokerAddress, config, reach, role } = context;
+  const [nameServer] = reach.nameServers();
+  if (only === config.brokerName && !role.isSlave) return [brokerAddress];
+  if (nameServer === undefined) return only === undefined || only === config.brokerName ? [brokerAddress] : [];
+  const routes = await routesAt(requests, nameServer);
+  const brokers = routes.brokers.filter(({ brokerName }) => brokerName === (only ?? brokerName));
+  await expectMasters(requests, { ...routes, brokers }, topic);
+  return brokers.filter(({ brokerId }) => brokerId === MASTER_ID).map(({ address }) => address);
+}
+
+async function applyThere(
+  call: Call,
+  requests: AdminRequests,
+  plan: Move[],
+  wish: ResetWish,
+  home: string,
+): Promise<Move[]> {
+  const { brokerName } = plan[0]!;
+  const done = await applyReset(requests, plan, wish, home).catch((error) => {
+    throw new Refusal(
+      409,
+      `The reset has stopped at ${brokerName}, and may be done on other brokers: ${errorText(error)}.`,
+    );
+  });
+  logChange(call, `reset the offsets of ${wish.group} in ${wish.topic} on ${brokerName}`);
+  return done;
+}
+
+async function moveHere(
+  call: Call,
+  { group, topic, to: timestamp, offset }: ResetWish,
+  apply: boolean,
+): Promise<Reset['moves']> {
+  const { config, offsets, topics } = call.context;
+  const queues = topics.select(topic)!.readQueueNums;
+  const queueId = call.input.whole('queue', queues - 1);
+  if (queueId !== undefined && !config.useServerSideResetOffset)
+    throw new Refusal(409, 'A reset of one queue needs useServerSideResetOffset=true.');
+  const before = Array.from({ length: queues }, (_, queue) => offsets.query(group, topic, queue));
+  const header = { group, topic, queueId, offset, timestamp, isForce: true, gantryDryRun: !apply };
+  const { body } = await ask(call, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);
+  if (apply) logChange(call, `reset the offsets of ${group} in ${topic}`);
+  const { offsetTable } = parseJson(body) as unknown as { offsetTable: Map<{ queueId: number }, number> };
+  return [...offsetTable].map(([{ queueId: queue }, to]) => ({
+    queue,
+    from: before[queue] === -1 ? undefined : before[queue],
+    to,
+  }));
+}

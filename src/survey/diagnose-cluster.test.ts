@@ -1,0 +1,171 @@
+// The servers here are scripted, and answer as Java's do. So all that is found is found by RocketMQ's own requests.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { FakeClock, GantryError } from '../common/index.ts';
+import { RequestCode } from '../remoting/index.ts';
+import { diagnoseCluster } from './diagnose-cluster.ts';
+import { AdminRequests, type Invoke } from './requests.ts';
+import { surveyCluster } from './survey.ts';
+
+const [A, B, C] = ['a:10911', 'b:10911', 'c:10911'];
+const CONTROLLERS = ['x:9878', 'y:9878', 'z:9878'];
+const CONTROLLED = {
+  enableControllerMode: 'true',
+  controllerAddr: CONTROLLERS.join(';'),
+  allAckInSyncStateSet: 'true',
+};
+const LEDGER = { enableDLegerCommitLog: 'true', dLegerPeers: 'na-a:40911;nb-b:40911;nc-c:40911' };
+
+/** A healthy group of three, until a test changes something. */
+class Scripted {
+  down: string[] = [];
+  masters = [A];
+  /** What the name server lists, by broker id. */
+  routed: Record<number, string> = { 0: A, 1: B, 2: C };
+  lost: object[] = [];
+  inSync = [A, B, C];
+  notInSync: string[] = [];
+  logEnds: Record<string, number> = {};
+  settings: Record<string, string>;
+
+  constructor(settings: Record<string, string>) {
+    this.settings = settings;
+  }
+
+  kill(address: string): void {
+    this.down.push(address);
+    this.routed = Object.fromEntries(Object.entries(this.routed).filter(([, one]) => one !== address));
+  }
+
+  /** Subject and id of each finding, but for the one that every Java broker gets. */
+  async findings(): Promise<string[]> {
+    const clock = new FakeClock();
+    const requests = new AdminRequests(this.#invoke);
+    const survey = surveyCluster({ requests, clock, start: { nameServers: ['n:9876', 'm:9876'] } });
+    while ((await Promise.race([survey, setImmediate()])) === undefined) clock.advance(250);
+    return diagnoseCluster(await survey).flatMap(({ subject, findings }) =>
+      findings.filter(({ text }) => !text.includes('it is RocketMQ')).map(({ id }) => `${subject}: ${id}`),
+    );
+  }
+
+  readonly #invoke: Invoke = async (address, code) => {
+    if (this.down.includes(address)) throw new GantryError('REMOTING_CONNECT', `cannot connect to ${address}`);
+    const up = CONTROLLERS.filter((one) => !this.down.includes(one));
+    const leader = up.length > 1 ? up[0]! : '';
+    const ext = {
+      isLeader: `${address === leader}`,
+      controllerLeaderAddress: leader,
+      peers: CONTROLLERS.map((one, n) => `n${n}:${one};`).join(''),
+    };
+    const body = this.#body(address, code);
+    return {
+      code: 0,
+      remark: undefined,
+      version: 0,
+      ext,
+      body: Buffer.from(typeof body === 'string' ? body : JSON.stringify(body)),
+    };
+  };
+
+  #body(address: string, code: number): object | string {
+    const replicas = (addresses: string[]) =>
+      addresses.map((one) => ({ brokerAddress: one, alive: !this.down.includes(one) }));
+    const brokerRole = this.masters.includes(address) ? 'SYNC_MASTER' : 'SLAVE';
+    const settings = { brokerName: 'g', brokerRole, dLegerSelfId: `n${address[0]}`, ...this.settings };
+    const set = {
+      masterAddress: A,
+      inSyncReplicas: replicas(this.inSync),
+      notInSyncReplicas: replicas(this.notInSync),
+    };
+    switch (code) {
+      case RequestCode.GET_BROKER_CLUSTER_INFO:
+        return {
+          brokerAddrTable: { g: { cluster: 'c', brokerName: 'g', brokerAddrs: this.routed } },
+          gantryLostBrokers: this.lost,
+        };
+      case RequestCode.GET_BROKER_CONFIG:
+      case RequestCode.GET_NAMESRV_CONFIG:
+        return Object.entries(settings)
+          .map((pair) => `${pair.join('=')}\n`)
+          .join('');
+      case RequestCode.GET_BROKER_RUNTIME_INFO:
+        return { table: { commitLogMaxOffset: `${this.logEnds[address] ?? 100}` } };
+      case RequestCode.CONTROLLER_GET_SYNC_STATE_DATA:
+        return { replicasInfoTable: this.inSync.length === 0 ? {} : { g: set } };
+      default:
+        return {};
+    }
+  }
+}
+
+const GROUP = 'broker group g';
+const STATES: Array<[string, Record<string, string>, (cluster: Scripted) => unknown, string[]]> = [
+  ['a whole group under controllers', CONTROLLED, () => {}, []],
+  ['a whole DLedger group', LEDGER, () => {}, []],
+  ['a dead DLedger member', LEDGER, (c) => c.kill(C), [`${GROUP}: member-missing`]],
+  ['a DLedger group of two', { ...LEDGER, dLegerPeers: 'na-a:1;nb-b:1' }, (c) => c.kill(C), [`${GROUP}: no-spare`]],
+  ['fewer members than totalReplicas', { totalReplicas: '3' }, (c) => c.kill(B), [`${GROUP}: member-missing`]],
+  ['a dead replica that only the controller names', CONTROLLED, (c) => c.kill(C), [`g at ${C}: member-missing`]],
+  ['a dead master', {}, (c) => c.kill(A), [`${GROUP}: group-without-master`]],
+  ['one dead controller', CONTROLLED, (c) => c.down.push('x:9878'), ['controllers of g: member-missing']],
+  [
+    'a lone controller that is dead',
+    { ...CONTROLLED, controllerAddr: 'x:9878' },
+    (c) => c.down.push('x:9878'),
+    ['controllers of g: no-controller', 'controllers of g: member-missing'],
+  ],
+  [
+    'a dead controller that the brokers do not name',
+    { ...CONTROLLED, controllerAddr: 'x:9878' },
+    (c) => c.down.push('z:9878'),
+    ['controllers of g: member-missing'],
+  ],
+  ['a replica out of sync', CONTROLLED, (c) => c.notInSync.push(c.inSync.pop()!), [`${GROUP}: not-in-sync`]],
+  [
+    'a controller that has forgotten the group',
+    CONTROLLED,
+    (c) => c.inSync.splice(0),
+    [A, B, C].map(() => `${GROUP}: unknown-to-controller`),
+  ],
+  [
+    'a slave whose log stands still',
+    LEDGER,
+    (c) => Object.assign(c.logEnds, { [B]: 40 }),
+    [`g at ${B}: replica-behind`],
+  ],
+  [
+    'a deposed leader that the routes still name',
+    LEDGER,
+    (c) => c.masters.splice(0, 1, B),
+    [0, 1, 2, 3].map(() => `${GROUP}: wrong-route`),
+  ],
+  ['a dead name server', {}, (c) => c.down.push('m:9876'), ['name servers: member-missing']],
+  [
+    'another group that is lost as a whole',
+    {},
+    (c) => [c.down.push('d:10911'), c.lost.push({ cluster: 'c', brokerName: 'h', address: 'd:10911' })],
+    ['h at d:10911: member-missing'],
+  ],
+  [
+    'name servers that take changes from anybody',
+    { authenticationEnabled: 'true', gantrySignatureRequired: 'false' },
+    () => {},
+    ['name servers: unsigned-changes', 'name servers: unsigned-changes'],
+  ],
+];
+
+for (const [name, settings, change, expected] of STATES) {
+  test(`the diagnosis of ${name}`, async () => {
+    const cluster = new Scripted(settings);
+    change(cluster);
+    assert.deepEqual(await cluster.findings(), expected);
+  });
+}
+
+test('the diagnosis of two masters', async () => {
+  const cluster = new Scripted(LEDGER);
+  cluster.masters.push(B);
+  assert.ok((await cluster.findings()).includes(`${GROUP}: two-masters`));
+});

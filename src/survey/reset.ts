@@ -1,0 +1,104 @@
+// Moves a consumer group on one broker, in two steps: a plan that only reads, and the change.
+
+import { GantryError } from '../common/index.ts';
+import type { AdminRequests, QueueProgress, QueueRange } from './requests.ts';
+import { MASTER_ID, type Routes, servingBrokers } from './routes.ts';
+
+/** RocketMQ's time for the end of a queue. */
+const QUEUE_END = -1;
+
+export interface ResetWish {
+  readonly group: string;
+  readonly topic: string;
+  /** Ms since 1970, or `QUEUE_END`. It counts only without `offset`. */
+  readonly to?: number | undefined;
+  /** Default: all queues. */
+  readonly queue?: number | undefined;
+  readonly offset?: number | undefined;
+}
+
+export interface Move extends QueueRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+/**
+ * Empty if the broker has no such queue. A group that has never come to this broker stands at the beginning of each queue.
+ * The plan is made here, because a Java broker knows no dry run, and would carry one out.
+ */
+export async function planReset(requests: AdminRequests, address: string, wish: ResetWish): Promise<Move[]> {
+  const { group, topic } = wish;
+  const queues = (await requests.queuesAt(address, topic)).filter(({ queueId }) => queueId === (wish.queue ?? queueId));
+  const isKnown = queues.length > 0 && (await requests.groups(address)).has(group);
+  const fields = { consumerGroup: group, topic, topicList: topic };
+  const rows = isKnown ? await requests.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', fields) : [];
+  const offsets = new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
+  const moves: Move[] = [];
+  for (const queue of queues.filter(({ queueId }) => !isKnown || offsets.has(queueId))) {
+    const from = Math.max(queue.minOffset, offsets.get(queue.queueId) ?? 0);
+    moves.push({ ...queue, from, to: await targetOf(requests, queue, wish) });
+  }
+  return moves;
+}
+
+async function targetOf(requests: AdminRequests, queue: QueueRange, { offset, to }: ResetWish): Promise<number> {
+  const { address, brokerName, topic, queueId, minOffset, maxOffset } = queue;
+  if (offset !== undefined) {
+    if (offset >= minOffset && offset <= maxOffset) return offset;
+    throw new GantryError('RESPONSE', `queue ${queueId} of ${brokerName} has the offsets ${minOffset} to ${maxOffset}`);
+  }
+  if (to === QUEUE_END) return maxOffset;
+  const { ext } = await requests.ask(address, 'SEARCH_OFFSET_BY_TIMESTAMP', { topic, queueId, timestamp: to });
+  return Number(ext['offset']);
+}
+
+/**
+ * Carries out the plan for one broker, and returns what that has done. If it lacks the group, it first gets the settings
+ * that the group has at the address `home`.
+ */
+export async function applyReset(
+  requests: AdminRequests,
+  plan: readonly Move[],
+  wish: ResetWish,
+  home: string,
+): Promise<Move[]> {
+  const { address, queueId } = plan[0]!;
+  const { group, topic, offset } = wish;
+  const isOneQueue = (wish.queue ?? offset) !== undefined;
+  // Such a broker would ignore the queue and move all of them.
+  if (isOneQueue && (await requests.settings(address)).get('useServerSideResetOffset') !== 'true')
+    throw new GantryError('RESPONSE', `${address} can move a single queue only with useServerSideResetOffset=true`);
+  if (!(await requests.groups(address)).has(group)) await copyGroup(requests, group, home, address);
+  const fields = {
+    group,
+    topic,
+    timestamp: wish.to ?? QUEUE_END,
+    isForce: true,
+    queueId: isOneQueue ? queueId : -1,
+    offset,
+  };
+  const rows = await requests.offsetTable<number>(address, 'INVOKE_BROKER_TO_RESET_OFFSET', fields);
+  if (rows.length === 0)
+    throw new GantryError('RESPONSE', `${address} resets only groups that are online (useServerSideResetOffset=false)`);
+  const done = new Map(rows.map(([queue, to]) => [queue.queueId, to]));
+  return plan.map((move) => ({ ...move, to: done.get(move.queueId) ?? move.from }));
+}
+
+async function copyGroup(requests: AdminRequests, group: string, from: string, to: string): Promise<void> {
+  const config = (await requests.groups(from)).get(group) ?? {};
+  // A request names the attributes that it adds with a plus sign.
+  const attributes = Object.entries(config['attributes'] ?? {}).map(([key, value]) => [`+${key}`, value]);
+  const body = JSON.stringify({ ...config, groupName: group, attributes: Object.fromEntries(attributes) });
+  await requests.ask(to, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body });
+}
+
+/** A reset that leaves out a broker would pass for a whole one. @throws GantryError if only slaves of some group have the topic. */
+export async function expectMasters(requests: AdminRequests, routes: Routes, topic: string): Promise<void> {
+  for (const { address, brokerId, brokerName } of servingBrokers(routes.brokers)) {
+    if (brokerId !== MASTER_ID && (await requests.queuesAt(address, topic)).length > 0)
+      throw new GantryError(
+        'RESPONSE',
+        `${brokerName} has ${topic}, but no master now: wait for one, or name one broker`,
+      );
+  }
+}

@@ -1,0 +1,77 @@
+// A topic on two masters, and a group that has only ever come to the first.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { GROUP, Group, TOPIC } from '../../src/broker/role/group.test.support.ts';
+import { position, serve } from '../../src/dashboard/dashboard.test.support.ts';
+import { RequestCode } from '../../src/remoting/index.ts';
+import { Gantry } from './gantry.ts';
+
+/** broker-a has 3 messages, all read. broker-b has 5, and does not know the group. */
+async function twoMasters(t: TestContext) {
+  const group = new Group(t);
+  const [a, b] = [await group.start({ brokerName: 'broker-a' }), await group.start({ brokerName: 'broker-b' })];
+  for (const broker of [a, a, a, b, b, b, b, b]) assert.equal(await group.send(broker), 0);
+  await group.until(() => b.context.store.maxOffsetInQueue(TOPIC, 0) === 5);
+  position(a, GROUP, TOPIC, 3);
+  return { group, a, b, gantry: new Gantry(a.context.reach.nameServers()[0]!) };
+}
+
+test('lag and reset count a broker to which the group has never come', async (t) => {
+  const { group, a, b, gantry } = await twoMasters(t);
+  await group.ask(
+    a,
+    RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
+    {},
+    JSON.stringify({ groupName: GROUP, retryMaxTimes: 7 }),
+  );
+  assert.match(await gantry.run('lag'), /^G +T +5 /m);
+  const { skipped, repeated } = await gantry.json('reset G T --to end --write');
+  assert.deepEqual([skipped, repeated, b.context.offsets.query(GROUP, TOPIC, 0)], [5, 0, 5]);
+  assert.equal(b.context.groups.findOrCreate(GROUP)!.retryMaxTimes, 7);
+});
+
+test('the dashboard counts, names and resets the queues of the other master', async (t) => {
+  const { group, a, b } = await twoMasters(t);
+  const api = await serve(t, { broker: a });
+  group.aheadMs = 45_000;
+  const { lag, problems } = await api.get('overview');
+  const unread = problems.filter(({ id }) => id === 'queues-not-read');
+  assert.deepEqual([lag, unread.map(({ figures }) => figures['broker'])], [5, ['broker-b']]);
+  const { rows } = await api.get('group', { name: GROUP });
+  assert.deepEqual(
+    rows.map((row) => [row.broker, row.offset, row.lag]),
+    [
+      [undefined, 3, 0],
+      ['broker-b', 0, 5],
+    ],
+  );
+  await api.logIn();
+  await api.post('reset', { group: GROUP, topic: TOPIC, broker: 'broker-b', queue: 0, offset: 1, apply: true });
+  assert.equal((await api.get('groups')).rows[0]!.lag, 4);
+  const { moves } = await api.post('reset', { group: GROUP, topic: TOPIC, time: 0, apply: true });
+  assert.deepEqual(moves, [
+    { queue: 0, from: 3, to: 0 },
+    { broker: 'broker-b', queue: 0, from: 1, to: 0 },
+  ]);
+  assert.equal(b.context.offsets.query(GROUP, TOPIC, 0), 0);
+});
+
+test('without a master, lag counts the slave, reset refuses, and doctor says why', async (t) => {
+  const { group, b, gantry } = await twoMasters(t);
+  const slave = await group.startSlave({ brokerName: 'broker-b' });
+  await group.copied(b, slave);
+  await group.until(() => slave.context.topics.has(TOPIC));
+  await b.stop();
+  const [lag, reset, doctor] = await Promise.all([
+    gantry.run('lag'),
+    gantry.run('reset G T --to end --write', 1),
+    gantry.run('doctor', 1),
+  ]);
+  assert.match(lag, /^G +T +5 /m);
+  assert.match(reset, /broker-b has T, but no master now/);
+  assert.match(
+    doctor,
+    /^broker group broker-b: 1 problem\n +error +No member that answers is the master.*\nThe cluster has \d problems\.\n$/ms,
+  );
+});
