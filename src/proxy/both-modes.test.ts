@@ -133,29 +133,31 @@ for (const mode of ['local', 'cluster']) {
   });
 }
 
-// As with RocketMQ, a broker knows gRPC consumers only in local mode.
-test('a client is asked for its stack, to verify a message, and to reconnect at a stop', async (t) => {
-  const { world, proxy, options, producer } = await open(t, 'local', 'NORMAL');
-  await producer.send({ topic, body: Buffer.from('first') });
-  await producer.shutdown();
-  const client = new RawClient(options.endpoints);
-  world.clients.push(client);
-  const { say, next } = await telemetryOf(client, ClientType.PUSH_CONSUMER);
-  const who = { consumerGroup, clientId: client.clientId };
+for (const mode of ['local', 'cluster'])
+  test(`a client is asked for its stack, to verify a message, and to reconnect at a stop (${mode} mode)`, async (t) => {
+    const { world, proxy, options, producer } = await open(t, mode, 'NORMAL');
+    await producer.send({ topic, body: Buffer.from('first') });
+    await producer.shutdown();
+    const client = new RawClient(options.endpoints);
+    world.clients.push(client);
+    const { say, next } = await telemetryOf(client, ClientType.PUSH_CONSUMER);
+    const who = { consumerGroup, clientId: client.clientId };
+    // The proxy waits only briefly for a broker in another process to register the client.
+    while (world.broker.context.consumers.find(consumerGroup) === undefined) await client.call('Heartbeat', {});
 
-  const info = world.order(RequestCode.GET_CONSUMER_RUNNING_INFO, { ...who, jstackEnable: true });
-  const { nonce } = (await next()).printThreadStackTraceCommand!;
-  say({ status: { code: Code.OK }, threadStackTrace: { nonce, threadStackTrace: 'at main' } });
-  assert.match(Buffer.from((await info).body).toString(), /"jstack":"at main"/);
+    const info = world.order(RequestCode.GET_CONSUMER_RUNNING_INFO, { ...who, jstackEnable: true });
+    const { nonce } = (await next()).printThreadStackTraceCommand!;
+    say({ status: { code: Code.OK }, threadStackTrace: { nonce, threadStackTrace: 'at main' } });
+    assert.match(Buffer.from((await info).body).toString(), /"jstack":"at main"/);
 
-  // An id ends with the message's offset in the log.
-  const msgId = '7F00000100002A9F0000000000000000';
-  const result = world.order(RequestCode.CONSUME_MESSAGE_DIRECTLY, { ...who, topic, msgId });
-  const verify = (await next()).verifyMessageCommand!;
-  assert.equal(Buffer.from(verify.message!.body).toString(), 'first');
-  say({ status: { code: Code.FAILED_TO_CONSUME_MESSAGE }, verifyMessageResult: { nonce: verify.nonce } });
-  assert.match(Buffer.from((await result).body).toString(), /CR_LATER/);
+    // An id ends with the message's offset in the log.
+    const msgId = '7F00000100002A9F0000000000000000';
+    const result = world.order(RequestCode.CONSUME_MESSAGE_DIRECTLY, { ...who, topic, msgId });
+    const verify = (await next()).verifyMessageCommand!;
+    assert.equal(Buffer.from(verify.message!.body).toString(), 'first');
+    say({ status: { code: Code.FAILED_TO_CONSUME_MESSAGE }, verifyMessageResult: { nonce: verify.nonce } });
+    assert.match(Buffer.from((await result).body).toString(), /CR_LATER/);
 
-  await proxy.close();
-  assert.ok((await next()).reconnectEndpointsCommand);
-});
+    await proxy.close();
+    assert.ok((await next()).reconnectEndpointsCommand);
+  });

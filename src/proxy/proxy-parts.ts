@@ -15,6 +15,8 @@ export interface ProxyParts {
   readonly random: Random;
   readonly logger: Logger;
   readonly brokers: Brokers;
+  /** See `ProxyOptions.pushPollMs`. */
+  readonly pushPollMs: number;
   readonly sessions: ClientSessions;
   readonly renewal: AutoRenewal;
   /** For calls that add lite subscriptions, of all clients together. */

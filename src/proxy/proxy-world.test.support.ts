@@ -18,6 +18,7 @@ import {
   RequestCode,
   toJsonBytes,
 } from '../remoting/index.ts';
+import type { MessageStoreConfig } from '../store/index.ts';
 import { clusterBrokers, GrpcProxy, localBrokers, type ProxyConfig } from './index.ts';
 
 const HOST = '127.0.0.1';
@@ -44,6 +45,7 @@ export async function openProxyWorld(
   brokerConfig: Partial<BrokerConfig> = {},
   createTopics = false,
   namesrvAddrs = '',
+  storeConfig: Partial<MessageStoreConfig> = {},
 ): Promise<ProxyWorld> {
   const root = mkdtempSync(join(tmpdir(), 'gantry-proxy-'));
   const logger = new CollectingLogger();
@@ -58,6 +60,7 @@ export async function openProxyWorld(
       mappedFileSizeConsumeQueue: 60_000,
       enableLmq: true,
       enableMultiDispatch: true,
+      ...storeConfig,
     },
     deps,
   });

@@ -20,6 +20,11 @@ export interface ProxyOptions {
   readonly port?: number;
   /** How long a stop waits for calls under way. Default 1500. */
   readonly stopGraceMs?: number;
+  /**
+   * The longest time that a receive of a push consumer waits for messages. Default: as the settings say. Such a consumer
+   * does not finish its shutdown before its receives have ended, so tests want this short.
+   */
+  readonly pushPollMs?: number;
   /** Called when the first client connects. */
   readonly brokers: () => Promise<Brokers>;
   readonly clock: Clock;
@@ -40,11 +45,15 @@ export class GrpcProxy {
   /** Those that the broker's own server has not taken over. */
   readonly #sockets = new Set<Socket>();
   #service: Promise<Service> | undefined;
+  #brokers: ProxyOptions['brokers'];
+  /** While the proxy is suspended: the connections that wait to be served. */
+  #waiting: Array<() => void> | undefined;
   #refuses = false;
 
   private constructor(options: ProxyOptions, config: ProxyConfig, tls: Tls, server: Server, port: number) {
     this.#tls = tls;
     this.#options = options;
+    this.#brokers = options.brokers;
     this.#config = config;
     this.#servers = [server];
     this.port = port;
@@ -71,9 +80,28 @@ export class GrpcProxy {
 
   async close(): Promise<void> {
     for (const server of this.#servers) server.close();
-    const service = await this.#service?.catch(() => undefined);
-    await service?.close(this.#options.stopGraceMs ?? STOP_GRACE_MS);
+    await this.suspend();
     this.disconnect();
+  }
+
+  /**
+   * Ends all connections as `close` does, but keeps the ports open. Clients that connect wait until `resume`. If they were
+   * refused, they would pause for a second or more, and fail all calls meanwhile. For restarts of the test broker.
+   */
+  async suspend(): Promise<void> {
+    this.#waiting ??= [];
+    const loading = this.#service;
+    this.#service = undefined;
+    const service = await loading?.catch(() => undefined);
+    await service?.close(this.#options.stopGraceMs ?? STOP_GRACE_MS);
+  }
+
+  /** Serves clients again after `suspend`, as a new proxy would. */
+  resume(brokers: ProxyOptions['brokers']): void {
+    const waiting = this.#waiting ?? [];
+    this.#brokers = brokers;
+    this.#waiting = undefined;
+    for (const serve of waiting) serve();
   }
 
   /** Drops all connections abruptly, as a killed process would. */
@@ -139,6 +167,11 @@ export class GrpcProxy {
   }
 
   #serve(socket: Socket, stream: Socket, isRemoting: boolean, client: { ip: string; port: number } | undefined): void {
+    if (socket.destroyed) return;
+    if (this.#waiting !== undefined) {
+      this.#waiting.push(() => this.#serve(socket, stream, isRemoting, client));
+      return;
+    }
     this.#service ??= this.#load();
     this.#service.then(
       (service) => {
@@ -157,10 +190,10 @@ export class GrpcProxy {
   }
 
   async #load(): Promise<Service> {
-    const { clock, logger, random } = this.#options;
+    const { clock, logger, pushPollMs = Infinity, random } = this.#options;
     const config = this.#config;
-    const [{ startService }, brokers] = await Promise.all([import('./service.ts'), this.#options.brokers()]);
-    return startService({ config, clock, logger, random, brokers });
+    const [{ startService }, brokers] = await Promise.all([import('./service.ts'), this.#brokers()]);
+    return startService({ config, clock, logger, random, brokers, pushPollMs });
   }
 }
 

@@ -16,6 +16,7 @@ export interface ServiceOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly brokers: Brokers;
+  readonly pushPollMs: number;
 }
 
 /** The parts that exist from the first connection on. */
@@ -30,12 +31,12 @@ export interface Service {
 }
 
 export function startService(options: ServiceOptions): Service {
-  const { brokers, clock, config, logger, random } = options;
+  const { brokers, clock, config, logger } = options;
   const sessions = new ClientSessions(brokers, config, clock, logger);
   const renewal = new AutoRenewal(config, clock, logger, brokers);
   sessions.onGone = (session) => renewal.release(session);
   const liteAdds = new RateLimit(clock, config.maxSyncLiteSubscriptionRate);
-  const service = new MessagingService({ brokers, clock, config, liteAdds, logger, random, renewal, sessions });
+  const service = new MessagingService({ ...options, liteAdds, renewal, sessions });
   const server = new GrpcServer({
     clock,
     logger,

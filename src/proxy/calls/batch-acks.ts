@@ -50,7 +50,7 @@ export class BatchAcks {
   #send({ brokerName, checkPoints, listeners, topic }: Batch): void {
     this.#batches.delete(brokerName);
     const body = Buffer.from(encodeBatchAcks({ brokerName, acks: [...checkPoints.values()] }));
-    // In cluster mode, the topic's route gives the broker's address.
+    // The topic's route gives the address of a broker in another process.
     const request = { brokerName, code: RequestCode.BATCH_ACK_MESSAGE, ext: { topic }, body, timeoutMs: TIMEOUT_MS };
     this.#link.call(request, {
       answered(...answer) {

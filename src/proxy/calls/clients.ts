@@ -4,6 +4,7 @@
 import type { ConsumerMembership, GroupInfo } from '../brokers/brokers.ts';
 import type { ClientSession } from '../clients/client-session.ts';
 import { consumerSettings, producerSettings } from '../clients/client-settings.ts';
+import { reportNamespace } from '../findings.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { ClientType, Code, FilterType } from '../protocol/codes.ts';
 import type {
@@ -28,12 +29,10 @@ const CONSUMERS: ReadonlySet<number> = new Set([
  * RocketMQ: refuses a client that has sent no settings. Go and Python clients send none for minutes after a restart, so
  * we use the heartbeat's own data.
  */
-export async function heartbeat(
-  parts: ProxyParts,
-  { session }: Caller,
-  request: HeartbeatRequest,
-): Promise<StatusResponse> {
+export async function heartbeat(parts: ProxyParts, caller: Caller, request: HeartbeatRequest): Promise<StatusResponse> {
+  const { session } = caller;
   const { settings } = session;
+  checkNamespace(parts, caller, settings);
   if (settings?.publishing) {
     await session.register({ producers: settings.publishing.topics.map(({ name }) => name), consumer: undefined });
     return { status: OK };
@@ -41,7 +40,7 @@ export async function heartbeat(
   const type = settings?.clientType ?? request.clientType;
   if (CONSUMERS.has(type)) {
     const group = groupName(request.group ?? settings?.subscription?.group);
-    await checkGroup(parts, group, type, settings?.subscription);
+    checkGroup(group, await parts.brokers.group(group), type, settings?.subscription);
     await session.register({ producers: [], consumer: membership(group, type, settings?.subscription) });
   } else if (type !== 0 && type !== ClientType.PRODUCER) {
     return { status: status(Code.UNRECOGNIZED_CLIENT_TYPE, typeName(type)) };
@@ -63,17 +62,26 @@ export async function notifyClientTermination(
 /** Handles one command from a client; `reply` sends to it. @throws ProxyError if the client is refused */
 export async function telemetry(
   parts: ProxyParts,
-  { session }: Caller,
+  caller: Caller,
   command: TelemetryCommand,
   reply: (command: TelemetryCommand) => void,
 ): Promise<void> {
+  const { session } = caller;
   if (!command.settings) {
     session.questions.answered(command);
     return;
   }
   const settings = await accept(parts, session, command.settings);
+  checkNamespace(parts, caller, command.settings);
   session.command = reply;
   reply({ status: OK, settings });
+}
+
+/** Clients name their namespace in a header, in their settings, or in both. */
+function checkNamespace({ brokers }: ProxyParts, { call }: Caller, settings: Settings | undefined): void {
+  const resource = settings?.subscription?.group ?? settings?.publishing?.topics[0];
+  const namespace = call.headers['x-mq-namespace'] || resource?.resourceNamespace;
+  if (namespace) reportNamespace(brokers, String(namespace));
 }
 
 /** Registers the client from its settings. Returns the settings that it must use. */
@@ -93,20 +101,20 @@ async function accept(parts: ProxyParts, session: ClientSession, settings: Setti
     throw new ProxyError(Code.UNRECOGNIZED_CLIENT_TYPE, `Client type is not consumer, type: ${typeName(type)}`);
   }
   const group = groupName(subscription.group);
-  const info = await checkGroup(parts, group, type, subscription);
+  // The client keeps what it is told now, so a group that was just changed, or deleted and made again, is looked up.
+  const info = checkGroup(group, await parts.brokers.group(group, true), type, subscription);
   await session.register({ producers: [], consumer: membership(group, type, subscription) });
   session.settings = settings;
   return consumerSettings(parts.config, settings, info);
 }
 
 /** @throws ProxyError when there is no such group, or it is of the other kind */
-async function checkGroup(
-  { brokers }: ProxyParts,
+function checkGroup(
   name: string,
+  group: GroupInfo | undefined,
   clientType: number,
   subscription: Subscription | null | undefined,
-): Promise<GroupInfo> {
-  const group = await brokers.group(name);
+): GroupInfo {
   if (group === undefined) throw new ProxyError(Code.ILLEGAL_CONSUMER_GROUP, `group not found: ${name}`);
   const isLite = clientType === ClientType.LITE_PUSH_CONSUMER;
   const bound = group.attributes.get('lite.bind.topic') ?? '';

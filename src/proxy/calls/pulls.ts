@@ -2,6 +2,7 @@
 
 import { buildSubscription } from '../../filter/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { reportUnreadable } from '../findings.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { MessageWriter } from '../messages/received-message.ts';
 import { storedRecords } from '../messages/stored-records.ts';
@@ -26,19 +27,30 @@ const TIMEOUT_MS = 3_000;
 const SUSPEND = 2;
 const WITH_SUBSCRIPTION = 4;
 
-export async function pullMessage(_parts: ProxyParts, caller: Caller, request: PullMessageRequest): Promise<void> {
+export async function pullMessage(parts: ProxyParts, caller: Caller, request: PullMessageRequest): Promise<void> {
   let pulled: RemotingResponse | undefined;
-  const outcome = await pull(caller, request).then((response) => {
+  let outcome = await pull(caller, request).then((response) => {
     pulled = response;
     return statusOfPull(response);
   }, statusOf);
-  const out = beginWithStatus(outcome);
-  if (outcome === OK) {
-    const writer = new MessageWriter(out, queueOf(request.messageQueue).topic);
-    for (const record of storedRecords(pulled!.body, false)) writer.response(record);
+  const topic = request.messageQueue?.topic?.name ?? '';
+  const records = outcome === OK ? storedRecords(pulled!.body, false) : [];
+  let nextOffset = Number(pulled?.ext['nextBeginOffset'] ?? request.offset);
+  // The answer ends before a body that can't be decoded. The next pull is told of it, and is moved past it.
+  const unreadable = records.find(({ bodyFault }) => bodyFault !== undefined);
+  if (unreadable !== undefined) {
+    records.length = records.indexOf(unreadable);
+    nextOffset = unreadable.queueOffset;
+    if (records.length === 0) {
+      outcome = status(Code.MESSAGE_CORRUPTED, `the message at offset ${nextOffset++}: ${unreadable.bodyFault}`);
+      reportUnreadable(parts.brokers, topic, unreadable, 'A pull was refused for it.');
+    }
   }
+  const out = beginWithStatus(outcome);
+  const writer = new MessageWriter(out, topic);
+  for (const record of records) writer.response(record);
   const last = out.beginMessage();
-  out.int(3, Number(pulled?.ext['nextBeginOffset'] ?? request.offset));
+  out.int(3, nextOffset);
   out.endMessage(last);
   endAnswer(caller.call, out);
 }

@@ -6,7 +6,10 @@ import { buildSubscription, type SubscriptionData } from '../../filter/index.ts'
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
-import { maxAttempts, UNKNOWN_GROUP } from '../clients/client-settings.ts';
+import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
+import { maxAttempts } from '../clients/retry-policy.ts';
+import { reportUnreadable } from '../findings.ts';
+import { isDeadLetterTopic } from '../messages/message-type.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { type PoppedMessage, poppedLiteMessages, poppedMessages } from '../messages/popped-messages.ts';
 import { MessageWriter, writeTime } from '../messages/received-message.ts';
@@ -20,7 +23,7 @@ import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { beginWithStatus, endAnswer } from './answers.ts';
 import { ackMessage, changeInvisibleTime, forwardToDeadLetters, type Held } from './held-messages.ts';
 import { brokerToRead } from './queue-choice.ts';
-import { topicOf } from './routes.ts';
+import { ANY_QUEUE, topicOf } from './routes.ts';
 
 /** RocketMQ: ConsumeInitMode.MAX. */
 const INIT_MAX = 1;
@@ -51,6 +54,7 @@ interface Wish {
   readonly groupInfo: GroupInfo;
   readonly topic: string;
   readonly brokerName: string;
+  readonly queueId: number;
   readonly subscription: SubscriptionData;
   readonly pollMs: number;
   readonly invisibleMs: number;
@@ -64,7 +68,7 @@ async function wishOf(parts: ProxyParts, caller: Caller, request: ReceiveMessage
   const { brokers, config, random } = parts;
   const topic = topicName(request.messageQueue?.topic);
   const group = groupName(request.group);
-  const pollMs = pollTimeMs(parts, caller, request);
+  const pollMs = Math.min(pollTimeMs(parts, caller, request), request.autoRenew ? parts.pushPollMs : Infinity);
   const isRenewed = config.enableProxyAutoRenew && request.autoRenew;
   const invisibleMs = isRenewed ? config.defaultInvisibleTimeMills : msOf(request.invisibleDuration);
   if (!isRenewed) checkInvisibleTime(parts, invisibleMs, config.minInvisibleTimeMillsForRecv);
@@ -75,7 +79,12 @@ async function wishOf(parts: ProxyParts, caller: Caller, request: ReceiveMessage
   if (brokerName === undefined) throw new ProxyError(Code.FORBIDDEN, 'no readable queue');
   // The group decides, because after a restart some clients send no settings for minutes.
   const isLite = Boolean(groupInfo.attributes.get('lite.bind.topic'));
-  return { isLite, group, groupInfo, topic, brokerName, subscription, pollMs, invisibleMs, isRenewed };
+  // Push consumers of an orderly group are assigned single queues. A simple consumer also names a queue, but any of its
+  // route, and means the whole broker.
+  const { broker, id = ANY_QUEUE } = request.messageQueue ?? {};
+  const isAssigned = request.autoRenew && groupInfo.consumeMessageOrderly && broker?.name === brokerName;
+  const queueId = isAssigned ? id : ANY_QUEUE;
+  return { isLite, group, groupInfo, topic, brokerName, queueId, subscription, pollMs, invisibleMs, isRenewed };
 }
 
 function popOf(
@@ -101,7 +110,7 @@ function popOf(
     return { brokerName, code: RequestCode.POP_LITE_MESSAGE, ext, timeoutMs, waitsFor: call };
   }
   const ext = Object.assign(common, {
-    queueId: -1,
+    queueId: wish.queueId,
     maxMsgNums: most,
     initMode: INIT_MAX,
     expType: subscription.expressionType,
@@ -204,16 +213,24 @@ function nothingIn(response: RemotingResponse): Status | undefined {
 }
 
 /**
- * Rechecks the tag, since brokers filter by a hash that tags can share. Also rejects messages that failed too often.
+ * Rechecks the tag, since brokers filter by a hash that tags can share. A message that has failed too often, or whose body
+ * can't be decoded, becomes a dead letter. One that is a dead letter already is not copied again: it comes back until it is
+ * acknowledged, or is passed over if it can't be decoded.
  */
 function isWanted(parts: ProxyParts, caller: Caller, popped: PoppedMessage, wish: Wish): boolean {
   const { message } = popped;
   const { tagsSet } = wish.subscription;
   const tag = message.system[Slot.TAGS];
   const isMatch = tagsSet.length === 0 || (tag !== undefined && tagsSet.includes(tag.toString().trim()));
-  if (isMatch && message.reconsumeTimes < maxAttempts(wish.groupInfo)) return true;
+  const hasAttempts = message.reconsumeTimes < maxAttempts(wish.groupInfo) || isDeadLetterTopic(wish.topic);
+  if (isMatch && hasAttempts && message.bodyFault === undefined) return true;
   const held = heldBy(wish, popped);
-  const done = isMatch ? forwardToDeadLetters(parts, caller.session, held) : ackMessage(parts, caller.session, held);
+  const isForwarded = isMatch && !isDeadLetterTopic(wish.topic);
+  if (isMatch && message.bodyFault !== undefined) {
+    const outcome = isForwarded ? `It is now a dead letter of ${wish.group}.` : `${wish.group} has passed over it.`;
+    reportUnreadable(parts.brokers, wish.topic, message, outcome);
+  }
+  const done = (isForwarded ? forwardToDeadLetters : ackMessage)(parts, caller.session, held);
   done.catch((error: unknown) => {
     parts.logger.warn(`message ${held.messageId} of ${held.group} comes again: ${errorText(error)}`);
   });

@@ -2,6 +2,8 @@
 // ForwardMessageToDLQActivity.
 
 import type { Taken } from '../clients/auto-renewal.ts';
+import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
+import { retryDelayMs } from '../clients/retry-policy.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { readHandle } from '../messages/receipt-handles.ts';
 import { msOf } from '../messages/times.ts';
@@ -18,7 +20,9 @@ import * as heldMessages from './held-messages.ts';
 import { checkInvisibleTime } from './receive-message.ts';
 
 /** Shortest time after which a push consumer's failed message comes back. */
-const LEAST_RETRY_MS = 1_000;
+const MIN_RETRY_MS = 1_000;
+/** A policy may name any time, but a broker's timer takes no more than three days by default. */
+const MAX_RETRY_MS = 86_400_000;
 
 export async function changeInvisibleDuration(
   parts: ProxyParts,
@@ -30,11 +34,19 @@ export async function changeInvisibleDuration(
   const asked = msOf(request.invisibleDuration);
   checkInvisibleTime(parts, asked, 0);
   const { failures, held } = await newest(parts, caller, group, topic, request);
-  // The Node client returns a failed message with no delay, which would redeliver it in a tight loop.
-  const ms = failures === undefined ? asked : Math.max(asked, LEAST_RETRY_MS);
-  const { session } = caller;
-  const receiptHandle = await heldMessages.changeInvisibleTime(parts, session, held, ms, request.suspend === true);
+  const suspend = request.suspend === true;
+  // Only the messages of push consumers have a count of failures here.
+  const ms = failures === undefined ? asked : Math.max(asked, await leastPauseMs(parts, group, failures, suspend));
+  const receiptHandle = await heldMessages.changeInvisibleTime(parts, caller.session, held, ms, suspend);
   return { status: OK, receiptHandle };
+}
+
+/** Unlike RocketMQ, the proxy keeps the group's policy itself, because the Node client returns a failed message at once. */
+async function leastPauseMs(parts: ProxyParts, group: string, failures: number, suspend: boolean): Promise<number> {
+  // A suspended message has not failed.
+  if (suspend) return MIN_RETRY_MS;
+  const info = (await parts.brokers.group(group).catch(() => undefined)) ?? UNKNOWN_GROUP;
+  return Math.max(MIN_RETRY_MS, Math.min(retryDelayMs(info, failures), MAX_RETRY_MS));
 }
 
 export async function forwardMessageToDeadLetterQueue(

@@ -18,7 +18,7 @@ import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { readable, WRITE, writable } from './queue-choice.ts';
 
 /** RocketMQ: any queue of a broker. */
-const ANY_QUEUE = -1;
+export const ANY_QUEUE = -1;
 
 /** The topic from the cache, if it is there. @throws as `lookUpTopic` */
 export async function topicOf(parts: ProxyParts, name: string): Promise<TopicInfo> {

@@ -7,6 +7,7 @@ import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
 import { defaultProxyConfig } from '../proxy-config.ts';
 import { AutoRenewal } from './auto-renewal.ts';
 import type { ClientSession } from './client-session.ts';
+import { ClientSessions } from './client-sessions.ts';
 
 const MINUTE = 60_000;
 
@@ -20,7 +21,7 @@ test('a message stays out of sight while its client works on it, and is given ba
       return { code: 0, remark: undefined, ext, body: new Uint8Array(0), version: 0 };
     },
   };
-  const session = { link, isSilent: false } as unknown as ClientSession;
+  const session = { link, isSilent: false, silentMs: 0 } as unknown as ClientSession;
   const renewal = new AutoRenewal(defaultProxyConfig(), clock, silentLogger, {
     group: async () => undefined,
   } as unknown as Brokers);
@@ -40,17 +41,41 @@ test('a message stays out of sight while its client works on it, and is given ba
     asked.map(({ code, ext }) => [code, ext['invisibleTime']]),
     [[RequestCode.CHANGE_MESSAGE_INVISIBLETIME, MINUTE]],
   );
+  // A renewal reaches one invisible time beyond the last sign of life, however long the client has worked.
+  Object.assign(session, { silentMs: 8000 });
   await advance(MINUTE);
-  assert.equal(asked.at(-1)!.ext['invisibleTime'], 3 * MINUTE);
+  assert.equal(asked.at(-1)!.ext['invisibleTime'], MINUTE - 8000);
   // The client knows the first handle alone; what is done with the message is done by the newest.
   // That holds during a renewal, too.
   while (asked.length < 3) clock.advance(5000);
   const taken = (await renewal.take(session, held)).held;
-  assert.equal(visibleAt(taken.handle), clock.now() + 5 * MINUTE);
+  assert.equal(visibleAt(taken.handle), clock.now() + MINUTE - 8000);
   assert.notEqual(taken.handle.text, handle.text);
   assert.equal(taken.handle.commitLogOffset, 4096);
   renewal.add(session, { ...held, handle: taken.handle }, 0);
   renewal.release(session);
   assert.deepEqual([asked.at(-1)!.ext['invisibleTime'], asked.at(-1)!.ext['suspend']], [1000, true]);
   renewal.close();
+});
+
+test('a client whose connection has closed gets no renewal, and soon leaves its groups', (t) => {
+  const clock = new FakeClock();
+  const link = { ask: t.mock.fn(), leave: t.mock.fn(), close() {} };
+  const brokers = { connect: () => link } as unknown as Brokers;
+  const sessions = new ClientSessions(brokers, defaultProxyConfig(), clock, silentLogger);
+  const renewal = new AutoRenewal(defaultProxyConfig(), clock, silentLogger, brokers);
+  const call = { headers: { 'x-mq-client-id': 'c' }, peer: {}, isConnected: true };
+  const session = sessions.of(call as never);
+  session.lastCall = call as never;
+  const handle = readHandle(`5 ${clock.now()} ${MINUTE} 0 0 broker-a 1 7 4096`);
+  renewal.add(session, { group: 'g', topic: 't', messageId: 'id', handle, liteTopic: null }, 0);
+  clock.advance(40_000);
+  session.heard();
+  call.isConnected = false;
+  assert.equal(link.leave.mock.callCount(), 0);
+  clock.advance(20_000);
+  assert.equal(link.ask.mock.callCount(), 0);
+  assert.notEqual(link.leave.mock.callCount(), 0);
+  renewal.close();
+  sessions.close();
 });

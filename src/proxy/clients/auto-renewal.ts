@@ -1,5 +1,8 @@
 // Extends the invisible time of messages while a connected push consumer works on them. The client keeps using its
 // first receipt handle. RocketMQ: DefaultReceiptHandleManager.
+//
+// A renewal reaches one invisible time beyond the client's last sign of life, so the messages of a client that was killed
+// come back within that time. RocketMQ renews for up to an hour at once.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
@@ -8,10 +11,8 @@ import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import { ProxyError } from '../proxy-error.ts';
 import type { ClientSession } from './client-session.ts';
-import { retryDelayMs, UNKNOWN_GROUP } from './client-settings.ts';
-
-/** RocketMQ: RenewStrategyPolicy. */
-const STEPS_MS = [1, 3, 5, 10, 30, 60].map((minutes) => minutes * 60_000);
+import { UNKNOWN_GROUP } from './client-settings.ts';
+import { retryDelayMs } from './retry-policy.ts';
 
 export interface Taken {
   readonly held: Held;
@@ -25,7 +26,6 @@ interface Renewed {
   readonly failures: number;
   /** Monotonic time. */
   readonly since: number;
-  renewals: number;
   tries: number;
   /** The renewal in progress. It replaces the handle. */
   renewing?: Promise<void> | undefined;
@@ -57,7 +57,7 @@ export class AutoRenewal {
       messages = new Map();
       this.#clients.set(session, messages);
     }
-    const entry = { held, failures, since: this.#clock.monotonic(), renewals: 0, tries: 0 };
+    const entry = { held, failures, since: this.#clock.monotonic(), tries: 0 };
     messages.set(keyOf(held), entry);
   }
 
@@ -94,7 +94,7 @@ export class AutoRenewal {
     const soon = this.#clock.now() + this.#config.renewAheadTimeMillis;
     for (const [session, messages] of this.#clients) {
       if (messages.size === 0) this.#clients.delete(session);
-      // Don't renew for a silent client. If it returns, it still has the remaining time.
+      // If a silent client returns, it still has the remaining time.
       if (session.isSilent) continue;
       for (const [key, entry] of messages) {
         if (visibleAt(entry.held.handle) <= soon) entry.renewing ??= this.#renew(session, messages, key, entry);
@@ -107,11 +107,8 @@ export class AutoRenewal {
     const isOver = this.#clock.monotonic() - entry.since >= this.#config.renewMaxTimeMillis;
     try {
       const group = isOver ? ((await this.#brokers.group(held.group)) ?? UNKNOWN_GROUP) : UNKNOWN_GROUP;
-      const ms = isOver
-        ? retryDelayMs(group, entry.failures)
-        : STEPS_MS[Math.min(entry.renewals, STEPS_MS.length - 1)]!;
+      const ms = isOver ? retryDelayMs(group, entry.failures) : this.#renewalMs(session);
       entry.held = { ...held, handle: readHandle(await this.#change(session, held, ms, false)) };
-      entry.renewals++;
       entry.tries = 0;
       if (isOver) messages.delete(key);
     } catch (error) {
@@ -121,6 +118,12 @@ export class AutoRenewal {
     } finally {
       entry.renewing = undefined;
     }
+  }
+
+  /** It lasts at least until the next scan. */
+  #renewalMs({ silentMs }: ClientSession): number {
+    const { defaultInvisibleTimeMills, renewAheadTimeMillis, renewSchedulePeriodMillis } = this.#config;
+    return Math.round(Math.max(defaultInvisibleTimeMills - silentMs, renewAheadTimeMillis + renewSchedulePeriodMillis));
   }
 
   #change(session: ClientSession, held: Held, ms: number, suspend: boolean): Promise<string> {

@@ -55,8 +55,13 @@ export class ClientSession implements AskedClient {
     return this.#clock.monotonic() - this.#heardAt;
   }
 
+  /** Whether the client has no telemetry stream, and the connection of its last call has closed. */
+  get isCutOff(): boolean {
+    return this.command === undefined && this.lastCall?.isConnected === false;
+  }
+
   get isSilent(): boolean {
-    return this.silentMs >= SILENT_MS;
+    return this.isCutOff || this.silentMs >= SILENT_MS;
   }
 
   /** Tells the brokers which groups the client belongs to. */

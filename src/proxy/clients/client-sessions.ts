@@ -10,6 +10,8 @@ import type { GrpcCall } from '../transport/grpc-call.ts';
 import { ClientSession } from './client-session.ts';
 
 const SWEEP_MS = 5_000;
+/** A client without a connection stays in its groups for this long. Clients send a heartbeat every ten seconds. */
+const CUT_OFF_MS = 15_000;
 /** Anybody can make up client ids. */
 const MOST_SESSIONS = 100_000;
 
@@ -61,6 +63,7 @@ export class ClientSessions {
 
   #sweep(): void {
     for (const session of [...this.#sessions.values()]) {
+      if (session.isCutOff && session.silentMs >= CUT_OFF_MS) session.link.leave();
       if (session.silentMs < this.#config.channelExpiredTimeout) continue;
       this.#logger.info(`the gRPC client ${session.clientId} is gone: nothing was heard of it`, {
         peer: session.remoteAddress,

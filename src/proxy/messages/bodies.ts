@@ -1,6 +1,7 @@
 // Body compression. gRPC clients support only gzip; remoting clients use zlib, LZ4 or zstd.
 
-import { ReceivedMessage } from '../../client/index.ts';
+import { decompressBody } from '../../client/index.ts';
+import { GantryError } from '../../common/index.ts';
 import { type StoredMessage, SysFlag } from '../../message/index.ts';
 
 /** Whether the body is one that a gRPC client sent compressed. */
@@ -8,13 +9,12 @@ export function isGzipped({ body, sysFlag }: StoredMessage): boolean {
   return (sysFlag & SysFlag.COMPRESSED) !== 0 && body[0] === 0x1f && body[1] === 0x8b;
 }
 
-/** Returns the decompressed body, or the stored bytes if decompression fails. */
-export function plainBody(stored: StoredMessage): Uint8Array {
-  if ((stored.sysFlag & SysFlag.COMPRESSED) === 0) return stored.body;
+/** Returns the decompressed body, or a text that says why there is none. */
+export function plainBody({ body, sysFlag }: StoredMessage): Uint8Array | string {
   try {
-    return new ReceivedMessage(stored, { queue: { topic: stored.topic, brokerName: '', queueId: stored.queueId } })
-      .body;
-  } catch {
-    return stored.body;
+    return decompressBody(body, sysFlag);
+  } catch (error) {
+    if (!(error instanceof GantryError)) throw error;
+    return error.message;
   }
 }

@@ -39,7 +39,11 @@ export function typeOf(properties: ReadonlyMap<string, string>): MessageTypeName
 
 /** Whether a topic's messages must have its type. Retry and dead-letter topics accept any type. */
 export function isTyped(topic: string): boolean {
-  return !topic.startsWith('%RETRY%') && !topic.startsWith('%DLQ%');
+  return !topic.startsWith('%RETRY%') && !isDeadLetterTopic(topic);
+}
+
+export function isDeadLetterTopic(topic: string): boolean {
+  return topic.startsWith('%DLQ%');
 }
 
 /** @throws ProxyError MESSAGE_PROPERTY_CONFLICT_WITH_TYPE */

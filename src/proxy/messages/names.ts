@@ -78,11 +78,3 @@ export function checkLiteTopic(name: string, longest: number): void {
     refuse('lite topic can only contain alphanumeric characters, hyphens(-), and underscores(_)');
   }
 }
-
-/** A stored topic `namespace%name` in its two parts. */
-export function resourceOf(topic: string): Resource {
-  const at = topic.indexOf('%', 1);
-  return at < 0 || topic.startsWith('%')
-    ? { name: topic }
-    : { resourceNamespace: topic.slice(0, at), name: topic.slice(at + 1) };
-}

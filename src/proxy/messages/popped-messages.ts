@@ -2,6 +2,7 @@
 
 import { parseNumberInfo, parseReceiptHandle, retryFlagOf } from '../../message/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
+import { isDeadLetterTopic } from './message-type.ts';
 import { QueueHandles } from './receipt-handles.ts';
 import { Slot, type StoredRecord, storedRecords } from './stored-records.ts';
 
@@ -48,6 +49,8 @@ export function poppedMessages({ body, ext }: RemotingResponse, brokerName: stri
     last = message;
     const popped = withOwnHandle(message, popTime) ?? (handles && { message, handles, queueOffset });
     if (popped === undefined) continue;
+    // A dead letter keeps the count of the group that gave it up. Its reader begins anew.
+    if (message.reconsumeTimes > 0 && isDeadLetterTopic(topic) && !isRetried(popped)) message.reconsumeTimes = 0;
     if (counts.size > 0) countDeliveries(message, counts);
     messages.push(popped);
   }
@@ -61,6 +64,10 @@ function withOwnHandle(message: StoredRecord, popTime: number): PoppedMessage | 
   if (typeof own === 'string' || own.popTime !== popTime) return undefined;
   const { queueOffset = message.queueOffset } = own;
   return { message, handles: new QueueHandles(own), queueOffset };
+}
+
+function isRetried({ handles, queueOffset }: PoppedMessage): boolean {
+  return handles.of(queueOffset, 0).retryFlag !== retryFlagOf('');
 }
 
 function countDeliveries(message: StoredRecord, counts: Counts): void {

@@ -10,7 +10,6 @@ import { Text } from '../protocol/text.ts';
 import type { Message } from '../protocol/types.ts';
 import { WireWriter } from '../protocol/wire-writer.ts';
 import { typeOfSigns } from './message-type.ts';
-import { resourceOf } from './names.ts';
 import type { PoppedMessage } from './popped-messages.ts';
 import { Slot, StoredRecord } from './stored-records.ts';
 import { timeOf } from './times.ts';
@@ -20,15 +19,15 @@ const SPACE = 0x20;
 /** Writes the messages of one topic. */
 export class MessageWriter {
   readonly #out: WireWriter;
-  readonly #namespace: string | undefined;
   readonly #topic: Text;
 
-  /** `topic` is the topic to show. For a retried message, it is the original topic. */
+  /**
+   * `topic` is the topic to show. For a retried message, it is the original topic. Unlike RocketMQ, a name with `%` is not
+   * split into namespace and name, because clients would acknowledge the message in the topic of the second part.
+   */
   constructor(out: WireWriter, topic: string) {
-    const { name, resourceNamespace } = resourceOf(topic);
     this.#out = out;
-    this.#namespace = resourceNamespace;
-    this.#topic = Text.of(name);
+    this.#topic = Text.of(topic);
   }
 
   /** A whole response of ReceiveMessage or PullMessage. */
@@ -45,7 +44,6 @@ export class MessageWriter {
   fields(record: StoredRecord, popped?: PoppedMessage): void {
     const out = this.#out;
     const topic = out.begin(1);
-    out.string(1, this.#namespace);
     out.text(2, this.#topic);
     out.end(topic);
     for (let i = 0; i < record.user.length; i += 2) writePair(out, 2, record.user[i], record.user[i + 1]);
@@ -71,7 +69,8 @@ function writeSystemProperties(out: WireWriter, record: StoredRecord, popped: Po
   writeKeys(out, 2, system[Slot.KEYS]);
   out.text(3, record.messageId);
   writeDigest(out, 4, record.body);
-  out.int(5, record.isGzip ? Encoding.GZIP : Encoding.IDENTITY);
+  // A body that could not be decoded has no encoding. Only the commands of the telemetry stream can carry one.
+  if (record.bodyFault === undefined) out.int(5, record.isGzip ? Encoding.GZIP : Encoding.IDENTITY);
   out.int(6, MessageType[typeOfSigns(record.signs)]);
   writeTime(out, 7, record.bornTimestamp);
   out.text(8, record.bornHost);

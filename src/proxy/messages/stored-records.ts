@@ -68,6 +68,8 @@ export class StoredRecord {
   /** Any bytes. */
   body: Text = NO_TEXT;
   isGzip = false;
+  /** Why the body could not be decompressed. It then has the bytes that are stored. */
+  bodyFault: string | undefined = undefined;
   readonly system: Array<Text | undefined> = new Array(SLOT_NAMES.length);
   /** Name, value, name, value, ... */
   readonly user: Text[] = [];
@@ -108,7 +110,9 @@ export class StoredRecord {
     record.bornHost = record.system[Slot.BORN_HOST] ?? Text.of(message.bornHost);
     record.storeHost = Text.of(message.storeHost);
     record.isGzip = isGzipped(message);
-    const body = bufferOf(record.isGzip ? message.body : plainBody(message));
+    const plain = record.isGzip ? message.body : plainBody(message);
+    if (typeof plain === 'string') record.bodyFault = plain;
+    const body = bufferOf(typeof plain === 'string' ? message.body : plain);
     record.body = new Text(body, 0, body.length);
     return record;
   }
@@ -163,7 +167,8 @@ export function storedRecords(body: Uint8Array, unpack: boolean): StoredRecord[]
       continue;
     }
     const message = toMessage(bytes, view);
-    const messages = unpack && isInnerBatch(message) ? innerMessages(message, plainBody(message)) : [message];
+    const batch = unpack && isInnerBatch(message) ? plainBody(message) : undefined;
+    const messages = batch instanceof Uint8Array ? innerMessages(message, batch) : [message];
     for (const one of messages) records.push(StoredRecord.of(one));
   }
   return records;

@@ -1,0 +1,71 @@
+// How often a failed message of a push consumer is tried again, and after what pauses. RocketMQ: GroupRetryPolicy.
+
+import type { GroupInfo } from '../brokers/brokers.ts';
+import { timeOf } from '../messages/times.ts';
+import { LanguageOfAgent } from '../protocol/codes.ts';
+import type { RetryPolicy, Settings } from '../protocol/types.ts';
+
+/** RocketMQ: CustomizedRetryPolicy. */
+const STEPS_MS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200].map(
+  (seconds) => seconds * 1000,
+);
+/** RocketMQ: ExponentialRetryPolicy. */
+const EXPONENTIAL = { initial: 5000, max: 7_200_000, multiplier: 2 };
+/** Only this many pauses are compared when an exponential policy is fitted to steps. */
+const MAX_FITTED_PAUSES = 64;
+/** The versions of the client for Node that read the seconds of a pause as milliseconds. */
+const NODE_WITH_WRONG_UNIT = /^1\.0\.[0-8](?!\d)/;
+
+type Exponential = typeof EXPONENTIAL;
+
+/** Deliveries that a message has before it goes to the dead letters. */
+export function maxAttempts({ retryMaxTimes }: GroupInfo): number {
+  return retryMaxTimes + 1;
+}
+
+/** The pause after a failure, if the message has failed `failures` times before. The Java client chooses the same one. */
+export function retryDelayMs(group: GroupInfo, failures: number): number {
+  const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;
+  if (type === 'EXPONENTIAL') return pauseOf(exponential, failures);
+  const steps = stepsOf(group);
+  return steps[Math.min(failures, steps.length - 1)]!;
+}
+
+/**
+ * The policy as it is told to a client. The proxy keeps the pauses of most messages itself, but an ordered message is
+ * tried again inside the client. The client for Node can do that only with an exponential policy.
+ */
+export function retryPolicyFor({ userAgent }: Settings, group: GroupInfo): RetryPolicy {
+  const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;
+  const retriesInNode = userAgent?.language === LanguageOfAgent.NODE_JS && group.consumeMessageOrderly;
+  if (type !== 'EXPONENTIAL' && !retriesInNode)
+    return { maxAttempts: maxAttempts(group), customizedBackoff: { next: stepsOf(group).map(timeOf) } };
+  const { initial, max, multiplier } = type === 'EXPONENTIAL' ? exponential : fitted(group);
+  const unit = retriesInNode && NODE_WITH_WRONG_UNIT.test(userAgent.version) ? 1000 : 1;
+  const exponentialBackoff = { initial: timeOf(initial * unit), max: timeOf(max * unit), multiplier };
+  return { maxAttempts: maxAttempts(group), exponentialBackoff };
+}
+
+function stepsOf({ groupRetryPolicy: { customizedNext } }: GroupInfo): readonly number[] {
+  return customizedNext?.length ? customizedNext : STEPS_MS;
+}
+
+function pauseOf({ initial, max, multiplier }: Exponential, failures: number): number {
+  return Math.min(max, initial * multiplier ** Math.min(failures, MAX_FITTED_PAUSES));
+}
+
+/** An exponential policy that begins with the group's first step, and whose pauses add up to the same time as the steps. */
+function fitted(group: GroupInfo): Exponential {
+  const length = Math.min(Math.max(1, group.retryMaxTimes), MAX_FITTED_PAUSES);
+  const pauses = Array.from({ length }, (_, failures) => retryDelayMs(group, failures));
+  const wanted = pauses.reduce((sum, ms) => sum + ms);
+  const policy = { initial: Math.max(1, pauses[0]!), max: Math.max(...pauses), multiplier: 1 };
+  // The sum grows with the multiplier, so halving the range finds it.
+  let [low, high] = [1, Math.max(1, policy.max / policy.initial)];
+  while (high - low > 0.001) {
+    policy.multiplier = (low + high) / 2;
+    if (pauses.reduce((sum, _, failures) => sum + pauseOf(policy, failures), 0) < wanted) low = policy.multiplier;
+    else high = policy.multiplier;
+  }
+  return { ...policy, multiplier: high };
+}

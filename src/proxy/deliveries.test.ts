@@ -1,0 +1,136 @@
+// What gRPC consumers get, and when they get it again.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { SysFlag } from '../message/index.ts';
+import { hostBytes, MQ_VERSION, RequestCode } from '../remoting/index.ts';
+import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
+import { ClientType, Code } from './protocol/codes.ts';
+import type { ChangeInvisibleDurationResponse, PullMessageResponse } from './protocol/types.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
+
+const topic = 'orders';
+
+async function open(t: TestContext, name = topic, type = 'NORMAL', queues = 1) {
+  const world = await openProxyWorld(t);
+  await world.createTopic(name, type, queues);
+  return { world, client: new TestCaller(t, world.proxy.port) };
+}
+
+/** Stores a message as a producer of the remoting protocol does. */
+async function store({ broker }: ProxyWorld, body: string | Buffer, fields: object = {}): Promise<void> {
+  const peer = { remoteAddress: '127.0.0.1:1', remoteHost: hostBytes('127.0.0.1', 1), localAddress: broker.address };
+  const channel = broker.connectLoopback({ ...peer, languageCode: 0, version: MQ_VERSION, asked: () => undefined });
+  const ext = { a: 'PG', b: topic, c: 'TBW102', d: 4, e: 0, f: 0, g: 1, h: 0, i: '', j: 0, ...fields };
+  assert.equal((await channel.ask(RequestCode.SEND_MESSAGE_V2, ext, Buffer.from(body))).code, 0);
+}
+
+test('a push consumer of an orderly group gets only its assigned queue, and a simple consumer gets all', async (t) => {
+  const { client, world } = await open(t, topic, 'FIFO', 3);
+  for (const group of [GROUP, 'simple']) await world.createGroup(group, { consumeMessageOrderly: true });
+  for (const e of [0, 1, 2]) await store(world, `q${e}`, { e });
+  for (const id of [1, 0, 2])
+    assert.deepEqual(bodiesOf((await client.receive(topic, { id, autoRenew: true })).messages), [`q${id}`]);
+  const all = await client.receive(topic, { id: 0, group: 'simple' });
+  assert.deepEqual(bodiesOf(all.messages).sort(), ['q0', 'q1', 'q2']);
+});
+
+test("a push consumer that returns a message at once gets the pause of its group's policy", async (t) => {
+  const { client, world } = await open(t);
+  const groupRetryPolicy = { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [7000, 40_000, 90_000] } };
+  for (const group of [GROUP, 'simple']) await world.createGroup(group, { groupRetryPolicy });
+  for (const j of [0, 1, 5]) await store(world, 'x', { j });
+  const pauses = async (group: string, autoRenew: boolean): Promise<number[]> => {
+    const { messages } = await client.receive(topic, { group, autoRenew });
+    const changes = messages.map(({ systemProperties }) => {
+      const request = { ...systemProperties, topic: { name: topic }, group: { name: group } };
+      const invisibleDuration = { seconds: 2 };
+      return client.ask<ChangeInvisibleDurationResponse>('ChangeInvisibleDuration', { ...request, invisibleDuration });
+    });
+    return (await Promise.all(changes)).map(({ receiptHandle }) => Number(receiptHandle!.split(' ')[2]));
+  };
+  assert.deepEqual(await pauses(GROUP, true), [7000, 40_000, 90_000]);
+  assert.deepEqual(await pauses('simple', false), [2000, 2000, 2000]);
+});
+
+test('a message of a topic with % in its name is acknowledged in that topic', async (t) => {
+  const { client } = await open(t, 'shop%orders');
+  await client.put('shop%orders', 'x');
+  const [message] = (await client.receive('shop%orders')).messages;
+  assert.equal(message!.topic!.name, 'shop%orders');
+  await client.ack(message!);
+});
+
+test('a dead letter is delivered to a group that has no more retries than the one that gave it up', async (t) => {
+  const { client, world } = await open(t);
+  for (const group of [GROUP, 'care']) await world.createGroup(group, { retryMaxTimes: 1 });
+  await store(world, 'hopeless', { j: 1 });
+  const [failed] = (await client.receive(topic)).messages;
+  const request = { ...failed!.systemProperties, topic: { name: topic }, group: { name: GROUP } };
+  assert.equal((await client.ask('ForwardMessageToDeadLetterQueue', request)).status.code, Code.OK);
+  const { messages } = await client.receive(`%DLQ%${GROUP}`, { group: 'care' });
+  assert.deepEqual([bodiesOf(messages), messages[0]?.systemProperties?.deliveryAttempt], [['hopeless'], 1]);
+});
+
+test('a ZSTD body arrives decoded, and a damaged one becomes a dead letter and is named', async (t) => {
+  const { client, world } = await open(t);
+  const f = SysFlag.COMPRESSED | SysFlag.COMPRESSION_ZSTD;
+  // Made by `printf 'hello hello hello hello hello' | zstd`.
+  const hello = Buffer.from('28b52ffd04586500003068656c6c6f200100a94b11874e200a', 'hex');
+  for (const body of [hello, hello.subarray(0, 12), hello]) await store(world, body, { f });
+  const plain = 'hello hello hello hello hello';
+
+  const pull = async (offset: number) => {
+    const messageQueue = { topic: { name: topic }, id: 0, broker: { name: 'broker-a' } };
+    const request = { group: { name: GROUP }, messageQueue, offset, batchSize: 8, longPollingTimeout: { seconds: 20 } };
+    const { messages } = await client.call<PullMessageResponse>('PullMessage', request);
+    const bodies = bodiesOf(messages.flatMap(({ message }) => message ?? []));
+    return [messages[0]!.status!.code, bodies, messages.at(-1)!.nextOffset];
+  };
+  assert.deepEqual(await pull(2), [Code.OK, [plain], 3]);
+  assert.deepEqual(await pull(0), [Code.OK, [plain], 1]);
+  assert.deepEqual(await pull(1), [Code.MESSAGE_CORRUPTED, [], 2]);
+
+  assert.deepEqual(bodiesOf((await client.receive(topic)).messages), [plain, plain]);
+  const findings = world.broker.context.logger.findings!.list();
+  assert.match(findings.find(({ id }) => id === 'body-not-decoded')!.text, /cannot be decompressed.*dead letter/);
+  // The dead letter is stored while the answer is on its way.
+  for (let n = 0; (await client.route(`%DLQ%${GROUP}`)).status.code !== Code.OK; n++) assert.ok(n < 1000);
+  const dead = await client.receive(`%DLQ%${GROUP}`, { group: 'care' });
+  assert.deepEqual([dead.status.message, dead.messages], ['no match message', []]);
+});
+
+test('a namespace is named as a finding, also to the brokers behind a proxy of its own', async (t) => {
+  const nameServer = await nameServerOf(t);
+  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+  await world.createTopic(topic);
+  const heartbeat = { clientType: ClientType.PRODUCER };
+  await new TestCaller(t, world.proxy.port).call('Heartbeat', heartbeat, { 'x-mq-namespace': 'test' });
+  const subjects = world.broker.context.logger.findings!.list().map(({ id, subject }) => `${id} ${subject}`);
+  assert.ok(subjects.includes('namespace-ignored test'), subjects.join());
+
+  const told = new Promise<string>((resolve) => {
+    world.broker.server.setGate((request, handle) => {
+      const findings = request.header.get('gantryFindings');
+      if (findings !== undefined) resolve(findings);
+      handle(request);
+    });
+  });
+  const client = new TestCaller(t, (await clusterProxyOf(t, nameServer)).port);
+  await client.route(topic);
+  await client.tell({ publishing: { topics: [{ name: topic, resourceNamespace: 'prod' }] } });
+  assert.match(await told, /"id":"namespace-ignored","subject":"prod"/);
+});
+
+test('a consumer gets the settings of a group that was deleted and made again', async (t) => {
+  const nameServer = await nameServerOf(t);
+  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+  await world.createTopic(topic);
+  await world.createGroup(GROUP, { consumeMessageOrderly: true });
+  const client = new TestCaller(t, (await clusterProxyOf(t, nameServer)).port);
+  const isFifo = async () => (await client.join(topic)).settings!.subscription!.fifo;
+  assert.equal(await isFifo(), true);
+  await world.order(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: GROUP, cleanOffset: true });
+  // The cached group serves if the look-up is slow.
+  for (let n = 0; await isFifo(); n++) assert.ok(n < 10);
+});

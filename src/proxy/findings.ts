@@ -1,0 +1,37 @@
+// What the proxy says in its log and to `gantry doctor` about clients and messages that it can't serve as they expect.
+
+import type { Brokers } from './brokers/brokers.ts';
+import type { StoredRecord } from './messages/stored-records.ts';
+
+/** Clients send a heartbeat every ten seconds, and each one renews the finding. */
+const NAMESPACE_MS = 120_000;
+const UNREADABLE_MS = 600_000;
+/** Clients choose a namespace freely. */
+const MAX_NAMESPACE_LENGTH = 128;
+
+/** As RocketMQ, the proxy ignores namespaces. Putting them into names would hide what such clients have stored so far. */
+export function reportNamespace(brokers: Brokers, namespace: string): void {
+  const name = namespace.slice(0, MAX_NAMESPACE_LENGTH);
+  brokers.report({
+    id: 'namespace-ignored',
+    subject: name,
+    severity: 'warning',
+    text: `gRPC clients use the namespace ${JSON.stringify(name)}, which separates nothing: they share topics and groups with the clients of all other namespaces.`,
+    advice:
+      'Leave the namespace empty, and put it into the names of topics and groups instead, as in NAMESPACE%orders.',
+    forMs: NAMESPACE_MS,
+  });
+}
+
+/** `outcome` is a sentence that says what became of the message. */
+export function reportUnreadable(brokers: Brokers, topic: string, record: StoredRecord, outcome: string): void {
+  const id = record.messageId.toString();
+  brokers.report({
+    id: 'body-not-decoded',
+    subject: id,
+    severity: 'warning',
+    text: `Message ${id} of ${topic} was not given to a gRPC consumer, because ${record.bodyFault}. ${outcome}`,
+    advice: 'Check how its producer compresses bodies. The stored bytes are unchanged.',
+    forMs: UNREADABLE_MS,
+  });
+}

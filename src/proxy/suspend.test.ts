@@ -1,0 +1,36 @@
+// What the test broker needs of the proxy.
+
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import { RequestCode, ResponseCode } from '../remoting/index.ts';
+import { startBroker } from '../testing/index.ts';
+import { TestCaller } from './caller.test.support.ts';
+import { localBrokers } from './index.ts';
+import { Code } from './protocol/codes.ts';
+import { openProxyWorld } from './proxy-world.test.support.ts';
+
+test('a client that connects while the proxy is suspended is not refused, and is served afterwards', async (t) => {
+  const { broker, createTopic, proxy } = await openProxyWorld(t);
+  await createTopic('orders');
+  await proxy.suspend();
+  const client = new TestCaller(t, proxy.port);
+  const sent = client.put('orders', 'x');
+  await once(client.session, 'connect');
+  proxy.resume(() => localBrokers(broker));
+  assert.equal((await sent).code, Code.OK);
+});
+
+test('at the test broker only the receives of push consumers wait briefly', async (t) => {
+  const running = await startBroker({ topics: ['orders'] });
+  t.after(() => running.stop());
+  const pollTimes: number[] = [];
+  running.broker.server.setGate((request, handle) => {
+    if (request.code !== RequestCode.POP_MESSAGE) return handle(request);
+    pollTimes.push(request.header.int('pollTime'));
+    request.respond(ResponseCode.POLLING_TIMEOUT);
+  });
+  const client = new TestCaller(t, Number(running.grpcAddress.split(':')[1]));
+  for (const autoRenew of [true, false]) await client.receive('orders', { autoRenew });
+  assert.deepEqual(pollTimes, [500, 20_000]);
+});
