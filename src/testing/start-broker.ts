@@ -107,20 +107,19 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
     broker = await start(options.port ?? 0, disk);
     await createTopics(broker, namesrvAddress, options.topics ?? []);
     const { faults = {} } = options;
-    // The proxy serves the current broker, which changes with each restart.
-    const serve = (current: Broker, port: number): Promise<GrpcProxy> =>
-      GrpcProxy.start({
-        host: HOST,
-        port,
-        brokers: () => localBrokers(current, true),
-        // A test that stops its broker doesn't wait for clients.
-        stopGraceMs: 0,
-        clock: peerClock,
-        random,
-        logger,
-      });
-    const proxy = await serve(broker, 0);
-    return new TestBroker({ broker, proxy, nameServer, namesrvAddress, disk, clock, random, faults, start, serve });
+    const first = broker;
+    const proxy = await GrpcProxy.start({
+      host: HOST,
+      port: 0,
+      brokers: () => localBrokers(first, true),
+      // A test that stops its broker doesn't wait for clients, and one that stops a push consumer waits only briefly.
+      stopGraceMs: 0,
+      pushPollMs: 500,
+      clock: peerClock,
+      random,
+      logger,
+    });
+    return new TestBroker({ broker, proxy, nameServer, namesrvAddress, disk, clock, random, faults, start });
   } catch (error) {
     await broker?.stop();
     await nameServer?.stop();

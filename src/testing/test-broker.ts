@@ -5,7 +5,7 @@ import type { Message, Producer, ReceivedMessage, SendResult } from '../client/i
 import { type Clock, type Random, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
 import type { MemoryFileSystem } from '../io/index.ts';
 import type { NameServer } from '../namesrv/index.ts';
-import type { GrpcProxy } from '../proxy/index.ts';
+import { type GrpcProxy, localBrokers } from '../proxy/index.ts';
 import { toMs } from './duration.ts';
 import { FaultSwitches, type Faults } from './faults.ts';
 import { dispatched, messagesOfTopic, type Rest, restOf, topicsOf, waitingRetries } from './progress.ts';
@@ -41,8 +41,6 @@ export interface TestBrokerParts {
   readonly faults: Partial<Faults>;
   /** Starts another broker on a port and a disk. */
   readonly start: (port: number, disk: MemoryFileSystem | undefined) => Promise<Broker>;
-  /** Serves gRPC clients of a broker on a port. */
-  readonly serve: (broker: Broker, port: number) => Promise<GrpcProxy>;
 }
 
 const WAIT_MS = 4000;
@@ -63,7 +61,7 @@ export class TestBroker {
   readonly faults: FaultSwitches;
   readonly #parts: TestBrokerParts;
   #broker: Broker;
-  #proxy: GrpcProxy;
+  readonly #proxy: GrpcProxy;
   #disk: MemoryFileSystem | undefined;
   #producer: Promise<Producer> | undefined;
   #stopped: Promise<void> | undefined;
@@ -217,11 +215,11 @@ export class TestBroker {
   async restart(kind?: CrashKind): Promise<void> {
     const before = this.#broker;
     if (kind !== undefined) this.#disk = await this.#end(kind, this.#parts.random);
-    await this.#proxy.close();
+    await this.#proxy.suspend();
     if (kind === undefined) await before.stop();
     this.#broker = await this.#parts.start(before.port, this.#disk);
-    this.#proxy = await this.#parts.serve(this.#broker, this.#proxy.port);
     this.faults.attach(this.#broker, this.#proxy);
+    this.#proxy.resume(() => localBrokers(this.#broker, true));
   }
 
   /**
@@ -242,7 +240,8 @@ export class TestBroker {
     // All handles are invalid from here on, so the old broker can't change the disk.
     const survivor = disk.clone();
     for (const channel of this.#broker.server.channels) channel.close(kind);
-    this.#proxy.refuses = true;
+    this.#proxy.disconnect();
+    await this.#proxy.suspend();
     await this.#broker.stop().catch(() => {});
     return survivor;
   }

@@ -6,6 +6,7 @@ import * as zlib from 'node:zlib';
 import { errorText, GantryError } from '../../common/index.ts';
 import { SysFlag } from '../../message/index.ts';
 import { decodeLz4Frame } from './lz4-frame.ts';
+import { decodeZstd } from './zstd.ts';
 
 const deflate = promisify(zlib.deflate);
 
@@ -30,7 +31,7 @@ const zstdDecompress = (zlib as unknown as { zstdDecompressSync?: ZstdDecompress
 
 /**
  * The body as the producer handed it in. Bodies that are not compressed come back as they are.
- * @throws GantryError MESSAGE for zstd where Node lacks it, for unknown kinds and for damaged bytes.
+ * @throws GantryError MESSAGE for unknown kinds and for damaged bytes.
  */
 export function decompressBody(body: Uint8Array, sysFlag: number, maxBytes: number = MAX_INFLATED_BYTES): Uint8Array {
   if ((sysFlag & SysFlag.COMPRESSED) === 0 || body.length === 0) return body;
@@ -42,8 +43,7 @@ export function decompressBody(body: Uint8Array, sysFlag: number, maxBytes: numb
       case SysFlag.COMPRESSION_ZLIB:
         return zlib.inflateSync(body, { maxOutputLength: maxBytes });
       case SysFlag.COMPRESSION_ZSTD:
-        if (zstdDecompress !== undefined) return zstdDecompress(body, { maxOutputLength: maxBytes });
-        break;
+        return zstdDecompress?.(body, { maxOutputLength: maxBytes }) ?? decodeZstd(body, maxBytes);
       case SysFlag.COMPRESSION_LZ4:
         return decodeLz4Frame(body, maxBytes);
       default:
@@ -51,12 +51,6 @@ export function decompressBody(body: Uint8Array, sysFlag: number, maxBytes: numb
     }
   } catch (error) {
     throw new GantryError('MESSAGE', `the body cannot be decompressed: ${errorText(error)}`, { cause: error });
-  }
-  if (kind === SysFlag.COMPRESSION_ZSTD) {
-    throw new GantryError(
-      'MESSAGE',
-      `the body is compressed with ZSTD, which Node ${process.versions.node} cannot read (22.15 and later can)`,
-    );
   }
   throw new GantryError('MESSAGE', `the body is compressed in an unknown way (sysFlag 0x${sysFlag.toString(16)})`);
 }

@@ -10,7 +10,7 @@ export const PROXY_SETTINGS: SettingTable = {
       ['CLUSTER', 'LOCAL', 'cluster', 'local'],
       'CLUSTER',
       '',
-      'Whether clients are served by any brokers of a cluster, or by a broker in the same process, which gantry start does by itself.',
+      'Whether a broker runs in the same process, as with gantry start. In both modes the proxy serves all brokers of the cluster.',
     ),
     honoured(
       'namesrvAddr',
@@ -192,7 +192,7 @@ export const PROXY_SETTINGS: SettingTable = {
       'int',
       20,
       's',
-      'Cluster mode: how old what is known of topics and groups may be.',
+      'How old what the proxy knows of the topics and groups of other brokers may be.',
       { min: 1 },
     ),
     honoured(
@@ -200,7 +200,7 @@ export const PROXY_SETTINGS: SettingTable = {
       'int',
       20,
       's',
-      'Cluster mode: time between two heartbeats for producers.',
+      "Time between two heartbeats in which gantry proxy tells the brokers its findings. Those for producers follow the clients' own.",
       { min: 1 },
     ),
     honoured(

@@ -22,6 +22,7 @@ const WANTED = [
   'x-mq-client-version',
   'x-mq-date-time',
   'x-mq-language',
+  'x-mq-namespace',
 ] as const;
 
 export type Headers = Readonly<Record<(typeof WANTED)[number], string | undefined>>;
@@ -193,5 +194,6 @@ function headersOf(values: ReadonlyArray<string | undefined>): Headers {
     'x-mq-client-version': values[7],
     'x-mq-date-time': values[8],
     'x-mq-language': values[9],
+    'x-mq-namespace': values[10],
   };
 }
