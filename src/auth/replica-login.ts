@@ -1,4 +1,4 @@
-// The login on haListenPort, whose own protocol knows no users (docs/formats/ha-stream.md).
+// The login on haListenPort, whose own protocol knows no users (docs/formats/replica-requests.md).
 //
 //   master ─► slave   MARK (12 bytes), random bytes (20)
 //   slave ─► master   MARK (12 bytes), HMAC-SHA256 (32)

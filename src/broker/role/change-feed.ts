@@ -1,5 +1,5 @@
 // Tells another Gantry broker what has changed in this broker's progress since it last asked
-// (docs/formats/replica-progress.md). Unlike RocketMQ, which sends whole tables, the cost follows what has changed. So a
+// (docs/formats/replica-requests.md). Unlike RocketMQ, which sends whole tables, the cost follows what has changed. So a
 // slave can ask five times a second, however large the tables are.
 //
 // For each connection that asks, the feed keeps the keys that have changed and were not sent yet. At first these are all
