@@ -122,7 +122,7 @@ export class ChannelOutput {
   #queue(piece: Uint8Array): void {
     this.#pieces.push(piece);
     this.#piecesBytes += piece.length;
-    if (this.#hub.budget !== undefined) this.#hub.budget.buffered += piece.length;
+    if (this.#hub.budget !== undefined) this.#hub.budget.unsent.bytes += piece.length;
   }
 
   #write(pieces: Uint8Array[], slabs: Buffer[], bytes: number): void {
@@ -146,7 +146,7 @@ export class ChannelOutput {
   }
 
   #recycle(slabs: Buffer[], bytes: number): void {
-    if (this.#hub.budget !== undefined) this.#hub.budget.buffered -= bytes;
+    if (this.#hub.budget !== undefined) this.#hub.budget.unsent.bytes -= bytes;
     for (const slab of slabs) this.#hub.slabs.give(slab);
   }
 }

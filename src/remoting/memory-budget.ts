@@ -7,15 +7,16 @@
 // - It leaves at least as much free as it takes. So very long requests never crowd out shorter ones.
 // - It is the oldest of all claims. So every request gets its turn, also one that is longer than the whole budget.
 //
-// Bytes that can't wait for a claim, such as answers that a peer has not read, are counted in `buffered`.
+// Two kinds of bytes can't wait for a claim: answers that a peer has not read, and the first bytes of gRPC messages.
+// Each kind is added up, and when a sum is over the limit, every connection's share of it becomes small.
 
 import { assert, type Clock, type Timer } from '../common/index.ts';
 import { SlabPool } from './slab-pool.ts';
 
 const MIB = 1024 * 1024;
-/** The default limit for the claims, and also for the buffered bytes. */
+/** The default limit for the claims, and also for each of the two sums. */
 const MAX_BUDGET_BYTES = 48 * MIB;
-/** What a single connection may buffer while the budget is tight. */
+/** What a single connection may add to a sum that is over its limit. */
 const MAX_TIGHT_BYTES = 256 * 1024;
 
 /** Granted claims are checked this often while others wait. We count checks, so a busy event loop blames no peer. */
@@ -64,11 +65,32 @@ export class Claim {
   }
 }
 
+/** Bytes that connections hold without a claim. Each connection adds and subtracts its own. */
+export class SharedSum {
+  bytes = 0;
+  readonly #limit: number;
+
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  get isOverLimit(): boolean {
+    return this.bytes > this.#limit;
+  }
+
+  /** What one connection may hold now, if it may hold `usual` bytes while there is room. */
+  share(usual: number): number {
+    return this.isOverLimit ? Math.min(usual, MAX_TIGHT_BYTES) : usual;
+  }
+}
+
 export class MemoryBudget {
   /** Buffers for long frames. With them, a flood of such frames leaves no garbage. */
   readonly slabs: SlabPool = new SlabPool(16 * MIB, 16 * MIB);
-  /** Bytes that connections hold without a claim. Each connection adds and subtracts its own. */
-  buffered = 0;
+  /** Answers that peers have not read. */
+  readonly unsent: SharedSum;
+  /** Room for the first bytes of gRPC messages, which a client may send without asking. */
+  readonly unfinished: SharedSum;
   readonly #clock: Clock;
   readonly #limit: number;
   /** Granted and waiting claims, the oldest first. */
@@ -78,6 +100,8 @@ export class MemoryBudget {
   #checker: Timer | undefined;
 
   constructor(clock: Clock, limit: number = MAX_BUDGET_BYTES) {
+    this.unsent = new SharedSum(limit);
+    this.unfinished = new SharedSum(limit);
     this.#clock = clock;
     this.#limit = limit;
   }
@@ -90,16 +114,6 @@ export class MemoryBudget {
   /** The number of claims that wait. */
   get waiting(): number {
     return this.#waiting;
-  }
-
-  /** Whether the connections together buffer more than they should. */
-  get isTight(): boolean {
-    return this.buffered > this.#limit;
-  }
-
-  /** What one connection may buffer now, if it may buffer `usual` bytes while there is room. */
-  share(usual: number): number {
-    return this.isTight ? Math.min(usual, MAX_TIGHT_BYTES) : usual;
   }
 
   /** Asks for room. If the claim is not granted at once, `claimant.granted` is called later. */

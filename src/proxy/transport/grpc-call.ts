@@ -1,7 +1,9 @@
 // One gRPC call. What comes in goes to `onMessage`, `onEnd` and `onCancel`; what goes out is `write` and `end`.
 
+import type { Claim } from '../../remoting/index.ts';
 import { escapeStatusText, GrpcStatus, timeoutMs } from './grpc-status.ts';
 import type { Headers } from './header-decoder.ts';
+import { CALL_WINDOW } from './http2-protocol.ts';
 import { framed, HEAD_BYTES, isOneMessage, MessageReader, StreamFault } from './message-reader.ts';
 
 /** The other end of a connection. */
@@ -15,6 +17,8 @@ export interface GrpcPeer {
 export interface CallOutput {
   /** Bytes that the client has not read yet, across all its calls. */
   readonly unsentBytes: number;
+  /** Whether the client has left so much unread that it should be given no more for now. */
+  readonly isBackedUp: boolean;
   /** False once the connection has closed. */
   readonly isConnected: boolean;
   /** Ends the connection without a word. */
@@ -41,6 +45,8 @@ export class GrpcCall {
   readonly headers: Headers;
   readonly peer: GrpcPeer;
   onMessage: MessageHandler = ignore;
+  /** If this is set, the client's bytes are dropped instead of being read as messages, and it hears of each piece. */
+  onBytes: (() => void) | undefined;
   /** The client has sent its last message. */
   onEnd: (call: GrpcCall) => void = ignore;
   /** The client has gone, or does not want the answer any more. Not called after `end`. */
@@ -48,11 +54,20 @@ export class GrpcCall {
   /** Called when the proxy stops. A call that is only waiting should end. */
   onStop: () => void = ignore;
 
+  /** The length of the longest message. A handler may lower it before the first one arrives. */
+  messageLimit = 0;
+
   // The connection's notes.
   /** The flow-control window: bytes that may be sent before the client's next window update. */
   window: number;
-  /** Bytes received since we said so. */
+  /** Bytes that the client may send before our next window update. */
+  credit: number = CALL_WINDOW;
+  /** Bytes of DATA frames so far, without padding. They must add up to content-length, if the request has one. */
   received = 0;
+  /** The claim on the memory budget for its last long message. */
+  claim: Claim | undefined;
+  /** Bytes that are set aside for its unfinished message without a granted claim. */
+  unclaimed = 0;
   hasHeaders = false;
   inputEnded = false;
   /** Framed messages that wait for window space, and the status that follows them. */
@@ -85,6 +100,11 @@ export class GrpcCall {
     return this.#reader?.carried ?? 0;
   }
 
+  /** The whole length of that message, or 0. */
+  get expected(): number {
+    return this.#reader?.expected ?? 0;
+  }
+
   /** Whether somebody waits for an answer. */
   get isOpen(): boolean {
     return this.#open;
@@ -98,6 +118,11 @@ export class GrpcCall {
   /** Bytes that the client has not read yet, across all calls of its connection. */
   get unsentBytes(): number {
     return this.#output.unsentBytes;
+  }
+
+  /** Whether the client has left so much unread that it should be given no more for now. */
+  get isBackedUp(): boolean {
+    return this.#output.isBackedUp;
   }
 
   /** From now on, drops what the client sends. */
@@ -122,7 +147,15 @@ export class GrpcCall {
   endWith(frames: Uint8Array, length: number, status: StatusLine = OK): void {
     if (!this.#open) return;
     this.#open = false;
+    this.#reader = undefined;
     this.#output.send(this, frames, length, status);
+  }
+
+  /** Ends the call with an error of the transport, and tells its handler as if the client had gone. */
+  abort(status: number, text: string): void {
+    if (!this.#open) return;
+    this.end(undefined, status, text);
+    this.onCancel();
   }
 
   /** Ends the connection that the call came by. */
@@ -130,26 +163,31 @@ export class GrpcCall {
     this.#output.destroy();
   }
 
-  /** Takes `bytes[start, end)` of the client. `limit` is the length of the longest message. */
-  input(bytes: Buffer, start: number, end: number, limit: number): void {
+  /** Takes `bytes[start, end)` of the client. */
+  input(bytes: Buffer, start: number, end: number): void {
     if (!this.#open || start === end) return;
-    if (this.carried === 0 && isOneMessage(bytes, start, end, limit))
+    if (this.onBytes !== undefined) this.onBytes();
+    else if (this.carried === 0 && isOneMessage(bytes, start, end, this.messageLimit))
       this.onMessage(this, bytes, start + HEAD_BYTES, end);
-    else this.#assemble(bytes.subarray(start, end), limit);
+    else this.#assemble(bytes.subarray(start, end));
   }
 
-  #assemble(bytes: Buffer, limit: number): void {
-    this.#reader ??= new MessageReader(limit, this.headers['grpc-encoding']);
+  #assemble(bytes: Buffer): void {
+    this.#reader ??= new MessageReader(this.messageLimit, this.headers['grpc-encoding']);
     try {
-      this.#reader.read(bytes, (message) => this.onMessage(this, message, 0, message.length));
+      this.#reader.read(bytes, (message) => {
+        this.claim?.arrived();
+        if (this.#open) this.onMessage(this, message, 0, message.length);
+      });
     } catch (error) {
       if (!(error instanceof StreamFault)) throw error;
-      this.end(undefined, error.status, error.message);
+      this.abort(error.status, error.message);
     }
   }
 
+  /** The client has sent its last byte. */
   endInput(): void {
-    this.inputEnded = true;
+    if (this.carried > 0) this.abort(GrpcStatus.INTERNAL, 'the request ends in the middle of a message');
     if (this.#open) this.onEnd(this);
   }
 
@@ -157,6 +195,7 @@ export class GrpcCall {
   cancel(): void {
     if (!this.#open) return;
     this.#open = false;
+    this.#reader = undefined;
     this.onCancel();
   }
 }

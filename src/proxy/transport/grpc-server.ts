@@ -1,51 +1,78 @@
-// All gRPC connections, with TLS and without. RocketMQ: GrpcServer, ProxyAndTlsProtocolNegotiator.
+// All gRPC connections, with TLS and without, and gRPC's own services for health and reflection.
+// RocketMQ: GrpcServer, ProxyAndTlsProtocolNegotiator.
 
 import type { Socket } from 'node:net';
 import type { Logger, Timer } from '../../common/index.ts';
-import { addressText, plainIp } from '../../remoting/index.ts';
+import { addressText, MemoryBudget, plainIp } from '../../remoting/index.ts';
+import { RateLimit } from '../rate-limit.ts';
+import { ConnectionWatch, SWEEP_MS, type WatchOptions } from './connection-watch.ts';
 import { type ConnectionOptions, GrpcConnection } from './grpc-connection.ts';
+import { Health } from './health.ts';
+import { Reflection } from './reflection.ts';
 
-export interface GrpcServerOptions extends ConnectionOptions {
+export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget'> {
   readonly logger: Logger;
-  /** A connection without a call for so long is closed. */
-  readonly idleMs: number;
+  /** The budget of another server of this process, to share it. Default: a budget of its own. */
+  readonly budget?: MemoryBudget;
+  /** Tells whether the start is over, for health checks. It must not reject. Default: it is. */
+  readonly canServe?: () => Promise<boolean>;
 }
 
-/** A peer that does not answer a ping for so long has gone; calls that wait would not notice otherwise. */
-const PING_MS = 30_000;
+/**
+ * After this much silence the kernel probes whether the peer's machine is still there. Its kernel answers even while
+ * the program stands at a breakpoint, which a ping of HTTP/2 would take for a dead peer.
+ */
+const KEEP_ALIVE_MS = 30_000;
+/** Mistakes of peers are logged at most this often: the burst, and the number per second. */
+const MAX_COMPLAINTS = 20;
+const MAX_COMPLAINTS_PER_SECOND = 1;
 
 export class GrpcServer {
-  readonly #options: GrpcServerOptions;
-  readonly #connections = new Set<GrpcConnection>();
+  readonly #options: GrpcServerOptions & { readonly budget: MemoryBudget };
+  readonly #health: Health;
+  readonly #connections = new Map<GrpcConnection, ConnectionWatch>();
   readonly #sweeper: Timer;
-  /** Those that have not answered the last ping. */
-  #silent = new Set<GrpcConnection>();
+  readonly #complaints: RateLimit;
+  #unlogged = 0;
   #quiet: (() => void) | undefined;
 
   constructor(options: GrpcServerOptions) {
-    this.#options = options;
-    this.#sweeper = options.clock.every(PING_MS, () => this.#sweep());
+    this.#health = new Health(options.clock, options.canServe ?? (async () => true));
+    const standard = new Map([...this.#health.methods, ...new Reflection().methods]);
+    this.#options = {
+      ...options,
+      budget: options.budget ?? new MemoryBudget(options.clock),
+      method: (path) => options.method(path) ?? standard.get(path),
+    };
+    this.#complaints = new RateLimit(options.clock, MAX_COMPLAINTS_PER_SECOND, MAX_COMPLAINTS);
+    this.#sweeper = options.clock.every(SWEEP_MS, () => this.#sweep());
   }
 
   /** Takes a connection with its first bytes unread. `client` is the address that a load balancer reported. */
   accept(socket: Socket, client?: { ip: string; port: number }): void {
+    // The peer may have gone while the service was loaded.
+    if (socket.destroyed) return;
+    socket.setKeepAlive?.(true, KEEP_ALIVE_MS);
     const { ip, port } = client ?? { ip: plainIp(socket.remoteAddress ?? '0.0.0.0'), port: socket.remotePort ?? 0 };
     const peer = {
       remoteAddress: addressText(ip, port),
       localAddress: addressText(plainIp(socket.localAddress ?? '0.0.0.0'), socket.localPort ?? 0),
     };
-    const connection = new GrpcConnection(socket, peer, this.#options, () => {
-      this.#connections.delete(connection);
-      this.#silent.delete(connection);
-      if (this.#connections.size === 0) this.#quiet?.();
+    const connection: GrpcConnection = new GrpcConnection(socket, peer, this.#options, {
+      complain: (text) => this.#complain(text, connection),
+      gone: () => {
+        this.#connections.delete(connection);
+        if (this.#connections.size === 0) this.#quiet?.();
+      },
     });
-    this.#connections.add(connection);
+    this.#connections.set(connection, new ConnectionWatch(connection, this.#options));
   }
 
   /** Closes all connections; calls under way have `graceMs` to end. */
   async close(graceMs = 0): Promise<void> {
     this.#sweeper.cancel();
-    if (graceMs === 0) for (const connection of [...this.#connections]) connection.abandon();
+    this.#health.stop();
+    if (graceMs === 0) for (const connection of [...this.#connections.keys()]) connection.abandon();
     if (graceMs === 0 || this.#connections.size === 0) return;
     await new Promise<void>((resolve) => {
       const timer = this.#options.clock.after(graceMs, resolve);
@@ -53,22 +80,25 @@ export class GrpcServer {
         timer.cancel();
         resolve();
       };
-      for (const connection of [...this.#connections]) connection.close();
+      for (const connection of [...this.#connections.keys()]) connection.close();
     });
-    for (const connection of [...this.#connections]) connection.destroy();
+    for (const connection of [...this.#connections.keys()]) connection.destroy();
+  }
+
+  #complain(text: string, { peer }: GrpcConnection): void {
+    if (this.#complaints.allows()) this.#options.logger.warn(text, { peer: peer.remoteAddress });
+    else this.#unlogged++;
   }
 
   #sweep(): void {
-    const { clock, idleMs } = this.#options;
-    for (const connection of this.#silent) connection.destroy();
-    this.#silent = new Set();
-    for (const connection of [...this.#connections]) {
-      if (connection.calls.size === 0 && clock.monotonic() - connection.activeAt >= idleMs) {
-        connection.close();
-        continue;
+    for (const [connection, watch] of [...this.#connections]) {
+      const reason = watch.check();
+      if (reason !== undefined) {
+        this.#complain(`closed the connection of ${connection.peer.remoteAddress}: ${reason}`, connection);
       }
-      this.#silent.add(connection);
-      connection.ping(() => this.#silent.delete(connection));
     }
+    if (this.#unlogged > 0)
+      this.#options.logger.warn(`${this.#unlogged} more mistakes of gRPC clients were not logged`);
+    this.#unlogged = 0;
   }
 }

@@ -5,10 +5,16 @@
 //   0000iiii, 0001iiii         the same, and it does not join
 //   001iiiii                   the table's new size
 
+import { FieldKind, isValidValue, kindOfName, withField } from './header-rules.ts';
+import { ConnectionFault, Fault } from './http2-protocol.ts';
 import { decodeHuffman } from './huffman.ts';
 
 /** An invalid header block. Nothing after it on that connection can be decoded. */
-export class HeaderFault extends Error {}
+class HeaderFault extends ConnectionFault {
+  constructor(reason: string) {
+    super(Fault.COMPRESSION_ERROR, reason);
+  }
+}
 
 /** The headers that the proxy reads. The values of others, such as the request id, never become strings. */
 const WANTED = [
@@ -23,6 +29,8 @@ const WANTED = [
   'x-mq-date-time',
   'x-mq-language',
   'x-mq-namespace',
+  'content-length',
+  'te',
 ] as const;
 
 export type Headers = Readonly<Record<(typeof WANTED)[number], string | undefined>>;
@@ -31,18 +39,21 @@ interface Name {
   /** Its index in WANTED, or -1. */
   readonly slot: number;
   readonly length: number;
+  /** Its FieldKind. */
+  readonly kind: number;
 }
 
 interface Header {
   readonly name: Name;
   readonly value: string;
+  /** The kind of its name, or MALFORMED if the value is not allowed. */
+  readonly kind: number;
   /** What it counts in the table. */
   readonly bytes: number;
 }
 
 /** What an entry counts beside its texts. */
 const ENTRY_BYTES = 32;
-const LONGEST_CODE_BYTES = 4;
 
 /** RFC 7541, appendix A: `name=value`, in order from 1 on. */
 const STATIC: readonly Header[] = (
@@ -56,16 +67,18 @@ const STATIC: readonly Header[] = (
   .split(' ')
   .map((text) => {
     const [name, value = ''] = text.split('=');
-    return { name: nameOf(name!), value: value.replace('_', ' '), bytes: name!.length + value.length + ENTRY_BYTES };
+    return headerOf(nameOf(name!), value.replace('_', ' '), value.length);
   });
 
 /** The default table size. We never ask for more. */
 const TABLE_BYTES = 4096;
 /** Of all headers of a call, counted as entries. */
-export const MOST_HEADER_BYTES: number = 64 * 1024;
-const DECODED = Buffer.allocUnsafeSlow(2 * MOST_HEADER_BYTES);
+export const MAX_HEADER_BYTES: number = 64 * 1024;
+const DECODED = Buffer.allocUnsafeSlow(2 * MAX_HEADER_BYTES);
 
 export class HeaderDecoder {
+  /** The FieldKind bits of the last block. */
+  fields = 0;
   /** The newest last. */
   #table: Header[] = [];
   /** Entries before this one are gone. */
@@ -78,24 +91,28 @@ export class HeaderDecoder {
   /** Of the last text that was read. */
   #textLength = 0;
 
-  /** Decodes `block[start, end)`, at most MOST_HEADER_BYTES. @throws HeaderFault */
+  /** Decodes `block[start, end)`, at most MAX_HEADER_BYTES. @throws ConnectionFault */
   decode(block: Buffer, start: number, end: number): Headers {
     this.#block = block;
     this.#at = start;
     this.#end = end;
     const values = new Array<string | undefined>(WANTED.length);
     let total = 0;
+    let fields = 0;
     while (this.#at < end) {
       const byte = block[this.#at]!;
       if (byte >= 0x20 && byte < 0x40) {
+        if (total > 0) throw new HeaderFault('the size of the header table is changed after a header');
         this.#resize(this.#integer(5));
         continue;
       }
-      const { bytes, name, value } = this.#header(byte);
+      const { bytes, kind, name, value } = this.#header(byte);
       total += bytes;
-      if (total > MOST_HEADER_BYTES) throw new HeaderFault(`more than ${MOST_HEADER_BYTES} bytes of headers`);
+      if (total > MAX_HEADER_BYTES) throw new HeaderFault(`more than ${MAX_HEADER_BYTES} bytes of headers`);
       if (name.slot >= 0) values[name.slot] = value;
+      fields = withField(fields, kind);
     }
+    this.fields = fields;
     return headersOf(values);
   }
 
@@ -105,7 +122,7 @@ export class HeaderDecoder {
     const index = this.#integer(joins ? 6 : 4);
     const name = index === 0 ? nameOf(this.#text(true)) : this.#entry(index).name;
     const value = this.#text(name.slot >= 0);
-    const header = { name, value, bytes: name.length + this.#textLength + ENTRY_BYTES };
+    const header = headerOf(name, value, this.#textLength);
     if (joins) this.#add(header);
     return header;
   }
@@ -150,22 +167,16 @@ export class HeaderDecoder {
     throw new HeaderFault('a number is too long');
   }
 
-  /**
-   * A text that is not wanted is not decoded, and counts with the least length that it can have. So our table may keep
-   * entries that the client's has dropped, which does no harm: indexes count from the newest.
-   */
+  /** A text that is not wanted is checked and measured, but does not become a string. */
   #text(isWanted: boolean): string {
     const isHuffman = (this.#block[this.#at] ?? 0) >= 0x80;
     const length = this.#integer(7);
     const start = this.#at;
     this.#at += length;
     if (this.#at > this.#end) throw new HeaderFault('a text does not end');
-    if (!isWanted) {
-      this.#textLength = isHuffman ? Math.floor(length / LONGEST_CODE_BYTES) : length;
-      return '';
-    }
     this.#textLength = isHuffman ? decodeHuffman(this.#block, start, this.#at, DECODED) : length;
     if (this.#textLength < 0) throw new HeaderFault('a text cannot be read');
+    if (!isWanted) return '';
     return isHuffman
       ? DECODED.toString('latin1', 0, this.#textLength)
       : this.#block.toString('latin1', start, this.#at);
@@ -178,7 +189,13 @@ export class HeaderDecoder {
 }
 
 function nameOf(text: string): Name {
-  return { slot: (WANTED as readonly string[]).indexOf(text), length: text.length };
+  return { slot: (WANTED as readonly string[]).indexOf(text), length: text.length, kind: kindOfName(text) };
+}
+
+/** `length` is that of the value, which is empty here if the header is not wanted. */
+function headerOf(name: Name, value: string, length: number): Header {
+  const kind = name.slot < 0 || isValidValue(WANTED[name.slot]!, value) ? name.kind : FieldKind.MALFORMED;
+  return { name, value, kind, bytes: name.length + length + ENTRY_BYTES };
 }
 
 /** `values` are in the order of WANTED. A literal is several times faster than fields set by name. */
@@ -195,5 +212,7 @@ function headersOf(values: ReadonlyArray<string | undefined>): Headers {
     'x-mq-date-time': values[8],
     'x-mq-language': values[9],
     'x-mq-namespace': values[10],
+    'content-length': values[11],
+    te: values[12],
   };
 }

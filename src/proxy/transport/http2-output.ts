@@ -3,9 +3,11 @@
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../common/index.ts';
 import { copy } from '../../message/index.ts';
-import { SlabPool } from '../../remoting/index.ts';
+import { type MemoryBudget, SlabPool } from '../../remoting/index.ts';
 import type { StatusLine } from './grpc-call.ts';
+import { GrpcStatus } from './grpc-status.ts';
 import { DEFAULT_FRAME_BYTES, Flag, FRAME_HEAD, FrameType } from './http2-protocol.ts';
+import { ACCEPTED_ENCODINGS } from './message-reader.ts';
 
 /** HPACK: entry 8 of the static table, and literals that are not added to the dynamic table. */
 const STATUS_200 = Buffer.from([0x88]);
@@ -14,6 +16,8 @@ const HEADERS = Buffer.concat([STATUS_200, literal('content-type', 'application/
 const NO_TABLE = Buffer.from([0x20]);
 const EMPTY = Buffer.alloc(0);
 const STATUS_OK = literal('grpc-status', '0');
+/** A client whose compression is unknown gets UNIMPLEMENTED, and gRPC asks that it is told the known ones. */
+const ENCODINGS = literal('grpc-accept-encoding', ACCEPTED_ENCODINGS);
 const FIRST_BYTES = 4096;
 /** Shared by all connections, so that an idle one holds no buffer. */
 const SLABS = new SlabPool(2 * 1024 * 1024);
@@ -24,6 +28,7 @@ export class Http2Output {
   owesTableSize = false;
   readonly #socket: Duplex;
   readonly #clock: Clock;
+  readonly #budget: MemoryBudget;
   #bytes: Buffer = EMPTY;
   #length = 0;
   #hint = FIRST_BYTES;
@@ -31,7 +36,8 @@ export class Http2Output {
   #ends = false;
   readonly #flushLater = (): void => this.#flush();
 
-  constructor(socket: Duplex, clock: Clock) {
+  constructor(socket: Duplex, clock: Clock, budget: MemoryBudget) {
+    this.#budget = budget;
     this.#socket = socket;
     this.#clock = clock;
   }
@@ -47,6 +53,13 @@ export class Http2Output {
 
   headers(id: number): void {
     this.#headerBlock(0, id, HEADERS);
+  }
+
+  /** The headers of an answer in plain text, for a request that is not gRPC. */
+  textHeaders(id: number, httpStatus: number): void {
+    const block = [literal(':status', String(httpStatus)), literal('content-type', 'text/plain; charset=utf-8')];
+    if (httpStatus === 405) block.push(literal('allow', 'POST'));
+    this.#headerBlock(0, id, Buffer.concat(block));
   }
 
   trailers(id: number, line: StatusLine): void {
@@ -136,15 +149,23 @@ export class Http2Output {
     this.#bytes = EMPTY;
     this.#length = 0;
     if (this.#socket.destroyed || this.#socket.writableEnded) return;
-    if (bytes.length > 0) this.#socket.write(bytes, () => SLABS.give(slab));
+    if (bytes.length > 0) {
+      this.#budget.unsent.bytes += bytes.length;
+      this.#socket.write(bytes, () => {
+        this.#budget.unsent.bytes -= bytes.length;
+        SLABS.give(slab);
+      });
+    }
     if (this.#ends) this.#socket.end();
   }
 }
 
 function statusBlock({ status, text }: StatusLine): Buffer {
   if (status === 0) return STATUS_OK;
-  const block = literal('grpc-status', String(status));
-  return text === '' ? block : Buffer.concat([block, literal('grpc-message', text.slice(0, 8192))]);
+  const block = [literal('grpc-status', String(status))];
+  if (text !== '') block.push(literal('grpc-message', text.slice(0, 8192)));
+  if (status === GrpcStatus.UNIMPLEMENTED) block.push(ENCODINGS);
+  return Buffer.concat(block);
 }
 
 /** A header that joins no table. */

@@ -2,8 +2,11 @@
 
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { GrpcStatus } from './grpc-status.ts';
+import { CALL_WINDOW } from './http2-protocol.ts';
 
 export const HEAD_BYTES = 5;
+/** The values of grpc-encoding that can be read. */
+export const ACCEPTED_ENCODINGS = 'gzip,deflate';
 
 /** Why a stream cannot be read on. */
 export class StreamFault extends Error {
@@ -18,10 +21,13 @@ export class StreamFault extends Error {
 export class MessageReader {
   readonly #limit: number;
   readonly #encoding: string | undefined;
-  #chunks: Buffer[] = [];
-  #bytes = 0;
-  /** Bytes of the message that is coming in, its head included; 0: not known yet. */
-  #needed = 0;
+  readonly #head = Buffer.alloc(HEAD_BYTES);
+  /** The unfinished message without its head. Its bytes are copied here, so that no chunk of the socket is kept. */
+  #body: Buffer | undefined;
+  /** The bytes of the unfinished message that have arrived, its head included. */
+  carried = 0;
+  /** The length of the unfinished message with its head, or 0 if that is not known yet. */
+  expected = 0;
 
   /** `encoding`: what the header grpc-encoding says. */
   constructor(limit: number, encoding: string | undefined) {
@@ -29,32 +35,25 @@ export class MessageReader {
     this.#encoding = encoding;
   }
 
-  /** Buffered bytes of an incomplete message. */
-  get carried(): number {
-    return this.#bytes;
-  }
-
   /** Takes bytes, and hands over each message that is whole. @throws StreamFault */
   read(chunk: Buffer, take: (message: Buffer) => void): void {
-    this.#chunks.push(chunk);
-    this.#bytes += chunk.length;
-    while (this.#bytes >= HEAD_BYTES) {
-      if (this.#needed === 0) this.#needed = HEAD_BYTES + this.#length();
-      if (this.#bytes < this.#needed) return;
-      const bytes = this.#joined();
-      const message = bytes.subarray(HEAD_BYTES, this.#needed);
-      const rest = bytes.subarray(this.#needed);
-      const isCompressed = bytes[0] === 1;
-      this.#chunks = rest.length === 0 ? [] : [rest];
-      this.#bytes = rest.length;
-      this.#needed = 0;
-      take(isCompressed ? this.#inflate(message) : message);
+    for (let at = 0; at < chunk.length; ) {
+      while (this.carried < HEAD_BYTES && at < chunk.length) this.#head[this.carried++] = chunk[at++]!;
+      if (this.carried < HEAD_BYTES) return;
+      this.expected ||= HEAD_BYTES + this.#length();
+      const part = chunk.subarray(at, at + this.expected - this.carried);
+      at += part.length;
+      const message = HEAD_BYTES + part.length === this.expected ? part : this.#append(part);
+      if (message === undefined) return;
+      this.#body = undefined;
+      this.carried = 0;
+      this.expected = 0;
+      take(this.#head[0] === 1 ? this.#inflate(message) : message);
     }
   }
 
   #length(): number {
-    if (this.#chunks[0]!.length < HEAD_BYTES) this.#joined();
-    const head = this.#chunks[0]!;
+    const head = this.#head;
     if (head[0]! > 1) throw new StreamFault(GrpcStatus.INTERNAL, `gRPC frame header malformed: flag ${head[0]}`);
     const length = head.readUInt32BE(1);
     if (length > this.#limit) {
@@ -64,9 +63,22 @@ export class MessageReader {
     return length;
   }
 
-  #joined(): Buffer {
-    if (this.#chunks.length > 1) this.#chunks = [Buffer.concat(this.#chunks, this.#bytes)];
-    return this.#chunks[0]!;
+  /**
+   * Returns the message if it is whole now. A long message gets its full buffer only when it goes beyond the first
+   * window, which a client may do only once the memory budget has room for it.
+   */
+  #append(part: Buffer): Buffer | undefined {
+    const filled = this.carried - HEAD_BYTES;
+    const length = this.expected - HEAD_BYTES;
+    this.#body ??= Buffer.allocUnsafe(Math.min(length, CALL_WINDOW));
+    if (filled + part.length > this.#body.length) {
+      const whole = Buffer.allocUnsafe(length);
+      this.#body.copy(whole, 0, 0, filled);
+      this.#body = whole;
+    }
+    this.#body.set(part, filled);
+    this.carried += part.length;
+    return this.carried === this.expected ? this.#body : undefined;
   }
 
   #inflate(message: Buffer): Buffer {

@@ -1,0 +1,81 @@
+// Decides when a gRPC connection has had its time. A client that merely stands still, at a breakpoint or in long
+// synchronous work, keeps its connection, as with RocketMQ.
+
+import type { Clock } from '../../common/index.ts';
+import type { MemoryBudget } from '../../remoting/index.ts';
+import type { GrpcConnection } from './grpc-connection.ts';
+
+export interface WatchOptions {
+  readonly clock: Clock;
+  readonly budget: MemoryBudget;
+  /** A connection without a call for so long is closed. */
+  readonly idleMs: number;
+}
+
+/** How often `check` is called. */
+export const SWEEP_MS = 30_000;
+/** The longest that a connection without calls waits for its client to wake up. RocketMQ's own ping comes that late. */
+const MAX_STANDSTILL_MS = 2 * 3_600_000;
+/** The checks for which a peer may hold scarce memory without progress, or a connection that we have ended. */
+const MAX_STALLED_CHECKS = 2;
+
+export class ConnectionWatch {
+  readonly #connection: GrpcConnection;
+  readonly #options: WatchOptions;
+  /** The connection's `activeAt` when it was last pinged, and whether that ping was answered. */
+  #pingedFor: number | undefined;
+  #isAwake = false;
+  /** What the connection had received and not yet sent at the last check. */
+  #received = 0;
+  #unsent = 0;
+  #stalledChecks = 0;
+
+  constructor(connection: GrpcConnection, options: WatchOptions) {
+    this.#connection = connection;
+    this.#options = options;
+  }
+
+  /** Closes the connection if it is due. Returns the reason if the operator should hear of it. */
+  check(): string | undefined {
+    const connection = this.#connection;
+    const { received } = connection.windows;
+    const hasMoved = received !== this.#received || connection.unsentBytes !== this.#unsent;
+    this.#received = received;
+    this.#unsent = connection.unsentBytes;
+    const scarce = this.#scarceBytes();
+    this.#stalledChecks = connection.hasEnded || (scarce > 0 && !hasMoved) ? this.#stalledChecks + 1 : 0;
+    if (this.#stalledChecks < MAX_STALLED_CHECKS) {
+      if (connection.calls.size === 0) this.#closeIfIdle();
+      return undefined;
+    }
+    connection.destroy();
+    const seconds = (MAX_STALLED_CHECKS * SWEEP_MS) / 1000;
+    return scarce > 0 ? `it held ${scarce} bytes for ${seconds} s without progress, while memory was short` : undefined;
+  }
+
+  /** The bytes that the connection adds to sums which are over their limit. */
+  #scarceBytes(): number {
+    const { unfinished, unsent } = this.#options.budget;
+    const { unsentBytes, windows } = this.#connection;
+    return (unsent.isOverLimit ? unsentBytes : 0) + (unfinished.isOverLimit ? windows.unclaimed : 0);
+  }
+
+  /**
+   * An idle connection is closed only after its client has answered a ping. One that stands still would not see the
+   * end, and its first call after the pause would fail.
+   */
+  #closeIfIdle(): void {
+    const connection = this.#connection;
+    const { clock, idleMs } = this.#options;
+    const ms = clock.monotonic() - connection.activeAt;
+    if (this.#pingedFor === connection.activeAt) {
+      if (ms >= (this.#isAwake ? idleMs : idleMs + MAX_STANDSTILL_MS)) connection.close();
+    } else if (ms >= idleMs - SWEEP_MS) {
+      this.#pingedFor = connection.activeAt;
+      this.#isAwake = false;
+      connection.ping(() => {
+        this.#isAwake = true;
+      });
+    }
+  }
+}

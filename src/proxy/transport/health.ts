@@ -1,0 +1,105 @@
+// The service grpc.health.v1.Health, for load balancers and the probes of Kubernetes. Such probes can't sign their
+// requests, so it needs no credentials, and it tells nothing but whether the proxy serves.
+
+import type { Clock, Timer } from '../../common/index.ts';
+import { codecOf } from '../protocol/codec.ts';
+import { SERVICE_NAME } from '../protocol/definition.ts';
+import type { GrpcCall } from './grpc-call.ts';
+import { GrpcStatus } from './grpc-status.ts';
+import { type Methods, onRequests } from './standard-calls.ts';
+
+const PACKAGE = 'grpc.health.v1';
+const REQUEST = codecOf<{ service: string }>('HealthCheckRequest', PACKAGE);
+const RESPONSE = codecOf<{ status: number }>('HealthCheckResponse', PACKAGE);
+
+export const ServingStatus = { SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } as const;
+
+/** How often a proxy that is still starting looks again, while somebody watches. */
+const RETRY_MS = 1_000;
+
+export class Health {
+  readonly methods: Methods = new Map([
+    [`/${PACKAGE}.Health/Check`, (call) => this.#serve(call, (service) => this.#check(call, service))],
+    [`/${PACKAGE}.Health/Watch`, (call) => this.#serve(call, (service) => this.#watch(call, service))],
+  ]);
+  readonly #clock: Clock;
+  readonly #canServe: () => Promise<boolean>;
+  /** The watching calls, with the status that each was told last. */
+  readonly #watchers = new Map<GrpcCall, number | undefined>();
+  #hasStarted = false;
+  #isStopping = false;
+  #looking: Promise<void> | undefined;
+  #retry: Timer | undefined;
+
+  /**
+   * `canServe` is asked until it says yes, and must not reject. From then on the proxy counts as serving until it stops.
+   * A later failure of a name server or broker hits all proxies alike, and taking them all out of a load balancer would
+   * also end the work that can still be done.
+   */
+  constructor(clock: Clock, canServe: () => Promise<boolean>) {
+    this.#clock = clock;
+    this.#canServe = canServe;
+  }
+
+  /** Tells the watchers that the proxy stops. Their calls end when their connections are closed. */
+  stop(): void {
+    this.#isStopping = true;
+    this.#retry?.cancel();
+    this.#tellWatchers();
+  }
+
+  get #status(): number {
+    return this.#hasStarted && !this.#isStopping ? ServingStatus.SERVING : ServingStatus.NOT_SERVING;
+  }
+
+  #serve(call: GrpcCall, handle: (service: string) => Promise<void>): void {
+    onRequests(call, REQUEST, ({ service }) => {
+      call.ignoreInput();
+      void handle(service);
+    });
+    call.onEnd = () => call.end(undefined, GrpcStatus.INTERNAL, 'Half-closed without a request');
+  }
+
+  async #check(call: GrpcCall, service: string): Promise<void> {
+    if (!isKnown(service)) return call.end(undefined, GrpcStatus.NOT_FOUND, `unknown service ${service}`);
+    await this.#look();
+    call.end(RESPONSE.encode({ status: this.#status }));
+  }
+
+  async #watch(call: GrpcCall, service: string): Promise<void> {
+    call.onStop = () => call.end(undefined, GrpcStatus.UNAVAILABLE, 'the proxy stops');
+    if (!isKnown(service)) return call.write(RESPONSE.encode({ status: ServingStatus.SERVICE_UNKNOWN }));
+    this.#watchers.set(call, undefined);
+    call.onCancel = () => this.#watchers.delete(call);
+    await this.#look();
+    this.#tellWatchers();
+  }
+
+  /** Finds out whether the start is over. Calls that come meanwhile share the answer. */
+  async #look(): Promise<void> {
+    if (this.#hasStarted || this.#isStopping) return;
+    this.#looking ??= this.#canServe().then((canServe) => {
+      this.#looking = undefined;
+      this.#hasStarted = canServe;
+      this.#retry?.cancel();
+      if (canServe || this.#isStopping || this.#watchers.size === 0) return;
+      this.#retry = this.#clock.after(RETRY_MS, () => void this.#look());
+    });
+    await this.#looking;
+    this.#tellWatchers();
+  }
+
+  #tellWatchers(): void {
+    const status = this.#status;
+    for (const [call, told] of this.#watchers) {
+      if (told === status) continue;
+      this.#watchers.set(call, status);
+      call.write(RESPONSE.encode({ status }));
+    }
+  }
+}
+
+/** The empty name stands for the whole server. */
+function isKnown(service: string): boolean {
+  return service === '' || service === SERVICE_NAME;
+}

@@ -1,0 +1,102 @@
+// Decides how much the client may send on each call of a connection, and so how much memory its requests take.
+//
+// A call may always send CALL_WINDOW bytes. For a longer message it needs a claim on the memory budget, and its window
+// opens to the whole message once that is granted. While it waits, the other calls of the connection go on.
+
+import type { Claim, MemoryBudget } from '../../remoting/index.ts';
+import type { GrpcCall } from './grpc-call.ts';
+import { GrpcStatus } from './grpc-status.ts';
+import type { Http2Output } from './http2-output.ts';
+import { CALL_WINDOW, CONNECTION_WINDOW, MAX_WINDOW } from './http2-protocol.ts';
+
+export class InputWindows {
+  /** Bytes of message data that have arrived so far. */
+  received = 0;
+  /** Bytes that are set aside for unfinished messages without a granted claim. */
+  unclaimed = 0;
+  readonly #budget: MemoryBudget;
+  readonly #output: Http2Output;
+  readonly #complain: (reason: string) => void;
+  /** The claims of the messages that are arriving. */
+  readonly #claims = new Set<Claim>();
+  /** The value of `received` at the last update of the connection's window. */
+  #announced = 0;
+  #hasProgress = false;
+
+  constructor(budget: MemoryBudget, output: Http2Output, complain: (reason: string) => void) {
+    this.#budget = budget;
+    this.#output = output;
+    this.#complain = complain;
+  }
+
+  /** Counts a DATA frame for the connection, whose own window is never held back. */
+  count(bytes: number): void {
+    this.received += bytes;
+    if (this.received - this.#announced < CONNECTION_WINDOW / 4) return;
+    this.#output.windowUpdate(0, this.received - this.#announced);
+    this.#announced = this.received;
+  }
+
+  /** Called after a DATA frame of an open call. Gives the client the room that its next bytes need, if there is any. */
+  update(call: GrpcCall): void {
+    const { expected } = call;
+    if (call.claim?.claimant !== undefined) this.#hasProgress = true;
+    else if (expected > CALL_WINDOW) this.#claim(call);
+    const isGranted = call.claim?.isGranted === true && call.claim.claimant !== undefined;
+    const grows = this.#setUnclaimed(call, isGranted ? 0 : Math.min(expected, CALL_WINDOW)) > 0;
+    if (grows && this.unclaimed > this.#budget.unfinished.share(Number.POSITIVE_INFINITY)) {
+      this.#refuse(call, 'it began too many long messages at once, while memory was short');
+      return;
+    }
+    const room = Math.min((isGranted ? expected : 0) + CALL_WINDOW - call.carried, MAX_WINDOW);
+    const more = room - call.credit;
+    const isShort = call.credit < expected - call.carried;
+    if (call.inputEnded || more < (isShort ? 1 : CALL_WINDOW / 2)) return;
+    call.credit = room;
+    this.#output.windowUpdate(call.id, more);
+  }
+
+  /** Called after each read of the socket. A client may send its messages one by one, so all share the progress. */
+  noteProgress(): void {
+    if (!this.#hasProgress) return;
+    this.#hasProgress = false;
+    for (const claim of this.#claims) claim.progress();
+  }
+
+  /** Frees all that the call holds. */
+  release(call: GrpcCall): void {
+    this.#setUnclaimed(call, 0);
+    this.#releaseClaim(call);
+  }
+
+  #claim(call: GrpcCall): void {
+    this.#releaseClaim(call);
+    call.claim = this.#budget.claim(call.expected, {
+      granted: () => this.update(call),
+      evicted: (reason) => this.#refuse(call, reason),
+    });
+    this.#claims.add(call.claim);
+  }
+
+  #releaseClaim(call: GrpcCall): void {
+    const { claim } = call;
+    if (claim === undefined) return;
+    call.claim = undefined;
+    this.#claims.delete(claim);
+    claim.release();
+  }
+
+  /** Returns by how much it has grown. */
+  #setUnclaimed(call: GrpcCall, bytes: number): number {
+    const more = bytes - call.unclaimed;
+    call.unclaimed = bytes;
+    this.unclaimed += more;
+    this.#budget.unfinished.bytes += more;
+    return more;
+  }
+
+  #refuse(call: GrpcCall, reason: string): void {
+    this.#complain(reason);
+    call.abort(GrpcStatus.RESOURCE_EXHAUSTED, `the client's request is refused: ${reason}`);
+  }
+}
