@@ -15,8 +15,6 @@ export interface GrpcPeer {
 
 /** What a call wants of its connection. */
 export interface CallOutput {
-  /** Bytes that the client has not read yet, across all its calls. */
-  readonly unsentBytes: number;
   /** Whether the client has left so much unread that it should be given no more for now. */
   readonly isBackedUp: boolean;
   /** False once the connection has closed. */
@@ -113,11 +111,6 @@ export class GrpcCall {
   /** Whether the connection that the call came by is still there, even if the call has ended. */
   get isConnected(): boolean {
     return this.#output.isConnected;
-  }
-
-  /** Bytes that the client has not read yet, across all calls of its connection. */
-  get unsentBytes(): number {
-    return this.#output.unsentBytes;
   }
 
   /** Whether the client has left so much unread that it should be given no more for now. */

@@ -320,6 +320,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     return !this.#socket.destroyed;
   }
 
+  /** Bytes that the client has not read yet, across all its calls. */
   get unsentBytes(): number {
     return this.#waiting + this.#output.unsentBytes;
   }
