@@ -130,7 +130,8 @@ test('a call that ends before its request is whole is refused, and not left open
   for (const method of ['SendMessage', 'ReceiveMessage', 'QueryRoute']) {
     for (const length of [0, 3, whole.length - 1]) {
       const { grpcMessage, grpcStatus } = await client.send(method, whole.subarray(0, length));
-      assert.deepEqual([grpcStatus, grpcMessage], [GrpcStatus.INTERNAL, 'Half-closed without a request']);
+      const text = length === 0 ? 'Half-closed without a request' : 'the request ends in the middle of a message';
+      assert.deepEqual([grpcStatus, grpcMessage], [GrpcStatus.INTERNAL, text]);
     }
   }
 });

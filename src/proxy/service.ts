@@ -40,6 +40,8 @@ export function startService(options: ServiceOptions): Service {
   const server = new GrpcServer({
     clock,
     logger,
+    budget: brokers.budget,
+    canServe: () => brokers.hasBroker(),
     messageLimit: config.grpcMaxInboundMessageSize,
     callLimit: config.grpcMaxConcurrentCallsPerConnection,
     idleMs: config.grpcClientIdleTimeMills,

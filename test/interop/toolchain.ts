@@ -18,6 +18,7 @@ export type Need =
   | 'grpc-java'
   | 'grpc-go'
   | 'grpc-python'
+  | 'h2spec'
   | 'chromium'
   | 'conda'
   | 'wine'
@@ -115,6 +116,11 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     if (lacking === undefined) tools.grpcPython = prepareGrpcPython(log);
     else tools.missing['grpc-python'] = lacking;
   }
+  if (needs.has('h2spec')) {
+    const lacking = lackingCommands(['go'], log);
+    if (lacking === undefined) prepareGo(log, 'h2spec');
+    else tools.missing.h2spec = lacking;
+  }
   for (const need of ['chromium', 'wine'] as const) {
     const lacking = needs.has(need) ? lackingCommands([need], log) : undefined;
     if (lacking !== undefined) tools.missing[need] = lacking;
@@ -180,7 +186,8 @@ function tooOldGo(): string | undefined {
   return Number(minor) < 25 ? 'the gRPC client for Go needs Go 1.25 or later' : undefined;
 }
 
-function prepareGo(log: (line: string) => void, program: 'go' | 'grpc/go' = 'go'): string {
+/** The Go program of a folder, built unless the cache has it. */
+export function prepareGo(log: (line: string) => void, program: 'go' | 'grpc/go' | 'h2spec' = 'go'): string {
   const source = join(ROOT, 'test/interop', program);
   const files = ['go.mod', 'go.sum', 'main.go'].map((name) => join(source, name));
   const folder = join(cacheDir(), `go-${hashOf(files)}`);

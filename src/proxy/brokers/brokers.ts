@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { AccessControl } from '../../auth/index.ts';
 import type { StandingFinding } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
-import type { AnswerListener, LocalFields, RemotingResponse } from '../../remoting/index.ts';
+import type { AnswerListener, LocalFields, MemoryBudget, RemotingResponse } from '../../remoting/index.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 
@@ -118,6 +118,10 @@ export interface RemotingDoor {
 export interface Brokers {
   /** Checks the proxy's clients against the brokers' users. */
   readonly access: AccessControl;
+  /** Bounds the memory of all connections of clients, also of those to the broker beside the proxy. */
+  readonly budget: MemoryBudget;
+  /** Whether any broker is known. It answers within half a second, and never rejects. */
+  hasBroker(): Promise<boolean>;
   /** Looks a topic up. Undefined if no broker has it. Rejects if that can't be told now. */
   topic(name: string): Promise<TopicInfo | undefined>;
   /** The topic as it was last looked up; undefined if it has to be looked up. */

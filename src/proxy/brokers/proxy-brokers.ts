@@ -10,8 +10,9 @@ import {
   type Timer,
   withFindings,
 } from '../../common/index.ts';
-import { RequestCode } from '../../remoting/index.ts';
+import { MemoryBudget, RequestCode } from '../../remoting/index.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
+import { briefly } from './briefly.ts';
 import type {
   BrokerLink,
   Brokers,
@@ -42,6 +43,8 @@ const DENIED_MS = 300_000;
 
 export class ProxyBrokers implements Brokers {
   readonly access: AccessControl;
+  readonly budget: MemoryBudget;
+  readonly #tables: ClusterTables | undefined;
   readonly #parts: LinkParts;
   readonly #logger: Logger;
   readonly #groups: Remembered<GroupInfo> | undefined;
@@ -57,6 +60,8 @@ export class ProxyBrokers implements Brokers {
     const accounts = (): RemoteAccounts =>
       new RemoteAccounts((code, ext) => others!.tables.askAnyBroker(code, ext), clock, logger);
     this.access = own?.broker.access ?? new AccessControl(options.auth ?? authConfigOf(undefined), accounts(), options);
+    this.budget = own?.broker.server.budget ?? new MemoryBudget(clock);
+    this.#tables = others?.tables;
     this.#logger = logger;
     this.#hasCredentials = Boolean(options.credentials);
     this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
@@ -69,6 +74,17 @@ export class ProxyBrokers implements Brokers {
       denied: (address) => this.#denied(address),
     };
     this.#teller = own === undefined ? clock.every(heartbeatMs, () => this.#tellFindings()) : undefined;
+  }
+
+  async hasBroker(): Promise<boolean> {
+    const { clock, own } = this.#parts;
+    if (own !== undefined) return true;
+    let count = 0;
+    const counted = this.#tables!.brokers().then((brokers) => {
+      count = brokers.length;
+    });
+    await briefly(clock, counted);
+    return count > 0;
   }
 
   async topic(name: string): Promise<TopicInfo | undefined> {
@@ -121,7 +137,13 @@ export class ProxyBrokers implements Brokers {
 
   async openRemoting(config: ProxyConfig): Promise<RemotingDoor> {
     const { RemotingRelay } = await import('../remoting/remoting-relay.ts');
-    return new RemotingRelay({ ...this.#parts, access: this.access, config, logger: this.#logger });
+    return new RemotingRelay({
+      ...this.#parts,
+      access: this.access,
+      budget: this.budget,
+      config,
+      logger: this.#logger,
+    });
   }
 
   async close(): Promise<void> {

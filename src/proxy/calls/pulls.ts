@@ -30,6 +30,7 @@ const WITH_SUBSCRIPTION = 4;
 export async function pullMessage(parts: ProxyParts, caller: Caller, request: PullMessageRequest): Promise<void> {
   let pulled: RemotingResponse | undefined;
   let outcome = await pull(caller, request).then((response) => {
+    if (caller.call.isBackedUp) return status(Code.TOO_MANY_REQUESTS, 'the client does not read its answers');
     pulled = response;
     return statusOfPull(response);
   }, statusOf);

@@ -31,8 +31,6 @@ const INIT_MAX = 1;
 const RESERVE_MS = 100;
 /** How long an answer may take after the broker has stopped waiting. */
 const ANSWER_MS = 10_000;
-/** A client with more unread bytes than this gets no more messages. */
-const MOST_UNSENT_BYTES = 16 * 1024 * 1024;
 
 const TAKES_NOTHING = status(Code.TOO_MANY_REQUESTS, 'the client does not take its messages');
 
@@ -133,14 +131,14 @@ async function receive(parts: ProxyParts, caller: Caller, request: ReceiveMessag
   const { call, session } = caller;
   const wish = await wishOf(parts, caller, request);
   if (wish.isLite) checkHeldLites(parts, caller, wish.group);
-  if (call.unsentBytes > MOST_UNSENT_BYTES) return TAKES_NOTHING;
+  if (call.isBackedUp) return TAKES_NOTHING;
   const response = await session.link.ask(popOf(parts, caller, request, wish));
   const nothing = nothingIn(response);
   if (nothing !== undefined) return nothing;
   const read = wish.isLite ? poppedLiteMessages : poppedMessages;
   const wanted = read(response, wish.brokerName).filter((one) => isWanted(parts, caller, one, wish));
   if (wanted.length === 0) return status(Code.MESSAGE_NOT_FOUND, 'no match message');
-  if (!call.isOpen || call.unsentBytes > MOST_UNSENT_BYTES) {
+  if (!call.isOpen || call.isBackedUp) {
     // The client is gone or not reading. Release the messages for others, without counting an attempt.
     for (const one of wanted) give(parts, caller, heldBy(wish, one));
     return TAKES_NOTHING;

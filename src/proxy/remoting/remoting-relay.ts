@@ -11,6 +11,7 @@ import { errorText, GantryError, type Logger } from '../../common/index.ts';
 import { parseProperties } from '../../message/index.ts';
 import {
   type Channel,
+  type MemoryBudget,
   parseJson,
   type RemotingResponse,
   RemotingServer,
@@ -32,6 +33,7 @@ import { noRouteText, proxyAddress, routeThrough } from './routes.ts';
 
 export interface RelayParts extends LinkParts {
   readonly access: AccessControl;
+  readonly budget: MemoryBudget;
   readonly config: ProxyConfig;
   readonly logger: Logger;
 }

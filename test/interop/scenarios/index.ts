@@ -13,6 +13,7 @@ import { dledger, dledgerLong } from './dledger.ts';
 import { filters } from './filters.ts';
 import { go } from './go.ts';
 import { grpcCluster, grpcGo, grpcJava, grpcNode, grpcPython } from './grpc.ts';
+import { http2 } from './http2.ts';
 import { javaAdmin } from './java-admin.ts';
 import { javaConsumer } from './java-consumer.ts';
 import { javaProducer } from './java-producer.ts';
@@ -64,6 +65,7 @@ export const suites: readonly Suite[] = [
   grpcNode,
   grpcGo,
   grpcCluster,
+  http2,
   go,
   python,
   queueKinds,
