@@ -11,7 +11,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { bytesInTurns } from '../in-turns.ts';
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
-import { GET_PROGRESS_CHANGES } from './peer-broker.ts';
+import { GET_LOG_TAIL, GET_PROGRESS_CHANGES } from './peer-broker.ts';
 
 type Parts = Pick<BrokerContext, 'clock' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'>;
 
@@ -19,6 +19,7 @@ type Parts = Pick<BrokerContext, 'clock' | 'offsets' | 'orders' | 'role' | 'sche
 const MAX_TABLE_CHARS = 256 * 1024;
 /** Connections whose changes are kept. Beyond that, the one that has not asked for longest must begin again. */
 const MAX_READERS = 32;
+const TAIL_BYTES = 1024;
 
 interface Reader {
   /** The number of the answer that comes next. */
@@ -51,6 +52,13 @@ export class ChangeFeed {
 
   register(registry: HandlerRegistry): void {
     registry.register(GET_PROGRESS_CHANGES, (request) => this.#answer(request));
+    registry.register(GET_LOG_TAIL, (request) =>
+      answerLater(request, async (responder) => {
+        const { store } = this.#parts;
+        const logEnd = store.watermarks.wrote;
+        responder.respond(ResponseCode.SUCCESS, null, { logEnd }, await logTail(store, logEnd));
+      }),
+    );
   }
 
   #answer(request: Request): void {
@@ -105,6 +113,18 @@ export class ChangeFeed {
     };
     yield `,${toJson(rest).slice(1)}`;
   }
+}
+
+/** The bytes of the log before `end`, by which two brokers see whether their logs are the same up to there. */
+export function logTail(store: Parts['store'], end: number): Promise<Buffer> {
+  const start = Math.max(end - TAIL_BYTES, end - 1 - ((end - 1) % store.config.mappedFileSizeCommitLog), 0);
+  const bytes = Buffer.alloc(end - start);
+  return new Promise((resolve, reject) => {
+    const count = store.readRaw(start, bytes, (error, read) =>
+      error ? reject(error) : resolve(bytes.subarray(0, read)),
+    );
+    if (count >= 0) resolve(bytes.subarray(0, count));
+  });
 }
 
 /** The value is undefined if the entry was removed. */

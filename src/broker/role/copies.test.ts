@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, FakeClock, withFindings } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, systemClock, withFindings } from '../../common/index.ts';
+import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { Broker } from '../broker.ts';
 import { defaultBrokerConfig } from '../broker-config.ts';
@@ -109,6 +110,45 @@ test('progress does not wait for gantrySlaveSyncInterval, and a new master goes 
   group.aheadMs += 1.5 * HOUR_MS;
   await group.until(() => stored(slave, 'Last') === 2);
   assert.equal(stored(slave, 'Later'), 2);
+});
+
+/** A copy of the disk as a kill would leave it, in the form that `Group.start` takes. */
+function killed({ context: { fs } }: Broker): Broker {
+  const copy = new MemoryFileSystem({ clock: systemClock });
+  const copyFolder = (folder: string): void => {
+    copy.makeDirectory(folder);
+    for (const path of fs.list(folder).map((name) => `${folder}/${name}`)) {
+      if (fs.stat(path)!.isDirectory) copyFolder(path);
+      else writeWhole(copy, path, readWhole(fs, path)!);
+    }
+  };
+  copyFolder('/store');
+  return { context: { fs: copy } } as unknown as Broker;
+}
+
+test("after a crash a master goes on from its slave's progress, unless it has lost messages", async (t) => {
+  const { group, master, slave } = await pair(t);
+  await group.send(master, { DELAY: '1' }, 'Later');
+  const earlier = killed(master);
+  group.aheadMs += 1.5 * HOUR_MS;
+  await group.until(() => stored(master, 'Later') === 1);
+  master.context.offsets.commit('test', GROUP, TOPIC, 0, 2);
+  await group.until(() => offsetOf(slave) === 2 && slave.context.schedule.offsets.of(1) === 1);
+  const latest = killed(master);
+  // The slave keeps its log as it is now.
+  t.mock.method(slave.ha!, 'setMaster', () => {});
+  await master.stop();
+
+  const again = await group.start({}, {}, latest);
+  assert.deepEqual([offsetOf(again), again.context.schedule.offsets.of(1), stored(again, 'Later')], [2, 1, 1]);
+  await again.stop();
+  const shorter = await group.start({}, {}, earlier);
+  assert.equal(offsetOf(shorter), -1);
+  for (let i = 0; i < 5; i++) await group.send(shorter);
+  assert.ok(shorter.context.store.watermarks.wrote > slave.context.store.watermarks.wrote);
+  const different = killed(shorter);
+  await shorter.stop();
+  assert.equal(offsetOf(await group.start({}, {}, different)), -1);
 });
 
 test('a table that the master refuses holds up no other, and is named', async (t) => {

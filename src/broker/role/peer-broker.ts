@@ -30,19 +30,22 @@ export const GROUPS: PagedTable = {
   maps: ['subscriptionGroupTable', 'forbiddenTable'],
 };
 
-/** Gantry's own request, which ChangeFeed answers. */
+/** Gantry's own requests, which ChangeFeed answers. */
 export const GET_PROGRESS_CHANGES = 32_200;
+export const GET_LOG_TAIL = 32_201;
 
 /** How far consumers and the broker's own services have come. */
 export interface Progress {
   readonly offsets: JsonObject;
+  /** Only Gantry tells them. */
+  readonly orderedPops?: JsonObject;
   readonly delays: JsonObject;
   /** Undefined if the broker's timer is off. */
   readonly timer: { readonly checkpoint: Uint8Array; readonly metrics: JsonObject | undefined } | undefined;
 }
 
 /** One answer of a ChangeFeed. */
-export interface Changes extends Omit<Progress, 'offsets'> {
+export interface Changes extends Pick<Progress, 'delays' | 'timer'> {
   /** With page 0, the broker begins to send all entries. */
   readonly page: number;
   readonly hasMore: boolean;
@@ -120,12 +123,14 @@ export class PeerBroker {
   /** All progress at once. */
   async progress(): Promise<Progress> {
     const offsetTable: JsonObject = Object.create(null);
+    const orderedPops: JsonObject = Object.create(null);
     for (let page = 0; ; ) {
       const changes = await this.changes(page, true);
       if (changes === undefined) break;
       Object.assign(offsetTable, changes.entries.offsets);
+      Object.assign(orderedPops, changes.entries.orderedPops);
       const { delays, hasMore, timer, version } = changes;
-      if (!hasMore) return { offsets: { offsetTable, dataVersion: version }, delays, timer };
+      if (!hasMore) return { offsets: { offsetTable, dataVersion: version }, orderedPops, delays, timer };
       page = changes.page + 1;
     }
     return { offsets: await this.offsets(), delays: await this.delays(), timer: await this.timer() };
@@ -158,6 +163,12 @@ export class PeerBroker {
         );
     if (end === undefined) throw new GantryError('RESPONSE', 'it does not tell where its log ends');
     return end;
+  }
+
+  /** Where a Gantry broker's log ends, and its last bytes. */
+  async logTail(): Promise<{ logEnd: number; bytes: Uint8Array }> {
+    const { body, ext } = await this.ask(GET_LOG_TAIL);
+    return { logEnd: readInteger(ext, 'logEnd') ?? 0, bytes: body };
   }
 
   /** Where the master serves its log; undefined if this broker is no master. */

@@ -1,0 +1,55 @@
+// A master without elections saves its progress only every few seconds, but its slaves have that of the last second. So
+// after a crash it takes their progress before it serves anyone. RocketMQ does that only with enableSlaveActingMaster,
+// which is MemberGroup's work.
+
+import { errorText, GantryError } from '../../common/index.ts';
+import { RequestCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { readObject, readStringMap } from '../json-fields.ts';
+import { askNameServers, type Invoke } from '../name-servers.ts';
+import type { NameServerRegistration } from '../register/name-server-registration.ts';
+import { logTail } from './change-feed.ts';
+import { PeerBroker } from './peer-broker.ts';
+
+type Parts = Pick<
+  BrokerContext,
+  'brokerAddress' | 'config' | 'logger' | 'offsets' | 'orders' | 'reach' | 'role' | 'schedule' | 'store'
+>;
+
+/** The start waits no longer than this for each answer. */
+const MAX_WAIT_MS = 2000;
+
+/** To be called before the services start. It never rejects: without a slave's progress, more is repeated. */
+export async function takeBackProgress(parts: Parts, registration: NameServerRegistration): Promise<void> {
+  const { brokerAddress, config, logger, reach, role, store } = parts;
+  if (store.recovery.clean || role.isSlave || !role.isOnline || config.skipPreOnline) return;
+  const invoke: Invoke = (address, code, ext, body) => reach.invoke(address, code, ext, body, MAX_WAIT_MS);
+  const nameServers = (): string[] => registration.states().map(({ address }) => address);
+  const group = { brokerName: config.brokerName, clusterName: config.brokerClusterName };
+  // The registration that follows reports name servers that don't answer.
+  const members = await askNameServers({ invoke, nameServers }, RequestCode.GET_BROKER_MEMBER_GROUP, group, MAX_WAIT_MS)
+    .then((body) => readStringMap(readObject(body ?? {}, 'brokerMemberGroup') ?? {}, 'brokerAddrs').values())
+    .catch(() => []);
+  for (const address of members) {
+    if (address === brokerAddress) continue;
+    await takeFrom(parts, new PeerBroker(invoke, address)).then(
+      () => logger.info(`after the crash, this master goes on from the progress that its slave ${address} has copied`),
+      (error: unknown) =>
+        logger.info(`the progress of the slave ${address} is not taken, so more may be repeated: ${errorText(error)}`),
+    );
+  }
+}
+
+async function takeFrom({ offsets, orders, schedule, store }: Parts, slave: PeerBroker): Promise<void> {
+  const theirs = await slave.logTail();
+  // Progress that describes messages which this log has lost would make consumers skip the ones that take their place.
+  if (theirs.logEnd > store.watermarks.wrote || !(await logTail(store, theirs.logEnd)).equals(theirs.bytes)) {
+    throw new GantryError('RESPONSE', 'its log has messages that this one lacks');
+  }
+  const { delays, offsets: table, orderedPops = {} } = await slave.progress();
+  // The counter alone says which table is newer. The time of one that was never saved is that of this start.
+  const dataVersion = { ...readObject(table, 'dataVersion'), timestamp: offsets.dataVersion.timestamp };
+  offsets.adopt({ ...table, dataVersion }, store, 'further');
+  schedule.offsets.adopt(delays, 'further');
+  for (const key of Object.keys(orderedPops)) orders.adoptEntry(key, readObject(orderedPops, key));
+}
