@@ -60,6 +60,7 @@ import { NameServerRegistration } from './register/name-server-registration.ts';
 import { TopicSpread } from './register/topic-spread.ts';
 import { registerRequestProcessors } from './request-processors.ts';
 import type { Replication } from './role/replication.ts';
+import { takeBackProgress } from './role/take-back.ts';
 import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
 import { SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
 import { TopicConfigManager } from './topic/topic-config-manager.ts';
@@ -267,6 +268,7 @@ export class Broker {
       } else if (options.haPort !== undefined) {
         const { Replication } = await import('./role/replication.ts');
         replication = new Replication(context, registration, client, replicaAccess);
+        await takeBackProgress(context, registration);
         await replication.listen(host, options.haPort);
       }
       spread = createTopicSpread(context, nameServers);

@@ -437,7 +437,7 @@ export const BROKER_SETTINGS: SettingTable = {
       'int',
       3000,
       'ms',
-      'Time between two copies of topics, groups and offsets from the master. After a failover, consumers may get the messages of this time again.',
+      'Time between two copies of topics and groups from the master, and of the offsets of a Java master. Those of a Gantry master are copied five times a second.',
       { min: 10, live: true },
     ),
     honoured(
