@@ -114,8 +114,11 @@ export async function startRemotingClients({ namesrv }: Servers, load: Load): Pr
   };
 }
 
-export async function startGrpcClients({ proxy }: Servers, load: Load): Promise<Sender> {
-  const base = { endpoints: proxy.addr, namespace: '', logger };
+export async function startGrpcClients({ credentials, proxy }: Servers, load: Load): Promise<Sender> {
+  const login = credentials && {
+    sessionCredentials: { accessKey: credentials.accessKey, accessSecret: credentials.secretKey },
+  };
+  const base = { endpoints: proxy.addr, namespace: '', logger, ...login };
   for (const group of ['grpc', 'grpc-fifo'] as const) {
     for (const topic of READS[group]) {
       const subscriptions = new Map([[topic, '*']]);

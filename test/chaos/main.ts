@@ -1,4 +1,4 @@
-// The command `npm run chaos`: real clusters under faults, with real clients. docs/monitoring.md says what is checked.
+// The command `npm run chaos`: real clusters under faults, with real clients. docs/chaos.md says what is checked.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import { countText, durationText } from '../../src/common/index.ts';
 import { print, table } from '../../src/tools/output/index.ts';
 import { Child } from '../interop/child.ts';
-import { dealFaults, faultsOf, MODES, type Mode, type Plan } from './plan.ts';
+import { dealFaults, faultsOf, MODES, type Mode, type Plan, USER } from './plan.ts';
 import type { Outcome } from './seed.ts';
 
 interface Options {
@@ -19,6 +19,7 @@ interface Options {
   groups?: number;
   faults?: string[];
   set?: string[];
+  acl?: boolean;
   keep?: boolean;
 }
 
@@ -50,6 +51,7 @@ const command = new Command('npm run chaos --')
     text.split(','),
   )
   .option('--set <key=value...>', 'more settings for all brokers')
+  .option('--acl', 'let all servers demand a signature')
   .option('--keep', 'keep the logs and stores of seeds that pass, too')
   .parse();
 const options = command.opts<Options>();
@@ -66,7 +68,7 @@ function planOf(mode: Mode, seed: number): Plan {
   const faults = options.faults ?? dealFaults(mode, seed, options.steps);
   for (const name of faults) if (!faultsOf(mode).includes(name)) command.error(`${mode} has no fault ${name}`);
   const settings = Object.fromEntries((options.set ?? []).map((pair) => pair.split(/=(.*)/s, 2)));
-  return { mode, seed, groups: options.groups ?? 2 - (seed % 2), faults, settings };
+  return { mode, seed, groups: options.groups ?? 2 - (seed % 2), faults, acl: options.acl === true, settings };
 }
 
 async function work(job: number): Promise<void> {
@@ -83,9 +85,11 @@ async function runSeed(plan: Plan, ports: string): Promise<Result> {
   const dir = mkdtempSync(join(tmpdir(), `gantry-chaos-${plan.mode}-${plan.seed}-`));
   const began = performance.now();
   const args = [join(import.meta.dirname, 'seed.js'), JSON.stringify(plan), dir, ports];
+  // `gantry/client` and `doctor` take their user from the environment.
+  const login = { ROCKETMQ_ACCESS_KEY: USER.accessKey, ROCKETMQ_SECRET_KEY: USER.secretKey };
   const child = Child.client(name, process.execPath, args, {
     cwd: dir,
-    env: { ...process.env, HOME: dir },
+    env: { PATH: process.env['PATH'], HOME: dir, ...(plan.acl && login) },
     logFile: join(dir, 'clients.log'),
   });
   let outcome: Result['outcome'] | undefined;

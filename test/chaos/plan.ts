@@ -12,9 +12,14 @@ export interface Plan {
   /** Number of broker groups. */
   readonly groups: number;
   readonly faults: readonly string[];
+  /** Whether all servers demand a signature. */
+  readonly acl: boolean;
   /** More settings for all brokers. */
   readonly settings: Readonly<Record<string, string>>;
 }
+
+/** The user of all clients under ACL. A broker creates it at its start, so it is there again after a wipe. */
+export const USER = { accessKey: 'admin', secretKey: 'chaos-admin-1' } as const;
 
 export function faultsOf(mode: Mode): string[] {
   const has = { elections: mode !== 'pair', controller: mode === 'controller' };

@@ -63,7 +63,10 @@ async function runSeed(): Promise<void> {
   const brokers = servers.groups[0]!;
   await untilHealthy(servers, 'the start');
   await createTopicsAndGroups(servers);
-  witness = new Witness(brokers.map(({ addr }) => addr));
+  witness = new Witness(
+    servers.requests,
+    brokers.map(({ addr }) => addr),
+  );
   const [remoting, grpc] = await Promise.all([startRemotingClients(servers, load), startGrpcClients(servers, load)]);
   load.startSending('remoting', remoting);
   load.startSending('grpc', grpc);
@@ -147,8 +150,8 @@ async function untilHealthy({ all, namesrv }: Servers, after: string): Promise<v
   }
 }
 
-async function compareStores({ controllers, groups, proxy }: Servers): Promise<void> {
-  const ends = await Promise.all(groups.map(commonLogEnd));
+async function compareStores({ controllers, groups, proxy, requests }: Servers): Promise<void> {
+  const ends = await Promise.all(groups.map((brokers) => commonLogEnd(requests, brokers)));
   // Without the controllers, no election follows the stop of a master.
   for (const servers of [[proxy, ...controllers], groups.flat()])
     await Promise.all(servers.map((server) => server.stop('SIGTERM')));

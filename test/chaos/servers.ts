@@ -1,10 +1,12 @@
 // A cluster with the settings of the manual: a name server, a proxy, one or two broker groups, and controllers if they need any.
 
+import { silentLogger, systemClock } from '../../src/common/index.ts';
+import { type Credentials, RemotingClient } from '../../src/remoting/index.ts';
+import { AdminRequests } from '../../src/survey/index.ts';
 import { Ports } from '../interop/ports.ts';
-import { call } from '../interop/probe.ts';
 import type { Conf } from '../interop/replicas.ts';
 import { cutOff } from './loose-cables.ts';
-import type { Mode, Plan } from './plan.ts';
+import { type Mode, type Plan, USER } from './plan.ts';
 import { HOST, Server } from './server.ts';
 
 export interface Servers {
@@ -14,6 +16,9 @@ export interface Servers {
   /** Faults hit the first group. A second one shows that they stay there. */
   readonly groups: ReadonlyArray<readonly Server[]>;
   readonly all: readonly Server[];
+  /** Undefined without ACL. */
+  readonly credentials: Credentials | undefined;
+  readonly requests: AdminRequests;
 }
 
 /** The process of this run, with all its clients. */
@@ -21,7 +26,9 @@ export const CLIENTS = 'clients';
 export type Link = readonly [Server, Server | typeof CLIENTS];
 
 const MIB = 1024 * 1024;
-const CONTROLLER_GET_METADATA_INFO = 1005;
+const INNER: Conf = { innerClientAuthenticationCredentials: '{"accessKey":"cluster","secretKey":"chaos-cluster-1"}' };
+const CHECKS: Conf = { ...INNER, authenticationEnabled: true, authorizationEnabled: true };
+const FIRST_USER = JSON.stringify({ username: USER.accessKey, password: USER.secretKey });
 
 /** Small files, and time limits that a fault of a few seconds exceeds. */
 const BROKER: Conf = {
@@ -69,13 +76,16 @@ export async function startServers(dir: string, plan: Plan, portRange: string): 
   const ports = new Ports(portRange, 0);
   const take = (count: number): Promise<number[]> => Promise.all(Array.from({ length: count }, () => ports.take()));
   const [namesrvPort, proxyPort] = (await take(2)) as [number, number];
+  const signed = plan.acl ? { ...INNER, gantrySignatureRequired: true } : {};
   const namesrv = new Server(dir, 'namesrv', 'namesrv', namesrvPort, (store) => ({
+    ...signed,
     listenPort: namesrvPort,
     kvConfigPath: `${store}/kvConfig.json`,
   }));
   const namesrvAddr = namesrv.addr;
   const proxy = new Server(dir, 'proxy', 'proxy', proxyPort, () => ({
     namesrvAddr,
+    ...(plan.acl && CHECKS),
     rocketMQClusterName: 'DefaultCluster',
     grpcServerPort: proxyPort,
     remotingListenPort: proxyPort - 1,
@@ -83,6 +93,7 @@ export async function startServers(dir: string, plan: Plan, portRange: string): 
   const controllers = (await take(plan.mode === 'controller' ? 3 : 0)).map(
     (port, at, all) =>
       new Server(dir, `controller-${at}`, 'controller', port, (controllerStorePath) => ({
+        ...signed,
         controllerDLegerGroup: 'controllers',
         controllerDLegerPeers: all.map((peer, n) => `n${n}-${HOST}:${peer}`).join(';'),
         controllerDLegerSelfId: `n${at}`,
@@ -99,6 +110,7 @@ export async function startServers(dir: string, plan: Plan, portRange: string): 
           ...BROKER,
           ...roleOf(plan.mode, brokerName, all, at, controllerAddr),
           ...segments,
+          ...(plan.acl && { ...CHECKS, initAuthenticationUser: FIRST_USER }),
           ...plan.settings,
           brokerName,
           listenPort,
@@ -110,7 +122,11 @@ export async function startServers(dir: string, plan: Plan, portRange: string): 
   }
   await Promise.all([namesrv, ...controllers].map((server) => server.start()));
   await Promise.all([...groups.flat(), proxy].map((server) => server.start()));
-  return { namesrv, proxy, controllers, groups, all: [namesrv, proxy, ...controllers, ...groups.flat()] };
+  const credentials = plan.acl ? USER : undefined;
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger, credentials });
+  const requests = new AdminRequests((...request) => client.invoke(...request));
+  const all = [namesrv, proxy, ...controllers, ...groups.flat()];
+  return { namesrv, proxy, controllers, groups, all, credentials, requests };
 }
 
 /** Cuts these links in both directions, and mends all others. */
@@ -121,7 +137,9 @@ export function cutLinks({ all }: Servers, links: readonly Link[]): void {
   cutOff(portsAwayFrom(CLIENTS));
 }
 
-export async function leadingController({ controllers }: Servers): Promise<Server | undefined> {
-  const answers = await Promise.all(controllers.map(({ addr }) => call(addr, CONTROLLER_GET_METADATA_INFO)));
-  return controllers[answers.findIndex(({ fields }) => fields['isLeader'] === 'true')];
+export async function leadingController({ controllers, requests }: Servers): Promise<Server | undefined> {
+  const answers = await Promise.all(
+    controllers.map(({ addr }) => requests.ask(addr, 'CONTROLLER_GET_METADATA_INFO', null)),
+  );
+  return controllers[answers.findIndex(({ ext }) => ext['isLeader'] === 'true')];
 }

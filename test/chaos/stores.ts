@@ -3,18 +3,18 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { call } from '../interop/probe.ts';
+import type { AdminRequests } from '../../src/survey/index.ts';
 import type { Mode } from './plan.ts';
 import { GANTRY, run, type Server } from './server.ts';
 
-const GET_BROKER_RUNTIME_INFO = 28;
 /** Behind the marker that ends a full file the bytes mean nothing. No record of a run is longer than this. */
 const MAX_UNUSED_BYTES = 4096;
 
 /** Where the shortest log of these running brokers ends. */
-export async function commonLogEnd(brokers: readonly Server[]): Promise<number> {
-  const answers = await Promise.all(brokers.map(({ addr }) => call(addr, GET_BROKER_RUNTIME_INFO)));
-  return Math.min(...answers.map(({ body }) => Number(JSON.parse(body.toString()).table.commitLogMaxOffset)));
+export async function commonLogEnd(requests: AdminRequests, brokers: readonly Server[]): Promise<number> {
+  type Info = { table: Record<string, string> };
+  const infos = await Promise.all(brokers.map(({ addr }) => requests.json<Info>(addr, 'GET_BROKER_RUNTIME_INFO')));
+  return Math.min(...infos.map((info) => Number(info!.table['commitLogMaxOffset'])));
 }
 
 /** One line for each log that differs from the first before `end`, and for each store that `store verify` finds fault with. */

@@ -5,8 +5,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { decodeMessages } from '../../src/message/index.ts';
-import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
-import { RawConnection } from '../interop/probe.ts';
+import type { AdminRequests } from '../../src/survey/index.ts';
 import { until } from '../interop/wait.ts';
 import type { Beat } from './verdict.ts';
 
@@ -32,6 +31,7 @@ const PULL = {
 
 export class Witness {
   readonly beats: Beat[] = [];
+  readonly #requests: AdminRequests;
   /** Message numbers by offset. */
   readonly #queue: number[] = [];
   readonly #conflicts: string[] = [];
@@ -39,11 +39,12 @@ export class Witness {
   #sent = 0;
   #isStopped = false;
 
-  constructor(addrs: readonly string[]) {
+  constructor(requests: AdminRequests, addrs: readonly string[]) {
+    this.#requests = requests;
     for (const addr of addrs) {
       const cursor = { offset: 0 };
-      this.#loops.push(this.#repeat(addr, SEND_PAUSE_MS, (connection) => this.#send(addr, connection)));
-      this.#loops.push(this.#repeat(addr, PULL_PAUSE_MS, (connection) => this.#pull(addr, connection, cursor)));
+      this.#loops.push(this.#repeat(SEND_PAUSE_MS, () => this.#send(addr)));
+      this.#loops.push(this.#repeat(PULL_PAUSE_MS, () => this.#pull(addr, cursor)));
     }
   }
 
@@ -54,45 +55,30 @@ export class Witness {
 
   /** Reads a broker's queue from its beginning: all that was ever acknowledged or read must be there. */
   async assertComplete(addr: string): Promise<void> {
-    const connection = new RawConnection(addr);
     const cursor = { offset: 0 };
-    await until(
-      `${addr} has the ${this.#queue.length} messages of the witness`,
-      async () => {
-        while (await this.#pull(addr, connection, cursor));
-        return cursor.offset >= this.#queue.length;
-      },
-      COMPLETE_MS,
-    );
-    connection.close();
+    const isComplete = async (): Promise<boolean> => {
+      while (await this.#pull(addr, cursor).catch(() => false));
+      return cursor.offset >= this.#queue.length;
+    };
+    await until(`${addr} has the ${this.#queue.length} messages of the witness`, isComplete, COMPLETE_MS);
     assert.ok(this.#conflicts.length === 0, this.#conflicts.slice(0, 3).join('; '));
   }
 
-  async #repeat(addr: string, pauseMs: number, work: (connection: RawConnection) => Promise<unknown>): Promise<void> {
-    while (!this.#isStopped) {
-      const connection = new RawConnection(addr);
-      try {
-        for (; !this.#isStopped; await delay(pauseMs)) await work(connection);
-      } catch {
-        await delay(pauseMs);
-      }
-      connection.close();
-    }
+  /** Refusals and failures are what most of these requests get. */
+  async #repeat(pauseMs: number, work: () => Promise<unknown>): Promise<void> {
+    for (; !this.#isStopped; await delay(pauseMs)) await work().catch(() => {});
   }
 
-  async #send(addr: string, connection: RawConnection): Promise<void> {
+  async #send(addr: string): Promise<void> {
     const number = this.#sent++;
-    const body = Buffer.from(String(number).padEnd(number % 2000));
-    const { code, fields } = await connection.request(RequestCode.SEND_MESSAGE_V2, SEND, body, SEND_LIMIT_MS);
-    if (code !== ResponseCode.SUCCESS) return;
+    const body = String(number).padEnd(number % 2000);
+    const { ext } = await this.#requests.within(SEND_LIMIT_MS).ask(addr, 'SEND_MESSAGE_V2', SEND, { body });
     this.beats.push({ atMs: Date.now(), addr });
-    this.#note(`${addr} acknowledged`, Number(fields['queueOffset']), number);
+    this.#note(`${addr} acknowledged`, Number(ext['queueOffset']), number);
   }
 
-  async #pull(addr: string, connection: RawConnection, cursor: { offset: number }): Promise<boolean> {
-    const fields = { ...PULL, queueOffset: String(cursor.offset) };
-    const { code, body } = await connection.request(RequestCode.PULL_MESSAGE, fields);
-    if (code !== ResponseCode.SUCCESS) return false;
+  async #pull(addr: string, cursor: { offset: number }): Promise<true> {
+    const { body } = await this.#requests.ask(addr, 'PULL_MESSAGE', { ...PULL, queueOffset: cursor.offset });
     for (const message of decodeMessages(body)) {
       this.#note(`${addr} delivered`, cursor.offset++, Number(Buffer.from(message.body).toString()));
     }
