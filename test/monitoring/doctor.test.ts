@@ -281,12 +281,13 @@ test('messages in a queue that takes sends and cannot be read', async (t) => {
   await patient.has('queues-not-readable', /^G cannot get 1 message of T/);
 });
 
-test("a proxy's finding stands for as long as its heartbeats repeat it", async (t) => {
+test("a proxy's finding, or a namespace, stands for as long as heartbeats repeat it", async (t) => {
   const patient = await new Patient(t).start();
   const finding = { id: 'namespace-ignored', severity: 'warning', text: 'It separates nothing.', advice: 'Rename.' };
   for (const gantryFindings of ['{', '[null, {"text": 1}]', JSON.stringify([finding])])
     assert.equal((await heartbeat(patient, { gantryFindings })).code, 0);
   await patient.has('proxy-reports', /^The proxy at 127.0.0.1 reports: It separates nothing\.$/);
   await patient.pass(91);
-  await patient.doctor('', 0);
+  await heartbeat(patient, { ns: 'shop' });
+  await patient.has('namespace-ignored', /"shop", which separates nothing/);
 });

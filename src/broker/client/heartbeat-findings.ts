@@ -1,0 +1,61 @@
+// Findings that come with heartbeats. Each stands for a while, and the next heartbeat renews it.
+
+import { type Logger, raiseFinding } from '../../common/index.ts';
+import type { Request } from '../../remoting/index.ts';
+
+/** Three periods of heartbeats. */
+const KEPT_MS = 90_000;
+const MAX_FINDINGS = 20;
+const MAX_TEXT_LENGTH = 1000;
+
+export function takeHeartbeatFindings(logger: Logger, { channel, header }: Request): void {
+  const [namespace, list] = [header.get('ns'), header.get('gantryFindings')];
+  if (namespace) reportNamespace(logger, short(namespace));
+  if (list !== undefined) takeProxyFindings(logger, list, channel.remoteAddress);
+}
+
+/** Clients with `namespaceV2` leave it to the server to keep namespaces apart. As RocketMQ, the broker does not. */
+function reportNamespace(logger: Logger, namespace: string): void {
+  raiseFinding(logger, {
+    id: 'namespace-ignored',
+    subject: `namespaceV2 ${namespace}`,
+    severity: 'warning',
+    text: `Clients set namespaceV2 to "${namespace}", which separates nothing: they share topics and groups with all other clients.`,
+    advice: 'Put it into the names of topics and groups instead, as in NAMESPACE%orders.',
+    forMs: KEPT_MS,
+  });
+}
+
+/**
+ * A proxy in a process of its own has no report, so it sends its standing findings as a JSON `list`. Any client may do
+ * that, so all get one id, which limits their number, and they name their sender. What is not a finding is ignored,
+ * because the heartbeat itself is still good.
+ */
+function takeProxyFindings(logger: Logger, list: string, remoteAddress: string): void {
+  const host = remoteAddress.slice(0, remoteAddress.lastIndexOf(':'));
+  for (const item of itemsOf(list).slice(0, MAX_FINDINGS)) {
+    const { id, subject = '', severity, text, advice } = (item ?? {}) as Record<string, unknown>;
+    if (![id, subject, text, advice].every((part) => typeof part === 'string')) continue;
+    raiseFinding(logger, {
+      id: 'proxy-reports',
+      subject: short(`${host} ${id} ${subject}`),
+      severity: severity === 'note' ? 'note' : 'warning',
+      text: `The proxy at ${host} reports: ${short(`${text}`)}`,
+      advice: short(`${advice}`),
+      forMs: KEPT_MS,
+    });
+  }
+}
+
+function itemsOf(list: string): unknown[] {
+  try {
+    const items: unknown = JSON.parse(list);
+    return Array.isArray(items) ? items : [];
+  } catch {
+    return [];
+  }
+}
+
+function short(text: string): string {
+  return text.slice(0, MAX_TEXT_LENGTH).replace(/\p{Cc}/gu, ' ');
+}
