@@ -13,7 +13,7 @@ import { buildTopicSysFlag, Perm } from '../topic/topic-config.ts';
 import { retryTopic } from '../topic/topic-names.ts';
 import type { ClientChannelInfo } from './consumer-group-info.ts';
 import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
-import { takeProxyFindings } from './proxy-findings.ts';
+import { takeHeartbeatFindings } from './heartbeat-findings.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -47,7 +47,7 @@ class ClientManageProcessor {
       version: request.header.version,
       lastUpdateMs: peerClock.monotonic(),
     };
-    takeProxyFindings(this.#context.logger, request.header.get('gantryFindings'), channel.remoteAddress);
+    takeHeartbeatFindings(this.#context.logger, request);
     const heavy = heavyExpressions(filters, heartbeat.consumers);
     if (heavy.length === 0) {
       this.#take(request, heartbeat, client);
