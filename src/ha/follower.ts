@@ -56,6 +56,8 @@ export class Follower {
   #pauseMs = FIRST_PAUSE_MS;
   #endPause: () => void = () => {};
   #masterEpochs: Epoch[] = [];
+  /** Up to here both logs have the same epochs; -1 if that is not known. */
+  #commonEnd = -1;
   /** With elections: where the master's log ended at the handshake, until this log has come so far. */
   #goal = Number.POSITIVE_INFINITY;
   /** Number of the master's epochs that are in our epoch file; -1 before the first save of a connection. */
@@ -154,17 +156,21 @@ export class Follower {
       throw new GantryError('RESPONSE', `it is in epoch ${masterEpoch}, and this log has messages of epoch ${newest}`);
     }
     const common = commonEnd(withEnds(own.epochs, wrote), withEnds(master.epochs, master.end));
+    this.#commonEnd = common ?? -1;
     if (common === undefined) return;
     const offset = Math.max(minimum, common);
     if (offset < wrote && (await this.#store.replication.isBoundary(offset))) await this.#cut(offset);
   }
 
   async #cut(offset: number): Promise<Search> {
-    const objection = this.#store.config.gantryUncleanElections ? undefined : await this.#options.objectToCut(offset);
+    const { minimum, wrote } = this.#store.watermarks;
+    // If the master has all of this log by its epochs, and a record differs all the same, then ours is damaged.
+    const isRepair = offset > minimum && this.#commonEnd >= wrote;
+    const isAllowed = isRepair || this.#store.config.gantryUncleanElections;
+    const objection = isAllowed ? undefined : await this.#options.objectToCut(offset);
     if (this.#isStopped) return {};
     if (objection !== undefined)
       throw this.#store.replication.standing.stop(this.address, objection.lacks, objection.advice);
-    const { wrote } = this.#store.watermarks;
     const path = await this.#store.replication.cutAndKeep(offset);
     this.#options.logger.warn(
       `this log has diverged from the master ${this.address} at ${offset} and was cut there; ` +

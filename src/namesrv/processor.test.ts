@@ -14,6 +14,7 @@ import {
   HeaderView,
   parseJson,
   type Request,
+  RequestCode,
   SlabPool,
 } from '../remoting/index.ts';
 import { KvConfig } from './kv-config.ts';
@@ -372,4 +373,32 @@ test('the table of a broker with 20,000 topics is far below the limit', () => {
   assert.ok(body.length > 2_000_000 && body.length < 4_000_000, `${body.length} bytes`);
   const ext = { brokerName: 'b', brokerAddr: '127.0.0.1:10911', clusterName: 'c', brokerId: '0' };
   assert.equal(ask({ code: 103, version: 513, ext, body }).code, 0);
+});
+
+function clusterInfo(h: Harness) {
+  return JSON.parse(
+    h.ask({ code: RequestCode.GET_BROKER_CLUSTER_INFO, version: 513, ext: { gantryLost: 'true' } }).body!,
+  );
+}
+
+test('a deposed DLedger leader does not replace its successor, but a Java leader without a term does', () => {
+  const h = harness();
+  h.ask(register({ brokerAddr: 'new:1', gantryTerm: '5' }));
+  h.ask(register({ brokerAddr: 'old:1', gantryTerm: '4' }));
+  assert.deepEqual(clusterInfo(h).brokerAddrTable.a.brokerAddrs, { 0: 'new:1' });
+  h.ask(register({ brokerAddr: 'java:1' }));
+  assert.deepEqual(clusterInfo(h).brokerAddrTable.a.brokerAddrs, { 0: 'java:1' });
+});
+
+test('a broker that vanishes is listed until it or another of its name arrives', () => {
+  const h = harness();
+  for (const returnsAt of ['a:1', 'moved:1']) {
+    const channel = new FakeChannel();
+    h.ask(register({ brokerAddr: 'a:1' }), channel);
+    channel.close('it was killed');
+    h.clock.advance(7);
+    assert.deepEqual(clusterInfo(h).gantryLostBrokers, [{ cluster: 'C', brokerName: 'a', address: 'a:1', agoMs: 7 }]);
+    h.ask(register({ brokerAddr: returnsAt }));
+    assert.deepEqual(clusterInfo(h).gantryLostBrokers, []);
+  }
 });

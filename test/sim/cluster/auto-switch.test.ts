@@ -8,6 +8,7 @@ import { i32, i64, Pair } from './pair.ts';
 /** A pair whose controller agrees to everything, as long as it is heard. */
 class ElectedPair extends Pair {
   isHeard = true;
+  isUnclean = false;
 
   async open(machine: Machine, settings: Partial<MessageStoreConfig> = {}): Promise<AutoSwitchHAService> {
     const running = await this.time.settle(
@@ -15,6 +16,7 @@ class ElectedPair extends Pair {
     );
     const ha = new AutoSwitchHAService({
       ...running,
+      electsUnclean: async () => this.isUnclean,
       alterSyncStateSet: (_masterEpoch, members, epoch) =>
         this.isHeard ? Promise.resolve({ members, epoch: epoch + 1 }) : Promise.reject(new Error('no answer')),
     });
@@ -68,6 +70,22 @@ test('a former master fails its waiting senders, and is cut where the next epoch
     { epoch: 1, startOffset: 0, endOffset: 2000 },
     { epoch: 2, startOffset: 2000, endOffset: 3000 },
   ]);
+});
+
+test('a replica stops rather than cut confirmed messages, until the controller allows unclean elections', async () => {
+  const pair = new ElectedPair();
+  const [first, second] = [await pair.open(pair.master), await pair.open(pair.slave)];
+  await pair.send(2);
+  await pair.follow(second, 1, 2, 'nowhere');
+  await pair.send(3);
+  await pair.lead(second, 2, 2);
+  await pair.send(1, pair.slave);
+  await pair.follow(first, 2, 1, 'slave');
+  assert.match(pair.master.warnings.join(), /has stopped .* lacks the confirmed messages from offset 2000 to 5000/);
+  assert.equal(pair.master.store!.maxOffsetInQueue('T', 0), 5);
+  pair.isUnclean = true;
+  await pair.expectCopy();
+  assert.equal(pair.master.store!.replication.standing.stopped, undefined);
 });
 
 test('a slow slave leaves the sync state set, and joins again when it has caught up', async () => {

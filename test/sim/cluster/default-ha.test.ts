@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import { readWhole } from '../../../src/io/index.ts';
 import { PutMessageStatus as Status } from '../../../src/store/index.ts';
 import { LOG_FILE_BYTES as FILE } from '../engine.ts';
+import { backupOf, restore } from './backup.ts';
 import type { Machine } from './machine.ts';
 import { i32, i64, Pair } from './pair.ts';
 
@@ -187,6 +188,43 @@ describe('a slave', () => {
       assert.ok(lost.equals(readWhole(pair.slave.fs, said[2]!)!));
     });
   }
+
+  for (const how of ['empty', 'restored'] as const) {
+    it(`keeps its log if the master's store is ${how}, also after a crash of that master`, async () => {
+      const pair = new Pair();
+      await pair.start(pair.master);
+      await pair.start(pair.slave);
+      await pair.send(2);
+      const backup = how === 'empty' ? new Map() : backupOf(pair.master.fs);
+      await pair.send(3);
+      await pair.expectCopy();
+      pair.master.end('kill');
+      restore(pair.master.fs, backup, 'copy');
+      for (const sends of [0, 4, 4]) {
+        await pair.start(pair.master);
+        if (sends > 0) await pair.send(sends);
+        await pair.time.pass(3000);
+        pair.master.end('kill');
+      }
+      assert.equal(pair.slave.store!.maxOffsetInQueue('T', 0), 5);
+      assert.match(pair.slave.warnings.join(), /has stopped copying and cuts nothing.*make this broker the master/);
+    });
+  }
+
+  it('cuts what it alone has after it was the master, once its former slave has been promoted', async () => {
+    const pair = new Pair();
+    await pair.start(pair.slave, { brokerRole: 'ASYNC_MASTER' });
+    await pair.send(2, pair.slave);
+    (await pair.start(pair.master, { brokerRole: 'SLAVE' })).setMaster('slave');
+    await pair.time.pass(3000);
+    pair.master.end('kill');
+    await pair.send(3, pair.slave);
+    pair.slave.end('kill');
+    await pair.start(pair.master);
+    await pair.send();
+    await pair.start(pair.slave);
+    await pair.expectCopy();
+  });
 
   it('whose only file differs forgets where its queues began', async () => {
     const pair = new Pair();

@@ -2,9 +2,11 @@
 
 import { GantryError } from '../../../src/common/index.ts';
 import { type Change, ControllerCore, type Decision, type ReplicaSet } from '../../../src/controller/index.ts';
+import { emptySet } from '../../../src/controller/replica-set.ts';
 import { AutoSwitchHAService } from '../../../src/ha/index.ts';
 import type { Running } from './machine.ts';
 import type { Network } from './network.ts';
+import { Registrant, type Routes } from './routes.ts';
 import { Life } from './timeline.ts';
 
 export const CONTROLLER = 'controller';
@@ -15,13 +17,18 @@ const HEARTBEAT_TIMEOUT_MS = 450;
 
 export class Elections {
   onChange: () => void = () => {};
+  count = 0;
+  /** The running brokers that know that they are master, with their epochs. */
+  readonly masters: WeakMap<Life, number> = new WeakMap();
   readonly #network: Network;
+  readonly #routes: Routes;
   readonly #clock: Life;
   readonly #isUnclean: boolean;
   #core: ControllerCore;
   #earlierMaster = 1;
 
-  constructor(network: Network, ids: readonly number[], isUnclean: boolean) {
+  constructor(network: Network, routes: Routes, ids: readonly number[], isUnclean: boolean) {
+    this.#routes = routes;
     this.#network = network;
     this.#clock = new Life(network.time);
     this.#isUnclean = isUnclean;
@@ -32,22 +39,27 @@ export class Elections {
   }
 
   get set(): ReplicaSet {
-    return this.#core.sets.get(GROUP.brokerName)!;
+    return this.#core.sets.get(GROUP.brokerName) ?? emptySet(GROUP.clusterName, GROUP.brokerName);
   }
 
   /** The controller keeps its decisions, and forgets who is alive. */
   restart(): void {
-    const { set } = this;
+    const sets = [...this.#core.sets.values()];
     this.#core = this.#newCore();
-    this.#core.restore([set]);
+    this.#core.restore(sets);
+  }
+
+  loseStore(): void {
+    this.#core = this.#newCore();
   }
 
   disconnected(id: number): void {
     this.#core.liveness.disconnected(id);
   }
 
-  /** As `mqadmin electMaster`. */
+  /** As `mqadmin electMaster` to move a master that runs. Without one, that command overrides the protection of logs. */
   designate(brokerId: number): void {
+    if (!this.#core.liveness.isAlive(GROUP.brokerName, this.set.masterBrokerId ?? 0)) return;
     this.#apply(this.#core.electMaster({ ...GROUP, brokerId, designateElect: true }).change);
   }
 
@@ -65,13 +77,15 @@ export class Elections {
         return answer.code === 0 ? membersOf(answer.set) : undefined;
       },
     });
+    const registrant = new Registrant(this.#routes, String(brokerId), clock, { ...running.logger, info() {} });
+    let known = 0;
     await ha.listen(undefined, 0);
     while (!(await call((core) => core.registerBroker({ ...GROUP, brokerId, brokerAddress: String(brokerId) }))));
-    this.#heartbeat(brokerId, running, ha);
-    clock.every(POLL_MS, () => this.#heartbeat(brokerId, running, ha));
-    for (let known = 0; ; await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))) {
+    this.#heartbeat(brokerId, running, ha, known);
+    clock.every(POLL_MS, () => this.#heartbeat(brokerId, running, ha, known));
+    for (; ; await new Promise<void>((resolve) => clock.after(POLL_MS, resolve))) {
       const set = (await call((core) => core.electMaster({ ...GROUP, brokerId, designateElect: false })))?.set;
-      if (set?.masterBrokerId === undefined) continue;
+      if (set?.masterBrokerId === undefined || set.masterEpoch < known) continue;
       if (set.masterEpoch === known) ha.setSyncStateSet(membersOf(set));
       else if (set.masterBrokerId === brokerId) {
         if (!(await ha.changeToMaster(set.masterEpoch, brokerId, membersOf(set)).catch(triesAgain))) continue;
@@ -80,6 +94,12 @@ export class Elections {
         store.config.brokerRole = 'SLAVE';
         await ha.changeToSlave(set.masterEpoch, brokerId);
       }
+      if (set.masterEpoch > known) {
+        const isMaster = set.masterBrokerId === brokerId;
+        registrant.become(isMaster ? 0 : brokerId, set.masterEpoch);
+        if (isMaster) this.masters.set(clock, set.masterEpoch);
+        else this.masters.delete(clock);
+      }
       known = set.masterEpoch;
       // The address comes from a name server, which may still know an earlier master.
       const { isLossy, time } = this.#network;
@@ -87,7 +107,7 @@ export class Elections {
     }
   }
 
-  #heartbeat(brokerId: number, { store }: Running, ha: AutoSwitchHAService): void {
+  #heartbeat(brokerId: number, { store }: Running, ha: AutoSwitchHAService, gantryMasterEpoch: number): void {
     const { wrote: maxOffset, confirmed: confirmOffset } = store.watermarks;
     const who = { ...GROUP, brokerId, brokerAddr: String(brokerId), electionPriority: 0 };
     const beat = {
@@ -97,6 +117,10 @@ export class Elections {
       confirmOffset,
       heartbeatTimeoutMills: HEARTBEAT_TIMEOUT_MS,
       gantryTrust: store.replication.standing.trust,
+      gantryUnfit: store.replication.standing.isUnfit,
+      gantryMasterEpoch,
+      gantrySyncStateSet: ha.syncStateSet?.members,
+      gantrySyncStateSetEpoch: ha.syncStateSet?.epoch,
     };
     this.#network.message(String(brokerId), CONTROLLER, () => this.#core.liveness.heartbeat(beat, brokerId));
   }
@@ -127,6 +151,7 @@ export class Elections {
     if (change === undefined) return;
     const before = this.#core.sets.get(GROUP.brokerName)?.masterBrokerId;
     if (before !== undefined && before !== change.set?.masterBrokerId) this.#earlierMaster = before;
+    if (change.set?.masterBrokerId !== undefined && change.set.masterEpoch !== this.set.masterEpoch) this.count++;
     this.#core.apply(change);
     this.onChange();
   }

@@ -1,7 +1,9 @@
 // One seeded history of three brokers under load: processes are killed and frozen, machines lose their power, the
-// network loses and splits, and wall clocks jump. Then all is repaired, and logs and queues must be equal.
+// network loses and splits, and wall clocks jump. Then all is repaired, and logs and queues must be equal. With
+// elections there is a name server, whose route a producer follows.
 //
-//   strict   elections with the strict settings: nothing that was acknowledged or visible is lost
+//   strict   elections with the strict settings: nothing that was acknowledged or visible is lost. If two copies
+//            are required, one disk is also emptied or put back from a backup, or the controller loses its own
 //   lying    the same, but one machine fails again and again, and its disk only pretends to sync the log. It
 //            must catch up, but its files are not compared: no start looks for holes in older files
 //   loose    elections with ASYNC_FLUSH and unclean elections: messages may be lost
@@ -11,11 +13,13 @@ import assert from 'node:assert/strict';
 import type { Random } from '../../../src/common/index.ts';
 import { DefaultHAService } from '../../../src/ha/index.ts';
 import { type MessageStoreConfig, PutMessageStatus } from '../../../src/store/index.ts';
+import { type Backup, backupOf, restore } from './backup.ts';
 import { checkQueue, checkSameEpochs, checkSameLog } from './checks.ts';
 import { CONTROLLER, Elections } from './elections.ts';
 import { Machine, type Running } from './machine.ts';
 import { Network } from './network.ts';
-import { Timeline } from './timeline.ts';
+import { Routes } from './routes.ts';
+import { Life, Timeline } from './timeline.ts';
 
 const IDS = [1, 2, 3];
 const MODES = ['strict', 'strict', 'strict', 'strict', 'strict', 'lying', 'loose', 'fixed'] as const;
@@ -50,6 +54,7 @@ function drawSettings(mode: Mode, random: Random): Partial<MessageStoreConfig> {
     haHousekeepingInterval: 600,
     haMaxTimeSlaveNotCatchup: 400,
     slaveTimeout: 800,
+    gantryElectionWaitMillis: random.int(3) === 0 ? -1 : 500,
   };
 }
 
@@ -58,6 +63,7 @@ class History {
   readonly #time: Timeline;
   readonly #random: Random;
   readonly #network: Network;
+  readonly #routes = new Routes();
   readonly #machines: Machine[];
   readonly #elections: Elections | undefined;
   readonly #settings: Partial<MessageStoreConfig>;
@@ -68,6 +74,8 @@ class History {
   /** Machines with a crash that is not over. */
   readonly #crashing = new Set<Machine>();
   #fixedMaster: DefaultHAService | undefined;
+  /** The machine whose disk was lost, until it has caught up. */
+  #restored: Machine | undefined;
   #acknowledgedTo = 0;
   #isLoaded = true;
 
@@ -81,8 +89,18 @@ class History {
     this.#settings = drawSettings(this.#mode, this.#random);
     this.#trace?.(`${this.#mode} ${JSON.stringify(this.#settings)}`);
     if (this.#mode === 'fixed') return;
-    this.#elections = new Elections(this.#network, IDS, this.#mode === 'loose');
+    this.#elections = new Elections(this.#network, this.#routes, IDS, this.#mode === 'loose');
     this.#elections.onChange = () => this.#checkElectable();
+    new Life(this.#time).every(50, () => this.#followRoute());
+  }
+
+  #followRoute(): void {
+    const { masters, set } = this.#elections!;
+    const epoch = set.masterEpoch;
+    const master = this.#machines.find(({ life }) => life.isAlive && !life.isFrozen && masters.get(life) === epoch);
+    this.#routes.check(this.#time.now, master && { address: master.name, epoch });
+    const routed = this.#machines[Number(this.#routes.master) - 1];
+    if (routed !== undefined && this.#random.int(8) === 0) this.#offer(routed);
   }
 
   get #master(): Machine | undefined {
@@ -98,11 +116,12 @@ class History {
       await this.#time.pass(this.#random.fraction() * 4);
       this.#trouble();
     }
+    if (this.#mode === 'strict' && this.#settings.minInSyncReplicas === 2) await this.#loseDisk();
     await this.#time.pass(500);
     this.#network.isLossy = false;
     this.#isLoaded = false;
     await this.#check(await this.#rest());
-    this.#report.elections = this.#elections?.set.masterEpoch ?? 0;
+    this.#report.elections = this.#elections?.count ?? 0;
     this.#report.cuts = this.#machines
       .flatMap(({ warnings }) => warnings)
       .filter((line) => line.includes('was cut there')).length;
@@ -167,7 +186,10 @@ class History {
   #checkElectable(): void {
     if (this.#mode !== 'strict') return;
     for (const id of this.#elections!.set.syncStateSet) {
-      const flushed = this.#machines[id - 1]!.store?.watermarks.flushed ?? Infinity;
+      const machine = this.#machines[id - 1]!;
+      const isSuspect = machine === this.#restored && machine.store?.replication.standing.trust !== 'current';
+      if (isSuspect && id !== this.#elections!.set.masterBrokerId) continue;
+      const flushed = machine.store?.watermarks.flushed ?? Infinity;
       assert.ok(
         flushed >= this.#acknowledgedTo,
         `${id} may be elected with ${flushed} of ${this.#acknowledgedTo} acknowledged bytes`,
@@ -211,6 +233,7 @@ class History {
       isolated: () => {
         for (const other of [...IDS.map(String), CONTROLLER]) this.#network.cut(victim.name, other, ms);
       },
+      'the name server restarts': () => this.#routes.restart(),
       'controller restarts': () => this.#elections?.restart(),
       'deposed, and not told': () => {
         this.#network.cut(CONTROLLER, victim.name, ms);
@@ -224,6 +247,43 @@ class History {
     any().life.skew += random.int(7_200_000) - 3_600_000;
   }
 
+  /** One disk goes back in time while some or all machines are off, and they start again in any order. */
+  async #loseDisk(): Promise<void> {
+    const [time, random, machines] = [this.#time, this.#random, this.#machines];
+    const isCurrent = ({ store, life }: Machine) => life.isAlive && store?.replication.standing.trust === 'current';
+    this.#isLoaded = this.#network.isLossy = false;
+    await this.#rest();
+    this.#isLoaded = true;
+    await time.until(() => machines.every(isCurrent), 'all are current');
+    const victim = machines[random.int(IDS.length + 1)];
+    const backup: Backup = victim === undefined || random.int(3) === 0 ? new Map() : backupOf(victim.fs);
+    if (random.int(2) === 0) machines[random.int(IDS.length)]!.life.freeze(1500);
+    await time.pass(300 + random.int(1000));
+    const struck = machines.filter((machine) => machine === victim || random.int(4) > 0);
+    this.#trace?.(
+      `--- the disk of ${victim?.name ?? CONTROLLER} is lost, and ${struck.map(({ name }) => name)} are off`,
+    );
+    for (const machine of struck) {
+      this.#end(machine, random.int(2) === 0 ? 'kill' : 'powerCut');
+      await time.pass(random.int(2) * random.int(700));
+    }
+    const isSnapshot = backup.size > 0 && this.#settings.gantryElectionWaitMillis === -1;
+    if (victim === undefined) this.#elections!.loseStore();
+    else restore(victim.fs, backup, isSnapshot ? 'snapshot' : 'copy');
+    this.#restored = victim;
+    while (struck.length > 0) {
+      await time.pass(200 + random.int(1500));
+      this.#start(struck.splice(random.int(struck.length), 1)[0]!);
+    }
+  }
+
+  #end(machine: Machine, how: 'kill' | 'powerCut'): void {
+    machine.end(how);
+    if (how === 'powerCut') return;
+    this.#elections?.disconnected(Number(machine.name));
+    this.#routes.disconnected(machine.name);
+  }
+
   /** With `operations`, the power goes after so many more changes on the disk. */
   #crash(machine: Machine, how: 'kill' | 'powerCut', operations?: number): void {
     if (this.#crashing.has(machine)) return;
@@ -232,8 +292,7 @@ class History {
     this.#report.crashes++;
     if (operations !== undefined) machine.fs.powerOffAfter(operations);
     time.at(time.now + (operations === undefined ? 0 : 500), () => {
-      machine.end(how);
-      if (how === 'kill') this.#elections?.disconnected(Number(machine.name));
+      this.#end(machine, how);
       time.at(time.now + 1 + this.#random.int(700), () => {
         this.#crashing.delete(machine);
         this.#start(machine);
@@ -270,6 +329,8 @@ class History {
   }
 
   async #check(master: Machine): Promise<void> {
+    if (this.#elections !== undefined)
+      await this.#time.until(() => this.#routes.master === master.name, 'a route', 1500);
     const bodies = new Map(master.log().records.map(({ position, body }) => [position, body]));
     for (const { position, body } of this.#promised) {
       assert.ok(bodies.get(position)?.equals(body), `the acknowledged message at ${position} is lost`);

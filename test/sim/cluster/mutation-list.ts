@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation-list.ts';
 
 const FOLLOWER = 'ha/follower.js';
 const SERVICE = 'ha/auto-switch-ha-service.js';
+const CANDIDATES = 'controller/candidates.js';
 const SYNC_STATE = 'ha/sync-state.js';
 
 function fault(name: string, file: string, find: string, replace: string, from = 0): Mutation {
@@ -38,7 +39,16 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
   fault(
     'elect a broker that is not in sync',
     'controller/controller-core.js',
-    '!this.#rules.enableElectUncleanMaster',
-    'false',
+    'this.#rules.enableElectUncleanMaster ? candidates',
+    'true ? candidates',
+  ),
+  fault('elect a restored store at once', CANDIDATES, "gantryTrust === 'current'", 'true'),
+  fault('elect a restored store without the absent', CANDIDATES, 'this.absent.length > 0', 'false'),
+  fault('a controller does not relearn', 'controller/controller-core.js', 'forMs >= RELEARN_MS', 'false'),
+  fault(
+    'a new master does not take the route',
+    'namesrv/route-info.js',
+    'stateVersion > r.tables',
+    'stateVersion !== r.tables',
   ),
 ];

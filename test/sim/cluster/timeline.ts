@@ -75,6 +75,10 @@ export class Life implements Clock {
     return !this.hasEnded && !this.#isDown();
   }
 
+  get isFrozen(): boolean {
+    return this.#frozen !== undefined;
+  }
+
   now(): number {
     return 1_700_000_000_000 + Math.floor(this.#time.now) + this.skew;
   }

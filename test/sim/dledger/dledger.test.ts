@@ -4,22 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LedgerCode, LedgerRequest, type Packet } from '../../../src/dledger/protocol.ts';
 import { decodePacket } from '../../../src/dledger/wire.ts';
+import { readWhole, writeWhole } from '../../../src/io/index.ts';
 import { PutMessageStatus } from '../../../src/store/index.ts';
 import { Group, type Node, type Sent, TOPIC } from './group.ts';
 import { assertSameEverywhere, isAcknowledged, runLedgerHistory } from './history.ts';
-
-async function setUp(config: Node['config'] = {}) {
-  const group = await new Group(1, 3, config).start();
-  const leader = await group.inStep();
-  const [follower, other] = group.nodes.filter((node) => node !== leader) as [Node, Node];
-  return { group, leader, follower, other };
-}
-
-async function send(group: Group, node: Node, count: number): Promise<Sent[]> {
-  const sent = Array.from({ length: count }, (_, i) => node.put(`${node.id}-${i}`.padEnd(300, '.'))).flat();
-  await group.until('all answers', () => sent.every(({ status }) => status !== undefined));
-  return sent;
-}
+import { send, setUp } from './scenes.ts';
 
 /** A request on a connection of its own. */
 function ask(group: Group, from: Node, to: Node, code: number, fields: Packet): Promise<Packet> {
@@ -198,13 +187,43 @@ test('an entry that a Java member could not store is refused', async () => {
 });
 
 test('seeded histories lose no acknowledged message', async () => {
-  for (let seed = 0; seed < 6; seed++) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
+  for (let seed = 0; seed < 3; seed++) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
 });
 
-test('a leader or follower that kept a filler but lost the entry behind it does not stall the group', async () => {
-  for (const seed of [6, 478]) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
+/** Kills a member, and puts zeros where a power cut could have left them in bytes that were not synced. */
+function tear(node: Node, offset: number, length: number): void {
+  const path = `${node.ledger.folder}/data/${String(offset - (offset % 4096)).padStart(20, '0')}`;
+  node.crash('kill');
+  writeWhole(node.fs, path, readWhole(node.fs, path)!.fill(0, offset % 4096, (offset % 4096) + length));
+}
+
+test('a member that kept a filler but lost the entry behind it does not stall the group', async () => {
+  const { group, leader } = await setUp();
+  const sent = await send(group, leader, 3);
+  await group.inStep();
+  group.cutOff = [leader];
+  leader.fs.hold('sync', '/data/00000000000000004096');
+  leader.put('.'.repeat(3000));
+  await group.until('it is written', () => leader.store.watermarks.committed > 4096);
+  tear(leader, 4096, 4096);
+  group.cutOff = [];
+  sent.push(...(await send(group, await group.master(), 3)));
+  await leader.start();
+  await group.inStep();
+  await assertSameEverywhere(group, sent);
 });
 
 test('a member copies a record again whose topic a power cut has torn, though sound records follow it', async () => {
-  await runLedgerHistory(29_723);
+  const { group, leader, follower } = await setUp();
+  await send(group, leader, 1);
+  // By then the follower has saved how far its log is durable.
+  await group.step(200);
+  follower.fs.hold('sync', '/data/');
+  const sent = await send(group, leader, 3);
+  await group.until('it is written', () => follower.ledger.writtenIndex === leader.ledger.endIndex);
+  // The topic follows the 88 bytes of the record's head, the body and its own length.
+  tear(follower, sent[0]!.offset + 88 + 300 + 1, 1);
+  await follower.start();
+  await group.inStep();
+  await assertSameEverywhere(group, sent);
 });

@@ -16,6 +16,7 @@ import {
   PutRequest,
   PutResult,
 } from '../../../src/store/index.ts';
+import { Registrant, Routes } from '../cluster/routes.ts';
 
 export const TOPIC = 'T';
 const STEP_MS = 25;
@@ -45,6 +46,9 @@ export class Node {
   member: LedgerMember | undefined;
   /** Its disk completes nothing while this is set. */
   stalls = false;
+  /** As after SIGSTOP: its clock stands, and it takes nothing from the network. */
+  isFrozen = false;
+  registrant!: Registrant;
   clock: FakeClock = new FakeClock(undefined, { manual: true });
   readonly #group: Group;
   #tasks: Array<() => void> = [];
@@ -70,8 +74,20 @@ export class Node {
     this.store = await group.finish(MessageStore.open({ storePathRootDir: '/store', ...this.config }, deps));
     if (this.store.ledger === undefined) return;
     const peers = Object.fromEntries(group.nodes.map(({ id }) => [id, id]));
-    this.member = new LedgerMember({ ...deps, store: this.store, changed() {} }, peers, group.send.bind(group, this));
-    this.member.start();
+    const registrant = new Registrant(group.routes, this.id, this.clock, { ...logger, info() {} });
+    let masterTerm: number | undefined = -1;
+    // As LedgerRole.
+    const changed = (): void => {
+      const term = member.isMaster ? member.term : undefined;
+      if (term === masterTerm) return;
+      masterTerm = term;
+      if (term !== undefined) registrant.registration.term = term;
+      registrant.become(term === undefined ? Number(this.id.slice(1)) + 1 : 0);
+    };
+    const member = new LedgerMember({ ...deps, store: this.store, changed }, peers, group.send.bind(group, this));
+    Object.assign(this, { member, registrant });
+    member.start();
+    changed();
   }
 
   async stop(): Promise<void> {
@@ -83,6 +99,7 @@ export class Node {
     this.member = undefined;
     this.stalls = false;
     this.#group.disconnect(this);
+    if (how === 'kill') this.#group.routes.disconnected(this.id);
     this.fs[how](this.#group.random);
     this.#tasks = [];
     this.clock = new FakeClock(this.clock.now(), { manual: true });
@@ -110,6 +127,7 @@ export class Node {
   }
 
   step(): void {
+    if (this.isFrozen) return;
     this.clock.advance(STEP_MS);
     for (let turns = 1 + this.#group.random.int(4); turns > 0; turns--) {
       if (!this.stalls) for (const task of this.#tasks.splice(0)) task();
@@ -131,6 +149,7 @@ interface Connection {
 export class Group {
   readonly random: SeededRandom;
   readonly nodes: readonly Node[];
+  readonly routes: Routes;
   /** These reach each other, but nobody else. */
   cutOff: readonly Node[] = [];
   trace: ((line: string) => void) | undefined;
@@ -141,7 +160,12 @@ export class Group {
 
   constructor(seed: number, size: number, config: Partial<MessageStoreConfig> = {}) {
     this.random = new SeededRandom(seed);
+    this.routes = new Routes(seed % 3 === 2);
     this.nodes = Array.from({ length: size }, (_, i) => new Node(`n${i}`, this, config));
+  }
+
+  get now(): number {
+    return this.#steps * STEP_MS;
   }
 
   async start(): Promise<this> {
@@ -172,7 +196,7 @@ export class Group {
       for (const connection of [...this.#connections.values()]) {
         const { from, to, calls, underWay } = connection;
         if ([...calls].some(({ deadline }) => deadline < this.#steps)) this.#close(connection);
-        if (this.cutOff.includes(from) !== this.cutOff.includes(to)) continue;
+        if (this.cutOff.includes(from) !== this.cutOff.includes(to) || from.isFrozen || to.isFrozen) continue;
         for (let n = this.random.int(8); n > 0; n--) underWay.shift()?.();
       }
       await turn();
@@ -199,7 +223,7 @@ export class Group {
 
   master(): Promise<Node> {
     return this.until('an election', () =>
-      this.nodes.find((node) => node.member?.isMaster && !this.cutOff.includes(node)),
+      this.nodes.find((node) => node.member?.isMaster && !node.isFrozen && !this.cutOff.includes(node)),
     );
   }
 

@@ -1,4 +1,5 @@
 // One seeded history of a DLedger group under SYNC_FLUSH: sends and faults, then a calm in which all must agree.
+// One producer follows the route at a name server, and others send to any member.
 
 import assert from 'node:assert/strict';
 import { viewOf } from '../../../src/common/index.ts';
@@ -6,22 +7,26 @@ import { LedgerRequest } from '../../../src/dledger/protocol.ts';
 import { readWhole } from '../../../src/io/index.ts';
 import { decodeMessages, readEntryHead } from '../../../src/message/index.ts';
 import { PutMessageStatus } from '../../../src/store/index.ts';
+import { type Backup, backupOf, restore } from '../cluster/backup.ts';
 import { Group, type Node, type Sent, TOPIC } from './group.ts';
 
 const FAULTS = 16;
 
 export async function runLedgerHistory(seed: number, trace?: (line: string) => void): Promise<Record<string, number>> {
-  const group = new Group(seed, seed % 4 === 0 ? 5 : 3);
+  // Only members that wait without limit survive the rollback to a snapshot.
+  const group = new Group(seed, seed % 4 === 0 ? 5 : 3, { gantryElectionWaitMillis: seed % 4 === 1 ? -1 : 1500 });
   const { nodes, random } = group;
   const sent: Sent[] = [];
-  const watch = new Watch(nodes);
+  const watch = new Watch(group);
+  const routed = () => nodes.find(({ id }) => id === group.routes.master);
   group.trace = trace;
-  await (await group.start()).master();
+  await (await group.start()).inStep();
   group.afterStep = () => {
     watch.check();
-    const node = nodes[random.int(4 * nodes.length)];
+    const node = random.int(16) === 0 ? routed() : nodes[random.int(5 * nodes.length)];
     const body = (_: unknown, i: number) => `m${sent.length + i}`.padEnd(random.int(4) * 150, '.');
-    if (node?.member !== undefined) sent.push(...node.put(...Array.from({ length: 1 + random.int(3) }, body)));
+    if (node?.member !== undefined && !node.isFrozen)
+      sent.push(...node.put(...Array.from({ length: 1 + random.int(3) }, body)));
   };
   const faults = Object.entries(faultsOf(group));
   for (let i = 0; i < FAULTS; i++) {
@@ -36,6 +41,10 @@ export async function runLedgerHistory(seed: number, trace?: (line: string) => v
   group.cutOff = [];
   // A transfer that is under way would add an entry during the comparison.
   await group.step(100);
+  await group.until('the route names the master', () => routed()?.member?.isMaster);
+  const [last] = routed()!.put('the last') as [Sent];
+  await group.until('the producer that follows the route is served', () => isAcknowledged(last));
+  sent.push(last);
   await group.inStep();
   await assertSameEverywhere(group, sent);
   const cuts = nodes.flatMap(({ warnings }) => warnings.filter((text) => text.includes('they are kept in')));
@@ -57,7 +66,34 @@ function faultsOf(group: Group): Record<string, (node: Node) => unknown> {
     fault.clear();
     await restart('powerCut', node);
   };
+  const loseDisk = (isEmpty: boolean) => async (node: Node) => {
+    // The promise is for one bad disk at a time, so the last one must have been made good.
+    group.cutOff = [];
+    await group.until('all are current', () =>
+      nodes.every(({ store }) => store.replication.standing.trust === 'current'),
+    );
+    const backup: Backup = isEmpty ? new Map() : backupOf(node.fs);
+    const late = anyone();
+    group.cutOff = nodes.filter((other) => other !== node && other !== late).slice(0, nodes.length >> 1);
+    await group.step(20 + random.int(120));
+    const struck = random.int(2) === 0 ? nodes : [node, late];
+    for (const one of struck) one.crash('powerCut');
+    group.cutOff = [];
+    restore(node.fs, backup, !isEmpty && node.config.gantryElectionWaitMillis === -1 ? 'snapshot' : 'copy');
+    for (const one of struck) if (one !== late && one.member === undefined) await one.start();
+    await group.step(random.int(300));
+    await group.start();
+  };
   return {
+    'a disk is lost': loseDisk(true),
+    'a backup is put back': loseDisk(false),
+    'frozen while a registration is due': async (node) => {
+      void node.registrant.registration.registerAll();
+      node.isFrozen = true;
+      await group.step(random.int(300));
+      node.isFrozen = false;
+    },
+    'the name server restarts': () => group.routes.restart(),
     kill: (node) => restart('kill', node),
     'power cut': (node) => restart('powerCut', node),
     'orderly restart': (node) => node.stop().then(() => node.start()),
@@ -82,13 +118,13 @@ function faultsOf(group: Group): Record<string, (node: Node) => unknown> {
 
 /** What must hold after every step. */
 class Watch {
-  readonly #nodes: readonly Node[];
+  readonly #group: Group;
   readonly #leaders = new Map<number, string>();
   readonly #seen = new WeakMap<object, number>();
   #committed = { index: -1, term: -1 };
 
-  constructor(nodes: readonly Node[]) {
-    this.#nodes = nodes;
+  constructor(group: Group) {
+    this.#group = group;
   }
 
   get terms(): number {
@@ -96,9 +132,14 @@ class Watch {
   }
 
   check(): void {
-    for (const { id, member, ledger, store } of this.#nodes) {
+    const { nodes, now, routes } = this.#group;
+    const epoch = Math.max(...this.#leaders.keys());
+    const master = nodes.find(({ member, isFrozen }) => member?.isMaster && member.term === epoch && !isFrozen);
+    routes.check(now, master && { address: master.id, epoch });
+    for (const { id, member, ledger, store } of nodes) {
       if (member === undefined) continue;
       const { term, leaderId } = member;
+      assert.equal(store.replication.standing.stopped, undefined, `${id} has entries that its leader lacks`);
       const visible = store.maxOffsetInQueue(TOPIC, 0);
       assert.ok(visible >= (this.#seen.get(store) ?? 0), `${id} takes back messages that consumers could see`);
       this.#seen.set(store, visible);

@@ -4,6 +4,8 @@ import type { Mutation } from '../mutation-list.ts';
 
 const LEADER = 'dledger/leader.js';
 const FOLLOWER = 'dledger/follower.js';
+const MEMBER = 'dledger/ledger-member.js';
+const STANDING = 'store/replication/standing.js';
 const LEDGER = 'store/ledger/ledger.js';
 
 const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string]> = [
@@ -15,6 +17,11 @@ const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, 
   ['a longer log is not cut', 'dledger/pusher.js', '|| theirEnd > common', ''],
   ['a vote ignores the logs', 'dledger/votes.js', '?? term, lastIndex, lastTerm', '?? term, lastIndex, lastTerm: 1e9'],
   ['consumers see uncommitted entries', LEDGER, 'replication.confirm(offset)', 'replication.confirm(Infinity)'],
+  ['a restored member votes at once', MEMBER, 'this.#probation.isOver || isQuestion', 'true'],
+  ['a restored member stands at once', MEMBER, '&& this.#probation.isOver &&', '&&'],
+  ['a copied store counts after a wait', STANDING, 'this.origin !== undefined && this.isWaitOver', 'this.isWaitOver'],
+  ['a deposed leader takes the route', 'namesrv/route-info.js', 'return live.term > r.term', 'return false'],
+  ['a master does not watch its route', 'broker/role/route-watch.js', 'registration.registerAt(nameServer)', '0'],
 ];
 
 export const DLEDGER_MUTATIONS: readonly Mutation[] = BROKEN.map(([name, file, find, replace]) => ({

@@ -1,0 +1,163 @@
+// The controller's decisions when a disk is emptied, restored or full: that of a broker, or its own.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FakeClock } from '../common/index.ts';
+import { ResponseCode } from '../remoting/index.ts';
+import { ControllerCore, type Decision } from './controller-core.ts';
+import type { BrokerHeartbeat } from './protocol.ts';
+
+const NAMES = { clusterName: 'c', brokerName: 'b' };
+type Beat = Partial<BrokerHeartbeat>;
+
+/** Brokers 1 to 3, of which the first is master in epoch 1. */
+class Scene {
+  readonly clock = new FakeClock();
+  core = new ControllerCore({ enableElectUncleanMaster: false }, this.clock);
+
+  constructor(inSync: number[]) {
+    for (const id of [1, 2, 3]) this.join(id, `host${id}`);
+    this.elect(1, false);
+    this.alter(inSync);
+  }
+
+  get set() {
+    return this.core.sets.get('b')!;
+  }
+
+  /** The master after all decisions that are due. */
+  get master(): number | undefined {
+    for (let change = this.core.failover('b'); change !== undefined; change = this.core.failover('b'))
+      this.core.apply(change);
+    return this.core.sets.get('b')?.masterBrokerId;
+  }
+
+  take({ change, code }: Decision): number {
+    if (change !== undefined) this.core.apply(change);
+    return code;
+  }
+
+  join(id: number, address: string, beat: Beat = {}): void {
+    this.take(this.core.applyBrokerId({ ...NAMES, appliedBrokerId: id, registerCheckCode: `${address};0` }));
+    this.take(this.core.registerBroker({ ...NAMES, brokerId: id, brokerAddress: address }));
+    this.beat(id, { epoch: -1, maxOffset: 0, ...beat });
+  }
+
+  restart(brokerId: number, beat: Beat): void {
+    assert.equal(this.take(this.core.registerBroker({ ...NAMES, brokerId, brokerAddress: `host${brokerId}` })), 0);
+    this.beat(brokerId, { gantryTrust: 'waiting', ...beat });
+  }
+
+  beat(brokerId: number, beat: Beat = {}): void {
+    const usual = { epoch: 1, maxOffset: 100, confirmOffset: 0, heartbeatTimeoutMills: 1e9, electionPriority: 0 };
+    this.core.liveness.heartbeat({ ...NAMES, brokerId, brokerAddr: `host${brokerId}`, ...usual, ...beat }, brokerId);
+  }
+
+  elect(brokerId: number, designateElect: boolean): number {
+    return this.take(this.core.electMaster({ ...NAMES, brokerId, designateElect }));
+  }
+
+  alter(syncStateSet: number[]): number {
+    const { masterBrokerId = 0, masterEpoch, syncStateSetEpoch } = this.set;
+    return this.take(
+      this.core.alterSyncStateSet({ ...NAMES, masterBrokerId, masterEpoch }, { syncStateSet, syncStateSetEpoch }),
+    );
+  }
+
+  killAll(): this {
+    for (const id of [1, 2, 3]) this.core.liveness.disconnected(id);
+    assert.equal(this.master, undefined);
+    return this;
+  }
+
+  loseStore(): this {
+    this.core = new ControllerCore({ enableElectUncleanMaster: false }, this.clock);
+    return this;
+  }
+}
+
+test('a restored broker that starts first is not elected, and then the longest log is', () => {
+  const scene = new Scene([1, 2, 3]).killAll();
+  scene.restart(2, { maxOffset: 10 });
+  assert.equal(scene.elect(2, false), ResponseCode.CONTROLLER_ELECT_MASTER_FAILED);
+  assert.match(scene.core.whyNoMaster(scene.set), /\[2\] have restarted, .* with those of \[1,3\]/);
+  scene.restart(3, {});
+  assert.equal(scene.master, undefined);
+  scene.restart(1, { maxOffset: 90 });
+  assert.equal(scene.master, 3);
+});
+
+test('the wait for an absent broker is ended by one on its own store, or by an operator', () => {
+  const scene = new Scene([1, 2, 3]).killAll();
+  scene.restart(2, { maxOffset: 10 });
+  scene.restart(3, { gantryTrust: 'waited' });
+  assert.equal(scene.master, 3);
+  scene.killAll().restart(3, {});
+  assert.deepEqual([scene.master, scene.elect(3, true), scene.master], [undefined, ResponseCode.SUCCESS, 3]);
+});
+
+test('a restored broker loses to those that left the set, if it was the only one in sync', () => {
+  const scene = new Scene([1]).killAll();
+  scene.restart(1, { maxOffset: 10 });
+  scene.restart(2, { maxOffset: 50, gantryTrust: 'waited' });
+  assert.equal(scene.master, undefined);
+  scene.restart(3, {});
+  assert.equal(scene.master, 3);
+});
+
+test('nobody waits for the old id of an emptied store, and it is dropped', () => {
+  const scene = new Scene([1]).killAll();
+  for (const id of [2, 3]) scene.restart(id, { maxOffset: 10 * id });
+  scene.join(4, 'host1', { gantryTrust: 'waiting' });
+  assert.equal(scene.master, 3);
+  scene.alter([2, 3, 4]);
+  assert.deepEqual(
+    scene.set.replicas.map(({ id }) => id),
+    [2, 3, 4],
+  );
+});
+
+test('a master with a full disk is relieved by a replica with room and its whole log, and by no other', () => {
+  const scene = new Scene([1, 2, 3]);
+  scene.beat(1, { gantryUnfit: true });
+  scene.beat(2, { gantryUnfit: true });
+  scene.beat(3, { maxOffset: 99 });
+  assert.equal(scene.master, 1);
+  scene.beat(3);
+  assert.equal(scene.master, 3);
+});
+
+for (const how of ['lost', 'restored']) {
+  test(`a controller whose store is ${how} takes over what the running master knows, and not a deposed one`, () => {
+    const scene = how === 'lost' ? new Scene([1]).loseStore() : new Scene([1]);
+    scene.beat(1, { epoch: 6, gantrySyncStateSet: [1], gantrySyncStateSetEpoch: 9 });
+    assert.equal(scene.core.getReplicaInfo('b').code, ResponseCode.CONTROLLER_BROKER_METADATA_NOT_EXIST);
+    scene.beat(2, { epoch: 7, gantrySyncStateSet: [2, 3], gantrySyncStateSetEpoch: 11 });
+    scene.beat(3, { epoch: 7 });
+    scene.clock.advance(3000);
+    assert.deepEqual([scene.master, scene.set.masterEpoch, scene.set.syncStateSetEpoch], [2, 7, 11]);
+    scene.core.liveness.disconnected(2);
+    assert.deepEqual([scene.master, scene.set.masterEpoch], [3, 8]);
+  });
+}
+
+test('without such a master it compares two logs at least, and goes beyond the epochs and ids that it has heard', () => {
+  const scene = new Scene([1]).loseStore();
+  scene.restart(1, { epoch: 6, gantryTrust: 'waited' });
+  scene.clock.advance(3000);
+  assert.deepEqual([scene.master, scene.elect(1, false)], [undefined, ResponseCode.CONTROLLER_ELECT_MASTER_FAILED]);
+  scene.beat(2, { epoch: 7 });
+  assert.equal(scene.master, 2);
+  const { masterEpoch, syncStateSetEpoch, nextBrokerId } = scene.set;
+  assert.ok(masterEpoch > 1000 && syncStateSetEpoch > masterEpoch && nextBrokerId > 3);
+});
+
+test('a broker that an operator has removed is not learnt again from its heartbeats', () => {
+  const scene = new Scene([1, 2, 3]);
+  scene.take(
+    scene.core.cleanBrokerData({ brokerName: 'b', brokerControllerIdsToClean: '3', isCleanLivingBroker: true }),
+  );
+  scene.beat(3);
+  scene.clock.advance(3000);
+  assert.deepEqual([scene.master, scene.set.replicas.length], [1, 2]);
+});

@@ -1,0 +1,96 @@
+// DLedger members whose disks are empty, restored, full or broken.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { backupOf, restore } from '../cluster/backup.ts';
+import { Group, type Node } from './group.ts';
+import { assertSameEverywhere, isAcknowledged } from './history.ts';
+import { send, setUp } from './scenes.ts';
+
+const WAIT = { gantryElectionWaitMillis: 2000 };
+/** Longer than that wait and two elections. */
+const LONG_STEPS = 400;
+
+for (const [how, config] of [
+  ['empty', WAIT],
+  ['copy', WAIT],
+  ['snapshot', { gantryElectionWaitMillis: -1 }],
+] as const) {
+  test(`a member on a lost disk (${how}) and one that lags wait for the third, and say so`, async () => {
+    const { group, leader, follower, other } = await setUp(config);
+    const backup = how === 'empty' ? new Map() : backupOf(follower.fs);
+    group.cutOff = [other];
+    const sent = await send(group, leader, 5);
+    for (const node of [leader, follower]) node.crash('powerCut');
+    group.cutOff = [];
+    restore(follower.fs, backup, how === 'snapshot' ? how : 'copy');
+    await follower.start();
+    await group.step(LONG_STEPS);
+    assert.deepEqual([follower.member!.leaderId, other.member!.leaderId], [undefined, undefined]);
+    assert.match(follower.warnings.join(), new RegExp(`waits for the members ${leader.id}\\b`));
+    await leader.start();
+    assert.equal(await group.inStep(), leader);
+    await assertSameEverywhere(group, sent);
+  });
+}
+
+test('a restored member does not help a deposed leader whose successor it has forgotten', async () => {
+  const { group, leader, follower, other } = await setUp(WAIT);
+  const backups = new Map([follower, other].map((node) => [node, backupOf(node.fs)]));
+  leader.isFrozen = true;
+  const next = await group.master();
+  const sent = await send(group, next, 3);
+  const victim = next === follower ? other : follower;
+  group.cutOff = [next];
+  victim.crash('kill');
+  restore(victim.fs, backups.get(victim)!, 'copy');
+  await victim.start();
+  leader.isFrozen = false;
+  assert.ok(!(await send(group, leader, 3)).some(isAcknowledged));
+  group.cutOff = [];
+  await group.inStep();
+  await assertSameEverywhere(group, sent);
+});
+
+test('two members on their own stores go on without the third after the wait', async () => {
+  const { group, leader, follower, other } = await setUp(WAIT);
+  for (const node of group.nodes) node.crash('powerCut');
+  for (const node of [follower, other]) await node.start();
+  assert.ok((await send(group, await group.master(), 1)).every(isAcknowledged));
+  assert.equal(leader.member, undefined);
+});
+
+test('two new members begin a group without the third after the wait', async () => {
+  const group = new Group(1, 3, WAIT);
+  for (const node of group.nodes.slice(1)) await node.start();
+  assert.ok((await send(group, await group.master(), 1)).every(isAcknowledged));
+});
+
+const fill = ({ fs }: Node) => (fs.reportedUsedFraction = 0.99);
+
+for (const [trouble, cause] of Object.entries({
+  'is full': fill,
+  'takes no write': ({ fs }: Node) => fs.fail({ operation: 'write', times: Number.POSITIVE_INFINITY }),
+  'has failed a sync': ({ fs }: Node) => fs.fail({ operation: 'sync', path: '/data/' }),
+})) {
+  test(`a leader hands over when its disk ${trouble}`, async () => {
+    const { group, leader } = await setUp();
+    const sent = await send(group, leader, 3);
+    cause(leader);
+    leader.put('the first after that');
+    const next = await group.until('another master', () => group.nodes.find((n) => n !== leader && n.member!.isMaster));
+    assert.ok((await send(group, next, 3)).every(isAcknowledged));
+    assert.ok(next.ledger.committedIndex > sent.length);
+    await group.until('it says why', () => /leaves the master's role/.test(leader.warnings.join()));
+  });
+}
+
+test('a leader with a full disk stays if no majority could go on without it', async () => {
+  const { group, leader, follower } = await setUp();
+  fill(follower);
+  await group.until('the follower knows', () => follower.store.replication.standing.isUnfit);
+  fill(leader);
+  await group.until('the leader knows', () => leader.store.replication.standing.isUnfit);
+  await group.step(100);
+  assert.ok(leader.member!.isMaster);
+});
