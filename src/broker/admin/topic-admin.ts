@@ -34,7 +34,11 @@ export function topicFault(context: Pick<Context, 'config' | 'topics'>, topic: s
   const fault = topicNameFault(topic);
   if (fault !== undefined) return fault;
   const ours = context.config.validateSystemTopicWhenUpdateTopic && context.topics.systemTopics.isSystem(topic);
-  return ours ? `The topic[${topic}] is conflict with system topic.` : undefined;
+  return ours ? systemTopicRemark(topic) : undefined;
+}
+
+function systemTopicRemark(topic: string): string {
+  return `The topic[${topic}] is conflict with system topic. (validateSystemTopicWhenUpdateTopic is true)`;
 }
 
 export function queuesFault(topic: TopicConfig): string | undefined {
@@ -43,7 +47,7 @@ export function queuesFault(topic: TopicConfig): string | undefined {
 
 function mixedFault(context: Context, attributes: ReadonlyMap<string, string>): string | undefined {
   const refused = !context.config.enableMixedMessageType && attributes.get('+message.type') === 'MIXED';
-  return refused ? 'MIXED message type is not supported.' : undefined;
+  return refused ? 'MIXED message type is not supported. (enableMixedMessageType is false)' : undefined;
 }
 
 function updateTopic(context: Context, request: Request): void {
@@ -116,7 +120,7 @@ function deleteTopic(context: Context, request: Request): void {
     return;
   }
   if (context.config.validateSystemTopicWhenUpdateTopic && context.topics.systemTopics.isSystem(topic)) {
-    request.respond(ResponseCode.INVALID_PARAMETER, `The topic[${topic}] is conflict with system topic.`);
+    request.respond(ResponseCode.INVALID_PARAMETER, systemTopicRemark(topic));
     return;
   }
   answerLater(request, async (responder) => {

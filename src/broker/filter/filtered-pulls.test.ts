@@ -117,7 +117,10 @@ test('CHECK_CLIENT_CONFIG says of an expression what RocketMQ says, and refuses 
   const off = await broker.check('a > 5');
   assert.deepEqual(
     [off.code, off.remark],
-    [ResponseCode.SYSTEM_ERROR, 'The broker does not support consumer to filter message by SQL92'],
+    [
+      ResponseCode.SYSTEM_ERROR,
+      'The broker does not support consumer to filter message by SQL92 (enablePropertyFilter is false)',
+    ],
   );
   await broker.close();
 });

@@ -80,7 +80,9 @@ function followOne(
     case 'PARTIAL_ADD':
     case 'COMPLETE_ADD': {
       const config = groups.find(group);
-      if (config?.consumeEnable !== true) return illegal('Consumer group is not allowed to consume.');
+      if (config === undefined) return illegal('Consumer group is not allowed to consume.');
+      if (!config.consumeEnable)
+        return illegal('Consumer group is not allowed to consume. (consumeEnable of the group is false)');
       subscriptions.heardFrom(clientId, channel);
       const whole = action === 'COMPLETE_ADD';
       if (whole && isWildcardGroup(config)) {

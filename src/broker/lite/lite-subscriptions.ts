@@ -124,7 +124,7 @@ export class LiteSubscriptions {
     const before = own?.size ?? 0;
     const after = fresh + (whole ? known : before);
     if (this.#count - before + after > config.maxLiteSubscriptionCount) {
-      return `lite subscription quota exceeded ${config.maxLiteSubscriptionCount}`;
+      return `lite subscription quota exceeded ${config.maxLiteSubscriptionCount} (maxLiteSubscriptionCount)`;
     }
     const most = clientQuota(groups.find(group));
     if (after <= most) return undefined;

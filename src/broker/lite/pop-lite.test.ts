@@ -120,7 +120,7 @@ test('pops that may not be are refused in RocketMQ’s words', async () => {
     [29, 'subscription bind topic not match, Q'],
     [29, "the broker[127.0.0.1] pop message's num is greater than 32"],
     [210, 'the broker[127.0.0.1] pop message is timeout too much'],
-    [16, 'subscription group no permission, G'],
+    [16, 'subscription group no permission, G (consumeEnable of the group is false)'],
   ]);
 });
 

@@ -12,6 +12,7 @@ import { type Channel, type ExtFields, type Request, RequestCode, ResponseCode }
 import { GetMessageStatus, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
+import { byBrokerPermission, byTopicPermission, suspendedGroup, tooManyWait } from '../refusal-remarks.ts';
 import { sendAnswer } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { copyLater, isYoungQueue, selectLater } from '../store-reads.ts';
@@ -105,7 +106,8 @@ export class PopLiteProcessor {
     if (polling === Polling.HELD) pop.channel.meter?.waits(pop.opaque);
     if (polling !== Polling.HELD) {
       const code = polling === Polling.FULL ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT;
-      pop.answer(code, 'NO_MESSAGE_IN_QUEUE', { ...fields, orderCountInfo: '' });
+      const remark = polling === Polling.FULL ? tooManyWait(config) : 'NO_MESSAGE_IN_QUEUE';
+      pop.answer(code, remark, { ...fields, orderCountInfo: '' });
     } else if (lite.events.hasNext(wants.clientId)) lite.hold.wake(wants.clientId);
     if (config.enableLitePopLog)
       this.#context.logger.info(`lite pop of ${wants.clientId} waits: ${polling === Polling.HELD}`);
@@ -119,7 +121,10 @@ export class PopLiteProcessor {
       return { code: ResponseCode.POLLING_TIMEOUT, remark: `${broker} pop message is timeout too much` };
     }
     if (!isReadable(config.brokerPermission)) {
-      return { code: ResponseCode.NO_PERMISSION, remark: `${broker} pop message is forbidden` };
+      return {
+        code: ResponseCode.NO_PERMISSION,
+        remark: byBrokerPermission(`${broker} pop message is forbidden`, config),
+      };
     }
     if (most > MOST_MESSAGES) {
       return { code: ResponseCode.INVALID_PARAMETER, remark: `${broker} pop message's num is greater than 32` };
@@ -130,7 +135,10 @@ export class PopLiteProcessor {
       return { code: ResponseCode.TOPIC_NOT_EXIST, remark };
     }
     if (!isReadable(parent.perm)) {
-      return { code: ResponseCode.NO_PERMISSION, remark: `the topic [${topic}] peeking message is forbidden` };
+      return {
+        code: ResponseCode.NO_PERMISSION,
+        remark: byTopicPermission(`the topic [${topic}] peeking message is forbidden`, parent),
+      };
     }
     if (!isLiteTopic(parent)) {
       return { code: ResponseCode.INVALID_PARAMETER, remark: `the topic [${topic}] message type not match` };
@@ -141,7 +149,7 @@ export class PopLiteProcessor {
       return { code: ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, remark };
     }
     if (!known.consumeEnable) {
-      return { code: ResponseCode.NO_PERMISSION, remark: `subscription group no permission, ${group}` };
+      return { code: ResponseCode.NO_PERMISSION, remark: suspendedGroup(group) };
     }
     if (bindTopicOf(known) !== topic) {
       return { code: ResponseCode.INVALID_PARAMETER, remark: `subscription bind topic not match, ${group}` };

@@ -223,7 +223,10 @@ test('pops that are forbidden: by the broker, the topic, the group, and without 
   config.timerWheelEnable = true;
   groups.findOrCreate('G');
   groups.disableConsume('G');
-  assert.deepEqual((await w.pop()).remark, 'subscription group no permission, G');
+  assert.deepEqual((await w.pop()).remark, 'subscription group no permission, G (consumeEnable of the group is false)');
   topics.update([{ topic: topics.select('T')!.with({ perm: 2 }), attributes: new Map() }]);
-  assert.deepEqual((await w.pop({ consumerGroup: 'G2' })).remark, 'the topic[T] peeking message is forbidden');
+  assert.deepEqual(
+    (await w.pop({ consumerGroup: 'G2' })).remark,
+    'the topic[T] peeking message is forbidden (perm of the topic is 2; 6 allows reading and writing)',
+  );
 });

@@ -18,6 +18,7 @@ import {
 import { GetResult, type TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
+import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import { deletedGroup } from '../subscription/subscription-group-manager.ts';
@@ -98,24 +99,30 @@ export class NotificationProcessor {
     const { config, groups, topics } = this.#context;
     const { NO_PERMISSION, SUBSCRIPTION_GROUP_NOT_EXIST, TOPIC_NOT_EXIST, INVALID_PARAMETER } = ResponseCode;
     if (!isReadable(config.brokerPermission)) {
-      return { code: NO_PERMISSION, remark: `the broker[${config.brokerIP1}] peeking message is forbidden` };
+      return {
+        code: NO_PERMISSION,
+        remark: byBrokerPermission(`the broker[${config.brokerIP1}] peeking message is forbidden`, config),
+      };
     }
     const topicConfig = topics.select(topic);
     if (topicConfig === undefined) {
       return { code: TOPIC_NOT_EXIST, remark: `topic[${topic}] not exist, apply first please!` };
     }
     if (!isReadable(topicConfig.perm)) {
-      return { code: NO_PERMISSION, remark: `the topic[${topic}] peeking message is forbidden` };
+      return {
+        code: NO_PERMISSION,
+        remark: byTopicPermission(`the topic[${topic}] peeking message is forbidden`, topicConfig),
+      };
     }
     if (queueId >= topicConfig.readQueueNums) {
       return { code: INVALID_PARAMETER, remark: illegalQueue(queueId, topicConfig, channel.remoteAddress) };
     }
     const groupConfig = groups.findOrCreate(group);
     if (groupConfig === undefined) {
-      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: `subscription group [${group}] does not exist` };
+      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: missingGroup(group) };
     }
     if (!groupConfig.consumeEnable) {
-      return { code: NO_PERMISSION, remark: `subscription group no permission, ${group}` };
+      return { code: NO_PERMISSION, remark: suspendedGroup(group) };
     }
     return undefined;
   }

@@ -4,6 +4,7 @@ import { MATCH_ALL } from '../../filter/index.ts';
 import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { copyLater, selectLater } from '../store-reads.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
@@ -56,7 +57,7 @@ function refusalOf(context: Context, request: Request, peek: Peek): PopRefusal |
   if (!isReadable(config.brokerPermission)) {
     return {
       code: ResponseCode.NO_PERMISSION,
-      remark: `the broker[${config.brokerIP1}] peeking message is forbidden (brokerPermission is ${config.brokerPermission})`,
+      remark: byBrokerPermission(`the broker[${config.brokerIP1}] peeking message is forbidden`, config),
     };
   }
   const topic = topics.select(peek.topic);
@@ -64,7 +65,10 @@ function refusalOf(context: Context, request: Request, peek: Peek): PopRefusal |
     return { code: ResponseCode.TOPIC_NOT_EXIST, remark: `topic[${peek.topic}] not exist, apply first please!` };
   }
   if (!isReadable(topic.perm)) {
-    return { code: ResponseCode.NO_PERMISSION, remark: `the topic[${peek.topic}] peeking message is forbidden` };
+    return {
+      code: ResponseCode.NO_PERMISSION,
+      remark: byTopicPermission(`the topic[${peek.topic}] peeking message is forbidden`, topic),
+    };
   }
   if (peek.queueId >= topic.readQueueNums) {
     const remark = illegalQueue(peek.queueId, topic, request.channel.remoteAddress);
@@ -75,11 +79,11 @@ function refusalOf(context: Context, request: Request, peek: Peek): PopRefusal |
   if (group === undefined) {
     return {
       code: ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
-      remark: `subscription group [${peek.group}] does not exist`,
+      remark: missingGroup(peek.group),
     };
   }
   if (!group.consumeEnable) {
-    return { code: ResponseCode.NO_PERMISSION, remark: `subscription group no permission, ${peek.group}` };
+    return { code: ResponseCode.NO_PERMISSION, remark: suspendedGroup(peek.group) };
   }
   return undefined;
 }

@@ -3,6 +3,7 @@
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 
@@ -48,7 +49,7 @@ export class PopChecks {
       return { code: POLLING_TIMEOUT, remark };
     }
     if (!isReadable(config.brokerPermission)) {
-      const remark = `${broker} is forbidden (brokerPermission is ${config.brokerPermission})`;
+      const remark = byBrokerPermission(`${broker} is forbidden`, config);
       return { code: NO_PERMISSION, remark };
     }
     if (pop.maxMessages > MAX_POP_MESSAGES) {
@@ -63,18 +64,20 @@ export class PopChecks {
       return { code: ResponseCode.TOPIC_NOT_EXIST, remark: `topic[${pop.topic}] not exist, apply first please!` };
     }
     if (!isReadable(topic.perm)) {
-      return { code: NO_PERMISSION, remark: `the topic[${pop.topic}] peeking message is forbidden` };
+      return {
+        code: NO_PERMISSION,
+        remark: byTopicPermission(`the topic[${pop.topic}] peeking message is forbidden`, topic),
+      };
     }
     if (pop.queueId >= topic.readQueueNums) {
       return { code: INVALID_PARAMETER, remark: illegalQueue(pop.queueId, topic, pop.channel.remoteAddress) };
     }
     const group = groups.findOrCreate(pop.group);
     if (group === undefined) {
-      const remark = `subscription group [${pop.group}] does not exist (autoCreateSubscriptionGroup is false; create it with mqadmin updateSubGroup)`;
-      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark };
+      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: missingGroup(pop.group) };
     }
     if (!group.consumeEnable) {
-      return { code: NO_PERMISSION, remark: `subscription group no permission, ${pop.group}` };
+      return { code: NO_PERMISSION, remark: suspendedGroup(pop.group) };
     }
     this.topic = topic;
     this.group = group;

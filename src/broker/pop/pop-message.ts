@@ -11,6 +11,7 @@ import { type ExtFields, FrameWriter, type Request, RequestCode, ResponseCode } 
 import { GetResult, PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
+import { tooManyWait } from '../refusal-remarks.ts';
 import { lacksOnlyReplicas } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
@@ -295,9 +296,10 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
       if (pop.hasMore) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
       return;
     }
-    const code = polling === Polling.FULL ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT;
     this.#giveBody(pop);
-    pop.answer(code, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop));
+    if (polling === Polling.FULL)
+      pop.answer(ResponseCode.POLLING_FULL, tooManyWait(this.context.config), fieldsOf(pop));
+    else pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop));
   }
 
   #found(pop: Pop): void {

@@ -56,7 +56,10 @@ test('a push consumer that reads too much old data is told that the broker is bu
   assert.equal((await pull(broker)).code, 0);
   const refused = await pull(broker);
   assert.equal(refused.code, BUSY);
-  assert.equal(refused.remark, 'This consumer group is reading cold data. It has been flow control');
+  assert.match(
+    refused.remark!,
+    /^This consumer group is reading cold data. It has been flow control \(coldDataFlowControlEnable/,
+  );
   broker.clock.advance(5000);
   assert.equal((await pull(broker)).code, 0);
   broker.context.coldData.stop();

@@ -3,6 +3,7 @@
 
 import { type Channel, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 import { isSystemPullGroup } from '../topic/topic-names.ts';
@@ -38,33 +39,34 @@ export class PullChecks {
     if (!isReadable(config.brokerPermission)) {
       return refusal(
         NO_PERMISSION,
-        `the broker[${config.brokerIP1}] pulling message is forbidden (brokerPermission is ${config.brokerPermission})`,
+        byBrokerPermission(`the broker[${config.brokerIP1}] pulling message is forbidden`, config),
         Forbidden.BROKER,
       );
     }
     if (requestCode === RequestCode.LITE_PULL_MESSAGE && !config.litePullMessageEnable) {
       return refusal(
         NO_PERMISSION,
-        `the broker[${config.brokerIP1}] for lite pull consumer is forbidden`,
+        `the broker[${config.brokerIP1}] for lite pull consumer is forbidden (litePullMessageEnable is false)`,
         Forbidden.BROKER,
       );
     }
     const groupConfig = groups.findOrCreate(group);
     if (groupConfig === undefined) {
-      return refusal(
-        SUBSCRIPTION_GROUP_NOT_EXIST,
-        `subscription group [${group}] does not exist (autoCreateSubscriptionGroup is false; create it with mqadmin updateSubGroup)`,
-      );
+      return refusal(SUBSCRIPTION_GROUP_NOT_EXIST, missingGroup(group));
     }
     if (!groupConfig.consumeEnable) {
-      return refusal(NO_PERMISSION, `subscription group no permission, ${group}`, Forbidden.GROUP);
+      return refusal(NO_PERMISSION, suspendedGroup(group), Forbidden.GROUP);
     }
     const topicConfig = topics.select(topic);
     if (topicConfig === undefined) {
       return refusal(TOPIC_NOT_EXIST, `topic[${topic}] not exist, apply first please!`);
     }
     if (!isReadable(topicConfig.perm)) {
-      return refusal(NO_PERMISSION, `the topic[${topic}] pulling message is forbidden`, Forbidden.TOPIC);
+      return refusal(
+        NO_PERMISSION,
+        byTopicPermission(`the topic[${topic}] pulling message is forbidden`, topicConfig),
+        Forbidden.TOPIC,
+      );
     }
     if (queueId < 0 || queueId >= topicConfig.readQueueNums) {
       return refusal(

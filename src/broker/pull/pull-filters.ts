@@ -6,6 +6,7 @@ import { ResponseCode } from '../../remoting/index.ts';
 import type { TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { KeptFilters } from '../filter/kept-filters.ts';
+import { noPropertyFilter } from '../refusal-remarks.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { Forbidden, type PullRefusal } from './pull-checks.ts';
@@ -62,14 +63,14 @@ export class PullFilters {
     if (!broadcastEnabled && info.isBroadcasting) {
       return {
         code: ResponseCode.NO_PERMISSION,
-        remark: `the consumer group[${group}] can not consume by broadcast way`,
+        remark: `the consumer group[${group}] can not consume by broadcast way (consumeBroadcastEnable of the group is false)`,
         forbiddenType: Forbidden.BROADCASTING,
       };
     }
     if (groups.isForbidden(group, topic, FORBIDDEN_READ)) {
       return {
         code: ResponseCode.NO_PERMISSION,
-        remark: `the consumer group[${group}] is forbidden for topic[${topic}]`,
+        remark: `the consumer group[${group}] is forbidden for topic[${topic}] (the topic is in the group's forbiddenTable)`,
         forbiddenType: Forbidden.SUBSCRIPTION,
       };
     }
@@ -118,8 +119,5 @@ export class PullFilters {
 }
 
 function propertyFilterOff(expressionType: string): PullRefusal {
-  return {
-    code: ResponseCode.SYSTEM_ERROR,
-    remark: `The broker does not support consumer to filter message by ${expressionType}`,
-  };
+  return { code: ResponseCode.SYSTEM_ERROR, remark: noPropertyFilter(expressionType) };
 }

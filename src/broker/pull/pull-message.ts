@@ -70,6 +70,9 @@ const MASTER_ID = 0;
 /** RocketMQ: RequestSource. */
 const PROXY_FOR_BROADCAST = 1;
 
+const COLD_DATA_REMARK =
+  'This consumer group is reading cold data. It has been flow control (coldDataFlowControlEnable is true; see cgColdReadThreshold)';
+
 /** Enough for a response header, plus the spare room that its writer reserves. */
 const HEADER_ROOM = 1024;
 /** Longer answers get a buffer of their own: making room in the connection's output would copy what it holds. */
@@ -365,7 +368,7 @@ export class PullMessageProcessor {
       pull.hasBeenCold = true;
       if (coldData.hold(pull)) return true;
     } else if (type !== 'CONSUME_PASSIVELY') return false;
-    pull.answer(ResponseCode.SYSTEM_BUSY, 'This consumer group is reading cold data. It has been flow control');
+    pull.answer(ResponseCode.SYSTEM_BUSY, COLD_DATA_REMARK);
     return true;
   }
 

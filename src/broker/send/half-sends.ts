@@ -63,7 +63,7 @@ export class HalfSends {
       return { code: ResponseCode.MESSAGE_ILLEGAL, remark };
     }
     if (!config.rejectTransactionMessage) return undefined;
-    const remark = `the broker[${config.brokerIP1}] sending transaction message is forbidden`;
+    const remark = `the broker[${config.brokerIP1}] sending transaction message is forbidden (rejectTransactionMessage is true)`;
     return { code: ResponseCode.NO_PERMISSION, remark };
   }
 

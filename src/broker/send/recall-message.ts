@@ -87,12 +87,23 @@ function done(responder: Responder, handle: RecallHandle, common: Record<string,
 /** RocketMQ's checks, in its order. */
 function refusalOf({ config, topics, clock, timer }: Context, topic: string): Refusal | undefined {
   if (!config.recallMessageEnable) {
-    return { code: ResponseCode.NO_PERMISSION, remark: 'recall failed, operation is forbidden' };
+    return {
+      code: ResponseCode.NO_PERMISSION,
+      remark: 'recall failed, operation is forbidden (recallMessageEnable is false)',
+    };
   }
-  const unwritable = !isWriteable(config.brokerPermission) && !config.allowRecallWhenBrokerNotWriteable;
-  if (clock.now() < config.startAcceptSendRequestTimeStamp || unwritable || !timer.enabled) {
-    return { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: 'recall failed, broker service not available' };
+  const unavailable = (why: string): Refusal => ({
+    code: ResponseCode.SERVICE_NOT_AVAILABLE,
+    remark: `recall failed, broker service not available (${why})`,
+  });
+  if (clock.now() < config.startAcceptSendRequestTimeStamp)
+    return unavailable('startAcceptSendRequestTimeStamp lies ahead');
+  if (!isWriteable(config.brokerPermission) && !config.allowRecallWhenBrokerNotWriteable) {
+    return unavailable(
+      `brokerPermission is ${config.brokerPermission}, and allowRecallWhenBrokerNotWriteable is false`,
+    );
   }
+  if (!timer.enabled) return unavailable('timerWheelEnable is false');
   if (!topics.has(topic)) {
     return { code: ResponseCode.TOPIC_NOT_EXIST, remark: `recall failed, the topic[${topic}] not exist` };
   }

@@ -277,7 +277,10 @@ test('refusals: unknown group, no message there, a broker that takes nothing, a 
   assert.equal(context.topics.has('%RETRY%None'), false);
   context.config.brokerPermission = 4;
   const closed = await w.giveBack();
-  assert.deepEqual([closed.code, closed.remark], [16, 'the broker[127.0.0.1] sending message is forbidden']);
+  assert.deepEqual(
+    [closed.code, closed.remark],
+    [16, 'the broker[127.0.0.1] sending message is forbidden (brokerPermission is 4)'],
+  );
   context.config.brokerPermission = 6;
   w.broker.fs.reportedUsedFraction = 0.99;
   w.broker.clock.advance(10_000);

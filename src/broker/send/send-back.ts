@@ -6,6 +6,7 @@ import { PeerVersion, type Request, RequestCode, ResponseCode } from '../../remo
 import { PutMessageStatus, type PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { applyDelayLevel, copyOf, type InternalMessage, putInternal } from '../internal-put.ts';
+import { byBrokerPermission, byMissingGroup, byTopicPermission } from '../refusal-remarks.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
 import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
@@ -43,11 +44,15 @@ function sendBack(context: Context, request: Request): void {
   const ownMax = header.intOr('maxReconsumeTimes', Number.NaN);
   const group = context.groups.findOrCreate(name);
   if (group === undefined) {
-    request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `subscription group not exist, ${name} `);
+    request.respond(
+      ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+      byMissingGroup(`subscription group not exist, ${name}`, name),
+    );
     return;
   }
   if (!isWriteable(context.config.brokerPermission)) {
-    request.respond(ResponseCode.NO_PERMISSION, `the broker[${context.config.brokerIP1}] sending message is forbidden`);
+    const text = `the broker[${context.config.brokerIP1}] sending message is forbidden`;
+    request.respond(ResponseCode.NO_PERMISSION, byBrokerPermission(text, context.config));
     return;
   }
   if (group.retryQueueNums <= 0) {
@@ -58,7 +63,10 @@ function sendBack(context: Context, request: Request): void {
   const sysFlag = header.bool('unitMode', false) ? buildTopicSysFlag(false, true) : 0;
   const topic = context.topics.createInSendBack(retry, group.retryQueueNums, Perm.READ | Perm.WRITE, false, sysFlag);
   if (!isWriteable(topic.perm)) {
-    request.respond(ResponseCode.NO_PERMISSION, `the topic[${retry}] sending message is forbidden`);
+    request.respond(
+      ResponseCode.NO_PERMISSION,
+      byTopicPermission(`the topic[${retry}] sending message is forbidden`, topic),
+    );
     return;
   }
   const wish: Wish = {

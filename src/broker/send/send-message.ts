@@ -34,6 +34,7 @@ import {
 import { isBlankKey, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { parseDelayLevel } from '../internal-put.ts';
+import { byBrokerPermission } from '../refusal-remarks.ts';
 import { type ConnectionAnswers, ConnectionAnswersPool } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
@@ -322,7 +323,7 @@ export class SendMessageProcessor {
     const { config, topics, clock } = this.#context;
     if (config.startAcceptSendRequestTimeStamp > 0 && clock.now() < config.startAcceptSendRequestTimeStamp) {
       const start = new Date(config.startAcceptSendRequestTimeStamp).toISOString();
-      refuse(this.#context, request, ResponseCode.SYSTEM_ERROR, `broker unable to service, until ${start}`);
+      refuse(this.#context, request, ResponseCode.SYSTEM_ERROR, `broker unable to service, until ${start} (startAcceptSendRequestTimeStamp)`);
       return false;
     }
     if (!isWriteable(config.brokerPermission) && topics.isOrderTopic(topic.name)) {
@@ -330,7 +331,7 @@ export class SendMessageProcessor {
         this.#context,
         request,
         ResponseCode.NO_PERMISSION,
-        `the broker[${config.brokerIP1}] sending message is forbidden`,
+        byBrokerPermission(`the broker[${config.brokerIP1}] sending message is forbidden`, config),
       );
       return false;
     }

@@ -106,7 +106,10 @@ test('a broker without the permission to write refuses sends to order topics, as
   await updateTopic(setup, 'Ordered', { order: true });
   setup.broker.context.config.brokerPermission = Perm.READ;
   const refused = await setup.send('Ordered');
-  assert.deepEqual([refused.code, refused.remark], [16, 'the broker[127.0.0.1] sending message is forbidden']);
+  assert.deepEqual(
+    [refused.code, refused.remark],
+    [16, 'the broker[127.0.0.1] sending message is forbidden (brokerPermission is 4)'],
+  );
   assert.equal((await setup.send('T')).code, 0);
   setup.broker.context.config.brokerPermission = Perm.READ | Perm.WRITE;
   assert.equal((await setup.send('Ordered')).code, 0);

@@ -27,6 +27,7 @@ import { PeerVersion, type Request, ResponseCode } from '../../remoting/index.ts
 import type { PutRequest } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { applyDelayLevel, parseDelayLevel } from '../internal-put.ts';
+import { byMissingGroup } from '../refusal-remarks.ts';
 import { applyTimer } from '../timer/timer-put.ts';
 import { messageTypeIn, parsePriority } from '../topic/message-type.ts';
 import { Perm } from '../topic/topic-config.ts';
@@ -48,6 +49,7 @@ const RETRY_TOPIC = nameBytes(PropertyName.RETRY_TOPIC);
 const TIMER_WISHES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS].map(
   nameBytes,
 );
+const ORIGIN_GROUP = nameBytes(PropertyName.ORIGIN_GROUP);
 const POP_CK = nameBytes(PropertyName.POP_CK);
 const CRC32 = nameBytes(PropertyName.CRC32);
 const INNER_NUM = nameBytes(PropertyName.INNER_NUM);
@@ -211,9 +213,12 @@ export class SendRules {
     // RocketMQ: takes %RETRY%group_topic, the retry topic of pops, for that of a new group.
     const popsIt = (reader: string): boolean => topic.startsWith(`${names.retryTopic(reader)}_`);
     if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
+    // A retry of a pop that an acting slave hands over must not become a dead letter of a group that shares the topic.
+    const named = table.get(ORIGIN_GROUP);
+    if (named !== undefined && popsIt(named)) return true;
     const group = groups.findOrCreate(groupName);
     if (group === undefined) {
-      const remark = `subscription group not exist, ${groupName}`;
+      const remark = byMissingGroup(`subscription group not exist, ${groupName}`, groupName);
       refuse(this.#context, request, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, remark);
       return false;
     }

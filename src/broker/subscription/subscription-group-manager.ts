@@ -226,17 +226,6 @@ export function deletedGroup(
   };
 }
 
-/** RocketMQ's refusal of a group that may not be created, with what would allow it. */
-export function missingGroupRemark(group: string): string {
-  const why = groupNameFault(group) ?? 'autoCreateSubscriptionGroup is false; create it with mqadmin updateSubGroup';
-  return `subscription group [${group}] does not exist (${why})`;
-}
-
-/** RocketMQ's refusal of a suspended group, with the setting that would allow it. */
-export function suspendedGroupRemark(group: string): string {
-  return `subscription group no permission, ${group} (consumeEnable of the group is false)`;
-}
-
 function readGroups(json: JsonObject) {
   return { loaded: readTable(json, 'subscriptionGroupTable', readGroupConfig), forbidden: readForbidden(json) };
 }

@@ -62,7 +62,8 @@ export function timerSlotOf(parts: TimerPutParts, deliver: number, now: number):
   const { config, timer } = parts;
   if (!config.timerWheelEnable) return notEnabled(TIMER_DELIVER_MS);
   const mostMs = config.timerMaxDelaySec * 1000;
-  if (deliver - now > mostMs) return illegal(`the delay is ${deliver - now} ms`);
+  if (deliver - now > mostMs)
+    return illegal(`the delay is ${deliver - now} ms, and timerMaxDelaySec is ${config.timerMaxDelaySec}`);
   const precision = timerPrecision(config);
   const out = deliver % precision === 0 ? deliver - precision : Math.floor(deliver / precision) * precision;
   return congested(parts, timer.pendingAt(out)) ?? out;
@@ -92,7 +93,10 @@ function congested({ config, random }: TimerPutParts, pending: number): TimerRef
   if (pending <= limit) return undefined;
   const refused = pending >= limit * 2 || random.int(1000) > (1000 * (pending - limit)) / (limit + 0.1);
   if (!refused) return undefined;
-  return { status: PutMessageStatus.WHEEL_TIMER_FLOW_CONTROL, reason: `${pending} messages are due then` };
+  return {
+    status: PutMessageStatus.WHEEL_TIMER_FLOW_CONTROL,
+    reason: `${pending} messages are due then, and timerCongestNumEachSlot is ${limit}`,
+  };
 }
 
 function notEnabled(wish: string): TimerRefusal {

@@ -143,7 +143,10 @@ test('refused are transactions that the broker does not take', async () => {
   const answer = await w.send('u1');
   assert.deepEqual(
     [answer.code, answer.remark],
-    [ResponseCode.NO_PERMISSION, 'the broker[127.0.0.1] sending transaction message is forbidden'],
+    [
+      ResponseCode.NO_PERMISSION,
+      'the broker[127.0.0.1] sending transaction message is forbidden (rejectTransactionMessage is true)',
+    ],
   );
   // A committed message that a client sends back after a failure is not a new transaction.
   const again = await w.send('u2', { DELAY: '3' }, { reconsumeTimes: '1' });

@@ -1,0 +1,37 @@
+// The remarks of refusals that a setting causes. Each begins with RocketMQ's text, which tools and people search for, and
+// goes on with the setting that would allow the request.
+
+import type { BrokerConfig } from './broker-config.ts';
+import type { TopicConfig } from './topic/topic-config.ts';
+import { groupNameFault } from './topic/topic-names.ts';
+
+export function byBrokerPermission(text: string, { brokerPermission }: BrokerConfig): string {
+  return `${text} (brokerPermission is ${brokerPermission})`;
+}
+
+export function byTopicPermission(text: string, { perm }: TopicConfig): string {
+  return `${text} (perm of the topic is ${perm}; 6 allows reading and writing)`;
+}
+
+/** For a group that does not exist and was not created by the request. */
+export function byMissingGroup(text: string, group: string): string {
+  const why = groupNameFault(group) ?? 'autoCreateSubscriptionGroup is false; create it with mqadmin updateSubGroup';
+  return `${text} (${why})`;
+}
+
+export function missingGroup(group: string): string {
+  return byMissingGroup(`subscription group [${group}] does not exist`, group);
+}
+
+export function suspendedGroup(group: string): string {
+  return `subscription group no permission, ${group} (consumeEnable of the group is false)`;
+}
+
+export function noPropertyFilter(type: string): string {
+  return `The broker does not support consumer to filter message by ${type} (enablePropertyFilter is false)`;
+}
+
+export function tooManyWait({ maxPopPollingSize, popPollingMapSize, popPollingSize }: BrokerConfig): string {
+  const limits = `popPollingSize is ${popPollingSize}, popPollingMapSize ${popPollingMapSize}, maxPopPollingSize ${maxPopPollingSize}`;
+  return `NO_MESSAGE_IN_QUEUE (too many pops wait already; ${limits})`;
+}
