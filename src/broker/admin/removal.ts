@@ -16,20 +16,38 @@ import {
 
 export type TopicRemovalContext = Pick<
   BrokerContext,
-  'config' | 'consumers' | 'groups' | 'lite' | 'mappings' | 'offsets' | 'orders' | 'store' | 'timer' | 'topics'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'groups'
+  | 'lite'
+  | 'logger'
+  | 'mappings'
+  | 'offsets'
+  | 'orders'
+  | 'store'
+  | 'timer'
+  | 'topics'
 >;
 
 export type GroupRemovalContext = TopicRemovalContext &
-  Pick<
-    BrokerContext,
-    'broadcasts' | 'coldData' | 'filters' | 'locks' | 'logger' | 'pop' | 'reach' | 'requestModes' | 'unordered'
-  >;
+  Pick<BrokerContext, 'broadcasts' | 'coldData' | 'filters' | 'locks' | 'pop' | 'reach' | 'requestModes' | 'unordered'>;
 
 const MAX_ASK_MS = 1000;
+/** The deletion of a retry topic belongs to that of its group if it comes within this time. */
+const MAX_FOLLOW_MS = 60_000;
 
-/** Resolves when the deletion is on disk. @throws GantryError IO or DISK_FULL. */
-export async function removeTopic(context: TopicRemovalContext, topic: string): Promise<void> {
-  const { config, lite, offsets, store, topics } = context;
+/** Resolves when the deletion is on disk, or with the reason why the topic is kept. @throws GantryError IO or DISK_FULL. */
+export async function removeTopic(context: TopicRemovalContext, topic: string): Promise<string | undefined> {
+  const { clock, config, lite, logger, offsets, store, topics } = context;
+  // `mqadmin deleteSubGroup` goes on to delete the group's retry topic, without knowing that another group may share it.
+  const owner = topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
+  const followsGroup = topic === retryTopic(owner) && clock.now() - offsets.starts.deletedMs(owner) < MAX_FOLLOW_MS;
+  if (followsGroup && topics.has(topic) && isUsedByOthers(context, topic, owner)) {
+    const remark = `topic ${topic} is kept: group ${owner} is deleted, but the topic holds the retries of another group too`;
+    logger.warn(remark);
+    return remark;
+  }
   const doomed = [topic];
   for (const group of config.clearRetryTopicWhenDeleteTopic ? offsets.groupsOf(topic) : []) {
     for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
@@ -47,6 +65,7 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
   await removeTopics(context, doomed);
   // This deletes the lite topics that sends created while the parent was being deleted.
   if (isParent) await lite.lifecycle.deleteAll(topic);
+  return undefined;
 }
 
 /**
@@ -64,7 +83,7 @@ export async function removeGroup(
   const retries = [...topics.all()].map(({ topicName }) => topicName).filter((name) => isRetryOf(context, name, group));
   groups.delete(group);
   // The check points of its pops lie in the log. The time of the deletion keeps them from the next group of this name.
-  if (hasRead) offsets.starts.groupDeleted(group);
+  if (hasRead || retries.length > 0) offsets.starts.groupDeleted(group);
   if (forgetsOffsets) offsets.starts.forgetStarts(group);
   context.pop.queues.forgetGroup(group);
   context.orders.removeGroup(group);

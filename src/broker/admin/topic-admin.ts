@@ -2,7 +2,6 @@
 
 import { GantryError } from '../../common/index.ts';
 import { parseJson, type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
-import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import type { DataVersion } from '../data-version.ts';
 import { bytesInTurns, mapPieces } from '../in-turns.ts';
@@ -13,9 +12,7 @@ import { parseAttributes } from '../topic/attributes.ts';
 import { queueNumsFault, TopicConfig } from '../topic/topic-config.ts';
 import { readTopicConfig, topicFields } from '../topic/topic-json.ts';
 import { topicNameFault } from '../topic/topic-names.ts';
-import { removeTopic, type TopicRemovalContext } from './removal.ts';
-
-type Context = TopicRemovalContext & Pick<BrokerContext, 'clock'>;
+import { type TopicRemovalContext as Context, removeTopic } from './removal.ts';
 
 export function registerTopicAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC, (request) => updateTopic(context, request));
@@ -124,8 +121,7 @@ function deleteTopic(context: Context, request: Request): void {
     return;
   }
   answerLater(request, async (responder) => {
-    await removeTopic(context, topic);
-    responder.respond(ResponseCode.SUCCESS);
+    responder.respond(ResponseCode.SUCCESS, (await removeTopic(context, topic)) ?? null);
   });
 }
 

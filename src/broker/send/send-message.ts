@@ -323,7 +323,12 @@ export class SendMessageProcessor {
     const { config, topics, clock } = this.#context;
     if (config.startAcceptSendRequestTimeStamp > 0 && clock.now() < config.startAcceptSendRequestTimeStamp) {
       const start = new Date(config.startAcceptSendRequestTimeStamp).toISOString();
-      refuse(this.#context, request, ResponseCode.SYSTEM_ERROR, `broker unable to service, until ${start} (startAcceptSendRequestTimeStamp)`);
+      refuse(
+        this.#context,
+        request,
+        ResponseCode.SYSTEM_ERROR,
+        `broker unable to service, until ${start} (startAcceptSendRequestTimeStamp)`,
+      );
       return false;
     }
     if (!isWriteable(config.brokerPermission) && topics.isOrderTopic(topic.name)) {
