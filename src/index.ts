@@ -3,7 +3,6 @@
 import type { StartBrokerOptions, TestBroker } from './testing/index.ts';
 
 export * from './client/index.ts';
-export { ErrorCode, GantryError, type Logger, silentLogger } from './common/index.ts';
 export type { StartBrokerOptions, TestBroker };
 
 /** As `startBroker` of `gantry/testing`. */

@@ -1,3 +1,4 @@
+export { ErrorCode, GantryError, type Logger, silentLogger } from '../common/index.ts';
 export {
   AdminClient,
   type AdminClientOptions,
@@ -13,6 +14,7 @@ export type {
   QueueStats,
 } from './admin/admin-types.ts';
 export { deadLetterCopy, type ReplayOptions, replayDeadLetters } from './admin/dead-letters.ts';
+export type { Abortable, AbortSignalLike } from './connection/abort.ts';
 export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';
@@ -23,15 +25,22 @@ export { stderrLogger } from './connection/stderr-logger.ts';
 export type { ConsumeContext, ConsumeStatus, MessageListener } from './consumer/consume-service.ts';
 export type { OrderlyContext, OrderlyListener, OrderlyStatus } from './consumer/orderly-service.ts';
 export type { PopLimits } from './consumer/pop-service.ts';
-export { PullConsumer, type PullConsumerOptions } from './consumer/pull-consumer.ts';
-export { PushConsumer, type PushConsumerOptions } from './consumer/push-consumer.ts';
+export { type PollOptions, PullConsumer, type PullConsumerOptions } from './consumer/pull-consumer.ts';
+export { type MessageHandler, PushConsumer, type PushConsumerOptions } from './consumer/push-consumer.ts';
 export { deadLetterTopic } from './consumer/send-back.ts';
-export { SimpleConsumer, type SimpleConsumerOptions } from './consumer/simple-consumer.ts';
+export { type ReceiveOptions, SimpleConsumer, type SimpleConsumerOptions } from './consumer/simple-consumer.ts';
 export { MessageSelector } from './consumer/subscription.ts';
 export type { PullLimits } from './fetch/pull-loop.ts';
 export { decompressBody } from './message/compression.ts';
 export { type EncodedMessage, encodeMessage, sendHeader } from './message/message-encoder.ts';
-export { type Message, ReceivedMessage, type SendResult, type SendStatus } from './message/message-types.ts';
+export {
+  type Message,
+  type MessageJson,
+  ReceivedMessage,
+  type SendResult,
+  type SendStatus,
+} from './message/message-types.ts';
+export type { MessageContent, OutgoingMessage } from './message/outgoing.ts';
 export type { MessageQueue } from './message/queues.ts';
 export type { Boundary } from './offsets/initial-offset.ts';
 export type { TraceOptions } from './producer/message-trace.ts';

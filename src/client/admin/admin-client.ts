@@ -1,6 +1,6 @@
 // Does with a method what mqadmin does with a command. RocketMQ: DefaultMQAdminExt.
 
-import { GantryError } from '../../common/index.ts';
+import { checkArgument, checkFields, GantryError, is, isRecord, type Rule, type Rules } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import {
   type ExtFields,
@@ -12,14 +12,13 @@ import {
   toJsonBytes,
 } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess, isResponse } from '../connection/client-errors.ts';
-import { ClientInstance } from '../connection/client-instance.ts';
-import type { ClientOptions } from '../connection/client-options.ts';
+import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import { MASTER_ID, type TopicRoute } from '../connection/route.ts';
 import { retryTopic } from '../consumer/send-back.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
-import { checkGroup, checkTopic } from '../message/validators.ts';
+import { checkGroup, checkTopic, QUEUE } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
 import { AUTO_CREATE_TOPIC } from '../producer/send-kernel.ts';
 import {
@@ -34,10 +33,7 @@ import {
 } from './admin-types.ts';
 
 /** Settings of an AdminClient. */
-export interface AdminClientOptions extends ClientOptions {
-  /** A shared instance. All ClientOptions here are ignored then. */
-  client?: ClientInstance;
-}
+export interface AdminClientOptions extends ClosableOptions {}
 
 /** Which brokers to change: the masters of a cluster, or one broker. Without either, the masters of all clusters. */
 export interface Target {
@@ -71,6 +67,47 @@ export interface QueryOptions {
   lastKey?: string;
 }
 
+const TARGET_RULES: Rules<Target> = { cluster: is.text, brokerAddr: is.text };
+const ATTRIBUTES: Rule = {
+  allowed: 'an object whose values are strings',
+  passes: (value) =>
+    isRecord(value) && Object.values(value).every((one) => ['string', 'number', 'boolean'].includes(typeof one)),
+};
+const TOPIC_RULES: Rules<TopicSettings> = {
+  ...TARGET_RULES,
+  readQueueNums: is.whole(0),
+  writeQueueNums: is.whole(0),
+  perm: is.whole(0),
+  order: is.boolean,
+  attributes: ATTRIBUTES,
+};
+const QUERY_RULES: Rules<QueryOptions> = {
+  maxNum: is.whole(0),
+  begin: is.number(),
+  end: is.number(),
+  indexType: is.oneOf('K', 'T'),
+  lastKey: is.text,
+};
+/** RocketMQ: SubscriptionGroupConfig. */
+const GROUP_RULES: Rules<Record<string, unknown>> = {
+  groupName: is.text,
+  consumeEnable: is.boolean,
+  consumeFromMinEnable: is.boolean,
+  consumeBroadcastEnable: is.boolean,
+  consumeMessageOrderly: is.boolean,
+  retryQueueNums: is.whole(0),
+  retryMaxTimes: is.whole(-1),
+  groupRetryPolicy: is.object,
+  brokerId: is.whole(0),
+  whichBrokerWhenConsumeSlowly: is.whole(0),
+  notifyConsumerIdsChangedEnable: is.boolean,
+  groupSysFlag: is.whole(0),
+  consumeTimeoutMinute: is.whole(0),
+  subscriptionDataSet: is.listOf(is.object),
+  attributes: is.either(ATTRIBUTES, { allowed: 'a Map', passes: (value) => value instanceof Map }),
+};
+const KEY: Rule = { ...is.text, mend: (value) => (typeof value === 'number' ? String(value) : value) };
+
 /** Long.MAX_VALUE, like mqadmin. */
 const NO_END = '9223372036854775807';
 const REQUEST_TIMEOUT_MS = 5000;
@@ -85,27 +122,28 @@ const REQUEST_TIMEOUT_MS = 5000;
  * console.log(await admin.consumerProgress('GID_orders'));
  * await admin.close();
  */
-export class AdminClient {
-  readonly #client: ClientInstance;
+export class AdminClient extends Closable {
   #running = false;
 
   /** @throws GantryError CONFIG_VALUE */
-  constructor(options: AdminClientOptions) {
-    this.#client = options.client ?? new ClientInstance({ requestTimeoutMs: REQUEST_TIMEOUT_MS, ...options });
+  constructor(options: AdminClientOptions = {}) {
+    super({ requestTimeoutMs: REQUEST_TIMEOUT_MS, ...checkOptions('an AdminClient', options, CLOSABLE_RULES) });
   }
 
   /** Does not connect yet. May be called again. */
   async start(): Promise<void> {
     if (this.#running) return;
+    this.obeySignal();
     this.#running = true;
-    this.#client.acquire();
+    this.client.acquire();
   }
 
   /** Closes the connections. May be called twice. */
-  async close(): Promise<void> {
+  override async close(): Promise<void> {
     if (!this.#running) return;
     this.#running = false;
-    await this.#client.release();
+    this.ignoreSignal();
+    await this.client.release();
   }
 
   /** Brokers by name and names by cluster. @throws BrokerError, GantryError REMOTING_..., CLIENT_STATE */
@@ -121,19 +159,21 @@ export class AdminClient {
   }
 
   /** The route of a topic; undefined if the name server knows none. @throws as `clusterInfo` */
-  topicRoute(topic: string): Promise<TopicRoute | undefined> {
-    return this.#client.nameServers.topicRoute(topic);
+  async topicRoute(topic: string): Promise<TopicRoute | undefined> {
+    checkArgument('topic', topic, is.text);
+    return this.client.nameServers.topicRoute(topic);
   }
 
   /** The queues that a topic's consumers read. @throws GantryError NO_ROUTE, and as `clusterInfo` */
   async topicQueues(topic: string): Promise<readonly MessageQueue[]> {
     await this.#route(topic);
-    return this.#client.routes.subscribeQueues(topic);
+    return this.client.routes.subscribeQueues(topic);
   }
 
   /** Creates or changes a topic. @throws GantryError MESSAGE (illegal name), NO_ROUTE (no such cluster); as `clusterInfo` */
-  async createTopic(topic: string, settings: TopicSettings = {}): Promise<void> {
+  async createTopic(topic: string, given: TopicSettings = {}): Promise<void> {
     checkTopic(topic);
+    const settings = this.#check('the settings of a topic', given, TOPIC_RULES);
     const attributes = Object.entries(settings.attributes ?? {}).map(([name, value]) => `+${name}=${value}`);
     const header = {
       topic,
@@ -153,14 +193,15 @@ export class AdminClient {
   }
 
   /** Deletes a topic. @throws as `createTopic` */
-  async deleteTopic(topic: string, target: Target = {}): Promise<void> {
+  async deleteTopic(topic: string, where: Target = {}): Promise<void> {
     checkTopic(topic);
+    const target = this.#check('the target', where, TARGET_RULES);
     for (const address of await this.#targets(target)) {
       await this.#broker(`deleting ${topic}`, address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic });
     }
     const header = { topic, clusterName: target.cluster };
-    for (const address of this.#client.nameServers.addresses) {
-      const response = await this.#client.nameServers.invokeAt(
+    for (const address of this.client.nameServers.addresses) {
+      const response = await this.client.nameServers.invokeAt(
         address,
         RequestCode.DELETE_TOPIC_IN_NAMESRV,
         header,
@@ -174,17 +215,21 @@ export class AdminClient {
   async createSubscriptionGroup(
     group: string,
     config: Readonly<Record<string, unknown>> = {},
-    target: Target = {},
+    where: Target = {},
   ): Promise<void> {
     checkGroup(group);
-    const body = toJsonBytes({ ...config, groupName: group });
+    const target = this.#check('the target', where, TARGET_RULES);
+    const fields = this.#check('the settings of a group', config ?? {}, GROUP_RULES);
+    const body = toJsonBytes({ ...config, ...fields, groupName: group });
     for (const address of await this.#targets(target)) {
       await this.#broker(`creating ${group}`, address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body);
     }
   }
 
   /** Deletes a consumer group, and its offsets unless `cleanOffset` is false. @throws as `createTopic` */
-  async deleteSubscriptionGroup(group: string, target: Target & { cleanOffset?: boolean } = {}): Promise<void> {
+  async deleteSubscriptionGroup(group: string, where: Target & { cleanOffset?: boolean } = {}): Promise<void> {
+    checkArgument('group', group, is.text);
+    const target = this.#check('the target', where, { ...TARGET_RULES, cleanOffset: is.boolean });
     const header = { groupName: group, cleanOffset: target.cleanOffset ?? true };
     for (const address of await this.#targets(target)) {
       await this.#broker(`deleting ${group}`, address, RequestCode.DELETE_SUBSCRIPTIONGROUP, header);
@@ -193,17 +238,17 @@ export class AdminClient {
 
   /** The first offset that a queue holds. @throws GantryError NO_ROUTE, REMOTING_...; BrokerError */
   minOffset(queue: MessageQueue): Promise<number> {
-    return minOffset(this.#client, queue);
+    return minOffset(this.client, queue);
   }
 
   /** The offset that the next message of a queue will get. @throws as `minOffset` */
   maxOffset(queue: MessageQueue): Promise<number> {
-    return maxOffset(this.#client, queue);
+    return maxOffset(this.client, queue);
   }
 
   /** The offset of the first message stored at `timestamp` (ms since the Unix epoch) or later. @throws as `minOffset` */
   offsetByTime(queue: MessageQueue, timestamp: number, boundary: Boundary = 'LOWER'): Promise<number> {
-    return offsetByTime(this.#client, queue, timestamp, boundary);
+    return offsetByTime(this.client, queue, timestamp, boundary);
   }
 
   /** First and next offset and the last store time of each queue. @throws as `topicQueues` */
@@ -220,6 +265,7 @@ export class AdminClient {
 
   /** How far a group is behind in each queue, for one topic or for all that it has consumed. @throws as `topicQueues` */
   async consumerProgress(group: string, topic?: string): Promise<ConsumerProgress> {
+    checkArgument('group', group, is.text);
     const queues: ConsumerProgress['queues'] = [];
     let consumeTps = 0;
     for (const address of await this.#masters(topic ?? retryTopic(group))) {
@@ -234,6 +280,7 @@ export class AdminClient {
 
   /** The members of a group and its subscriptions, undefined if nobody is online. @throws as `topicQueues` */
   async consumerConnection(group: string): Promise<ConsumerConnection | undefined> {
+    checkArgument('group', group, is.text);
     for (const address of await this.#masters(retryTopic(group))) {
       try {
         const header = { consumerGroup: group };
@@ -261,8 +308,16 @@ export class AdminClient {
     dryRun = false,
   ): Promise<Array<[MessageQueue, number]>> {
     const offsets: Array<[MessageQueue, number]> = [];
-    const wish = { topic, group, timestamp, isForce: force, queueId: -1 };
-    const header = dryRun ? { ...wish, gantryDryRun: true } : wish;
+    const wish = {
+      topic,
+      group: checkArgument('group', group, is.text),
+      timestamp: checkArgument('timestamp', timestamp, is.number(), this.client.warn),
+      isForce: checkArgument('force', force, is.required(is.boolean), this.client.warn),
+      queueId: -1,
+    };
+    const header = checkArgument('dryRun', dryRun, is.required(is.boolean), this.client.warn)
+      ? { ...wish, gantryDryRun: true }
+      : wish;
     for (const address of await this.#masters(topic)) {
       const what = `the reset of ${group}`;
       const response = await this.#broker(what, address, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);
@@ -274,13 +329,16 @@ export class AdminClient {
   }
 
   /** Sets one offset of a group. @throws as `minOffset` */
-  async updateConsumerOffset(group: string, queue: MessageQueue, offset: number): Promise<void> {
-    const address = await this.#client.masterAddress(queue);
+  async updateConsumerOffset(group: string, given: MessageQueue, offset: number): Promise<void> {
+    checkArgument('group', group, is.text);
+    const queue = checkArgument('queue', given, QUEUE, this.client.warn);
+    const commitOffset = checkArgument('offset', offset, is.whole(-1), this.client.warn);
+    const address = await this.client.masterAddress(queue);
     const header = {
       consumerGroup: group,
       topic: queue.topic,
       queueId: queue.queueId,
-      commitOffset: offset,
+      commitOffset,
       bname: queue.brokerName,
     };
     await this.#broker(`an offset of ${group}`, address, RequestCode.UPDATE_CONSUMER_OFFSET, header);
@@ -291,6 +349,7 @@ export class AdminClient {
    * @throws GantryError MESSAGE (no such id), REMOTING_...; BrokerError (no such message)
    */
   async viewMessage(id: string, topic?: string): Promise<ReceivedMessage> {
+    checkArgument('id', id, is.text);
     if (topic !== undefined) {
       const found = await this.queryMessageByUniqueKey(topic, id);
       if (found[0] !== undefined) return found[0];
@@ -304,7 +363,9 @@ export class AdminClient {
   }
 
   /** Finds messages by one of their keys, the newest of each broker first. @throws as `topicQueues` */
-  async queryMessage(topic: string, key: string, options: QueryOptions = {}): Promise<ReceivedMessage[]> {
+  async queryMessage(topic: string, wanted: string, given: QueryOptions = {}): Promise<ReceivedMessage[]> {
+    const key = checkArgument('key', wanted, KEY, this.client.warn);
+    const options = this.#check('the options of a query', given, QUERY_RULES);
     const messages = await this.#query(topic, key, options, false);
     if (options.indexType === 'T')
       return messages.filter(({ properties }) => properties.get(PropertyName.TAGS) === key);
@@ -313,16 +374,26 @@ export class AdminClient {
 
   /** There may be several after a repeated send. @throws as `topicQueues` */
   async queryMessageByUniqueKey(topic: string, msgId: string, options: QueryOptions = {}): Promise<ReceivedMessage[]> {
-    const messages = await this.#query(topic, msgId, options, true);
+    const messages = await this.#query(
+      topic,
+      checkArgument('msgId', msgId, is.text),
+      this.#check('the options of a query', options, QUERY_RULES),
+      true,
+    );
     return messages.filter((message) => message.properties.get(PropertyName.UNIQ_KEY) === msgId);
   }
 
   /** The state and statistics of a broker, by RocketMQ's names. @throws BrokerError, GantryError REMOTING_... */
   async brokerRuntimeInfo(brokerAddr: string): Promise<Record<string, string>> {
+    checkArgument('brokerAddr', brokerAddr, is.text);
     const response = await this.#broker('runtime info', brokerAddr, RequestCode.GET_BROKER_RUNTIME_INFO, null);
     const table = jsonField(json(response), 'table') ?? {};
     const entries = table instanceof Map ? [...table] : Object.entries(table as Record<string, JsonValue>);
     return Object.fromEntries(entries.map(([key, value]) => [String(key), String(value)]));
+  }
+
+  #check<T extends object>(what: string, given: T, rules: Rules<T>): T {
+    return checkFields(given, rules, { what, warn: this.client.warn });
   }
 
   async #query(topic: string, key: string, options: QueryOptions, unique: boolean): Promise<ReceivedMessage[]> {
@@ -341,7 +412,7 @@ export class AdminClient {
     for (const { brokerName, brokerAddrs } of route.brokerDatas) {
       const address = brokerAddrs[MASTER_ID] ?? Object.values(brokerAddrs)[0];
       if (address === undefined) continue;
-      const response = await this.#client.invokeBroker(address, RequestCode.QUERY_MESSAGE, header);
+      const response = await this.client.invokeBroker(address, RequestCode.QUERY_MESSAGE, header);
       if (response.code === ResponseCode.QUERY_NOT_FOUND) continue;
       expectSuccess(`messages of ${topic} by key`, address, response);
       for (const message of decodeMessages(response.body)) messages.push(received(message, brokerName));
@@ -350,10 +421,10 @@ export class AdminClient {
   }
 
   async #route(topic: string): Promise<TopicRoute> {
-    await this.#client.routes.require(topic);
-    const route = this.#client.routes.get(topic);
+    await this.client.routes.require(checkArgument('topic', topic, is.text));
+    const route = this.client.routes.get(topic);
     if (route !== undefined) return route;
-    throw new GantryError('NO_ROUTE', `the name server ${this.#client.nameServers.current} knows no topic ${topic}`);
+    throw new GantryError('NO_ROUTE', `the name server ${this.client.nameServers.current} knows no topic ${topic}`);
   }
 
   async #masters(topic: string): Promise<string[]> {
@@ -370,12 +441,12 @@ export class AdminClient {
     const which = target.cluster === undefined ? 'no cluster' : `no cluster ${target.cluster}`;
     throw new GantryError(
       'NO_ROUTE',
-      `the name server ${this.#client.nameServers.current} knows ${which} with a master`,
+      `the name server ${this.client.nameServers.current} knows ${which} with a master`,
     );
   }
 
   async #nameServer(what: string, code: number, ext: ExtFields | null): Promise<RemotingResponse> {
-    const { nameServers } = this.#client;
+    const { nameServers } = this.client;
     const response = await nameServers.invoke(code, ext, null);
     if (response.code !== ResponseCode.SUCCESS) throw new BrokerError(what, nameServers.current, response);
     return response;
@@ -388,7 +459,7 @@ export class AdminClient {
     ext: ExtFields | null,
     body: Uint8Array | null = null,
   ): Promise<RemotingResponse> {
-    return expectSuccess(what, address, await this.#client.invokeBroker(address, code, ext, body));
+    return expectSuccess(what, address, await this.client.invokeBroker(address, code, ext, body));
   }
 }
 

@@ -4,7 +4,15 @@
 // Every 30 s: routes and heartbeats. Every 5 s: all consumer offsets are saved. master-watch.ts notices a failover sooner.
 // Every 20 s: queues are shared out again, after a failure every second, and at once when a broker says that a group has changed.
 
-import { type Clock, errorText, GantryError, type Logger, type Random, type Timer } from '../../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  type Logger,
+  type Random,
+  type Timer,
+  type Warn,
+} from '../../common/index.ts';
 import { hostField, UniqueIds } from '../../message/index.ts';
 import {
   type Channel,
@@ -46,6 +54,10 @@ export interface InstanceDefaults {
   instanceName?: string;
 }
 
+/**
+ * The connections and routes behind a client. Give one as the option `client` to several clients, and they share these.
+ * Its methods are for the clients and servers of this package.
+ */
 export class ClientInstance {
   readonly settings: ClientSettings;
   /** `ip@instanceName`. Brokers know the client by it. */
@@ -55,6 +67,8 @@ export class ClientInstance {
   readonly logger: Logger;
   /** For warnings that would repeat each second. */
   readonly repeated: RepeatedLog;
+  /** Warns of a slip in the arguments of a call. A text that repeats is logged once a minute. */
+  readonly warn: Warn = (text) => this.repeated.warn(text, text);
   /** Requests of producers that wait for a reply message. */
   readonly replies: PendingReplies;
   /** By client id: hears that a lite topic has gone to another client. A proxy speaks for many ids. */

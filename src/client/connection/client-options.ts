@@ -1,12 +1,23 @@
 // The settings of all kinds of clients and their defaults. RocketMQ: ClientConfig.
 
 import { homedir, networkInterfaces } from 'node:os';
-import { type Clock, GantryError, type Logger, type Random, systemClock, systemRandom } from '../../common/index.ts';
+import {
+  type Clock,
+  checkFields,
+  GantryError,
+  is,
+  type Logger,
+  type Random,
+  type Rule,
+  type Rules,
+  systemClock,
+  systemRandom,
+} from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
-import { type ClientSecurity, clientSecurity, type SecurityOptions } from './client-security.ts';
+import { type ClientSecurity, clientSecurity, SECURITY_RULES, type SecurityOptions } from './client-security.ts';
 import { stderrLogger } from './stderr-logger.ts';
 
-/** Settings of every producer, consumer and admin client. */
+/** How a client reaches a cluster. */
 export interface ClientOptions extends SecurityOptions {
   /** Name servers as `host:port;host:port`, with or without `http://`. Default: the environment's NAMESRV_ADDR. */
   namesrvAddr?: string;
@@ -34,6 +45,42 @@ export interface ClientOptions extends SecurityOptions {
   clock?: Clock;
   random?: Random;
   fs?: FileSystem;
+}
+
+const INTERVAL: Rule = {
+  ...is.number(1),
+  allowed: 'a number of milliseconds, at least 1',
+  passes: (value) => Number.isFinite(value) && (value as number) >= 1,
+};
+const LOGGER = is.having('a logger', 'debug', 'info', 'warn', 'error');
+
+/** @internal */
+export const CLIENT_RULES: Rules<ClientOptions> = {
+  ...SECURITY_RULES,
+  namesrvAddr: { ...is.text, allowed: 'a string such as "host:port;host:port"' },
+  instanceName: { ...is.text, mend: (value) => (typeof value === 'number' ? String(value) : value) },
+  clientIp: is.text,
+  requestTimeoutMs: INTERVAL,
+  connectTimeoutMs: INTERVAL,
+  pollNameServerIntervalMs: INTERVAL,
+  heartbeatBrokerIntervalMs: INTERVAL,
+  persistConsumerOffsetIntervalMs: INTERVAL,
+  localOffsetStoreDir: is.text,
+  logger: LOGGER,
+  clock: is.having('a clock', 'now', 'monotonic', 'after', 'every', 'soon'),
+  random: is.having('a source of random numbers', 'int', 'fraction'),
+  fs: is.having('a FileSystem', 'open', 'rename'),
+};
+
+/** The logger of options that are not checked yet. */
+export function loggerIn(options: unknown): Logger {
+  const logger = (options as ClientOptions | null | undefined)?.logger;
+  return LOGGER.passes(logger) ? logger! : stderrLogger;
+}
+
+/** The ClientOptions among the options of a producer or consumer. */
+export function clientOptionsIn(options: ClientOptions): ClientOptions {
+  return Object.fromEntries(Object.entries(options).filter(([name]) => Object.hasOwn(CLIENT_RULES, name)));
 }
 
 export interface ClientSettings extends ClientSecurity {
@@ -82,8 +129,10 @@ export function localAddress(): string {
 }
 
 /** Fills in the defaults. @throws GantryError CONFIG_VALUE */
-export function clientSettings(options: ClientOptions): ClientSettings {
-  const settings: ClientSettings = {
+export function clientSettings(given: ClientOptions): ClientSettings {
+  const warn = (text: string): void => loggerIn(given).warn(text);
+  const options = checkFields(given, CLIENT_RULES, { what: 'the options of a ClientInstance', warn });
+  return {
     namesrvAddrs: parseNamesrvAddr(options.namesrvAddr ?? process.env['NAMESRV_ADDR']),
     instanceName: options.instanceName,
     clientIp: options.clientIp ?? localAddress(),
@@ -99,10 +148,4 @@ export function clientSettings(options: ClientOptions): ClientSettings {
     fs: options.fs ?? nodeFileSystem,
     ...clientSecurity(options),
   };
-  for (const [name, value] of Object.entries(settings)) {
-    if (name.endsWith('Ms') && !(typeof value === 'number' && Number.isFinite(value) && value >= 1)) {
-      throw new GantryError('CONFIG_VALUE', `${name} is ${value}; it must be a number of milliseconds, at least 1`);
-    }
-  }
-  return settings;
 }

@@ -1,7 +1,7 @@
 // How a client signs and encrypts its requests: by its options, or else by the environment.
 
 import type { ConnectionOptions } from 'node:tls';
-import { GantryError } from '../../common/index.ts';
+import { checkArgument, GantryError, is, isRecord, type Rules } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
 import type { Credentials, TlsDialer } from '../../remoting/index.ts';
 
@@ -14,6 +14,18 @@ export interface SecurityOptions {
    */
   tls?: boolean | ConnectionOptions | TlsDialer | undefined;
 }
+
+/** @internal */
+export const SECURITY_RULES: Rules<SecurityOptions> = {
+  credentials: {
+    allowed: 'null, or an object with the strings accessKey and secretKey',
+    passes: (value) =>
+      value === null ||
+      (isRecord(value) &&
+        ['accessKey', 'secretKey', 'securityToken'].every((name) => is.text.passes(value[name] ?? ''))),
+  },
+  tls: { ...is.either(is.boolean, is.object), allowed: 'true, false, or an object with options of tls.connect' },
+};
 
 /** Options of a RemotingClient. */
 export interface ClientSecurity {
@@ -28,6 +40,10 @@ export function clientSecurity(
   options: SecurityOptions & { fs?: FileSystem } = {},
   environment: Environment = process.env,
 ): ClientSecurity {
+  checkArgument('the options of clientSecurity', options, is.object);
+  checkArgument('credentials', options.credentials ?? null, SECURITY_RULES.credentials);
+  checkArgument('tls', options.tls ?? false, SECURITY_RULES.tls);
+  checkArgument('environment', environment, is.object);
   const credentials = options.credentials === null ? undefined : (options.credentials ?? credentialsIn(environment));
   if (credentials !== undefined && !(credentials.accessKey && credentials.secretKey)) {
     const names = options.credentials ? 'accessKey and secretKey' : 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';

@@ -1,7 +1,7 @@
 // The connections of one client. RemotingClient makes and mends them; here a connection counts as ready only after its owner has
 // had a turn on it: a broker has to hear of a consumer group before it may be asked for messages.
 
-import { type Clock, GantryError } from '../../common/index.ts';
+import { type Clock, checkArgument, GantryError, is } from '../../common/index.ts';
 import type { Channel, ExtFields, RemotingClient, RemotingResponse } from '../../remoting/index.ts';
 import { isNetworkError } from './client-errors.ts';
 
@@ -71,6 +71,7 @@ export class Connections {
     body: Uint8Array | null,
     timeoutMs: number,
   ): Promise<RemotingResponse> {
+    checkBody(body);
     const deadline = this.#clock.monotonic() + timeoutMs;
     this.#count(address, 1);
     try {
@@ -90,6 +91,7 @@ export class Connections {
 
   /** Sends a request that is not answered. @throws GantryError REMOTING_CONNECT, REMOTING_TIMEOUT, CLIENT_STATE */
   async sendOneway(address: string, code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<void> {
+    checkBody(body);
     this.#count(address, 0);
     const channel = await this.get(address);
     this.#checkRoom(address, channel);
@@ -166,4 +168,9 @@ export class Connections {
       throw new GantryError('REMOTING_TIMEOUT', `${address} has yet to take ${mib} MiB of earlier requests`);
     }
   }
+}
+
+/** Anything but bytes would leave half a frame in the connection's output, and so break all later requests. */
+function checkBody(body: Uint8Array | null): void {
+  if (body !== null && body !== undefined) checkArgument('the body of a request', body, is.bytes);
 }

@@ -1,6 +1,6 @@
 // Calls a listener, logs its failures, traces the calls and counts the messages.
 
-import { type Clock, errorText, type Logger } from '../../common/index.ts';
+import { type Clock, errorText, type Logger, shown } from '../../common/index.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
 import { type MessageTrace, TraceResult } from '../producer/message-trace.ts';
@@ -21,6 +21,16 @@ export interface ListenerCallsOptions<C, S extends string> {
   trace: MessageTrace | undefined;
   clock: Clock;
   logger: Logger;
+}
+
+/** Calls a listener in the trace of its message. It gets a list of its own, which it may change. */
+function callListener<C, S>(
+  listener: (messages: readonly ReceivedMessage[], context: C) => S,
+  messages: readonly ReceivedMessage[],
+  context: C,
+): S {
+  const call = (): S => listener([...messages], context);
+  return messages.length === 1 ? messages[0]!.runInTrace(call) : call();
 }
 
 export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends string> {
@@ -44,9 +54,11 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
     let status: S | undefined;
     let failed = false;
     try {
-      status = await listener(messages, context);
+      status = await callListener(listener, messages, context);
       if (status !== success && status !== failure) {
-        logger.warn(`${group}: the listener answered ${errorText(status)}, which counts as ${failure}`);
+        logger.warn(
+          `${group}: the listener answered ${shown(status)}, which counts as ${failure}; a handler succeeds by returning`,
+        );
       }
     } catch (error) {
       failed = true;

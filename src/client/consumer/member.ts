@@ -1,15 +1,21 @@
 // What all kinds of consumers share: start, end and subscriptions.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, is, type Rule, shown } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
 import { Waiter } from '../connection/waiter.ts';
 import type { MessageQueue } from '../message/queues.ts';
+import { checkTopic } from '../message/validators.ts';
 import { checkSubscription } from './check-subscription.ts';
 import type { GroupConsumer } from './group-consumer.ts';
 import { type MessageSelector, parseSubscription, type SubscriptionData } from './subscription.ts';
 import { Subscriptions } from './subscriptions.ts';
+
+/** A group that has saved offsets doesn't read it, so a wrong value is no reason to refuse. */
+export const CONSUME_FROM_WHERE: Rule = is.harmless(
+  is.oneOf('CONSUME_FROM_LAST_OFFSET', 'CONSUME_FROM_FIRST_OFFSET', 'CONSUME_FROM_TIMESTAMP'),
+);
 
 export abstract class Member implements GroupConsumer {
   readonly group: string;
@@ -51,6 +57,10 @@ export abstract class Member implements GroupConsumer {
     return this.#state === 'running';
   }
 
+  wasStarted(): boolean {
+    return this.#state !== 'created';
+  }
+
   /**
    * @throws GantryError CLIENT_STATE (started before, or the instance has a consumer of this group);
    * BrokerError (a refused SQL92 expression)
@@ -84,6 +94,7 @@ export abstract class Member implements GroupConsumer {
   /** Resolves when brokers know of the topic. @throws BrokerError when one refuses an SQL92 expression */
   async subscribe(topic: string, expression: string | MessageSelector): Promise<void> {
     this.checkOpen();
+    checkTopic(topic);
     if (this.isRunning()) {
       await checkSubscription(this.client, this.group, parseSubscription(topic, expression, 0));
     }
@@ -93,6 +104,10 @@ export abstract class Member implements GroupConsumer {
 
   async unsubscribe(topic: string): Promise<void> {
     if (this.subscriptions.delete(topic)) await this.settle();
+    else
+      this.client.logger.warn(
+        `${this.group}: unsubscribe does nothing, since ${shown(topic)} is no topic that it reads`,
+      );
   }
 
   /** @throws GantryError CLIENT_STATE after `close` */

@@ -1,18 +1,20 @@
 // What programs see of the pull consumer; pull-member.ts does the work. RocketMQ: DefaultLitePullConsumer.
 
-import { ClientInstance } from '../connection/client-instance.ts';
-import type { ClientOptions } from '../connection/client-options.ts';
-import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
-import type { PullLimits } from '../fetch/pull-loop.ts';
+import { checkArgument, checkFields, is, isRecord, type Rules } from '../../common/index.ts';
+import { type Abortable, SIGNAL, throwIfAborted } from '../connection/abort.ts';
+import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
+import type { ConsumeFromWhere, MessageModel } from '../connection/heartbeat.ts';
+import { PULL_RULES, type PullLimits } from '../fetch/pull-loop.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
-import { checkGroup } from '../message/validators.ts';
+import { arrayOf, checkGroup, checkTopic, QUEUE } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
+import { CONSUME_FROM_WHERE } from './member.ts';
 import { PullMember } from './pull-member.ts';
 import type { MessageSelector } from './subscription.ts';
 
 /** Settings of a PullConsumer. */
-export interface PullConsumerOptions extends ClientOptions, PullLimits {
+export interface PullConsumerOptions extends ClosableOptions, PullLimits {
   /** The consumer group, under which offsets are kept. */
   group: string;
   /** Where the group begins in a queue without a saved offset. Default CONSUME_FROM_LAST_OFFSET. */
@@ -26,9 +28,27 @@ export interface PullConsumerOptions extends ClientOptions, PullLimits {
   autoCommit?: boolean;
   /** Nothing is pulled while more than this many messages wait for `poll`, in all queues together. Default 10000. */
   pullThresholdForAll?: number;
-  /** A shared instance. All ClientOptions here are ignored then. */
-  client?: ClientInstance;
 }
+
+export interface PollOptions extends Abortable {
+  /** Ms to wait for the first message. Default 5000. */
+  timeoutMs?: number | undefined;
+  /** Default 32. */
+  maxMessages?: number | undefined;
+}
+
+const RULES: Rules<PullConsumerOptions & { messageModel?: MessageModel }> = {
+  ...CLOSABLE_RULES,
+  ...PULL_RULES,
+  group: is.required(is.text),
+  messageModel: is.oneOf('CLUSTERING', 'BROADCASTING'),
+  consumeFromWhere: CONSUME_FROM_WHERE,
+  consumeTimestamp: is.number(),
+  autoCommit: is.boolean,
+  pullThresholdForAll: is.number(0),
+};
+const POLL_RULES: Rules<PollOptions> = { timeoutMs: is.number(), maxMessages: is.number(), signal: SIGNAL };
+const QUEUES = is.listOf(QUEUE);
 
 const DEFAULT_POLL_MS = 5000;
 const DEFAULT_POLL_MESSAGES = 32;
@@ -42,23 +62,18 @@ const DEFAULT_POLL_MESSAGES = 32;
  * await consumer.subscribe('orders');
  * for await (const message of consumer) console.log(message.text());
  */
-export class PullConsumer {
+export class PullConsumer extends Closable {
   readonly group: string;
-  readonly #client: ClientInstance;
   readonly #member: PullMember;
   #closing: Promise<void> | undefined;
 
   /** @throws GantryError CONFIG_VALUE */
-  constructor(options: PullConsumerOptions) {
+  constructor(given: PullConsumerOptions) {
+    const options = checkOptions<PullConsumerOptions>('a PullConsumer', given, RULES);
     checkGroup(options.group);
+    super(options);
     this.group = options.group;
-    this.#client = options.client ?? new ClientInstance(options);
-    this.#member = new PullMember(this.#client, options);
-  }
-
-  /** The instance behind this consumer: its `clientId` is what brokers list. */
-  get client(): ClientInstance {
-    return this.#client;
+    this.#member = new PullMember(this.client, options);
   }
 
   /** The queues that this consumer reads now. */
@@ -70,12 +85,15 @@ export class PullConsumer {
    * Starts the client.
    * @throws GantryError CLIENT_STATE when started before, or when the instance has a consumer of this group already
    */
-  start(): Promise<void> {
-    return this.#member.start();
+  async start(): Promise<void> {
+    this.#member.checkOpen();
+    this.obeySignal();
+    await this.#member.start();
   }
 
   /** Saves the offsets. The messages of the last `poll` do not count as consumed. May be called twice. */
-  close(): Promise<void> {
+  override close(): Promise<void> {
+    this.ignoreSignal();
     this.#closing ??= this.#member.close();
     return this.#closing;
   }
@@ -99,14 +117,15 @@ export class PullConsumer {
    * Reads exactly these queues, no matter what others of the group read. Replaces an earlier assignment.
    * @throws GantryError CONFIG_VALUE, CLIENT_STATE (closed, or topics were subscribed to)
    */
-  assign(queues: readonly MessageQueue[], expression = '*'): Promise<void> {
-    return this.#member.assign(queues, expression);
+  async assign(queues: readonly MessageQueue[], expression = '*'): Promise<void> {
+    await this.#member.assign(this.#queues(queues), expression);
   }
 
   /** The queues of a topic; empty if it is unknown. @throws GantryError REMOTING_..., BrokerError */
   async fetchMessageQueues(topic: string): Promise<readonly MessageQueue[]> {
-    await this.#client.routes.require(topic);
-    return this.#client.routes.subscribeQueues(topic);
+    checkTopic(topic);
+    await this.client.routes.require(topic);
+    return this.client.routes.subscribeQueues(topic);
   }
 
   /**
@@ -114,8 +133,19 @@ export class PullConsumer {
    * or none if nothing comes within `timeoutMs` (default 5000).
    * @throws GantryError CLIENT_STATE
    */
-  poll(timeoutMs: number = DEFAULT_POLL_MS, maxMessages: number = DEFAULT_POLL_MESSAGES): Promise<ReceivedMessage[]> {
-    return this.#member.take(timeoutMs, Math.max(1, maxMessages));
+  poll(options: PollOptions): Promise<ReceivedMessage[]>;
+  poll(timeoutMs?: number, maxMessages?: number): Promise<ReceivedMessage[]>;
+  async poll(first?: PollOptions | number, second?: number): Promise<ReceivedMessage[]> {
+    const given = isRecord(first) ? first : { timeoutMs: first as number | undefined, maxMessages: second };
+    const {
+      timeoutMs = DEFAULT_POLL_MS,
+      maxMessages = DEFAULT_POLL_MESSAGES,
+      signal,
+    } = checkFields<PollOptions>(given, POLL_RULES, { what: 'the arguments of poll', warn: this.client.warn });
+    throwIfAborted(signal);
+    const messages = await this.#member.take(timeoutMs, Math.max(1, maxMessages), signal);
+    if (messages.length === 0) throwIfAborted(signal);
+    return messages;
   }
 
   /** Saves that all messages returned so far are consumed. Failures are logged. @throws GantryError CLIENT_STATE */
@@ -125,7 +155,7 @@ export class PullConsumer {
 
   /** Continues at another offset of an assigned queue. @throws GantryError CLIENT_STATE (not assigned), CONFIG_VALUE */
   seek(queue: MessageQueue, offset: number): void {
-    this.#member.seek(queue, offset);
+    this.#member.seek(this.#queue(queue), checkArgument('offset', offset, is.whole(0), this.client.warn));
   }
 
   /** Continues at the first message of an assigned queue. @throws as `seek` and `committed` */
@@ -140,12 +170,12 @@ export class PullConsumer {
 
   /** Returns no messages of these queues until `resume`. They stay assigned. */
   pause(queues: readonly MessageQueue[]): void {
-    this.#member.setPaused(queues, true);
+    this.#member.setPaused(this.#queues(queues), true);
   }
 
   /** Ends `pause` for these queues. */
   resume(queues: readonly MessageQueue[]): void {
-    this.#member.setPaused(queues, false);
+    this.#member.setPaused(this.#queues(queues), false);
   }
 
   /** The assigned queues that are paused. */
@@ -155,37 +185,57 @@ export class PullConsumer {
 
   /** Offset of the next message that `poll` returns. Undefined if the queue is not assigned. */
   position(queue: MessageQueue): number | undefined {
-    return this.#member.position(queue);
+    return this.#member.position(this.#queue(queue));
   }
 
   /** The group's saved offset; undefined if there is none. @throws GantryError NO_ROUTE, REMOTING_...; BrokerError */
-  committed(queue: MessageQueue): Promise<number | undefined> {
-    return this.#member.fetchCommitted(queue);
+  async committed(queue: MessageQueue): Promise<number | undefined> {
+    return this.#member.fetchCommitted(this.#queue(queue));
   }
 
   /** The first offset that a queue holds. @throws as `committed` */
   minOffset(queue: MessageQueue): Promise<number> {
-    return minOffset(this.#client, queue);
+    return minOffset(this.client, queue);
   }
 
   /** The offset that the next message of a queue will get. @throws as `committed` */
   maxOffset(queue: MessageQueue): Promise<number> {
-    return maxOffset(this.#client, queue);
+    return maxOffset(this.client, queue);
   }
 
   /** The offset of the first message stored at `timestamp` (ms since the Unix epoch) or later. @throws as `committed` */
   offsetByTime(queue: MessageQueue, timestamp: number, boundary: Boundary = 'LOWER'): Promise<number> {
-    return offsetByTime(this.#client, queue, timestamp, boundary);
+    return offsetByTime(this.client, queue, timestamp, boundary);
   }
 
   /**
-   * Messages one by one until the consumer is closed. A message counts as consumed when the next one is taken.
-   * After a `break` the last one does not; call `commit` if it is done.
+   * Messages one by one until the consumer is closed or the signal is aborted. A message counts as consumed when the next one is
+   * taken. After a `break` the last one does not; call `commit` if it is done.
    */
-  async *[Symbol.asyncIterator](): AsyncGenerator<ReceivedMessage, void, undefined> {
-    while (this.#member.isRunning()) {
-      const [message] = await this.#member.take(DEFAULT_POLL_MS, 1);
+  async *messages(options: Abortable = {}): AsyncGenerator<ReceivedMessage, void, undefined> {
+    const { signal } = checkFields(
+      options,
+      { signal: SIGNAL },
+      { what: 'the options of messages', warn: this.client.warn },
+    );
+    if (!this.#member.wasStarted())
+      this.client.warn(`${this.group}: a loop over the messages ends at once, since the consumer is not started`);
+    while (this.#member.isRunning() && !signal?.aborted) {
+      const [message] = await this.#member.take(DEFAULT_POLL_MS, 1, signal);
       if (message !== undefined) yield message;
     }
+  }
+
+  /** As `messages`. */
+  [Symbol.asyncIterator](): AsyncGenerator<ReceivedMessage, void, undefined> {
+    return this.messages();
+  }
+
+  #queue(queue: MessageQueue): MessageQueue {
+    return checkArgument('queue', queue, QUEUE, this.client.warn);
+  }
+
+  #queues(queues: readonly MessageQueue[]): readonly MessageQueue[] {
+    return checkArgument('queues', arrayOf(queues), QUEUES);
   }
 }

@@ -5,18 +5,20 @@
 //    consumed |  returned   |  in buffer   | not pulled yet       Returned messages count as consumed at the next `take`.
 
 import { GantryError } from '../../common/index.ts';
+import { type AbortSignalLike, onAbort } from '../connection/abort.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
 import { Waiter } from '../connection/waiter.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
+import { checkTopic } from '../message/validators.ts';
 import { BrokerOffsetStore } from '../offsets/broker-offset-store.ts';
 import { consumerRunningInfo } from './consumer-running-info.ts';
 import type { ConsumeCounts } from './listener-calls.ts';
 import type { PullConsumerOptions } from './pull-consumer.ts';
 import { QueueMember } from './queue-member.ts';
-import type { MessageSelector } from './subscription.ts';
+import { type MessageSelector, parseSubscription } from './subscription.ts';
 
 /** RocketMQ: DefaultLitePullConsumer.brokerSuspendMaxTimeMillis. */
 const SUSPEND_MS = 20_000;
@@ -56,8 +58,13 @@ export class PullMember extends QueueMember {
     if (this.#fixed === undefined && this.subscriptions.topics().length > 0) {
       throw new GantryError('CLIENT_STATE', 'topics were subscribed to: assign is not possible');
     }
-    this.#fixed = [...queues];
     const topics = new Set(queues.map((queue) => queue.topic));
+    // A refusal leaves the earlier assignment as it is.
+    for (const topic of topics) {
+      checkTopic(topic);
+      parseSubscription(topic, expression, 0);
+    }
+    this.#fixed = [...queues];
     for (const topic of this.subscriptions.topics()) if (!topics.has(topic)) this.subscriptions.delete(topic);
     for (const topic of topics) this.subscriptions.set(topic, expression);
     await this.settle();
@@ -69,8 +76,8 @@ export class PullMember extends QueueMember {
     this.rebalancer.dropAll();
   }
 
-  /** Returns messages of one queue. Waits at most `timeoutMs` for the first one. */
-  async take(timeoutMs: number, limit: number): Promise<ReceivedMessage[]> {
+  /** Returns messages of one queue. Waits at most `timeoutMs` for the first one, and not after an abort. */
+  async take(timeoutMs: number, limit: number, signal?: AbortSignalLike): Promise<ReceivedMessage[]> {
     this.checkRunning();
     if (this.#autoCommit) this.#commitPositions();
     const deadline = this.client.clock.monotonic() + timeoutMs;
@@ -80,7 +87,10 @@ export class PullMember extends QueueMember {
       if (messages.length > 0) return messages;
       const left = deadline - this.client.clock.monotonic();
       if (left <= 0 || !this.isRunning()) return [];
+      const stop = onAbort(signal, () => this.#arrival.wakeAll());
       await this.#arrival.sleep(left);
+      stop();
+      if (signal?.aborted) return [];
     }
   }
 
@@ -92,7 +102,6 @@ export class PullMember extends QueueMember {
 
   seek(queue: MessageQueue, offset: number): void {
     this.checkRunning();
-    if (!Number.isSafeInteger(offset) || offset < 0) throw new GantryError('CONFIG_VALUE', `${offset} is no offset`);
     const taken = this.rebalancer.get(queue);
     if (taken === undefined || taken.dropped) {
       throw new GantryError('CLIENT_STATE', `${queueText(queue)} is not assigned to this consumer`);

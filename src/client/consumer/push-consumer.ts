@@ -1,25 +1,33 @@
 // What programs see of the push consumer; push-member.ts does the work. RocketMQ: DefaultMQPushConsumer.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, is, type Rules } from '../../common/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
-import { ClientInstance } from '../connection/client-instance.ts';
-import type { ClientOptions } from '../connection/client-options.ts';
+import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import type { ConsumeFromWhere, MessageModel } from '../connection/heartbeat.ts';
-import type { PullLimits } from '../fetch/pull-loop.ts';
+import { PULL_RULES, type PullLimits } from '../fetch/pull-loop.ts';
+import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup } from '../message/validators.ts';
-import type { TraceOptions } from '../producer/message-trace.ts';
-import type { MessageListener } from './consume-service.ts';
-import type { OrderlyListener } from './orderly-service.ts';
+import { TRACE_RULES, type TraceOptions } from '../producer/message-trace.ts';
+import type { ConsumeContext, MessageListener } from './consume-service.ts';
+import { CONSUME_FROM_WHERE } from './member.ts';
+import type { OrderlyContext, OrderlyListener } from './orderly-service.ts';
 import type { PopLimits } from './pop-service.ts';
 import { PushMember } from './push-member.ts';
 import type { MessageSelector } from './subscription.ts';
 
-/** Settings of a PushConsumer. */
-export interface PushConsumerOptions extends ClientOptions, PullLimits, PopLimits, TraceOptions {
+/** Handles one message. Returning acknowledges it. Throwing, or a rejection, has it tried again. */
+export type MessageHandler<Context = ConsumeContext> = (message: ReceivedMessage, context: Context) => unknown;
+
+/** Settings of a PushConsumer. It needs exactly one of `handler`, `orderlyHandler`, `listener` and `orderlyListener`. */
+export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLimits, TraceOptions {
   /** The consumer group. All members must subscribe to the same topics and tags. */
   group: string;
-  /** Called for each message or batch, many calls at once. Either this or `orderlyListener` is needed. */
+  /** Called for each message, many calls at once. */
+  handler?: MessageHandler;
+  /** Like `handler`, and otherwise as `orderlyListener`. */
+  orderlyHandler?: MessageHandler<OrderlyContext>;
+  /** Called for each message or batch, many calls at once. It answers with a status. */
   listener?: MessageListener;
   /**
    * Called for the messages of a queue in their order, one call at a time. A failed message blocks its queue until it succeeds.
@@ -48,62 +56,64 @@ export interface PushConsumerOptions extends ClientOptions, PullLimits, PopLimit
   consumeTimeoutMinutes?: number;
   /** Ms that `close` waits for running listeners. Default 10000. */
   closeTimeoutMs?: number;
-  /** A shared instance. All ClientOptions here are ignored then. */
-  client?: ClientInstance;
 }
 
+const RULES: Rules<PushConsumerOptions> = {
+  ...CLOSABLE_RULES,
+  ...PULL_RULES,
+  ...TRACE_RULES,
+  group: is.required(is.text),
+  handler: is.function,
+  orderlyHandler: is.function,
+  listener: is.function,
+  orderlyListener: is.function,
+  messageModel: is.oneOf('CLUSTERING', 'BROADCASTING'),
+  clientRebalance: is.boolean,
+  consumeFromWhere: CONSUME_FROM_WHERE,
+  consumeTimestamp: is.number(),
+  concurrency: is.whole(1),
+  consumeMessageBatchMaxSize: is.whole(1),
+  maxReconsumeTimes: is.number(),
+  suspendCurrentQueueTimeMillis: is.number(),
+  consumeTimeoutMinutes: is.whole(1),
+  closeTimeoutMs: is.number(),
+  popInvisibleTime: is.whole(5000, 300_000),
+  popBatchNums: is.whole(1, MAX_POP_MESSAGES),
+  popThresholdForQueue: is.whole(1),
+};
+
 /**
- * Consumes topics with a listener.
+ * Consumes topics with a handler or a listener.
  *
  * @example
  * const consumer = new PushConsumer({
  *   namesrvAddr: '127.0.0.1:9876',
  *   group: 'GID_orders',
- *   listener: async (messages) => {
- *     for (const message of messages) console.log(message.text());
- *     return 'CONSUME_SUCCESS';
- *   },
+ *   handler: (message) => console.log(message.text()),
  * });
  * consumer.subscribe('orders', 'paid || shipped');
  * await consumer.start();
  */
-export class PushConsumer {
+export class PushConsumer extends Closable {
   readonly group: string;
-  readonly #client: ClientInstance;
   readonly #member: PushMember;
   #closing: Promise<void> | undefined;
 
   /** @throws GantryError CONFIG_VALUE */
-  constructor(options: PushConsumerOptions) {
-    checkGroup(options.group);
-    for (const name of ['concurrency', 'consumeMessageBatchMaxSize', 'consumeTimeoutMinutes'] as const) {
-      const value = options[name];
-      if (value !== undefined && !(Number.isInteger(value) && value >= 1)) {
-        throw new GantryError('CONFIG_VALUE', `${name} is ${value}; it must be a whole number, at least 1`);
-      }
-    }
-    checkRange('popInvisibleTime', options.popInvisibleTime, 5000, 300_000);
-    checkRange('popBatchNums', options.popBatchNums, 1, MAX_POP_MESSAGES);
-    checkRange('popThresholdForQueue', options.popThresholdForQueue, 1, Number.MAX_SAFE_INTEGER);
+  constructor(given: PushConsumerOptions) {
+    const checked = checkOptions('a PushConsumer', given, RULES);
+    checkGroup(checked.group);
+    const options = withListener(checked);
     if (
       options.clientRebalance === false &&
       (options.orderlyListener !== undefined || options.messageModel === 'BROADCASTING')
     ) {
       throw new GantryError('CONFIG_VALUE', 'clientRebalance=false is not for ordered or broadcasting consumers');
     }
-    if ((options.listener === undefined) === (options.orderlyListener === undefined)) {
-      throw new GantryError('CONFIG_VALUE', 'either listener or orderlyListener is needed');
-    }
-    this.group = options.group;
     // As in RocketMQ: a broadcasting consumer finds its offsets by this name.
-    const defaults = options.messageModel === 'BROADCASTING' ? { instanceName: 'DEFAULT' } : {};
-    this.#client = options.client ?? new ClientInstance(options, defaults);
-    this.#member = new PushMember(this.#client, options);
-  }
-
-  /** The instance behind this consumer: its `clientId` is what brokers list. */
-  get client(): ClientInstance {
-    return this.#client;
+    super(options, options.messageModel === 'BROADCASTING' ? { instanceName: 'DEFAULT' } : {});
+    this.group = options.group;
+    this.#member = new PushMember(this.client, options);
   }
 
   /** The queues that are being consumed now. */
@@ -131,6 +141,8 @@ export class PushConsumer {
    * BrokerError when a broker refuses an SQL92 expression
    */
   async start(): Promise<void> {
+    this.#member.checkOpen();
+    this.obeySignal();
     await this.#member.start();
   }
 
@@ -148,14 +160,31 @@ export class PushConsumer {
    * Starts no more listener calls, waits for those that run (at most closeTimeoutMs) and saves the offsets.
    * Other members take over at once. May be called twice.
    */
-  close(): Promise<void> {
+  override close(): Promise<void> {
+    this.ignoreSignal();
     this.#closing ??= this.#member.close();
     return this.#closing;
   }
 }
 
-/** @throws GantryError CONFIG_VALUE */
-function checkRange(name: string, value: number | undefined, least: number, most: number): void {
-  if (value === undefined || (Number.isInteger(value) && value >= least && value <= most)) return;
-  throw new GantryError('CONFIG_VALUE', `${name} is ${value}; it must be a whole number from ${least} to ${most}`);
+/** The options with a listener in place of a handler. @throws GantryError CONFIG_VALUE */
+function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptions): PushConsumerOptions {
+  if ([handler, orderlyHandler, options.listener, options.orderlyListener].filter(Boolean).length !== 1) {
+    throw new GantryError(
+      'CONFIG_VALUE',
+      'exactly one of handler, orderlyHandler, listener and orderlyListener is needed',
+    );
+  }
+  if ((handler ?? orderlyHandler) !== undefined && (options.consumeMessageBatchMaxSize ?? 1) > 1) {
+    throw new GantryError('CONFIG_VALUE', 'a handler gets one message; consumeMessageBatchMaxSize needs a listener');
+  }
+  if (handler !== undefined) return { ...options, listener: listenerOf(handler, 'CONSUME_SUCCESS', 'RECONSUME_LATER') };
+  if (orderlyHandler === undefined) return options;
+  return { ...options, orderlyListener: listenerOf(orderlyHandler, 'SUCCESS', 'SUSPEND_CURRENT_QUEUE_A_MOMENT') };
+}
+
+/** A handler that answers with a listener's status of failure means it, so its message is not acknowledged. */
+function listenerOf<C, const S>(handler: MessageHandler<C>, success: S, failure: S) {
+  return async ([message]: readonly ReceivedMessage[], context: C): Promise<S> =>
+    (await handler(message!, context)) === failure ? failure : success;
 }

@@ -1,7 +1,7 @@
 // Tells the broker that a message could not be consumed (CONSUMER_SEND_MSG_BACK).
 // The broker delivers it again later, or makes it a dead letter. RocketMQ: DefaultMQPushConsumerImpl#sendMessageBack.
 
-import { errorText, GantryError } from '../../common/index.ts';
+import { checkArgument, errorText, GantryError, is } from '../../common/index.ts';
 import { PropertyName, SysFlag } from '../../message/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
@@ -27,7 +27,7 @@ export function retryTopic(group: string): string {
 
 /** The topic of messages that a group has given up. */
 export function deadLetterTopic(group: string): string {
-  return `%DLQ%${group}`;
+  return `%DLQ%${checkArgument('group', group, is.text)}`;
 }
 
 export class SendBack {

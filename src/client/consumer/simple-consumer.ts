@@ -1,15 +1,17 @@
 // What programs see of the simple consumer; simple-member.ts does the work.
 // It is the SimpleConsumer of RocketMQ 5, over the remoting protocol.
 
-import { ClientInstance } from '../connection/client-instance.ts';
-import type { ClientOptions } from '../connection/client-options.ts';
-import type { ReceivedMessage } from '../message/message-types.ts';
-import { checkGroup } from '../message/validators.ts';
+import { checkArgument, checkFields, is, isRecord, type Rules } from '../../common/index.ts';
+import { MAX_POP_MESSAGES } from '../../message/index.ts';
+import { type Abortable, SIGNAL } from '../connection/abort.ts';
+import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
+import { RECEIVED, type ReceivedMessage } from '../message/message-types.ts';
+import { arrayOf, checkGroup } from '../message/validators.ts';
 import { SimpleMember } from './simple-member.ts';
 import type { MessageSelector } from './subscription.ts';
 
 /** Settings of a SimpleConsumer. */
-export interface SimpleConsumerOptions extends ClientOptions {
+export interface SimpleConsumerOptions extends ClosableOptions {
   /** The consumer group: each message goes to one of its members. */
   group: string;
   /** Ms that `receive` waits for the first message. Default 15000. */
@@ -23,11 +25,31 @@ export interface SimpleConsumerOptions extends ClientOptions {
    * All members of a group should have the same value. Default false.
    */
   fifo?: boolean;
-  /** A shared instance. All ClientOptions here are ignored then. */
-  client?: ClientInstance;
 }
 
-const DEFAULT_MESSAGES = 16;
+export interface ReceiveOptions extends Abortable {
+  /** Most messages that are taken from the broker at once, 1 to 32. Default 16. */
+  maxMessages?: number | undefined;
+  /** Default: that of the consumer. */
+  invisibleDurationMs?: number | undefined;
+  /** Default: that of the consumer. */
+  awaitDurationMs?: number | undefined;
+}
+
+const DURATIONS = { awaitDurationMs: is.whole(0), invisibleDurationMs: is.whole(1) };
+const RULES: Rules<SimpleConsumerOptions> = {
+  ...CLOSABLE_RULES,
+  ...DURATIONS,
+  group: is.required(is.text),
+  consumeFromWhere: is.harmless(is.oneOf('CONSUME_FROM_LAST_OFFSET', 'CONSUME_FROM_FIRST_OFFSET')),
+  fifo: is.boolean,
+};
+const RECEIVE_RULES: Rules<ReceiveOptions> = {
+  ...DURATIONS,
+  maxMessages: is.whole(1, MAX_POP_MESSAGES),
+  signal: SIGNAL,
+};
+
 /**
  * Receives messages on demand. Each is acknowledged by itself, in any order, and comes again if that does not happen in time.
  *
@@ -41,23 +63,18 @@ const DEFAULT_MESSAGES = 16;
  * }
  * await consumer.close();
  */
-export class SimpleConsumer {
+export class SimpleConsumer extends Closable {
   readonly group: string;
-  readonly #client: ClientInstance;
   readonly #member: SimpleMember;
   #closing: Promise<void> | undefined;
 
   /** @throws GantryError CONFIG_VALUE */
-  constructor(options: SimpleConsumerOptions) {
+  constructor(given: SimpleConsumerOptions) {
+    const options = checkOptions('a SimpleConsumer', given, RULES);
     checkGroup(options.group);
+    super(options);
     this.group = options.group;
-    this.#client = options.client ?? new ClientInstance(options);
-    this.#member = new SimpleMember(this.#client, options);
-  }
-
-  /** The instance behind this consumer: its `clientId` is what brokers list. */
-  get client(): ClientInstance {
-    return this.#client;
+    this.#member = new SimpleMember(this.client, options);
   }
 
   /** The topics that are subscribed to. */
@@ -73,8 +90,10 @@ export class SimpleConsumer {
    * @example
    * await consumer.start();
    */
-  start(): Promise<void> {
-    return this.#member.start();
+  async start(): Promise<void> {
+    this.#member.checkOpen();
+    this.obeySignal();
+    await this.#member.start();
   }
 
   /**
@@ -110,12 +129,39 @@ export class SimpleConsumer {
    * @example
    * const messages = await consumer.receive(32, 30_000);
    */
-  receive(
-    maxMessages: number = DEFAULT_MESSAGES,
+  receive(maxMessages?: number, invisibleDurationMs?: number, awaitDurationMs?: number): Promise<ReceivedMessage[]>;
+  /** The same with named arguments. Messages that arrive after an abort are given back to the broker. */
+  receive(options: ReceiveOptions): Promise<ReceivedMessage[]>;
+  async receive(
+    first?: ReceiveOptions | number,
     invisibleDurationMs?: number,
     awaitDurationMs?: number,
   ): Promise<ReceivedMessage[]> {
-    return this.#member.receive(maxMessages, invisibleDurationMs, awaitDurationMs);
+    const given = isRecord(first)
+      ? first
+      : { maxMessages: first as number | undefined, invisibleDurationMs, awaitDurationMs };
+    return this.#member.receive(
+      checkFields<ReceiveOptions>(given, RECEIVE_RULES, { what: 'the arguments of receive', warn: this.client.warn }),
+    );
+  }
+
+  /**
+   * Messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. The loop outlives
+   * brokers that are away. When it is left, messages that were taken from the broker and not handed out are given back.
+   * @throws GantryError CLIENT_STATE (not started, or no topic), CONFIG_VALUE; BrokerError when a broker refuses for good
+   *
+   * @example
+   * for await (const message of consumer.messages({ signal })) await consumer.ack(message);
+   */
+  async *messages(options: ReceiveOptions = {}): AsyncGenerator<ReceivedMessage, void, undefined> {
+    yield* this.#member.messages(
+      checkFields(options, RECEIVE_RULES, { what: 'the options of messages', warn: this.client.warn }),
+    );
+  }
+
+  /** As `messages`. */
+  [Symbol.asyncIterator](): AsyncGenerator<ReceivedMessage, void, undefined> {
+    return this.messages();
   }
 
   /**
@@ -126,8 +172,8 @@ export class SimpleConsumer {
    * @example
    * await consumer.ack(message);
    */
-  ack(message: ReceivedMessage): Promise<void> {
-    return this.#member.ack(message);
+  async ack(message: ReceivedMessage): Promise<void> {
+    await this.#member.ack(checkArgument('message', message, RECEIVED, undefined, 'MESSAGE'));
   }
 
   /**
@@ -139,7 +185,7 @@ export class SimpleConsumer {
    * await consumer.ackAll(messages);
    */
   async ackAll(messages: Iterable<ReceivedMessage>): Promise<void> {
-    await this.#member.ackAll([...messages]);
+    await this.#member.ackAll(checkArgument('messages', arrayOf(messages), is.listOf(RECEIVED), undefined, 'MESSAGE'));
   }
 
   /**
@@ -150,8 +196,16 @@ export class SimpleConsumer {
    * @example
    * await consumer.changeInvisibleDuration(message, 120_000);
    */
-  changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
-    return this.#member.changeInvisibleDuration(message, invisibleDurationMs);
+  async changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
+    // The message gets a new handle, so a copy of it won't do.
+    checkArgument('message', message, { ...is.having('', 'renew'), allowed: RECEIVED.allowed }, undefined, 'MESSAGE');
+    const ms = checkArgument(
+      'invisibleDurationMs',
+      invisibleDurationMs,
+      DURATIONS.invisibleDurationMs,
+      this.client.warn,
+    );
+    await this.#member.changeInvisibleDuration(message, ms);
   }
 
   /**
@@ -161,7 +215,8 @@ export class SimpleConsumer {
    * @example
    * await consumer.close();
    */
-  close(): Promise<void> {
+  override close(): Promise<void> {
+    this.ignoreSignal();
     this.#closing ??= this.#member.close();
     return this.#closing;
   }

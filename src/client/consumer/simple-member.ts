@@ -1,6 +1,7 @@
 import { type Clock, errorText, GantryError } from '../../common/index.ts';
-import { MAX_POP_MESSAGES } from '../../message/index.ts';
-import { BrokerError, isMasterAway } from '../connection/client-errors.ts';
+import { ResponseCode } from '../../remoting/index.ts';
+import { abortable, throwIfAborted } from '../connection/abort.ts';
+import { BrokerError, isMasterAway, isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
 import { ANY_QUEUE, AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
@@ -8,13 +9,22 @@ import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { consumerRunningInfo } from './consumer-running-info.ts';
 import { Member } from './member.ts';
-import type { SimpleConsumerOptions } from './simple-consumer.ts';
+import type { ReceiveOptions, SimpleConsumerOptions } from './simple-consumer.ts';
 
 const DEFAULT_AWAIT_MS = 15_000;
 const DEFAULT_INVISIBLE_MS = 60_000;
 /** With several topics or brokers, how long to wait at one before the next one's turn. */
 const TURN_MS = 1000;
 const RETRY_MS = 1000;
+const DEFAULT_MESSAGES = 16;
+/** Refusals that a later try may not meet. */
+const PASSING_CODES = [
+  ResponseCode.SYSTEM_ERROR,
+  ResponseCode.SYSTEM_BUSY,
+  ResponseCode.SERVICE_NOT_AVAILABLE,
+  ResponseCode.FLOW_CONTROL,
+  ResponseCode.TOPIC_NOT_EXIST,
+];
 
 /** The working half of a SimpleConsumer. */
 export class SimpleMember extends Member {
@@ -27,35 +37,75 @@ export class SimpleMember extends Member {
   readonly #consumed = new Map<string, { ok: number; failed: number }>();
   #turn = 0;
 
-  /** @throws GantryError CONFIG_VALUE */
   constructor(client: ClientInstance, options: SimpleConsumerOptions) {
     super(client, options.group);
-    this.#awaitMs = duration('awaitDurationMs', options.awaitDurationMs ?? DEFAULT_AWAIT_MS, 0);
-    this.#invisibleMs = duration('invisibleDurationMs', options.invisibleDurationMs ?? DEFAULT_INVISIBLE_MS, 1);
+    this.#awaitMs = options.awaitDurationMs ?? DEFAULT_AWAIT_MS;
+    this.#invisibleMs = options.invisibleDurationMs ?? DEFAULT_INVISIBLE_MS;
     this.#initMode = options.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1;
     this.#fifo = options.fifo ?? false;
     this.#clock = client.clock;
     this.#kernel = new PopKernel(client, this.group);
   }
 
-  async receive(
-    maxMessages: number,
-    invisibleDurationMs: number = this.#invisibleMs,
-    awaitDurationMs: number = this.#awaitMs,
-  ): Promise<ReceivedMessage[]> {
-    this.checkRunning();
-    if (!Number.isInteger(maxMessages) || maxMessages < 1 || maxMessages > MAX_POP_MESSAGES) {
-      throw new GantryError('CONFIG_VALUE', `maxMessages is ${maxMessages}; it must be from 1 to ${MAX_POP_MESSAGES}`);
+  async receive(options: ReceiveOptions): Promise<ReceivedMessage[]> {
+    const { signal } = options;
+    throwIfAborted(signal);
+    const received = this.#receive(options);
+    try {
+      return await abortable(signal, received);
+    } catch (error) {
+      // A broker can't be told that a pop is no longer wanted.
+      received.then(
+        (late) => this.#giveBack(late),
+        () => {},
+      );
+      throw error;
     }
-    duration('invisibleDurationMs', invisibleDurationMs, 1);
-    duration('awaitDurationMs', awaitDurationMs, 0);
+  }
+
+  async *messages(options: ReceiveOptions): AsyncGenerator<ReceivedMessage, void, undefined> {
+    const { signal, invisibleDurationMs = this.#invisibleMs } = options;
+    // Without a wait at the broker the loop would spin.
+    const awaitDurationMs = Math.max(options.awaitDurationMs ?? this.#awaitMs, TURN_MS);
+    const goesOn = (): boolean => this.isRunning() && !signal?.aborted;
+    if (!this.wasStarted()) this.checkRunning();
+    while (goesOn()) {
+      const changes = this.client.masterChanges;
+      let inHand: ReceivedMessage[] = [];
+      try {
+        inHand = await this.receive({ ...options, awaitDurationMs });
+      } catch (error) {
+        if (!goesOn()) return;
+        if (!isMasterAway(error) && !PASSING_CODES.some((code) => isResponse(error, code))) throw error;
+        this.client.warn(`${this.group}: ${errorText(error)}; it tries again`);
+        await abortable(signal, this.client.pauseAfterFailure(changes, RETRY_MS)).catch(() => {});
+      }
+      // From then on the broker hands them out again, perhaps to another member.
+      const expiresAt = this.#clock.monotonic() + invisibleDurationMs;
+      try {
+        while (inHand.length > 0 && goesOn() && this.#clock.monotonic() < expiresAt) yield inHand.shift()!;
+      } finally {
+        if (this.#clock.monotonic() < expiresAt) await this.#giveBack(inHand);
+      }
+    }
+  }
+
+  async #receive(options: ReceiveOptions): Promise<ReceivedMessage[]> {
+    const {
+      maxMessages = DEFAULT_MESSAGES,
+      invisibleDurationMs = this.#invisibleMs,
+      awaitDurationMs = this.#awaitMs,
+      signal,
+    } = options;
+    const goesOn = (): boolean => this.isRunning() && !signal?.aborted;
+    this.checkRunning();
     if (this.subscriptions.topics().length === 0) {
       throw new GantryError('CLIENT_STATE', 'the consumer is subscribed to no topic');
     }
     const deadline = this.#clock.monotonic() + awaitDurationMs;
     for (let round = 0; ; round++) {
       const targets = await this.#targets(round > 0);
-      if (!this.isRunning()) return [];
+      if (!goesOn()) return [];
       if (targets.length === 0 && round === 0 && awaitDurationMs === 0) throw this.#noRoute();
       const left = Math.max(0, deadline - this.#clock.monotonic());
       // With several places to look at, the first round does not wait at any of them.
@@ -79,7 +129,7 @@ export class SimpleMember extends Member {
           continue;
         }
         if (result.messages.length > 0) return result.messages;
-        if (!this.isRunning()) return [];
+        if (!goesOn()) return [];
         const now = this.#clock.monotonic();
         const isAtOnce = waitMs > AT_ONCE_MS && now - began < AT_ONCE_MS;
         if (result.status === 'POLLING_FULL') await this.waiter.sleep(Math.min(RETRY_MS, deadline - now));
@@ -88,7 +138,7 @@ export class SimpleMember extends Member {
       if (this.#clock.monotonic() >= deadline) return [];
       if (targets.length === 0) {
         await this.waiter.sleep(Math.min(RETRY_MS, left));
-        if (!this.isRunning()) return [];
+        if (!goesOn()) return [];
         if (this.#clock.monotonic() >= deadline) throw this.#noRoute();
       }
     }
@@ -109,7 +159,6 @@ export class SimpleMember extends Member {
 
   async changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
     this.checkRunning();
-    duration('invisibleDurationMs', invisibleDurationMs, 1);
     await this.#kernel.changeInvisibleTime(message, invisibleDurationMs);
   }
 
@@ -149,6 +198,11 @@ export class SimpleMember extends Member {
       committed: () => -1,
       consumed: this.#consumed,
     });
+  }
+
+  /** Makes messages visible again that the program never got. Never rejects: without it they come after their invisible time. */
+  async #giveBack(messages: readonly ReceivedMessage[]): Promise<void> {
+    if (this.isRunning()) await Promise.allSettled(messages.map((message) => this.#kernel.giveBack(message)));
   }
 
   #noRoute(): GantryError {
@@ -209,13 +263,4 @@ export class SimpleMember extends Member {
     if (counts === undefined) this.#consumed.set(topic, { ok, failed: 0 });
     else counts.ok += ok;
   }
-}
-
-/** @throws GantryError CONFIG_VALUE */
-function duration(name: string, value: number, least: number): number {
-  if (Number.isInteger(value) && value >= least) return value;
-  throw new GantryError(
-    'CONFIG_VALUE',
-    `${name} is ${value}; it must be a whole number of milliseconds, at least ${least}`,
-  );
 }

@@ -1,7 +1,7 @@
 // What a consumer wants of a topic. Brokers filter by the hash of the tag, and the client again by its text,
 // since two tags may have the same hash. RocketMQ: SubscriptionData, FilterAPI, MessageSelector.
 
-import { GantryError, javaStringHash } from '../../common/index.ts';
+import { checkArgument, GantryError, is, isRecord, javaStringHash, type Rule } from '../../common/index.ts';
 
 /**
  * Which messages of a topic are wanted.
@@ -13,7 +13,7 @@ export class MessageSelector {
 
   private constructor(expressionType: 'TAG' | 'SQL92', expression: string) {
     this.expressionType = expressionType;
-    this.expression = expression;
+    this.expression = checkArgument('expression', expression, is.text);
   }
 
   /** By tags: `TagA || TagB`, or `*`. */
@@ -26,6 +26,11 @@ export class MessageSelector {
     return new MessageSelector('SQL92', expression);
   }
 }
+
+const SELECTOR: Rule = {
+  allowed: 'a string such as "*" or "TagA || TagB", or a MessageSelector',
+  passes: (value) => typeof value === 'string' || (isRecord(value) && typeof value['expression'] === 'string'),
+};
 
 /** As in the JSON of heartbeats. */
 export interface SubscriptionData {
@@ -48,6 +53,7 @@ export function parseSubscription(
   selector: string | MessageSelector,
   version: number,
 ): SubscriptionData {
+  checkArgument('expression', selector, SELECTOR);
   const expression = typeof selector === 'string' ? selector : selector.expression;
   if (typeof selector !== 'string' && selector.expressionType === 'SQL92') {
     if (expression.trim() === '') {

@@ -154,12 +154,12 @@ export class PopKernel {
   }
 
   /** Sets how long a message stays invisible from now on. It gets a new handle. @throws as `ack` */
-  async changeInvisibleTime(message: ReceivedMessage, invisibleMs: number): Promise<void> {
+  async changeInvisibleTime(message: ReceivedMessage, invisibleMs: number, suspend = false): Promise<void> {
     const handle = handleOf(message);
     const { address, response } = await this.#invoke(message, handle, RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
       ...this.#header(message, handle),
       invisibleTime: invisibleMs,
-      suspend: false,
+      suspend,
     });
     const { ext } = expectSuccess(`the change of the invisible time of ${message.msgId}`, address, response);
     // The answer lacks these fields if an ordered message was acknowledged already.
@@ -169,6 +169,11 @@ export class PopKernel {
     const reviveQueueId = Number(ext['reviveQid'] ?? handle.reviveQueueId);
     const renewed = { ...handle, startOffset: handle.queueOffset, popTime, invisibleTimeMs, reviveQueueId };
     message.renew(receiptHandleText(renewed), popTime + invisibleTimeMs);
+  }
+
+  /** Makes a message visible again at once. RocketMQ's `suspend` says that this does not count as a try. @throws as `ack` */
+  giveBack(message: ReceivedMessage): Promise<void> {
+    return this.changeInvisibleTime(message, 1, true);
   }
 
   #invoke(
@@ -273,7 +278,7 @@ type Handle = ReceiptHandle & { queueOffset: number };
 
 /** @throws GantryError MESSAGE when the message was not popped. */
 function handleOf({ receiptHandle, msgId }: ReceivedMessage): Handle {
-  const handle = receiptHandle === undefined ? 'it was not popped' : parseReceiptHandle(receiptHandle);
+  const handle = typeof receiptHandle !== 'string' ? 'it was not popped' : parseReceiptHandle(receiptHandle);
   if (typeof handle === 'string') throw new GantryError('MESSAGE', `message ${msgId} has no receipt handle: ${handle}`);
   const { queueId, queueOffset = -1, startOffset, retryFlag } = handle;
   if (queueId < 0 || queueOffset < startOffset || realTopicOf('', '', retryFlag) === undefined) {

@@ -1,7 +1,7 @@
 // Pulls from a queue as long as the consumer has it. The broker holds a pull until a message comes.
 // RocketMQ: DefaultMQPushConsumerImpl#pullMessage.
 
-import { errorText, GantryError } from '../../common/index.ts';
+import { errorText, GantryError, is, type Rules } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isResponse } from '../connection/client-errors.ts';
@@ -25,6 +25,14 @@ export interface PullLimits {
   /** The same limit for the difference between their highest and lowest offset. Default 2000. */
   consumeConcurrentlyMaxSpan?: number;
 }
+
+/** @internal */
+export const PULL_RULES: Rules<PullLimits> = {
+  pullBatchSize: is.whole(1),
+  pullThresholdForQueue: is.whole(1),
+  pullThresholdSizeForQueue: is.whole(1),
+  consumeConcurrentlyMaxSpan: is.whole(1),
+};
 
 export interface PullManner {
   /** Send the subscription along with each pull. */
@@ -84,11 +92,6 @@ export class PullLoop {
       pullThresholdSizeForQueue: options.pullThresholdSizeForQueue ?? 100,
       consumeConcurrentlyMaxSpan: options.consumeConcurrentlyMaxSpan ?? 2000,
     };
-    for (const [name, value] of Object.entries(this.#limits)) {
-      if (!Number.isInteger(value) || value < 1) {
-        throw new GantryError('CONFIG_VALUE', `${name} is ${value}; it must be a whole number, at least 1`);
-      }
-    }
   }
 
   /** Runs until the queue is dropped or the consumer is closed. Never rejects. */

@@ -4,7 +4,7 @@
 //   a producerGroup | b topic | c defaultTopic | d defaultTopicQueueNums | e queueId | f sysFlag | g bornTimestamp | h flag
 //   i properties | j reconsumeTimes | k unitMode | l maxReconsumeTimes | m batch | n brokerName
 
-import { GantryError } from '../../common/index.ts';
+import { checkArgument, GantryError, is } from '../../common/index.ts';
 import {
   type BatchInput,
   encodeBatch,
@@ -16,7 +16,7 @@ import type { ExtFields } from '../../remoting/index.ts';
 import { COMPRESSED_ZLIB, compressBody } from './compression.ts';
 import type { Message } from './message-types.ts';
 import type { MessageQueue } from './queues.ts';
-import { checkPropertyText, checkSendTopic, checkUserProperty } from './validators.ts';
+import { checkPropertyText, checkSendTopic, checkUserProperty, QUEUE } from './validators.ts';
 
 /** A message or a batch, encoded once for all tries to send it. */
 export interface EncodedMessage {
@@ -54,8 +54,11 @@ export interface SystemFields {
 /** Decides the order of the properties. Java clients keep them in a HashMap of this capacity. */
 const CLIENT_MAP_CAPACITY = 16;
 
+const BODY = is.either(is.text, is.bytes);
+
 function bodyBytes(message: Message, limits: EncodeLimits): Uint8Array {
   const body = typeof message.body === 'string' ? Buffer.from(message.body, 'utf8') : message.body;
+  checkArgument('body', body, BODY, undefined, 'MESSAGE');
   if (body.length === 0) throw new GantryError('MESSAGE', 'the body is empty; brokers accept at least one byte');
   if (body.length > limits.maxMessageSize) {
     throw new GantryError('MESSAGE', `the body has ${body.length} bytes, maxMessageSize is ${limits.maxMessageSize}`);
@@ -147,6 +150,9 @@ export async function encodeMessage(
   limits: EncodeLimits,
   system?: SystemFields,
 ): Promise<EncodedMessage> {
+  checkArgument('message', message, is.object, undefined, 'MESSAGE');
+  checkArgument('uniqueKey', uniqueKey, is.text);
+  checkArgument('limits', limits, is.object);
   checkSendTopic(message.topic);
   const body = bodyBytes(message, limits);
   const map = messageProperties(message, uniqueKey);
@@ -234,6 +240,8 @@ export interface SendHeaderInput {
 
 /** Header fields of SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320). */
 export function sendHeader(message: EncodedMessage, input: SendHeaderInput): ExtFields {
+  checkArgument('message', message, is.object);
+  checkArgument('queue', input?.queue, QUEUE);
   return {
     a: input.producerGroup,
     b: message.topic,

@@ -1,8 +1,11 @@
 // The message that a program sends, the result of a send, and the message that a consumer receives.
 
+import { isUtf8 } from 'node:buffer';
+import { checkArgument, errorText, GantryError, is, type Rule } from '../../common/index.ts';
 import { PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
 import { decompressBody } from './compression.ts';
 import type { MessageQueue } from './queues.ts';
+import { runInTraceContext } from './trace-context.ts';
 
 /** A message to send. */
 export interface Message {
@@ -67,6 +70,38 @@ export interface ReceivedFrom {
   visibleAt?: number;
 }
 
+/** A received message as plain data. It can be sent again. */
+export interface MessageJson
+  extends Pick<
+    ReceivedMessage,
+    | 'topic'
+    | 'tags'
+    | 'keys'
+    | 'flag'
+    | 'queue'
+    | 'queueOffset'
+    | 'physicalOffset'
+    | 'msgId'
+    | 'offsetMsgId'
+    | 'sysFlag'
+    | 'bornTimestamp'
+    | 'bornHost'
+    | 'storeTimestamp'
+    | 'storeHost'
+    | 'storeSize'
+    | 'reconsumeTimes'
+    | 'receiptHandle'
+    | 'visibleAt'
+  > {
+  /** The body, if it is UTF-8 text. */
+  body?: string;
+  /** The body, if it is not. */
+  bodyBase64?: string;
+  /** Why there is neither: the body cannot be decompressed. */
+  bodyError?: string;
+  properties: Record<string, string>;
+}
+
 /** A message that was received. RocketMQ: MessageExt. */
 export class ReceivedMessage {
   /** The topic that it was first sent to, also for a message from a retry topic. */
@@ -104,6 +139,9 @@ export class ReceivedMessage {
   #body: Uint8Array | undefined;
 
   constructor(stored: StoredMessage, from: ReceivedFrom) {
+    if (stored?.properties?.get === undefined || from?.queue === undefined) {
+      throw new GantryError('CONFIG_VALUE', 'a ReceivedMessage is made of a stored message and { queue }');
+    }
     const properties = stored.properties;
     this.topic = from.topic ?? stored.topic;
     this.queue = from.queue;
@@ -158,6 +196,40 @@ export class ReceivedMessage {
     return Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('utf8');
   }
 
+  /** The value of a body that is JSON. `T` is taken on trust. @throws GantryError JSON; as `body` */
+  json<T = unknown>(): T {
+    const text = this.text();
+    try {
+      return JSON.parse(text) as T;
+    } catch (error) {
+      throw new GantryError('JSON', `the body of message ${this.msgId} is not JSON: ${errorText(error)}`, {
+        cause: error,
+      });
+    }
+  }
+
+  /** The message as plain data, which is what `JSON.stringify` writes. */
+  toJSON(): MessageJson {
+    const { storedBody, properties, ...fields } = this as ReceivedMessage;
+    const { reconsumeTimes, receiptHandle, visibleAt } = this;
+    return {
+      ...fields,
+      ...this.#bodyJson(),
+      properties: Object.fromEntries(properties),
+      reconsumeTimes,
+      receiptHandle,
+      visibleAt,
+    };
+  }
+
+  /**
+   * Runs `work` in the OpenTelemetry context that the message was sent in, so that its spans and sends continue that trace.
+   * A PushConsumer does this by itself.
+   */
+  runInTrace<T>(work: () => T): T {
+    return runInTraceContext(this.properties, checkArgument('work', work, is.function));
+  }
+
   /** @internal The message has a new handle. */
   renew(receiptHandle: string, visibleAt: number): void {
     this.#receiptHandle = receiptHandle;
@@ -173,4 +245,20 @@ export class ReceivedMessage {
   countRetryHere(): void {
     this.#reconsumeTimes++;
   }
+
+  #bodyJson(): Pick<MessageJson, 'body' | 'bodyBase64' | 'bodyError'> {
+    try {
+      return isUtf8(this.body) ? { body: this.text() } : { bodyBase64: Buffer.from(this.body).toString('base64') };
+    } catch (error) {
+      return { bodyError: errorText(error) };
+    }
+  }
 }
+
+/** @internal The JSON of a received message passes too. */
+export const RECEIVED: Rule = {
+  allowed: 'a message that a consumer has received',
+  passes: (value) =>
+    typeof (value as ReceivedMessage | null)?.msgId === 'string' &&
+    typeof (value as ReceivedMessage).topic === 'string',
+};

@@ -1,6 +1,6 @@
 // Checks messages and names before they are sent. The limits are those of the broker. RocketMQ: Validators, TopicValidator.
 
-import { GantryError } from '../../common/index.ts';
+import { checkArgument, GantryError, is, isRecord, type Rule } from '../../common/index.ts';
 import { RESERVED_PROPERTIES } from '../../message/index.ts';
 
 const NAME = /^[%|a-zA-Z0-9_-]+$/;
@@ -20,8 +20,20 @@ const FORBIDDEN_TOPICS: ReadonlySet<string> = new Set([
   'OFFSET_MOVED_EVENT',
 ]);
 
+export const QUEUE: Rule = {
+  allowed: 'a queue: { topic: string, brokerName: string, queueId: number }',
+  passes: (value) =>
+    isRecord(value) &&
+    is.text.passes(value['topic']) &&
+    is.text.passes(value['brokerName']) &&
+    Number.isInteger(value['queueId']),
+  mend: (value) =>
+    isRecord(value) && typeof value['queueId'] === 'string' ? { ...value, queueId: Number(value['queueId']) } : value,
+};
+
 /** @throws GantryError CONFIG_VALUE */
 export function checkGroup(group: string): void {
+  checkArgument('group', group, is.text);
   if (group.trim() === '') throw new GantryError('CONFIG_VALUE', 'a group name is needed');
   if (group.length > GROUP_MAX) {
     throw new GantryError('CONFIG_VALUE', `the group name has ${group.length} characters, ${GROUP_MAX} are allowed`);
@@ -32,6 +44,7 @@ export function checkGroup(group: string): void {
 
 /** @throws GantryError MESSAGE */
 export function checkTopic(topic: string): void {
+  checkArgument('topic', topic, is.text, undefined, 'MESSAGE');
   if (topic.trim() === '') throw new GantryError('MESSAGE', 'a topic is needed');
   const limit = topic.startsWith('%RETRY%') || topic.startsWith('%DLQ%') ? RETRY_TOPIC_MAX : TOPIC_MAX;
   if (topic.length > limit) {
@@ -56,8 +69,14 @@ export function checkUserProperty(name: string, value: string): void {
 
 /** Empty texts would be lost, and separators cannot be escaped. @throws GantryError MESSAGE */
 export function checkPropertyText(text: string, what: string): void {
+  checkArgument(what, text, is.text, undefined, 'MESSAGE');
   if (text === '') throw new GantryError('MESSAGE', `the ${what} is empty`);
   if (text.includes('\u0001') || text.includes('\u0002')) {
     throw new GantryError('MESSAGE', `the ${what} holds a character (0x01 or 0x02) that separates properties`);
   }
+}
+
+/** The items of a Set or another iterable object. Any other value stays as it is, for a rule to refuse. */
+export function arrayOf<T>(items: Iterable<T>): T[] {
+  return (typeof items === 'object' && items !== null && Symbol.iterator in items ? [...items] : items) as T[];
 }

@@ -1,19 +1,26 @@
 // Where a group begins in a queue. RocketMQ: RebalancePushImpl#computePullFromWhere.
 
-import { GantryError } from '../../common/index.ts';
+import { checkArgument, GantryError, is } from '../../common/index.ts';
 import { type ExtFields, RequestCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
+import { QUEUE } from '../message/validators.ts';
 import { isRetryTopic } from '../rebalance/rebalancer.ts';
 import type { OffsetStore } from './offset-store.ts';
 
 /** Which offset to take if several messages have the same time, or none has it. */
 export type Boundary = 'LOWER' | 'UPPER';
 
-async function askOffset(client: ClientInstance, queue: MessageQueue, code: number, more: ExtFields): Promise<number> {
+const BOUNDARY = {
+  ...is.harmless(is.oneOf('LOWER', 'UPPER')),
+  mend: (value: unknown) => (typeof value === 'string' ? value.toUpperCase() : value),
+};
+
+async function askOffset(client: ClientInstance, given: MessageQueue, code: number, more: ExtFields): Promise<number> {
+  const queue = checkArgument('queue', given, QUEUE, client.warn);
   const address = await client.masterAddress(queue);
   const header = { topic: queue.topic, queueId: queue.queueId, bname: queue.brokerName, ...more };
   const response = await client.invokeBroker(address, code, header);
@@ -34,13 +41,16 @@ export function minOffset(client: ClientInstance, queue: MessageQueue): Promise<
 }
 
 /** The offset of the first message stored at `timestamp` or later. @throws as `maxOffset` */
-export function offsetByTime(
+export async function offsetByTime(
   client: ClientInstance,
   queue: MessageQueue,
   timestamp: number,
   boundary: Boundary,
 ): Promise<number> {
-  return askOffset(client, queue, RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, { timestamp, boundaryType: boundary });
+  return askOffset(client, queue, RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, {
+    timestamp: checkArgument('timestamp', timestamp, is.number(), client.warn),
+    boundaryType: checkArgument('boundary', boundary, BOUNDARY, client.warn),
+  });
 }
 
 /** If the queue is shorter than what was pulled from it, it is a new one of the same name. @throws as `maxOffset` */

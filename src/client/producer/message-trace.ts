@@ -7,7 +7,7 @@
 //   SubAfter       requestId msgId costMs success keys resultCode time group
 //   EndTransaction time region group topic msgId tags keys broker messageType transactionId state fromCheck
 
-import { errorText, type Timer } from '../../common/index.ts';
+import { errorText, is, type Rules, type Timer } from '../../common/index.ts';
 import { PropertyName, parseProperties } from '../../message/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -22,6 +22,9 @@ export interface TraceOptions {
   /** The trace topic. Default RMQ_SYS_TRACE_TOPIC. */
   customizedTraceTopic?: string;
 }
+
+/** @internal */
+export const TRACE_RULES: Rules<TraceOptions> = { enableMsgTrace: is.boolean, customizedTraceTopic: is.text };
 
 /** RocketMQ: the ordinals of ConsumeReturnType. */
 export const TraceResult = { SUCCESS: 0, TIME_OUT: 1, EXCEPTION: 2, RETURNNULL: 3, FAILED: 4 } as const;

@@ -1,21 +1,22 @@
 // RocketMQ: DefaultMQProducer.
 
-import { GantryError, javaStringHash } from '../../common/index.ts';
+import { checkArgument, checkFields, GantryError, is, javaStringHash, type Rules } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
+import { type Abortable, abortable, SIGNAL, throwIfAborted } from '../connection/abort.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
-import { ClientInstance } from '../connection/client-instance.ts';
-import type { ClientOptions } from '../connection/client-options.ts';
+import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import { type EncodeLimits, encodeBatchMessage, encodeMessage, type SystemFields } from '../message/message-encoder.ts';
-import type { Message, ReceivedMessage, SendResult } from '../message/message-types.ts';
+import { type Message, RECEIVED, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
+import { checkMessage, type MessageContent, type OutgoingMessage, withTopic } from '../message/outgoing.ts';
 import type { MessageQueue } from '../message/queues.ts';
-import { checkGroup } from '../message/validators.ts';
-import { MessageTrace, type TraceOptions } from './message-trace.ts';
+import { checkGroup, checkTopic, QUEUE } from '../message/validators.ts';
+import { MessageTrace, TRACE_RULES, type TraceOptions } from './message-trace.ts';
 import { parseRecallHandle } from './recall-handle.ts';
 import { type QueueSelector, SendKernel } from './send-kernel.ts';
 
 /** Settings of a Producer. */
-export interface ProducerOptions extends ClientOptions, TraceOptions {
+export interface ProducerOptions extends ClosableOptions, TraceOptions {
   /** The producer group. */
   group: string;
   /** Ms for all tries of a send together. Default 3000. */
@@ -41,17 +42,44 @@ export interface ProducerOptions extends ClientOptions, TraceOptions {
    * A transaction producer is then asked about transactions of an earlier run. Default: none.
    */
   topics?: readonly string[];
-  /** A shared instance. All ClientOptions here are ignored then. */
-  client?: ClientInstance;
 }
 
-export interface SendOptions {
+/** @internal */
+export const PRODUCER_RULES: Rules<ProducerOptions> = {
+  ...CLOSABLE_RULES,
+  ...TRACE_RULES,
+  group: is.required(is.text),
+  sendTimeoutMs: is.number(1),
+  retryTimesWhenSendFailed: is.number(),
+  sendMsgMaxTimeoutPerRequest: is.number(),
+  retryAnotherBrokerWhenNotStoreOK: is.boolean,
+  sendLatencyEnable: is.boolean,
+  compressMsgBodyOverHowmuch: is.number(),
+  maxMessageSize: is.number(1),
+  createTopicKey: is.text,
+  defaultTopicQueueNums: is.whole(1),
+  topics: is.listOf(is.text),
+};
+
+/** After an abort the message may have been stored, as after a time-out. */
+export interface SendOptions extends Abortable {
   /** Ms for all tries. Default: the producer's sendTimeoutMs. */
   timeoutMs?: number;
   /** Send to this queue, and to no other after a failure. */
   queue?: MessageQueue;
   /** Chooses the queue. No other is tried after a failure. */
   selector?: (queues: readonly MessageQueue[], message: Message) => MessageQueue;
+}
+
+const SEND_RULES: Rules<SendOptions> = { timeoutMs: is.number(0), queue: QUEUE, selector: is.function, signal: SIGNAL };
+const { timeoutMs: _timeoutMs, ...ONEWAY_RULES } = SEND_RULES;
+const { selector: _selector, ...BATCH_RULES } = SEND_RULES;
+
+/** @internal A checked message with its checked options. */
+export interface Sending {
+  readonly message: Message;
+  readonly options: SendOptions;
+  readonly selector: QueueSelector | undefined;
 }
 
 /** Like SendResult, with the ids of each message. */
@@ -61,13 +89,20 @@ export interface BatchSendResult extends SendResult {
 }
 
 /** A body, or a message without a topic. */
-export type Reply = Message['body'] | Omit<Message, 'topic'>;
+export type Reply = Message['body'] | MessageContent;
 
 /** RocketMQ: MixAll.REPLY_MESSAGE_FLAG. */
 const REPLY_TYPE = 'reply';
 
+const SOME_QUEUES = {
+  allowed: 'an array of at least one queue',
+  passes: (value: unknown) => Array.isArray(value) && value.length > 0,
+};
+
 /** Chooses the same queue as Java producers do for the same key. RocketMQ: SelectMessageQueueByHash. */
 export function selectByShardingKey(queues: readonly MessageQueue[], shardingKey: string): MessageQueue {
+  checkArgument('queues', queues, SOME_QUEUES);
+  checkArgument('shardingKey', shardingKey, is.text);
   return queues[Math.abs(javaStringHash(shardingKey) % queues.length)]!;
 }
 
@@ -81,11 +116,10 @@ export function selectByShardingKey(queues: readonly MessageQueue[], shardingKey
  * console.log(result.status, result.msgId);
  * await producer.close();
  */
-export class Producer {
+export class Producer extends Closable {
   readonly group: string;
   /** @internal */
   protected readonly trace: MessageTrace | undefined;
-  readonly #client: ClientInstance;
   readonly #kernel: SendKernel;
   readonly #limits: EncodeLimits;
   readonly #timeoutMs: number;
@@ -96,12 +130,13 @@ export class Producer {
   #closing: Promise<void> | undefined;
 
   /** @throws GantryError CONFIG_VALUE */
-  constructor(options: ProducerOptions) {
+  constructor(given: ProducerOptions) {
+    const options = checkOptions('a Producer', given, PRODUCER_RULES);
     checkGroup(options.group);
+    super(options);
     this.group = options.group;
-    this.#client = options.client ?? new ClientInstance(options);
-    this.#kernel = new SendKernel(this.#client, options);
-    this.trace = MessageTrace.of(this.#client, this.group, 'PRODUCE', options);
+    this.#kernel = new SendKernel(this.client, options);
+    this.trace = MessageTrace.of(this.client, this.group, 'PRODUCE', options);
     this.#kernel.trace = this.trace;
     this.#timeoutMs = options.sendTimeoutMs ?? 3000;
     this.#topics = options.topics ?? [];
@@ -109,11 +144,6 @@ export class Producer {
       maxMessageSize: options.maxMessageSize ?? 4_194_304,
       compressOverBytes: options.compressMsgBodyOverHowmuch ?? 4096,
     };
-  }
-
-  /** The instance behind this producer. */
-  get client(): ClientInstance {
-    return this.#client;
   }
 
   /** Whether it is started and not closed. */
@@ -124,16 +154,17 @@ export class Producer {
   /** Connects only if `topics` were given; otherwise the first send does. @throws GantryError CLIENT_STATE when started before */
   async start(): Promise<void> {
     if (this.#state !== 'created') throw new GantryError('CLIENT_STATE', `the producer is ${this.#state}`);
+    this.obeySignal();
     this.#state = 'running';
-    this.#client.acquire();
-    this.#client.addProducer(this.group);
+    this.client.acquire();
+    this.client.addProducer(this.group);
     if (this.#topics.length === 0) return;
-    await Promise.all(this.#topics.map((topic) => this.#client.routes.refresh(topic)));
-    await this.#client.heartbeatAll();
+    await Promise.all(this.#topics.map((topic) => this.client.routes.refresh(topic)));
+    await this.client.heartbeatAll();
   }
 
   /** Sends that still run fail. May be called twice. */
-  close(): Promise<void> {
+  override close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
   }
@@ -143,32 +174,42 @@ export class Producer {
    * @throws GantryError MESSAGE (not sendable), NO_ROUTE, REMOTING_CONNECT, REMOTING_TIMEOUT, REMOTING_CLOSED, CLIENT_STATE;
    * BrokerError (code RESPONSE) when the broker refused it. After a REMOTING_TIMEOUT the message may have been stored.
    */
-  async send(message: Message, options: SendOptions = {}): Promise<SendResult> {
-    this.#checkRunning();
-    const encoded = await encodeMessage(message, this.#client.nextMessageId(), this.#limits);
-    return this.#kernel.send(encoded, selectorOf(message, options), options.timeoutMs);
+  async send(message: OutgoingMessage, options: SendOptions = {}): Promise<SendResult> {
+    return this.sendAs(this.checkSending(message, options));
   }
 
   /**
    * Sends one message without waiting for an answer. You do not learn whether it arrived.
    * @throws GantryError MESSAGE, NO_ROUTE, REMOTING_CONNECT, CLIENT_STATE
    */
-  async sendOneway(message: Message, options: Omit<SendOptions, 'timeoutMs'> = {}): Promise<void> {
-    this.#checkRunning();
-    const encoded = await encodeMessage(message, this.#client.nextMessageId(), this.#limits);
-    await this.#kernel.sendOneway(encoded, selectorOf(message, options));
+  async sendOneway(message: OutgoingMessage, options: Omit<SendOptions, 'timeoutMs'> = {}): Promise<void> {
+    const sending = this.checkSending(message, options, ONEWAY_RULES);
+    const encoded = await encodeMessage(sending.message, this.client.nextMessageId(), this.#limits);
+    await abortable(sending.options.signal, this.#kernel.sendOneway(encoded, sending.selector));
   }
 
   /**
-   * Sends messages of one topic in one request. They go to one queue and get consecutive offsets.
+   * Sends messages of one topic in one request. They go to one queue, that of their sharding key if all have the same, and get
+   * consecutive offsets.
    * All together have at most maxMessageSize bytes.
    * @throws as `send`
    */
-  async sendBatch(messages: readonly Message[], options: Omit<SendOptions, 'selector'> = {}): Promise<BatchSendResult> {
-    this.#checkRunning();
-    const encoded = encodeBatchMessage(messages, () => this.#client.nextMessageId(), this.#limits);
-    const { queue } = options;
-    const result = await this.#kernel.send(encoded, queue === undefined ? undefined : () => queue, options.timeoutMs);
+  async sendBatch(
+    messages: readonly OutgoingMessage[],
+    options: Omit<SendOptions, 'selector'> = {},
+  ): Promise<BatchSendResult> {
+    const { queue, signal, timeoutMs } = this.#checkSendOptions(options, BATCH_RULES);
+    checkArgument('messages', messages, is.listOf(is.object), undefined, 'MESSAGE');
+    const checked = messages.map((message) => checkMessage(message, this.client.warn));
+    const encoded = encodeBatchMessage(checked, () => this.client.nextMessageId(), this.#limits);
+    const isOneKey = checked.every(({ shardingKey }) => shardingKey === checked[0]!.shardingKey);
+    if (!isOneKey && queue === undefined) {
+      this.client.warn(
+        'the sharding keys of a batch differ, so they do not choose its queue; send one batch for each key',
+      );
+    }
+    const selector = queue === undefined ? selectorByKey(isOneKey ? checked[0]!.shardingKey : undefined) : () => queue;
+    const result = await abortable(signal, this.#kernel.send(encoded, selector, timeoutMs, signal));
     return { ...result, msgIds: encoded.msgId.split(','), offsetMsgIds: result.offsetMsgId.split(',') };
   }
 
@@ -176,13 +217,15 @@ export class Producer {
    * Sends a message and waits for the reply that its consumer sends with `reply`. `timeoutMs` covers both messages.
    * @throws as `send`; GantryError REMOTING_TIMEOUT also when no reply came, CLIENT_STATE when the producer is closed meanwhile
    */
-  async request(message: Message, options: SendOptions = {}): Promise<ReceivedMessage> {
-    this.#checkRunning();
-    const { clock, replies, clientId } = this.#client;
-    const timeoutMs = options.timeoutMs ?? this.#timeoutMs;
+  async request(message: OutgoingMessage, options: SendOptions = {}): Promise<ReceivedMessage> {
+    const sending = this.checkSending(message, options);
+    const { signal, timeoutMs = this.#timeoutMs } = sending.options;
+    const { topic } = sending.message;
+    checkTopic(topic);
+    const { clock, replies, clientId } = this.client;
     const deadline = clock.monotonic() + timeoutMs;
-    if (!this.#asked.has(message.topic)) await this.#prepareRequests(message.topic);
-    const correlationId = this.#client.nextMessageId();
+    if (!this.#asked.has(topic)) await abortable(signal, this.#prepareRequests(topic));
+    const correlationId = this.client.nextMessageId();
     const left = Math.max(1, deadline - clock.monotonic());
     const reply = replies.expect(correlationId, left, this);
     const properties = {
@@ -190,9 +233,9 @@ export class Producer {
       [PropertyName.REPLY_TO_CLIENT]: clientId,
       [PropertyName.TTL]: String(timeoutMs),
     };
-    const sent = this.sendAs(message, { ...options, timeoutMs: left }, { properties });
+    const sent = this.sendAs({ ...sending, options: { signal, timeoutMs: left } }, { properties });
     sent.catch((error) => replies.fail(correlationId, error));
-    return reply;
+    return abortable(signal, reply);
   }
 
   /**
@@ -200,17 +243,19 @@ export class Producer {
    * @throws as `send`; GantryError MESSAGE when `request` is no request; BrokerError also when the client that asked is gone
    */
   async reply(request: ReceivedMessage, answer: Reply, options: Omit<SendOptions, 'queue'> = {}): Promise<SendResult> {
+    checkArgument('request', request, RECEIVED, undefined, 'MESSAGE');
+    const asked =
+      request.properties instanceof Map ? request.properties : new Map(Object.entries(request.properties ?? {}));
     const properties: Record<string, string> = { [PropertyName.MSG_TYPE]: REPLY_TYPE };
     for (const name of [PropertyName.CORRELATION_ID, PropertyName.REPLY_TO_CLIENT, PropertyName.TTL]) {
-      const value = request.properties.get(name);
+      const value = asked.get(name);
       if (value !== undefined) properties[name] = value;
     }
-    const cluster = request.properties.get(PropertyName.CLUSTER);
+    const cluster = asked.get(PropertyName.CLUSTER);
     if (cluster === undefined || properties[PropertyName.REPLY_TO_CLIENT] === undefined) {
       throw new GantryError('MESSAGE', `message ${request.msgId} is no request: it does not say whom to answer`);
     }
-    const fields = typeof answer === 'string' || answer instanceof Uint8Array ? { body: answer } : answer;
-    return this.sendAs({ ...fields, topic: replyTopic(cluster) }, options, { properties, reply: true });
+    return this.sendAs(this.checkSending(withTopic(replyTopic(cluster), answer), options), { properties, reply: true });
   }
 
   /**
@@ -220,6 +265,7 @@ export class Producer {
    */
   async recall(topic: string, recallHandle: string): Promise<string> {
     this.#checkRunning();
+    checkTopic(topic);
     const handle = parseRecallHandle(recallHandle);
     if (handle.topic !== topic) {
       throw new GantryError('MESSAGE', `the handle is one of the topic ${handle.topic}, not of ${topic}`);
@@ -227,13 +273,7 @@ export class Producer {
     const { brokerName } = handle;
     const address = await this.#recallAddress({ topic, brokerName, queueId: 0 });
     const header = { producerGroup: this.group, topic, recallHandle, bname: brokerName };
-    const response = await this.#client.invokeBroker(
-      address,
-      RequestCode.RECALL_MESSAGE,
-      header,
-      null,
-      this.#timeoutMs,
-    );
+    const response = await this.client.invokeBroker(address, RequestCode.RECALL_MESSAGE, header, null, this.#timeoutMs);
     expectSuccess(`recalling message ${handle.msgId}`, address, response);
     return response.ext['msgId'] ?? handle.msgId;
   }
@@ -241,31 +281,65 @@ export class Producer {
   /** The queues that a topic's messages go to. @throws GantryError NO_ROUTE, REMOTING_..., CLIENT_STATE */
   async publishQueues(topic: string): Promise<readonly MessageQueue[]> {
     this.#checkRunning();
+    checkTopic(topic);
     return this.#kernel.queues(topic);
   }
 
-  /** @internal Sends a message with fields that the application cannot set itself. */
-  protected async sendAs(message: Message, options: SendOptions, system: SystemFields): Promise<SendResult> {
+  /** @internal */
+  protected checkSending(
+    given: OutgoingMessage,
+    givenOptions: SendOptions,
+    rules: Partial<Rules<SendOptions>> = SEND_RULES,
+  ): Sending {
+    const options = this.#checkSendOptions(givenOptions, rules);
+    const message = checkMessage(given, this.client.warn);
+    const { queue, selector } = options;
+    if (queue !== undefined) return { message, options, selector: () => queue };
+    if (selector === undefined) return { message, options, selector: selectorByKey(message.shardingKey) };
+    const select: QueueSelector = (queues) =>
+      checkArgument(
+        'the result of the selector',
+        selector([...queues], { ...given, ...message } as Message),
+        QUEUE,
+        this.client.warn,
+      );
+    return { message, options, selector: select };
+  }
+
+  /** @internal Sends a message, perhaps with fields that the application cannot set itself. */
+  protected async sendAs({ message, options, selector }: Sending, system?: SystemFields): Promise<SendResult> {
+    const { signal, timeoutMs } = options;
+    const encoded = await encodeMessage(message, this.client.nextMessageId(), this.#limits, system);
+    return abortable(signal, this.#kernel.send(encoded, selector, timeoutMs, signal));
+  }
+
+  #checkSendOptions(given: SendOptions, rules: Partial<Rules<SendOptions>>): SendOptions {
     this.#checkRunning();
-    const encoded = await encodeMessage(message, this.#client.nextMessageId(), this.#limits, system);
-    return this.#kernel.send(encoded, selectorOf(message, options), options.timeoutMs);
+    // `messages.map(producer.send, producer)` hands in an index here.
+    const fields = checkArgument('the options of a send', given, is.harmless(is.object), this.client.warn) ?? {};
+    const options = checkFields(fields, rules as Rules<SendOptions>, {
+      what: 'the options of a send',
+      warn: this.client.warn,
+    });
+    throwIfAborted(options.signal);
+    return options;
   }
 
   /** Any broker of the cluster may bring the reply, so all of them must know this client first. */
   async #prepareRequests(topic: string): Promise<void> {
-    const { routes } = this.#client;
+    const { routes } = this.client;
     await this.#kernel.queues(topic);
     const clusters = new Set(routes.get(topic)?.brokerDatas.map((broker) => broker.cluster));
     await Promise.all(Array.from(clusters, (cluster) => routes.refresh(replyTopic(cluster))));
-    await this.#client.heartbeatAll();
+    await this.client.heartbeatAll();
     this.#asked.add(topic);
   }
 
   /** While the broker that holds the message is away, another broker of the topic may act for it. */
   async #recallAddress(queue: MessageQueue): Promise<string> {
-    const { routes, random } = this.#client;
+    const { routes, random } = this.client;
     await this.#kernel.queues(queue.topic);
-    return routes.masterAddress(queue) ?? routes.someBroker(queue.topic, random) ?? this.#client.masterAddress(queue);
+    return routes.masterAddress(queue) ?? routes.someBroker(queue.topic, random) ?? this.client.masterAddress(queue);
   }
 
   #checkRunning(): void {
@@ -280,11 +354,12 @@ export class Producer {
   async #close(): Promise<void> {
     const wasRunning = this.#state === 'running';
     this.#state = 'closed';
+    this.ignoreSignal();
     if (!wasRunning) return;
-    this.#client.replies.failAll(this, new GantryError('CLIENT_STATE', 'the producer is closed'));
+    this.client.replies.failAll(this, new GantryError('CLIENT_STATE', 'the producer is closed'));
     await this.trace?.close();
-    await this.#client.removeProducer(this.group);
-    await this.#client.release();
+    await this.client.removeProducer(this.group);
+    await this.client.release();
   }
 }
 
@@ -293,11 +368,6 @@ function replyTopic(cluster: string): string {
   return `${cluster}_REPLY_TOPIC`;
 }
 
-function selectorOf(message: Message, options: SendOptions): QueueSelector | undefined {
-  const { queue, selector } = options;
-  if (queue !== undefined) return () => queue;
-  if (selector !== undefined) return (queues) => selector(queues, message);
-  const { shardingKey } = message;
-  if (shardingKey !== undefined) return (queues) => selectByShardingKey(queues, shardingKey);
-  return undefined;
+function selectorByKey(shardingKey: string | undefined): QueueSelector | undefined {
+  return shardingKey === undefined ? undefined : (queues) => selectByShardingKey(queues, shardingKey);
 }

@@ -1,4 +1,4 @@
-import { GantryError } from '../../common/index.ts';
+import { checkArgument, GantryError, is, shown } from '../../common/index.ts';
 import { decodeRecallHandle, encodeRecallHandle } from '../../message/index.ts';
 
 export interface RecallHandle {
@@ -12,11 +12,11 @@ export interface RecallHandle {
 
 /** Reads a `SendResult.recallHandle`. @throws GantryError MESSAGE */
 export function parseRecallHandle(text: string): RecallHandle {
-  const handle = decodeRecallHandle(text);
+  const handle = decodeRecallHandle(checkArgument('recallHandle', text, is.text, undefined, 'MESSAGE'));
   const timestamp = Number(handle?.timestamp);
   const isWhole = handle !== undefined && unpadded(encodeRecallHandle(handle)) === unpadded(text);
   if (!isWhole || !handle.topic || !handle.brokerName || !handle.messageId || !Number.isSafeInteger(timestamp)) {
-    throw new GantryError('MESSAGE', `"${text}" is no recall handle`);
+    throw new GantryError('MESSAGE', `${shown(text)} is no recall handle`);
   }
   const { topic, brokerName, messageId: msgId } = handle;
   return { topic, brokerName, timestamp, msgId };

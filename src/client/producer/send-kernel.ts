@@ -2,6 +2,7 @@
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { type AbortSignalLike, throwIfAborted } from '../connection/abort.ts';
 import { BrokerError, isMasterAway, isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { cappedRoute, MASTER_ID, type TopicRoute } from '../connection/route.ts';
@@ -88,6 +89,7 @@ export class SendKernel {
     message: EncodedMessage,
     selector?: QueueSelector,
     timeoutMs: number = this.#timeoutMs,
+    signal?: AbortSignalLike,
   ): Promise<SendResult> {
     const client = this.#client;
     const { clock } = client;
@@ -101,6 +103,7 @@ export class SendKernel {
     let stored: SendResult | undefined;
     let lastBroker: string | undefined;
     for (let i = 1; ; i++) {
+      throwIfAborted(signal);
       const queue = chosen ?? this.#nextQueue(topic, queues, lastBroker);
       const isLast = i >= tries || chosen !== undefined;
       lastBroker = queue.brokerName;

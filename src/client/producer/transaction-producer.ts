@@ -3,13 +3,15 @@
 //   send a half message -> run the local transaction -> END_TRANSACTION: commit, rollback, or not known yet
 //   If it is not known, the broker asks any producer of the group, whose `check` decides.
 
-import { errorText, GantryError } from '../../common/index.ts';
+import { checkArgument, errorText, GantryError, is, type Rules, shown } from '../../common/index.ts';
 import { decodeOffsetMessageId, PropertyName, SysFlag } from '../../message/index.ts';
 import { type Channel, type ExtFields, RequestCode } from '../../remoting/index.ts';
+import { checkOptions } from '../connection/closable.ts';
 import { isDelayed, keysText } from '../message/message-encoder.ts';
 import type { Message, ReceivedMessage, SendResult } from '../message/message-types.ts';
+import type { OutgoingMessage } from '../message/outgoing.ts';
 import { queueText } from '../message/queues.ts';
-import { Producer, type ProducerOptions, type SendOptions } from './producer.ts';
+import { PRODUCER_RULES, Producer, type ProducerOptions, type SendOptions } from './producer.ts';
 
 /** UNKNOW (RocketMQ's spelling): not decided yet, the broker asks again later. */
 export type LocalTransactionState = 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW';
@@ -30,6 +32,12 @@ export interface TransactionProducerOptions extends ProducerOptions {
   /** Limit of checks that run at once. For all others the broker asks again later. Default 2000. */
   checkRequestHoldMax?: number;
 }
+
+const RULES: Rules<TransactionProducerOptions> = {
+  ...PRODUCER_RULES,
+  check: is.function,
+  checkRequestHoldMax: is.whole(1),
+};
 
 export interface TransactionSendResult extends SendResult {
   transactionId: string;
@@ -75,13 +83,13 @@ export class TransactionProducer extends Producer {
   #checking = 0;
 
   /** @throws GantryError CONFIG_VALUE */
-  constructor(options: TransactionProducerOptions) {
+  constructor(given: TransactionProducerOptions) {
+    const { check, checkRequestHoldMax = 2000, ...options } = checkOptions('a TransactionProducer', given, RULES);
     super(options);
-    this.#check = options.check;
-    this.#holdMax = options.checkRequestHoldMax ?? 2000;
-    if (!(Number.isInteger(this.#holdMax) && this.#holdMax >= 1)) {
-      throw new GantryError('CONFIG_VALUE', `checkRequestHoldMax is ${this.#holdMax}; it must be at least 1`);
-    }
+    if (check === undefined)
+      this.client.warn(`${this.group} has no check function, so a transaction whose end gets lost is never delivered`);
+    this.#check = check ?? (async () => 'UNKNOW');
+    this.#holdMax = checkRequestHoldMax;
   }
 
   /**
@@ -114,12 +122,15 @@ export class TransactionProducer extends Producer {
    * @throws as `send`, when the half message could not be stored; GantryError MESSAGE also for one that is delayed
    */
   async sendInTransaction(
-    message: Message,
+    given: OutgoingMessage,
     execute: LocalTransaction,
     options: SendOptions = {},
   ): Promise<TransactionSendResult> {
+    const sending = this.checkSending(given, options);
+    const { message } = sending;
+    checkArgument('execute', execute, is.function);
     if (isDelayed(message)) throw new GantryError('MESSAGE', 'a message in a transaction cannot be delayed');
-    const half = await this.sendAs(message, options, {
+    const half = await this.sendAs(sending, {
       properties: { [PropertyName.TRAN_MSG]: 'true', [PropertyName.PGROUP]: this.group },
       sysFlag: SysFlag.TRANSACTION_PREPARED,
     });
@@ -130,7 +141,7 @@ export class TransactionProducer extends Producer {
     let error: unknown;
     if (half.status === 'SEND_OK') {
       try {
-        state = known(await execute({ ...message, msgId, transactionId }));
+        state = this.#known(await execute({ ...given, ...message, msgId, transactionId } as HalfMessage));
       } catch (thrown) {
         error = thrown;
         this.client.logger.warn(`${this.group}: the transaction of ${msgId} failed: ${errorText(thrown)}`);
@@ -178,7 +189,7 @@ export class TransactionProducer extends Producer {
   async #runCheck({ message, ext, channel }: TransactionCheckRequest): Promise<void> {
     let state: LocalTransactionState = 'UNKNOW';
     try {
-      state = known(await this.#check(message));
+      state = this.#known(await this.#check(message));
     } catch (error) {
       this.client.logger.warn(`${this.group}: checking ${message.msgId} failed: ${errorText(error)}`);
     }
@@ -203,9 +214,12 @@ export class TransactionProducer extends Producer {
   #header(state: LocalTransactionState, rest: ExtFields): ExtFields {
     return { producerGroup: this.group, commitOrRollback: VERDICT[state], ...rest };
   }
-}
 
-/** Anything but a LocalTransactionState counts as UNKNOW. */
-function known(state: LocalTransactionState): LocalTransactionState {
-  return VERDICT[state] === undefined ? 'UNKNOW' : state;
+  #known(state: LocalTransactionState): LocalTransactionState {
+    if (typeof state === 'string' && Object.hasOwn(VERDICT, state)) return state;
+    this.client.warn(
+      `${this.group}: a transaction ended with ${shown(state)}, which counts as UNKNOW; return "COMMIT_MESSAGE" or "ROLLBACK_MESSAGE"`,
+    );
+    return 'UNKNOW';
+  }
 }

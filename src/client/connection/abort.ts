@@ -1,0 +1,49 @@
+// Ends waits when a program's AbortSignal says so.
+
+import { is, type Rule } from '../../common/index.ts';
+
+/** An AbortSignal. It is spelt out, so that the package's types need neither Node's nor the browser's. */
+export interface AbortSignalLike {
+  readonly aborted: boolean;
+  readonly reason?: unknown;
+  addEventListener(type: 'abort', listener: () => void, options?: { once?: boolean }): void;
+}
+
+export interface Abortable {
+  /** When it is aborted, the call ends at once and rejects with the signal's reason. */
+  signal?: AbortSignalLike | undefined;
+}
+
+export const SIGNAL: Rule = { ...is.having('', 'addEventListener'), allowed: 'an AbortSignal' };
+
+/** A signal gets one listener however many calls share it. With more than ten, Node would warn of a leak. */
+const waiting = new WeakMap<AbortSignalLike, Set<() => void>>();
+
+/** Calls `aborted` when the signal is aborted from now on. Returns a function that ends this. */
+export function onAbort(signal: AbortSignalLike | undefined, aborted: () => void): () => void {
+  if (signal === undefined) return () => {};
+  const all = waiting.get(signal) ?? new Set();
+  if (!waiting.has(signal)) {
+    waiting.set(signal, all);
+    const tellAll = (): void => {
+      for (const tell of [...all]) tell();
+    };
+    signal.addEventListener('abort', tellAll, { once: true });
+  }
+  all.add(aborted);
+  return () => void all.delete(aborted);
+}
+
+export function throwIfAborted(signal: AbortSignalLike | undefined): void {
+  if (signal?.aborted) throw signal.reason;
+}
+
+/** The outcome of `work`, unless the signal is aborted first. The work itself goes on. */
+export function abortable<T>(signal: AbortSignalLike | undefined, work: Promise<T>): Promise<T> {
+  if (signal === undefined) return work;
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) reject(signal.reason);
+    const stop = onAbort(signal, () => reject(signal.reason));
+    work.then(resolve, reject).finally(stop);
+  });
+}

@@ -1,0 +1,67 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+// What every producer, consumer and admin client shares: its checked options, and the ways to end it.
+
+import { checkFields, errorText, is, isRecord, type Logger, type Rules } from '../../common/index.ts';
+import { type AbortSignalLike, onAbort, SIGNAL, throwIfAborted } from './abort.ts';
+import { ClientInstance, type InstanceDefaults } from './client-instance.ts';
+import { CLIENT_RULES, type ClientOptions, clientOptionsIn, loggerIn } from './client-options.ts';
+
+/** Settings of every producer, consumer and admin client. */
+export interface ClosableOptions extends ClientOptions {
+  /** A shared instance. All ClientOptions here are ignored then. */
+  client?: ClientInstance;
+  /** When it is aborted, this client is closed. */
+  signal?: AbortSignalLike | undefined;
+}
+
+export const CLOSABLE_RULES: Rules<ClosableOptions> = {
+  ...CLIENT_RULES,
+  client: { allowed: 'a ClientInstance', passes: (value) => value instanceof ClientInstance },
+  signal: is.harmless(SIGNAL),
+};
+
+/** The checked options of a constructor. @throws GantryError CONFIG_VALUE */
+export function checkOptions<T extends ClosableOptions>(owner: string, options: T, rules: Rules<T>): T {
+  const shared = isRecord(options) ? options.client : undefined;
+  const logger: Logger = shared instanceof ClientInstance ? shared.logger : loggerIn(options);
+  return checkFields(options, rules, { what: `the options of ${owner}`, warn: (text) => logger.warn(text) });
+}
+
+export abstract class Closable {
+  readonly #client: ClientInstance;
+  readonly #signal: AbortSignalLike | undefined;
+  #ignoreSignal: (() => void) | undefined;
+
+  /** The options must be checked. @internal */
+  protected constructor(options: ClosableOptions, defaults: InstanceDefaults = {}) {
+    this.#client = options.client ?? new ClientInstance(clientOptionsIn(options), defaults);
+    this.#signal = options.signal;
+  }
+
+  /** The instance behind this client. Its `clientId` is what brokers list. */
+  get client(): ClientInstance {
+    return this.#client;
+  }
+
+  abstract close(): Promise<void>;
+
+  /** Closes the client at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Called by `start`. @throws the signal's reason if it is aborted already @internal */
+  protected obeySignal(): void {
+    throwIfAborted(this.#signal);
+    this.#ignoreSignal ??= onAbort(this.#signal, () => {
+      this.close().catch((error) => this.#client.logger.error(`a client could not be closed: ${errorText(error)}`));
+    });
+  }
+
+  /** Called by `close`, so that a signal that lives long doesn't keep a closed client in memory. @internal */
+  protected ignoreSignal(): void {
+    this.#ignoreSignal?.();
+    this.#ignoreSignal = undefined;
+  }
+}

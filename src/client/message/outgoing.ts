@@ -1,0 +1,212 @@
+// Turns all that a program may hand to `send` into a plain Message, or says what is wrong with it.
+
+import { types } from 'node:util';
+import {
+  checkFields,
+  errorText,
+  GantryError,
+  is,
+  isRecord,
+  type Rule,
+  type Rules,
+  setOwn,
+  shown,
+  type Warn,
+} from '../../common/index.ts';
+import { PropertyName, RESERVED_PROPERTIES } from '../../message/index.ts';
+import { decompressBody } from './compression.ts';
+import type { Message } from './message-types.ts';
+import { activeTraceContext } from './trace-context.ts';
+
+/** All that a message to send may have besides its topic. Exactly one of `body`, `json` and `bodyBase64` is needed. */
+export interface MessageContent extends Partial<Omit<Message, 'topic' | 'tags' | 'properties' | 'deliverAt'>> {
+  /** A value to send as JSON text. `ReceivedMessage.json` reads it. */
+  json?: unknown;
+  /** The body in Base64, as `JSON.stringify` writes a received message whose body is not text. */
+  bodyBase64?: string;
+  /** One tag. Consumers can filter by it. */
+  tags?: string | undefined;
+  /**
+   * The application's own properties. Names that RocketMQ reserves are refused. The properties of a received message may be
+   * given; those that RocketMQ added on its way are left out.
+   */
+  properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string>;
+  /** Deliver at this time: a Date, or ms since the Unix epoch (RocketMQ 5 brokers with a timer). */
+  deliverAt?: number | Date;
+  /** The official gRPC client's name for `tags`. */
+  tag?: string;
+  /** The official gRPC client's name for `delayMs`. */
+  delay?: number;
+  /** The official gRPC client's name for `deliverAt`. */
+  deliveryTimestamp?: number | Date;
+  /** The official gRPC client's name for `shardingKey`. */
+  messageGroup?: string;
+}
+
+/** What can be sent: a Message, one with `json` instead of a body, or a received message, also after JSON.stringify and JSON.parse. */
+export interface OutgoingMessage extends MessageContent {
+  topic: string;
+}
+
+const INT_MAX = 0x7fff_ffff;
+const BYTE = is.whole(0, 255);
+const TIME: Rule = is.either(is.number(), { allowed: 'a Date', passes: types.isDate });
+const TAG: Rule = {
+  ...is.text,
+  mend: (value) => (is.listOf(is.text).passes(value) && (value as string[]).length <= 1 ? String(value) : value),
+};
+
+const RULES: Rules<OutgoingMessage> = {
+  topic: is.required(is.text),
+  body: {
+    allowed: 'a string or a Uint8Array (to send an object, give it as json instead of body)',
+    passes: (value) => typeof value === 'string' || types.isUint8Array(value),
+    mend: (value) =>
+      is.listOf(BYTE).passes(value) || types.isInt8Array(value) || types.isUint8ClampedArray(value)
+        ? Uint8Array.from(value as number[])
+        : value,
+  },
+  json: { allowed: 'any value', passes: () => true },
+  bodyBase64: {
+    allowed: 'a string in Base64',
+    passes: (value) => typeof value === 'string' && !/[^\w+/=-]/.test(value),
+  },
+  tags: TAG,
+  tag: is.harmless(TAG),
+  keys: {
+    ...is.either(is.text, is.listOf(is.text)),
+    mend: (value) =>
+      is.listOf(is.either(is.text, is.number())).passes(value) ? (value as unknown[]).map(String) : value,
+  },
+  properties: { allowed: 'an object or a Map of strings', passes: (value) => isRecord(value) || types.isMap(value) },
+  flag: is.whole(-INT_MAX - 1, INT_MAX),
+  delayLevel: is.whole(0),
+  delayMs: is.whole(0),
+  delay: is.whole(0),
+  delaySeconds: is.whole(0),
+  deliverAt: TIME,
+  deliveryTimestamp: TIME,
+  shardingKey: is.text,
+  messageGroup: is.text,
+  priority: is.whole(0, INT_MAX),
+  waitStoreMsgOK: is.boolean,
+};
+
+/** The official gRPC client's names, and ours. */
+const OTHER_NAMES = [
+  ['tag', 'tags'],
+  ['delay', 'delayMs'],
+  ['deliveryTimestamp', 'deliverAt'],
+  ['messageGroup', 'shardingKey'],
+] as const;
+
+/** Properties that tell of the way of a message. A message that is sent on goes a new way. */
+const OF_ITS_WAY: ReadonlySet<string> = new Set([...RESERVED_PROPERTIES, ...Object.values(PropertyName)]);
+
+/** The fields of a received message that tell of its way, as it has them itself and as its JSON does. */
+const RECEIVED_FIELDS: ReadonlySet<string> = new Set(
+  (
+    'queue queueOffset physicalOffset msgId offsetMsgId sysFlag bornTimestamp bornHost storeTimestamp storeHost storeSize ' +
+    'storedBody reconsumeTimes receiptHandle visibleAt'
+  ).split(' '),
+);
+
+/** A checked copy of a message, with the active trace context. @throws GantryError MESSAGE */
+export function checkMessage(given: OutgoingMessage, warn: Warn): Message {
+  const isReceived = isRecord(given) && 'offsetMsgId' in given;
+  const check = { what: 'the message', warn, code: 'MESSAGE' } as const;
+  const fields = checkFields(isReceived ? contentOf(given) : given, RULES, check) as unknown as Record<
+    string,
+    unknown
+  > &
+    OutgoingMessage;
+  for (const [theirs, ours] of OTHER_NAMES) {
+    if (fields[theirs] === undefined) continue;
+    if (fields[ours] === undefined) (fields as Record<string, unknown>)[ours] = fields[theirs];
+    else if (fields[ours] !== fields[theirs]) warn(`${theirs} in the message is ignored, since it has ${ours} too`);
+    delete fields[theirs];
+  }
+  const { json, bodyBase64, properties, deliverAt, ...rest } = fields;
+  const message = { ...rest, body: bodyOf(fields, warn) } as Message;
+  if (deliverAt !== undefined) message.deliverAt = Number(deliverAt);
+  const trace = activeTraceContext();
+  if (properties !== undefined) copyProperties(properties, isReceived, trace, message, warn);
+  else if (trace !== undefined) message.properties = trace;
+  return message;
+}
+
+/** A body or a message without a topic, as a message of this topic. It is not checked yet. */
+export function withTopic(topic: string, content: Message['body'] | MessageContent): OutgoingMessage {
+  if (!isRecord(content)) return { topic, body: content as Message['body'] };
+  return { ...('offsetMsgId' in content ? contentOf(content) : content), topic };
+}
+
+/** What is left of a received message without its way. A spread copy of one lacks `body`, which is a getter. */
+function contentOf(received: object): OutgoingMessage {
+  const content = Object.fromEntries(Object.entries(received).filter(([name]) => !RECEIVED_FIELDS.has(name)));
+  const { storedBody, sysFlag } = received as { storedBody?: unknown; sysFlag?: unknown };
+  if (content['body'] === undefined && content['json'] === undefined && types.isUint8Array(storedBody)) {
+    content['body'] = decompressBody(storedBody, Number(sysFlag));
+  }
+  return content as unknown as OutgoingMessage;
+}
+
+function bodyOf({ body, json, bodyBase64 }: MessageContent, warn: Warn): Message['body'] {
+  if (body !== undefined) {
+    if (json !== undefined) warn('json in the message is ignored, since it has a body too');
+    return body;
+  }
+  if (json !== undefined) return jsonText(json);
+  if (bodyBase64 !== undefined) return Buffer.from(bodyBase64, 'base64');
+  throw new GantryError(
+    'MESSAGE',
+    'the message has no body; give a string or a Uint8Array as body, or any value as json',
+  );
+}
+
+function jsonText(json: unknown): string {
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(json);
+  } catch (error) {
+    throw new GantryError('MESSAGE', `json in the message cannot be written as JSON: ${errorText(error)}`, {
+      cause: error,
+    });
+  }
+  // JSON.stringify makes `{}` of a Map, a Set and a promise that was not awaited.
+  if (text !== undefined && (text !== '{}' || isRecord(json))) return text;
+  throw new GantryError('MESSAGE', `json in the message is ${shown(json)}, which JSON cannot hold`);
+}
+
+/** Sets the properties of `message`. The trace context replaces that of a received message, but not one that the program wrote. */
+function copyProperties(
+  properties: NonNullable<MessageContent['properties']>,
+  ofReceived: boolean,
+  trace: Record<string, string> | undefined,
+  message: Message,
+  warn: Warn,
+): void {
+  const isMap = types.isMap(properties);
+  const entries = isMap ? (properties as ReadonlyMap<unknown, unknown>) : new Map(Object.entries(properties));
+  const isReceived = entries.has(PropertyName.UNIQ_KEY) && (isMap || ofReceived || entries.has(PropertyName.CLUSTER));
+  const own: Record<string, string> = {};
+  for (const [name, value] of entries) {
+    if (typeof name !== 'string' || typeof value !== 'string') {
+      const complaint = `the property ${shown(name)} is ${shown(value)}; names and values must be strings`;
+      // Earlier versions sent a message with any Map, so nothing in one is refused.
+      if (!isMap) throw new GantryError('MESSAGE', complaint);
+      warn(`${complaint}, and this one is ignored`);
+    } else if ((isReceived || ofReceived) && OF_ITS_WAY.has(name)) {
+      if (name === PropertyName.SHARDING_KEY) message.shardingKey ??= value;
+    } else if (isMap && (RESERVED_PROPERTIES.has(name) || name === '' || value === '')) {
+      warn(
+        `the property ${shown(name)} is ignored, since it is ${RESERVED_PROPERTIES.has(name) ? 'reserved by RocketMQ' : 'empty'}`,
+      );
+    } else setOwn(own, name, value);
+  }
+  if (trace === undefined) message.properties = own;
+  else if (isReceived || ofReceived) {
+    const { tracestate, ...rest } = own;
+    message.properties = { ...rest, ...trace };
+  } else message.properties = 'traceparent' in own ? own : { ...trace, ...own };
+}
