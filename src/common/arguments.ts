@@ -57,6 +57,7 @@ export const is = {
   function: { allowed: 'a function', passes: (value: unknown): boolean => typeof value === 'function' } as Rule,
   object: { allowed: 'an object', passes: isRecord } as Rule,
   bytes: { allowed: 'a Uint8Array', passes: types.isUint8Array } as Rule,
+  finite: { allowed: 'a finite number', passes: Number.isFinite } as Rule,
   boolean: {
     allowed: 'true or false',
     passes: (value: unknown): boolean => typeof value === 'boolean',

@@ -3,6 +3,7 @@
 import { performance } from 'node:perf_hooks';
 import nodeTimers from 'node:timers';
 import { runInNewContext } from 'node:vm';
+import { checkArgument, is } from './arguments.ts';
 
 /** A timer that was started; `cancel` after it fired does nothing. */
 export interface Timer {
@@ -86,6 +87,8 @@ function everyLong(intervalMs: number, fn: () => void): Timer {
   return { cancel: () => timer.cancel() };
 }
 
+const DELAY = { allowed: 'a number', passes: (value: unknown) => typeof value === 'number' };
+
 interface Pending {
   at: number;
   readonly delay: number;
@@ -108,8 +111,8 @@ export class FakeClock implements Clock {
   readonly #manual: boolean;
 
   constructor(startMs = 1_700_000_000_000, options: { manual?: boolean } = {}) {
-    this.#now = startMs;
-    this.#manual = options.manual ?? false;
+    this.#now = checkArgument('startMs', startMs, is.finite);
+    this.#manual = checkArgument('options', options, is.object).manual ?? false;
   }
 
   now(): number {
@@ -118,7 +121,7 @@ export class FakeClock implements Clock {
 
   /** Sets the wall clock forward or back. No time passes, and timers are not affected. */
   jump(ms: number): void {
-    this.#ahead += ms;
+    this.#ahead += checkArgument('ms', ms, is.finite);
   }
 
   monotonic(): number {
@@ -126,14 +129,15 @@ export class FakeClock implements Clock {
   }
 
   after(delayMs: number, fn: () => void): Timer {
-    return this.#add(delayMs, 0, fn);
+    return this.#add(delayMs, false, fn);
   }
 
   every(intervalMs: number, fn: () => void): Timer {
-    return this.#add(intervalMs, Math.max(1, intervalMs), fn);
+    return this.#add(intervalMs, true, fn);
   }
 
   soon(fn: () => void): void {
+    checkArgument('fn', fn, is.function);
     if (this.#manual) this.#soon.push(fn);
     else setImmediate(fn);
   }
@@ -149,6 +153,7 @@ export class FakeClock implements Clock {
 
   /** Ms until the next timer that fires once and was set for at least `leastDelay` ms; Infinity if there is none. */
   nextMs(leastDelay = 0): number {
+    checkArgument('leastDelay', leastDelay, is.number());
     let next = Number.POSITIVE_INFINITY;
     for (const { at, delay, interval } of this.#pending)
       if (interval === 0 && delay >= leastDelay) next = Math.min(next, at);
@@ -157,7 +162,7 @@ export class FakeClock implements Clock {
 
   /** Moves time forward by `ms` and fires, in order, every timer that falls due on the way. */
   advance(ms: number): void {
-    const target = this.#now + ms;
+    const target = this.#now + checkArgument('ms', ms, is.finite);
     for (;;) {
       let next: Pending | undefined;
       for (const p of this.#pending) {
@@ -174,7 +179,10 @@ export class FakeClock implements Clock {
     this.#now = target;
   }
 
-  #add(delayMs: number, interval: number, fn: () => void): Timer {
+  #add(delayMs: number, repeats: boolean, fn: () => void): Timer {
+    checkArgument('the delay', delayMs, DELAY);
+    checkArgument('fn', fn, is.function);
+    const interval = repeats ? Math.max(1, delayMs) : 0;
     const pending: Pending = {
       at: this.#now + Math.max(0, delayMs),
       delay: delayMs,

@@ -1,7 +1,7 @@
 // Fault switches that a test can change while clients are connected. For disk faults see `TestBroker.disk`.
 
 import type { Broker } from '../broker/index.ts';
-import { systemClock } from '../common/index.ts';
+import { checkArgument, is, type Rules, systemClock, type Warn } from '../common/index.ts';
 import type { GrpcProxy } from '../proxy/index.ts';
 import { type Request, RequestCode, type RequestHandler, ResponseCode } from '../remoting/index.ts';
 
@@ -21,6 +21,15 @@ export interface Faults {
   dropAnswers: boolean;
 }
 
+/** @internal */
+export const FAULT_RULES: Rules<Faults> = {
+  slow: is.harmless(is.number()),
+  busy: is.boolean,
+  refuse: is.boolean,
+  drop: is.boolean,
+  dropAnswers: is.boolean,
+};
+
 const MESSAGE_REQUESTS: ReadonlySet<number> = new Set([
   RequestCode.SEND_MESSAGE,
   RequestCode.SEND_MESSAGE_V2,
@@ -33,11 +42,12 @@ const CLOSED = 'the test wants it so';
 
 /** The switches of one broker, across its restarts. */
 export class FaultSwitches implements Faults {
-  slow = 0;
   busy = false;
   drop = false;
   dropAnswers = false;
+  #slow = 0;
   #refuse = false;
+  readonly #warn: Warn;
   #broker: Broker | undefined;
   #proxy: GrpcProxy | undefined;
   /** Called for each request, whatever becomes of it. */
@@ -45,9 +55,18 @@ export class FaultSwitches implements Faults {
   /** True while a delayed request is being dispatched. */
   #waited = false;
 
-  constructor(faults: Partial<Faults>, onRequest: () => void) {
+  constructor(faults: Partial<Faults>, onRequest: () => void, warn: Warn) {
+    this.#warn = warn;
     this.#onRequest = onRequest;
     Object.assign(this, faults);
+  }
+
+  get slow(): number {
+    return this.#slow;
+  }
+
+  set slow(ms: number) {
+    this.#slow = checkArgument('faults.slow', ms, FAULT_RULES.slow, this.#warn) ?? 0;
   }
 
   get refuse(): boolean {

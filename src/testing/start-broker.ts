@@ -3,54 +3,15 @@
 //
 // Files are small here (16 MiB of CommitLog each), so that memory is taken as it is filled; `storeConfig` sets them otherwise.
 
-import { Broker, type BrokerConfig } from '../broker/index.ts';
-import type { TopicSettings } from '../client/index.ts';
-import { type Clock, type Logger, type Random, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
+import { Broker } from '../broker/index.ts';
+import { AdminClient, stderrLogger } from '../client/index.ts';
+import { type Logger, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
 import { type FileSystem, MemoryFileSystem, makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
-import { NameServer, type NamesrvConfig } from '../namesrv/index.ts';
+import { NameServer } from '../namesrv/index.ts';
 import { GrpcProxy, localBrokers } from '../proxy/index.ts';
-import type { MessageStoreConfig } from '../store/index.ts';
-import type { Faults } from './faults.ts';
+import { checkStartOptions, type StartBrokerOptions } from './start-options.ts';
 import { TestBroker } from './test-broker.ts';
 import { TestClock } from './test-clock.ts';
-
-/** A topic's settings. The defaults are those of `AdminClient.createTopic`. */
-export type TestTopic = Omit<TopicSettings, 'cluster' | 'brokerAddr'>;
-
-export interface StartBrokerOptions {
-  /** Port of the broker. Default 0, a free one. */
-  port?: number;
-  /** Port of the name server. Default 0, a free one. */
-  namesrvPort?: number;
-  /** Name server to join, `host:port`; then none is started here. For tests with several brokers. */
-  namesrvAddress?: string;
-  /** Topics to create at startup: names, or settings by name. Others are created by their first send. */
-  topics?: readonly string[] | Readonly<Record<string, TestTopic>>;
-  /** Folder for all files; made if it is not there and left as it is at the end. Default: a disk in memory. */
-  dir?: string;
-  /**
-   * A disk in memory, to inject faults or to reopen after a crash. Default: a new one. Can't be used with `dir`.
-   */
-  disk?: MemoryFileSystem;
-  /** Default: real time, which `TestBroker.advance` moves ahead. A FakeClock stands still until the test moves it. */
-  clock?: Clock;
-  /** Seed for random choices, such as what survives a power cut. Default 1, so runs are repeatable. */
-  seed?: number;
-  /** A random source to use instead of `seed`. */
-  random?: Random;
-  /** Faults to inject from the start. Change them later through `TestBroker.faults`. */
-  faults?: Partial<Faults>;
-  /** Default: silent. */
-  logger?: Logger;
-  /** Settings of the broker, by RocketMQ's names. */
-  config?: Partial<Omit<BrokerConfig, 'listenPort' | 'brokerIP1'>>;
-  /** Settings of the store, by RocketMQ's names. */
-  storeConfig?: Partial<Omit<MessageStoreConfig, 'storePathRootDir'>>;
-  /** Settings of the name server, by RocketMQ's names. */
-  namesrvConfig?: Partial<NamesrvConfig>;
-}
-
-type Topics = NonNullable<StartBrokerOptions['topics']>;
 
 const HOST = '127.0.0.1';
 const MEMORY_DIR = '/gantry';
@@ -69,9 +30,15 @@ const SMALL_FILES = {
  * // ... a producer or consumer with namesrvAddr = broker.namesrvAddress
  * await broker.stop();
  * ```
- * @throws GantryError if the start fails; nothing is left running.
+ * @throws GantryError for an option that is not allowed, or if the start fails; nothing is left running.
  */
-export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
+export async function startBroker(given: StartBrokerOptions = {}): Promise<TestBroker> {
+  const own = given?.logger;
+  const warnings: Logger = {
+    ...silentLogger,
+    warn: (text) => (typeof own?.warn === 'function' ? own : stderrLogger).warn(text),
+  };
+  const options = checkStartOptions(given, warnings.warn);
   if (options.dir !== undefined && options.disk !== undefined) throw new TypeError('give dir or disk, not both');
   const clock = options.clock ?? new TestClock();
   // Client timeouts use real time, so `advance` doesn't disconnect anyone. A FakeClock controls them too.
@@ -105,12 +72,13 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
   let broker: Broker | undefined;
   try {
     broker = await start(options.port ?? 0, disk);
-    await createTopics(broker, namesrvAddress, options.topics ?? []);
+    await createTopicsAndGroups(broker, namesrvAddress, options, warnings);
     const { faults = {} } = options;
     const first = broker;
     const proxy = await GrpcProxy.start({
       host: HOST,
-      port: 0,
+      port: options.proxyConfig?.grpcServerPort ?? 0,
+      config: options.proxyConfig ?? {},
       brokers: () => localBrokers(first, true),
       // A test that stops its broker doesn't wait for clients, and one that stops a push consumer waits only briefly.
       stopGraceMs: 0,
@@ -119,7 +87,18 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
       random,
       logger,
     });
-    return new TestBroker({ broker, proxy, nameServer, namesrvAddress, disk, clock, random, faults, start });
+    return new TestBroker({
+      broker,
+      proxy,
+      nameServer,
+      namesrvAddress,
+      disk,
+      clock,
+      random,
+      faults,
+      warn: warnings.warn,
+      start,
+    });
   } catch (error) {
     await broker?.stop();
     await nameServer?.stop();
@@ -127,19 +106,30 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
   }
 }
 
-/** On return the name server knows them, too. */
-async function createTopics(broker: Broker, namesrvAddr: string, topics: Topics): Promise<void> {
-  const wanted = Array.isArray(topics) ? topics.map((name): [string, TestTopic] => [name, {}]) : Object.entries(topics);
-  if (wanted.length === 0) return;
-  const { AdminClient } = await import('../client/index.ts');
-  const admin = new AdminClient({ namesrvAddr, logger: silentLogger });
+/** On return the name server knows the topics, too. */
+async function createTopicsAndGroups(
+  broker: Broker,
+  namesrvAddr: string,
+  options: StartBrokerOptions,
+  logger: Logger,
+): Promise<void> {
+  const topics = settingsByName(options.topics);
+  const groups = settingsByName(options.groups);
+  if (topics.length + groups.length === 0) return;
+  const admin = new AdminClient({ namesrvAddr, logger });
+  const target = { brokerAddr: broker.address };
   await admin.start();
   try {
-    for (const [name, settings] of wanted) {
-      await admin.createTopic(name, { ...settings, brokerAddr: broker.address });
-    }
-    await broker.registration.registerTopics(wanted.map(([name]) => name));
+    for (const [name, settings] of topics) await admin.createTopic(name, { ...settings, ...target });
+    for (const [name, settings] of groups) await admin.createSubscriptionGroup(name, settings, target);
+    if (topics.length > 0) await broker.registration.registerTopics(topics.map(([name]) => name));
   } finally {
     await admin.close();
   }
+}
+
+function settingsByName<T extends object>(
+  given: readonly string[] | Readonly<Record<string, T>> = [],
+): Array<[string, Partial<T>]> {
+  return Array.isArray(given) ? given.map((name) => [name, {}]) : Object.entries(given);
 }

@@ -1,8 +1,22 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
 // A running test broker: its addresses, and helpers for messages, progress, time, faults and crashes.
 
 import type { Broker } from '../broker/index.ts';
-import type { Message, Producer, ReceivedMessage, SendResult } from '../client/index.ts';
-import { type Clock, type Random, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
+import { type Message, type MessageContent, Producer, type ReceivedMessage, type SendResult } from '../client/index.ts';
+import {
+  type Clock,
+  checkArgument,
+  checkFields,
+  is,
+  isRecord,
+  type Random,
+  type Rules,
+  SeededRandom,
+  silentLogger,
+  systemClock,
+  type Warn,
+} from '../common/index.ts';
 import type { MemoryFileSystem } from '../io/index.ts';
 import type { NameServer } from '../namesrv/index.ts';
 import { type GrpcProxy, localBrokers } from '../proxy/index.ts';
@@ -20,7 +34,7 @@ import { travel } from './time-travel.ts';
 export type CrashKind = 'kill' | 'power cut';
 
 /** What `publish` takes: a body, or a message without its topic. */
-export type MessageToPublish = Message['body'] | Omit<Message, 'topic'>;
+export type MessageToPublish = Message['body'] | MessageContent;
 
 export interface WaitOptions {
   /** Only this topic. Default: all that the group subscribes to or has read. */
@@ -39,10 +53,14 @@ export interface TestBrokerParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly faults: Partial<Faults>;
+  /** Tells the test of a slip in an argument. */
+  readonly warn: Warn;
   /** Starts another broker on a port and a disk. */
   readonly start: (port: number, disk: MemoryFileSystem | undefined) => Promise<Broker>;
 }
 
+const WAIT_RULES: Rules<WaitOptions> = { topic: is.text, timeoutMs: is.number() };
+const CRASH_KIND = is.oneOf('kill', 'power cut');
 const WAIT_MS = 4000;
 /** Ms between two polls of the consumers' progress. */
 const ASK_MS = 20;
@@ -64,6 +82,7 @@ export class TestBroker {
   readonly #proxy: GrpcProxy;
   #disk: MemoryFileSystem | undefined;
   #producer: Promise<Producer> | undefined;
+  #isChecking = false;
   #stopped: Promise<void> | undefined;
   /** Told of each request. */
   readonly #waiting = new Set<() => void>();
@@ -78,9 +97,13 @@ export class TestBroker {
     this.grpcAddress = `127.0.0.1:${parts.proxy.port}`;
     this.nameServer = parts.nameServer;
     this.namesrvAddress = parts.namesrvAddress;
-    this.faults = new FaultSwitches(parts.faults, () => {
-      for (const tell of this.#waiting) tell();
-    });
+    this.faults = new FaultSwitches(
+      parts.faults,
+      () => {
+        for (const tell of this.#waiting) tell();
+      },
+      parts.warn,
+    );
     this.faults.attach(parts.broker, parts.proxy);
     if (parts.nameServer !== undefined) makeTopicsReady(parts.nameServer, () => this.#broker);
   }
@@ -106,16 +129,18 @@ export class TestBroker {
   async publish(topic: string, message: MessageToPublish): Promise<SendResult> {
     this.#producer ??= this.#openProducer();
     const producer = await this.#producer;
-    const isBody = typeof message === 'string' || message instanceof Uint8Array;
-    return producer.send({ topic, ...(isBody ? { body: message } : message) });
+    // A send checks its message before its first wait, so these warnings are the only ones that the test gets to see.
+    this.#isChecking = true;
+    const sent = producer.send({ ...(isRecord(message) ? message : { body: message as Message['body'] }), topic });
+    this.#isChecking = false;
+    return sent;
   }
 
   async #openProducer(): Promise<Producer> {
-    const { Producer } = await import('../client/index.ts');
     const producer = new Producer({
       namesrvAddr: this.namesrvAddress,
       group: 'PID_gantry_test',
-      logger: silentLogger,
+      logger: { ...silentLogger, warn: (text) => this.#isChecking && this.#parts.warn(text) },
     });
     await producer.start();
     return producer;
@@ -123,6 +148,7 @@ export class TestBroker {
 
   /** All of a topic's messages on this broker, consumed or not, in the order in which they were stored. */
   async messages(topic: string): Promise<ReceivedMessage[]> {
+    checkArgument('topic', topic, is.text);
     await dispatched(this.#broker);
     return messagesOfTopic(this.#broker, topic);
   }
@@ -131,11 +157,19 @@ export class TestBroker {
 
   /** The offset that a group has committed: the next one to consume in a queue; -1 if there is none. */
   committedOffset(group: string, topic: string, queueId = 0): number {
-    return this.#broker.context.offsets.query(group, topic, queueId);
+    checkArgument('group', group, is.text);
+    checkArgument('topic', topic, is.text);
+    return this.#broker.context.offsets.query(
+      group,
+      topic,
+      checkArgument('queueId', queueId, is.whole(0), this.#parts.warn),
+    );
   }
 
   /** Number of messages that a group has yet to consume, including unacknowledged ones and retries. */
   lag(group: string, topic: string): number {
+    checkArgument('group', group, is.text);
+    if (topic !== undefined) checkArgument('topic', topic, is.text);
     return topicsOf(this.#broker, group, topic).reduce((sum, name) => sum + restOf(this.#broker, group, name).lag, 0);
   }
 
@@ -143,7 +177,14 @@ export class TestBroker {
    * Resolves when a group has consumed everything, including retries.
    * @throws Error after `timeoutMs`; it says what is missing.
    */
-  async waitUntilConsumed(group: string, options: WaitOptions = {}): Promise<void> {
+  async waitUntilConsumed(group: string, given: WaitOptions = {}): Promise<void> {
+    checkArgument('group', group, is.text);
+    const what = 'the options of waitUntilConsumed';
+    const { warn } = this.#parts;
+    const options = checkFields(checkArgument(what, given, is.harmless(is.object), warn) ?? {}, WAIT_RULES, {
+      what,
+      warn,
+    });
     const end = systemClock.monotonic() + (options.timeoutMs ?? WAIT_MS);
     for (;;) {
       await dispatched(this.#broker);
@@ -227,12 +268,14 @@ export class TestBroker {
    * data, for `startBroker({ disk })`.
    */
   async crash(kind: CrashKind, seed?: number): Promise<MemoryFileSystem> {
+    if (seed !== undefined) checkArgument('seed', seed, is.number());
     const survivor = await this.#end(kind, seed === undefined ? this.#parts.random : new SeededRandom(seed));
     await this.stop().catch(() => {});
     return survivor;
   }
 
   async #end(kind: CrashKind, random: Random): Promise<MemoryFileSystem> {
+    checkArgument('kind', kind, CRASH_KIND);
     const disk = this.#disk;
     if (disk === undefined) throw new TypeError('a crash needs a disk in memory: start without dir');
     if (kind === 'kill') disk.kill(random);
@@ -250,6 +293,11 @@ export class TestBroker {
   stop(): Promise<void> {
     this.#stopped ??= this.#stop();
     return this.#stopped;
+  }
+
+  /** Stops the broker at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   async #stop(): Promise<void> {

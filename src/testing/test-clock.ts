@@ -1,6 +1,6 @@
 // A clock that runs in real time and can be moved ahead. Timers that it passes fire at once.
 
-import { type Clock, systemClock, type Timer } from '../common/index.ts';
+import { type Clock, checkArgument, is, systemClock, type Timer } from '../common/index.ts';
 
 /** A clock that can be advanced. FakeClock is one too, and stands still otherwise. */
 export interface MovableClock extends Clock {
@@ -39,18 +39,19 @@ export class TestClock implements MovableClock {
   }
 
   after(delayMs: number, fn: () => void): Timer {
-    return this.#add(delayMs, 0, fn);
+    return this.#add(delayMs, false, fn);
   }
 
   every(intervalMs: number, fn: () => void): Timer {
-    return this.#add(intervalMs, Math.max(1, intervalMs), fn);
+    return this.#add(intervalMs, true, fn);
   }
 
   soon(fn: () => void): void {
-    systemClock.soon(fn);
+    systemClock.soon(checkArgument('fn', fn, is.function));
   }
 
   nextMs(leastDelay = 0): number {
+    checkArgument('leastDelay', leastDelay, is.number());
     let next = Number.POSITIVE_INFINITY;
     for (const { at, delay, interval } of this.#pending)
       if (interval === 0 && delay >= leastDelay) next = Math.min(next, at);
@@ -59,11 +60,14 @@ export class TestClock implements MovableClock {
 
   /** A repeating timer fires once, however often it was due. */
   advance(ms: number): void {
-    this.#ahead += ms;
+    this.#ahead += checkArgument('ms', ms, is.finite);
     this.#runDue();
   }
 
-  #add(delayMs: number, interval: number, fn: () => void): Timer {
+  #add(delayMs: number, repeats: boolean, fn: () => void): Timer {
+    checkArgument('the delay', delayMs, is.number());
+    checkArgument('fn', fn, is.function);
+    const interval = repeats ? Math.max(1, delayMs) : 0;
     const pending: Pending = { at: this.monotonic() + Math.max(0, delayMs), delay: delayMs, interval, fn };
     this.#pending.add(pending);
     if (pending.at < this.#alarmAt) this.#setAlarm(pending.at);

@@ -1,6 +1,6 @@
 // Does with a method what mqadmin does with a command. RocketMQ: DefaultMQAdminExt.
 
-import { checkArgument, checkFields, GantryError, is, isRecord, type Rule, type Rules } from '../../common/index.ts';
+import { checkArgument, checkFields, errorText, GantryError, is, isRecord, type Rule, type Rules } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import {
   type ExtFields,
@@ -220,7 +220,7 @@ export class AdminClient extends Closable {
     checkGroup(group);
     const target = this.#check('the target', where, TARGET_RULES);
     const fields = this.#check('the settings of a group', config ?? {}, GROUP_RULES);
-    const body = toJsonBytes({ ...config, ...fields, groupName: group });
+    const body = groupBody({ ...config, ...fields, groupName: group });
     for (const address of await this.#targets(target)) {
       await this.#broker(`creating ${group}`, address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body);
     }
@@ -460,6 +460,15 @@ export class AdminClient extends Closable {
     body: Uint8Array | null = null,
   ): Promise<RemotingResponse> {
     return expectSuccess(what, address, await this.client.invokeBroker(address, code, ext, body));
+  }
+}
+
+/** @throws GantryError CONFIG_VALUE */
+function groupBody(config: object): Uint8Array {
+  try {
+    return toJsonBytes(config);
+  } catch (error) {
+    throw new GantryError('CONFIG_VALUE', `the settings of a group cannot be written as JSON: ${errorText(error)}`);
   }
 }
 

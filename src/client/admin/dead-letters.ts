@@ -1,14 +1,14 @@
 // Sends dead letters again, with their ids, keys, tags and properties.
 // The broker keeps the position, so the next call continues there.
 
-import { GantryError } from '../../common/index.ts';
+import { checkArgument, GantryError, is, type Rules } from '../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../message/index.ts';
-import { ClientInstance } from '../connection/client-instance.ts';
-import type { ClientOptions } from '../connection/client-options.ts';
+import { CLIENT_RULES, type ClientOptions, clientOptionsIn } from '../connection/client-options.ts';
+import { checkOptions } from '../connection/closable.ts';
 import { PullConsumer } from '../consumer/pull-consumer.ts';
 import { copyOf, deadLetterTopic, INNER_PRODUCER_GROUP, retryTopic } from '../consumer/send-back.ts';
 import type { EncodedMessage } from '../message/message-encoder.ts';
-import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
+import { RECEIVED_ITSELF, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 import { checkGroup, checkTopic } from '../message/validators.ts';
 import { SendKernel } from '../producer/send-kernel.ts';
@@ -27,6 +27,14 @@ export interface ReplayOptions extends ClientOptions {
   /** Called for each message that is stored again. */
   onSent?: (message: ReceivedMessage, result: SendResult) => void;
 }
+
+const RULES: Rules<ReplayOptions> = {
+  ...CLIENT_RULES,
+  group: is.required(is.text),
+  topic: is.text,
+  count: is.number(),
+  onSent: is.function,
+};
 
 /** Properties that are not sent again. */
 const OF_ITS_WAY = [
@@ -52,21 +60,20 @@ const POLL_MS = 3000;
  * @throws GantryError CONFIG_VALUE, NO_ROUTE, CLIENT_STATE (the group consumes in order, so `topic` is needed), REMOTING_...;
  * BrokerError
  */
-export async function replayDeadLetters(options: ReplayOptions): Promise<number> {
+export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
+  const options = checkOptions('replayDeadLetters', given, RULES);
   const { group } = options;
   checkGroup(group);
   const target = options.topic ?? retryTopic(group);
   checkTopic(target);
-  const client = new ClientInstance(options);
-  const kernel = new SendKernel(client, { group: INNER_PRODUCER_GROUP });
   const reader = `gantry-replay-${group}`;
   const consumer = new PullConsumer({
-    ...options,
+    ...clientOptionsIn(options),
     group: reader,
-    client,
     consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
     autoCommit: false,
   });
+  const kernel = new SendKernel(consumer.client, { group: INNER_PRODUCER_GROUP });
   await consumer.start();
   try {
     const queues = await consumer.fetchMessageQueues(deadLetterTopic(group));
@@ -119,6 +126,8 @@ function retryTopicOf({ properties }: ReceivedMessage, group: string): string {
 
 /** A dead letter as it is sent again. */
 export function deadLetterCopy(message: ReceivedMessage, topic: string): EncodedMessage {
+  checkArgument('message', message, RECEIVED_ITSELF);
+  checkArgument('topic', topic, is.text);
   const properties = new Map(message.properties);
   for (const name of OF_ITS_WAY) properties.delete(name);
   if (!topic.startsWith('%RETRY%')) properties.delete(PropertyName.RETRY_TOPIC);

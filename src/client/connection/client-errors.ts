@@ -1,6 +1,6 @@
 // All errors of the client are GantryErrors: match on `code`.
 
-import { GantryError } from '../../common/index.ts';
+import { checkArgument, GantryError, is } from '../../common/index.ts';
 import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
 
 /** RocketMQ's name of a response code, or the number. */
@@ -18,7 +18,10 @@ export class BrokerError extends GantryError {
   readonly #what: string;
 
   constructor(what: string, address: string, response: Pick<RemotingResponse, 'code' | 'remark'>, note = '') {
-    const remark = response.remark ?? '';
+    checkArgument('what', what, is.text);
+    checkArgument('address', address, is.text);
+    checkArgument('response.code', response?.code, is.finite);
+    const remark = checkArgument('response.remark', response.remark ?? '', is.text);
     const name = responseName(response.code);
     super(
       'RESPONSE',

@@ -5,7 +5,7 @@ import { checkArgument, checkFields, is, isRecord, type Rules } from '../../comm
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { type Abortable, SIGNAL } from '../connection/abort.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
-import { RECEIVED, type ReceivedMessage } from '../message/message-types.ts';
+import { RECEIVED, RECEIVED_ITSELF, type ReceivedMessage } from '../message/message-types.ts';
 import { arrayOf, checkGroup } from '../message/validators.ts';
 import { SimpleMember } from './simple-member.ts';
 import type { MessageSelector } from './subscription.ts';
@@ -198,7 +198,7 @@ export class SimpleConsumer extends Closable {
    */
   async changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
     // The message gets a new handle, so a copy of it won't do.
-    checkArgument('message', message, { ...is.having('', 'renew'), allowed: RECEIVED.allowed }, undefined, 'MESSAGE');
+    checkArgument('message', message, RECEIVED_ITSELF, undefined, 'MESSAGE');
     const ms = checkArgument(
       'invisibleDurationMs',
       invisibleDurationMs,

@@ -3,7 +3,7 @@
 
 import { promisify } from 'node:util';
 import * as zlib from 'node:zlib';
-import { errorText, GantryError } from '../../common/index.ts';
+import { checkArgument, errorText, GantryError, is } from '../../common/index.ts';
 import { SysFlag } from '../../message/index.ts';
 import { decodeLz4Frame } from './lz4-frame.ts';
 import { decodeZstd } from './zstd.ts';
@@ -34,6 +34,8 @@ const zstdDecompress = (zlib as unknown as { zstdDecompressSync?: ZstdDecompress
  * @throws GantryError MESSAGE for unknown kinds and for damaged bytes.
  */
 export function decompressBody(body: Uint8Array, sysFlag: number, maxBytes: number = MAX_INFLATED_BYTES): Uint8Array {
+  checkArgument('body', body, is.bytes);
+  checkArgument('sysFlag', sysFlag, is.finite);
   if ((sysFlag & SysFlag.COMPRESSED) === 0 || body.length === 0) return body;
   const kind = sysFlag & SysFlag.COMPRESSION_MASK;
   try {

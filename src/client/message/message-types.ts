@@ -262,3 +262,6 @@ export const RECEIVED: Rule = {
     typeof (value as ReceivedMessage | null)?.msgId === 'string' &&
     typeof (value as ReceivedMessage).topic === 'string',
 };
+
+/** @internal A copy doesn't pass. */
+export const RECEIVED_ITSELF: Rule = { ...RECEIVED, passes: is.having('', 'renew').passes };

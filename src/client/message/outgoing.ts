@@ -135,12 +135,6 @@ export function checkMessage(given: OutgoingMessage, warn: Warn): Message {
   return message;
 }
 
-/** A body or a message without a topic, as a message of this topic. It is not checked yet. */
-export function withTopic(topic: string, content: Message['body'] | MessageContent): OutgoingMessage {
-  if (!isRecord(content)) return { topic, body: content as Message['body'] };
-  return { ...('offsetMsgId' in content ? contentOf(content) : content), topic };
-}
-
 /** What is left of a received message without its way. A spread copy of one lacks `body`, which is a getter. */
 function contentOf(received: object): OutgoingMessage {
   const content = Object.fromEntries(Object.entries(received).filter(([name]) => !RECEIVED_FIELDS.has(name)));

@@ -1,6 +1,14 @@
 // RocketMQ: DefaultMQProducer.
 
-import { checkArgument, checkFields, GantryError, is, javaStringHash, type Rules } from '../../common/index.ts';
+import {
+  checkArgument,
+  checkFields,
+  GantryError,
+  is,
+  isRecord,
+  javaStringHash,
+  type Rules,
+} from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { type Abortable, abortable, SIGNAL, throwIfAborted } from '../connection/abort.ts';
@@ -8,7 +16,7 @@ import { expectSuccess } from '../connection/client-errors.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import { type EncodeLimits, encodeBatchMessage, encodeMessage, type SystemFields } from '../message/message-encoder.ts';
 import { type Message, RECEIVED, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
-import { checkMessage, type MessageContent, type OutgoingMessage, withTopic } from '../message/outgoing.ts';
+import { checkMessage, type MessageContent, type OutgoingMessage } from '../message/outgoing.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup, checkTopic, QUEUE } from '../message/validators.ts';
 import { MessageTrace, TRACE_RULES, type TraceOptions } from './message-trace.ts';
@@ -255,7 +263,11 @@ export class Producer extends Closable {
     if (cluster === undefined || properties[PropertyName.REPLY_TO_CLIENT] === undefined) {
       throw new GantryError('MESSAGE', `message ${request.msgId} is no request: it does not say whom to answer`);
     }
-    return this.sendAs(this.checkSending(withTopic(replyTopic(cluster), answer), options), { properties, reply: true });
+    const message = {
+      ...(isRecord(answer) ? answer : { body: answer as Message['body'] }),
+      topic: replyTopic(cluster),
+    };
+    return this.sendAs(this.checkSending(message, options), { properties, reply: true });
   }
 
   /**

@@ -1,7 +1,9 @@
 // Shares the queues of a topic among the members of a group. Each member computes this by itself,
 // so all must get the same result, Java clients too. RocketMQ: AllocateMessageQueueAveragely.
 
+import { checkArgument, is } from '../../common/index.ts';
 import { compareQueues, compareText, type MessageQueue } from '../message/queues.ts';
+import { QUEUE } from '../message/validators.ts';
 
 /**
  * The queues of one member. The first members get one more if the number is not even. The inputs need not be sorted.
@@ -11,6 +13,9 @@ export function allocateAveragely(
   queues: readonly MessageQueue[],
   clientIds: readonly string[],
 ): MessageQueue[] {
+  checkArgument('clientId', clientId, is.text);
+  checkArgument('queues', queues, is.listOf(QUEUE));
+  checkArgument('clientIds', clientIds, is.listOf(is.text));
   const sortedIds = [...clientIds].sort(compareText);
   const sortedQueues = [...queues].sort(compareQueues);
   const index = sortedIds.indexOf(clientId);

@@ -1,5 +1,5 @@
 // The package as others get it: packed, installed in a folder outside this repository, and used as docs/test-broker.md says. Every recipe of
-// that page is run as it stands there.
+// that page is run as it stands there, and so is the code of docs/client.md.
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -7,6 +7,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { clientPage } from '../../client-page.test.support.ts';
 import type { Env, Suite } from '../runner.ts';
 import { ROOT } from '../toolchain.ts';
 
@@ -61,11 +62,16 @@ async function recipes(env: Env): Promise<void> {
     '--noEmit',
     'node/orders.test.ts',
     'vitest/orders.test.ts',
+    'vitest/timers.test.ts',
   );
   for (const words of [['nodenext'], ['node16'], ['commonjs', '--moduleResolution', 'bundler', '--esModuleInterop']]) {
     await tsc('--module', ...words, '--outDir', words[0]!, 'node/orders.test.ts');
     assert.match(await run(folder, 'node', '--test', `${words[0]}/orders.test.js`), /pass 1\b/);
   }
+  const { program, printed } = clientPage(ROOT);
+  writeFileSync(join(folder, 'client-page.mts'), program);
+  await tsc('--module', 'nodenext', '--outDir', 'page', 'client-page.mts');
+  assert.equal(await run(folder, 'node', 'page/client-page.mjs'), printed);
   // Every entry point, in a project that doesn't load Node's types.
   const entries = Object.keys(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).exports);
   const imports = entries
@@ -73,8 +79,8 @@ async function recipes(env: Env): Promise<void> {
     .map((entry) => `import 'gantry${entry.slice(1)}';`);
   writeFileSync(join(folder, 'bare.mts'), imports.join('\n'));
   await tsc('--types', 'null', '--module', 'nodenext', '--noEmit', 'bare.mts');
-  assert.match(await run(folder, 'npx', 'vitest', 'run', '--dir', 'vitest'), /1 passed/);
-  assert.match(await run(folder, 'npx', 'jest', '--detectOpenHandles', '--rootDir', 'jest'), /1 passed/);
+  assert.match(await run(folder, 'npx', 'vitest', 'run', '--dir', 'vitest'), /2 passed/);
+  assert.match(await run(folder, 'npx', 'jest', '--detectOpenHandles', '--rootDir', 'jest'), /2 passed/);
   assert.match(await run(folder, 'npx', 'gantry', '--version'), /^\d+\.\d+\.\d+$/m);
 }
 

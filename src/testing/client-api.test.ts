@@ -1,0 +1,238 @@
+// The conveniences of gantry/client, against a real broker.
+
+import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { type TestContext, test } from 'node:test';
+import { type Context, context, propagation, ROOT_CONTEXT, trace } from '@opentelemetry/api';
+import { type OutgoingMessage, Producer, PullConsumer, PushConsumer, SimpleConsumer } from '../client/index.ts';
+import { CollectingLogger } from '../common/index.ts';
+import { startBroker, type TestBroker } from './index.ts';
+
+const WAIT = { timeoutMs: 20_000 };
+
+async function start(t: TestContext) {
+  const broker: TestBroker = await startBroker({ topics: { T: { readQueueNums: 1, writeQueueNums: 1 } } });
+  const logger = new CollectingLogger();
+  const options = { namesrvAddr: broker.namesrvAddress, logger, group: 'G' };
+  const producer = new Producer({ ...options, sendTimeoutMs: 20_000 });
+  await producer.start();
+  t.after(async () => {
+    await producer.close();
+    await broker.stop();
+  });
+  const reading = { ...options, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
+  return { broker, producer, reading, warnings: () => logger.texts('warn') };
+}
+
+test('a wrong body is refused by its name, and nothing is stored', async (t) => {
+  const { broker, producer } = await start(t);
+  for (const body of [{ id: 17 }, 17, [{ id: 1 }], new ArrayBuffer(4)]) {
+    const message = /^body in the message is .*; it must be a string or a Uint8Array .*json/;
+    await assert.rejects(producer.send({ topic: 'T', body } as never), { code: 'MESSAGE', message });
+  }
+  await assert.rejects(producer.send({ topic: 'T', json: new Map([['a', 1]]) }), /json in the message is a Map/);
+  await assert.rejects(producer.send({ topic: 'T', json: 1n }), /json in the message cannot be written/);
+  for (const json of [{ id: 17 }, null, 0]) await producer.send({ topic: 'T', json });
+  assert.deepEqual(
+    (await broker.messages('T')).map((message) => message.json()),
+    [{ id: 17 }, null, 0],
+  );
+});
+
+test("a Map of properties and the official client's names work", async (t) => {
+  const { broker, producer, warnings } = await start(t);
+  await producer.send({ topic: 'T', body: 'x', tag: 'paid', messageGroup: 'k', properties: new Map([['a', 'b']]) });
+  await producer.send({ topic: 'T', body: 'later', delay: 60_000 });
+  await producer.send({ topic: 'T', body: 'last', deliveryTimestamp: new Date(broker.now() + 120_000) });
+  const [first, ...others] = await broker.messages('T');
+  assert.deepEqual(
+    [first!.tags, first!.properties.get('a'), first!.properties.get('__SHARDINGKEY'), others],
+    ['paid', 'b', 'k', []],
+  );
+  await broker.advance('3m');
+  assert.deepEqual(
+    (await broker.messages('T')).map((message) => message.text()),
+    ['x', 'later', 'last'],
+  );
+  assert.deepEqual(warnings(), []);
+});
+
+test('a slip that does no harm is a warning, given once', async (t) => {
+  const { broker, producer, reading, warnings } = await start(t);
+  for (let i = 0; i < 2; i++)
+    await producer.send({ topic: 'T', body: 'x', key: 'k', flag: '5' } as OutgoingMessage & never);
+  assert.equal((await broker.messages('T'))[0]!.flag, 5);
+  new PullConsumer({ ...reading, autocommit: false } as never);
+  assert.deepEqual(warnings(), [
+    'flag in the message is "5"; it must be a whole number from -2147483648 to 2147483647, and is taken as 5',
+    '"key" in the message is ignored: did you mean keys?',
+    '"autocommit" in the options of a PullConsumer is ignored: did you mean autoCommit?',
+  ]);
+});
+
+test('a batch with one sharding key goes to the queue of that key', async (t) => {
+  const { producer } = await start(t);
+  const message = { topic: 'many', body: 'x', shardingKey: 'k' };
+  const { queue } = await producer.send(message);
+  for (let i = 0; i < 3; i++) assert.deepEqual((await producer.sendBatch([message, message])).queue, queue);
+});
+
+test('a received message can be sent on: itself, spread, in parts and as JSON', async (t) => {
+  const { broker, producer, warnings } = await start(t);
+  // The first is compressed, and the second is no text.
+  for (const [topic, body] of [
+    ['text', Buffer.from('ä'.repeat(5000))],
+    ['bytes', Buffer.of(0xff, 0)],
+  ] as const) {
+    await producer.send({
+      topic,
+      body,
+      tags: 'a',
+      keys: ['k', 'l'],
+      flag: 3,
+      properties: { own: 'p' },
+      shardingKey: 's',
+      delayLevel: 1,
+    });
+    await broker.advance('2s');
+    const message = (await broker.messages(topic))[0]!;
+    const { tags, keys, flag, properties } = message;
+    await producer.send(message);
+    await producer.send({ ...message, topic });
+    await producer.send({ topic, body: message.body, tags, keys, flag, properties });
+    await producer.send(JSON.parse(JSON.stringify(message)));
+    const all = await broker.messages(topic);
+    assert.equal(new Set(all.map((one) => one.msgId)).size, 5);
+    for (const one of all) {
+      const facts = [Buffer.from(one.body), one.tags, one.keys, one.flag, one.properties.get('own'), one.queue.queueId];
+      assert.deepEqual(facts, [body, 'a', ['k', 'l'], 3, 'p', message.queue.queueId]);
+    }
+  }
+  assert.deepEqual(warnings(), []);
+});
+
+for (const kind of ['handler', 'orderlyHandler']) {
+  test(`a ${kind} acknowledges by returning and retries by throwing`, async (t) => {
+    const { broker, reading } = await start(t);
+    const tries: number[] = [];
+    const handler = ({ reconsumeTimes }: { reconsumeTimes: number }): void => {
+      if (tries.push(reconsumeTimes) === 1) throw new Error('not now');
+    };
+    await using consumer = new PushConsumer({ ...reading, [kind]: handler, suspendCurrentQueueTimeMillis: 10 });
+    consumer.subscribe('T');
+    await consumer.start();
+    await broker.publish('T', 'x');
+    while (tries.length < 2) await broker.advance('1s');
+    await broker.waitUntilConsumed('G', WAIT);
+    assert.deepEqual(tries, [0, 1]);
+  });
+}
+
+test('a listener may empty its list of messages', async (t) => {
+  const { broker, reading } = await start(t);
+  const listener = async (messages: readonly unknown[]): Promise<'CONSUME_SUCCESS'> => {
+    (messages as unknown[]).length = 0;
+    return 'CONSUME_SUCCESS';
+  };
+  await using consumer = new PushConsumer({ ...reading, listener });
+  consumer.subscribe('T');
+  await consumer.start();
+  await broker.publish('T', 'x');
+  await broker.waitUntilConsumed('G', WAIT);
+  assert.equal(broker.committedOffset('G', 'T'), 1);
+});
+
+test('a loop over a SimpleConsumer outlives a restart, and gives back what it has not handed out', async (t) => {
+  const { broker, producer, reading } = await start(t);
+  await using consumer = new SimpleConsumer({ ...reading, invisibleDurationMs: 3_600_000 });
+  await consumer.subscribe('T');
+  await consumer.start();
+  const loop = consumer[Symbol.asyncIterator]();
+  const first = loop.next();
+  await broker.restart();
+  await producer.sendBatch([
+    { topic: 'T', body: 'one' },
+    { topic: 'T', body: 'two' },
+  ]);
+  const message = (await first).value!;
+  assert.equal(message.text(), 'one');
+  await consumer.ack(message);
+  await loop.return();
+  await broker.advance('10s');
+  const [again] = await consumer.receive({ awaitDurationMs: 20_000 });
+  assert.deepEqual([again?.text(), again?.reconsumeTimes], ['two', 0]);
+});
+
+test('a signal ends sends, polls, receives and loops, and closes a client', async (t) => {
+  const { broker, producer, reading } = await start(t);
+  const controller = new AbortController();
+  const { signal } = controller;
+  const closed = new Producer({ namesrvAddr: reading.namesrvAddr, group: 'P', signal });
+  await using pull = new PullConsumer({ ...reading, group: 'pull' });
+  await using simple = new SimpleConsumer(reading);
+  await Promise.all([closed.start(), pull.subscribe('T'), simple.subscribe('T')]);
+  await Promise.all([pull.start(), simple.start()]);
+  const warned = t.mock.method(process, 'emitWarning');
+  const forever = { timeoutMs: 3_600_000, signal };
+  const waits = [
+    ...Array.from({ length: 20 }, () => producer.request({ topic: 'nobody', body: 'x' }, forever)),
+    pull.poll(forever),
+    simple.receive({ awaitDurationMs: 3_600_000, signal }),
+  ];
+  const loops = [pull.messages({ signal }).next(), simple.messages({ signal }).next()];
+  const reason = new Error('enough');
+  controller.abort(reason);
+  for (const outcome of await Promise.allSettled(waits)) assert.deepEqual(outcome, { status: 'rejected', reason });
+  for (const { done } of await Promise.all(loops)) assert.equal(done, true);
+  await assert.rejects(producer.send({ topic: 'T', body: 'x' }, { signal }), reason);
+  assert.deepEqual([closed.isRunning, await broker.messages('T'), warned.mock.callCount()], [false, [], 0]);
+});
+
+test('the trace context goes from a send to a handler, and on with what that sends', async (t) => {
+  const { broker, producer, reading } = await start(t);
+  const storage = new AsyncLocalStorage<Context>();
+  context.setGlobalContextManager({
+    active: () => storage.getStore() ?? ROOT_CONTEXT,
+    with: (active, work, self, ...args) => storage.run(active, () => work.call(self, ...args)),
+    bind: (_active, target) => target,
+    enable() {
+      return this;
+    },
+    disable() {
+      return this;
+    },
+  });
+  t.after(() => {
+    context.disable();
+    propagation.disable();
+  });
+  const span = { traceId: 'ab'.repeat(16), spanId: 'cd'.repeat(8), traceFlags: 1 };
+  const inSpan = <T>(work: () => T): T => context.with(trace.setSpanContext(ROOT_CONTEXT, span), work);
+  await using consumer = new PushConsumer({
+    ...reading,
+    concurrency: 1,
+    handler: ({ body }) => producer.send({ topic: 'next', body }),
+  });
+  consumer.subscribe('T');
+  // The span of the start must not become the parent of a message without one.
+  await inSpan(() => consumer.start());
+  await inSpan(() => producer.send({ topic: 'T', body: 'traced' }));
+  await producer.send({ topic: 'T', body: 'plain' });
+  await broker.waitUntilConsumed('G', WAIT);
+  const parents = (await broker.messages('next')).map((message) => message.properties.get('traceparent'));
+  assert.deepEqual(parents, [`00-${span.traceId}-${span.spanId}-01`, undefined]);
+
+  propagation.setGlobalPropagator({
+    inject: (active, carrier, setter) => setter.set(carrier, 'own', trace.getSpanContext(active)!.spanId),
+    extract: (active, carrier, getter) =>
+      trace.setSpanContext(active, { ...span, spanId: String(getter.get(carrier, 'own')) }),
+    fields: () => ['own'],
+  });
+  await inSpan(() => producer.send({ topic: 'own', body: 'x' }));
+  const [own] = await broker.messages('own');
+  assert.equal(own!.properties.get('traceparent'), undefined);
+  assert.equal(
+    own!.runInTrace(() => trace.getSpanContext(context.active())?.spanId),
+    span.spanId,
+  );
+});

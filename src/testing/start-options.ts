@@ -1,0 +1,179 @@
+// The options of startBroker, and their checks. A setting that is misspelt or in the wrong place would otherwise make a test
+// pass or fail for a reason that nobody can see.
+
+import { type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
+import type { TopicSettings } from '../client/index.ts';
+import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES } from '../common/config/index.ts';
+import {
+  type Clock,
+  checkFields,
+  is,
+  isRecord,
+  type Logger,
+  nearestName,
+  type Random,
+  type Rule,
+  type Rules,
+  type Warn,
+} from '../common/index.ts';
+import type { MemoryFileSystem } from '../io/index.ts';
+import { defaultNamesrvConfig, type NamesrvConfig } from '../namesrv/index.ts';
+import { defaultProxyConfig, type ProxyConfig } from '../proxy/index.ts';
+import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
+import { FAULT_RULES, type Faults } from './faults.ts';
+
+/** A topic's settings. The defaults are those of `AdminClient.createTopic`. */
+export type TestTopic = Omit<TopicSettings, 'cluster' | 'brokerAddr'>;
+
+/** A group's settings: fields of RocketMQ's SubscriptionGroupConfig. */
+export interface TestGroup {
+  /** True for a group that reads FIFO topics. Default false. */
+  consumeMessageOrderly?: boolean;
+  /** Failures after which a message becomes a dead letter. Default 16. */
+  retryMaxTimes?: number;
+  readonly [field: string]: unknown;
+}
+
+export interface StartBrokerOptions {
+  /** Port of the broker. Default 0, a free one. */
+  port?: number;
+  /** Port of the name server. Default 0, a free one. */
+  namesrvPort?: number;
+  /** Name server to join, `host:port`; then none is started here. For tests with several brokers. */
+  namesrvAddress?: string;
+  /** Topics to create at startup: names, or settings by name. Others are created by their first send. */
+  topics?: readonly string[] | Readonly<Record<string, TestTopic>>;
+  /** Consumer groups to create at startup: names, or settings by name. Others are created by their first use. */
+  groups?: readonly string[] | Readonly<Record<string, TestGroup>>;
+  /** Folder for all files; made if it is not there and left as it is at the end. Default: a disk in memory. */
+  dir?: string;
+  /**
+   * A disk in memory, to inject faults or to reopen after a crash. Default: a new one. Can't be used with `dir`.
+   */
+  disk?: MemoryFileSystem;
+  /** Default: real time, which `TestBroker.advance` moves ahead. A FakeClock stands still until the test moves it. */
+  clock?: Clock;
+  /** Seed for random choices, such as what survives a power cut. Default 1, so runs are repeatable. */
+  seed?: number;
+  /** A random source to use instead of `seed`. */
+  random?: Random;
+  /** Faults to inject from the start. Change them later through `TestBroker.faults`. */
+  faults?: Partial<Faults>;
+  /** Default: silent, but for warnings about these options and about arguments, which go to standard error. */
+  logger?: Logger;
+  /** Settings of the broker, by RocketMQ's names. */
+  config?: Partial<Omit<BrokerConfig, 'listenPort' | 'brokerIP1'>>;
+  /** Settings of the store, by RocketMQ's names. */
+  storeConfig?: Partial<Omit<MessageStoreConfig, 'storePathRootDir'>>;
+  /** Settings of the name server, by RocketMQ's names. */
+  namesrvConfig?: Partial<NamesrvConfig>;
+  /** Settings of the gRPC proxy, by RocketMQ's names. Its port is a free one unless `grpcServerPort` names another. */
+  proxyConfig?: Partial<ProxyConfig>;
+}
+
+const PORT = is.whole(0, 65_535);
+const NAMES: Rule = {
+  allowed: 'an array of names, or an object with settings by name',
+  passes: (value) => is.listOf(is.text).passes(value) || (isRecord(value) && Object.values(value).every(isRecord)),
+};
+
+const RULES: Rules<StartBrokerOptions> = {
+  port: PORT,
+  namesrvPort: PORT,
+  namesrvAddress: is.text,
+  topics: NAMES,
+  groups: NAMES,
+  dir: { allowed: 'the path of a folder', passes: (value) => typeof value === 'string' && value !== '' },
+  disk: is.having('a MemoryFileSystem', 'open', 'kill', 'powerCut'),
+  clock: is.having('a clock', 'now', 'monotonic', 'after', 'every', 'soon'),
+  seed: is.harmless(is.number()),
+  random: is.having('a source of random numbers', 'int', 'fraction'),
+  faults: is.object,
+  logger: is.having('a logger', 'debug', 'info', 'warn', 'error'),
+  config: is.object,
+  storeConfig: is.object,
+  namesrvConfig: is.object,
+  proxyConfig: is.object,
+};
+
+const SECTIONS = {
+  config: defaultBrokerConfig,
+  storeConfig: () => defaultStoreConfig(''),
+  namesrvConfig: defaultNamesrvConfig,
+  proxyConfig: defaultProxyConfig,
+} as const;
+type Section = keyof typeof SECTIONS;
+const SECTION_NAMES = Object.keys(SECTIONS) as Section[];
+
+/** Settings that startBroker chooses itself, and what to do instead. */
+const CHOSEN_HERE: ReadonlyMap<string, string> = new Map([
+  ['listenPort', 'use the option port or namesrvPort'],
+  ['brokerIP1', 'a test broker listens on 127.0.0.1'],
+  ['storePathRootDir', 'use the option dir'],
+  ['namesrvAddr', 'use the option namesrvAddress'],
+]);
+
+/** Returns the options without what is ignored. @throws GantryError CONFIG_VALUE */
+export function checkStartOptions(given: StartBrokerOptions, warn: Warn): StartBrokerOptions {
+  const options = checkFields(given, RULES, {
+    what: 'the options of startBroker',
+    warn,
+    hint: (name) => hintFor(name),
+  });
+  if (options.faults !== undefined) options.faults = checkFields(options.faults, FAULT_RULES, { what: 'faults', warn });
+  if (options.namesrvAddress !== undefined && (options.namesrvConfig ?? options.namesrvPort) !== undefined) {
+    warn('namesrvConfig and namesrvPort are ignored, since namesrvAddress names a name server that runs already');
+  }
+  for (const section of SECTION_NAMES) {
+    const settings = options[section];
+    if (settings !== undefined) Object.assign(options, { [section]: checkSection(section, settings, warn) });
+  }
+  return options;
+}
+
+function checkSection(section: Section, settings: object, warn: Warn): object {
+  const rows = [...BROKER_TABLES, ...NAMESRV_TABLES, ...PROXY_TABLES].flatMap((table) => table.settings);
+  const types = new Map(rows.map(({ key, type }) => [key, type]));
+  const rules: Record<string, Rule> = {};
+  for (const [name, fallback] of Object.entries(SECTIONS[section]())) {
+    if (CHOSEN_HERE.has(name)) continue;
+    const type = types.get(name);
+    rules[name] = typeof type === 'object' && typeof fallback === 'string' ? is.oneOf(...type) : ruleLike(fallback);
+  }
+  const hint = (name: string): string | undefined =>
+    types.has(name) && !CHOSEN_HERE.has(name) && sectionOf(name) === undefined
+      ? 'a test broker does not read this setting'
+      : hintFor(name, section);
+  return checkFields(settings, rules, { what: section, warn, hint });
+}
+
+/** A setting takes values of the type of its default. Ranges aren't checked, since tests want tiny files and short times. */
+function ruleLike(fallback: unknown): Rule {
+  if (typeof fallback === 'number') return is.number();
+  if (typeof fallback === 'boolean') return is.boolean;
+  if (typeof fallback === 'string') return is.text;
+  return {
+    allowed: 'a value of the setting',
+    passes: (value) => typeof value !== 'function' && typeof value !== 'symbol',
+  };
+}
+
+function sectionOf(name: string): Section | undefined {
+  return SECTION_NAMES.find((section) => Object.hasOwn(SECTIONS[section](), name));
+}
+
+/** What helps with a name that is unknown in a section, or among the options themselves. */
+function hintFor(name: string, section?: Section): string | undefined {
+  const chosen = CHOSEN_HERE.get(name);
+  if (chosen !== undefined) return chosen;
+  const home = sectionOf(name);
+  if (home !== undefined) return `it belongs in ${home}`;
+  if (Object.hasOwn(RULES, name)) return 'it is an option of startBroker itself';
+  const near = nearestName(name, Object.keys(section === undefined ? RULES : SECTIONS[section]()));
+  if (near !== undefined) return `did you mean ${near}?`;
+  const far = nearestName(
+    name,
+    SECTION_NAMES.flatMap((other) => Object.keys(SECTIONS[other]())),
+  );
+  return far === undefined ? undefined : `did you mean ${far} in ${sectionOf(far)}?`;
+}
