@@ -1,6 +1,15 @@
 // Does with a method what mqadmin does with a command. RocketMQ: DefaultMQAdminExt.
 
-import { checkArgument, checkFields, errorText, GantryError, is, isRecord, type Rule, type Rules } from '../../common/index.ts';
+import {
+  checkArgument,
+  checkFields,
+  errorText,
+  GantryError,
+  is,
+  isRecord,
+  type Rule,
+  type Rules,
+} from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import {
   type ExtFields,

@@ -13,8 +13,10 @@ import {
   propertiesTextInJavaOrder,
 } from '../../message/index.ts';
 import type { ExtFields } from '../../remoting/index.ts';
+import { stderrLogger } from '../connection/stderr-logger.ts';
 import { COMPRESSED_ZLIB, compressBody } from './compression.ts';
 import type { Message } from './message-types.ts';
+import { checkMessage, type OutgoingMessage } from './outgoing.ts';
 import type { MessageQueue } from './queues.ts';
 import { checkPropertyText, checkSendTopic, checkUserProperty, QUEUE } from './validators.ts';
 
@@ -54,19 +56,14 @@ export interface SystemFields {
 /** Decides the order of the properties. Java clients keep them in a HashMap of this capacity. */
 const CLIENT_MAP_CAPACITY = 16;
 
-const BODY = is.either(is.text, is.bytes);
-
 function bodyBytes(message: Message, limits: EncodeLimits): Uint8Array {
   const body = typeof message.body === 'string' ? Buffer.from(message.body, 'utf8') : message.body;
-  checkArgument('body', body, BODY, undefined, 'MESSAGE');
   if (body.length === 0) throw new GantryError('MESSAGE', 'the body is empty; brokers accept at least one byte');
   if (body.length > limits.maxMessageSize) {
     throw new GantryError('MESSAGE', `the body has ${body.length} bytes, maxMessageSize is ${limits.maxMessageSize}`);
   }
   return body;
 }
-
-const INT_MAX = 0x7fff_ffff;
 
 export function keysText(keys: string | readonly string[]): string {
   return typeof keys === 'string' ? keys : keys.join(' ');
@@ -121,13 +118,7 @@ export function messageProperties(message: Message, uniqueKey: string): Map<stri
     checkUserProperty(name, value);
     properties.set(name, value);
   }
-  const { priority } = message;
-  if (priority !== undefined) {
-    if (!Number.isInteger(priority) || priority < 0 || priority > INT_MAX) {
-      throw new GantryError('MESSAGE', `the priority is ${priority}; it must be a whole number from 0 to ${INT_MAX}`);
-    }
-    properties.set(PropertyName.PRIORITY, String(priority));
-  }
+  if (message.priority !== undefined) properties.set(PropertyName.PRIORITY, String(message.priority));
   delayProperties(message, properties);
   properties.set(PropertyName.UNIQ_KEY, uniqueKey);
   return properties;
@@ -143,16 +134,25 @@ export function propertyText(properties: ReadonlyMap<string, string>): string {
   return text;
 }
 
-/** @throws GantryError MESSAGE that names the broken limit. */
+/** Checks a message and encodes it. Warnings go to standard error. @throws GantryError MESSAGE that names what is wrong. */
 export async function encodeMessage(
+  message: OutgoingMessage,
+  uniqueKey: string,
+  limits: EncodeLimits,
+  system?: SystemFields,
+): Promise<EncodedMessage> {
+  checkArgument('uniqueKey', uniqueKey, is.text);
+  for (const name of ['maxMessageSize', 'compressOverBytes'] as const) checkArgument(name, limits?.[name], is.number());
+  return encodeChecked(checkMessage(message, stderrLogger.warn), uniqueKey, limits, system);
+}
+
+/** Encodes a message whose fields have the right types. @throws GantryError MESSAGE that names the broken limit. */
+export async function encodeChecked(
   message: Message,
   uniqueKey: string,
   limits: EncodeLimits,
   system?: SystemFields,
 ): Promise<EncodedMessage> {
-  checkArgument('message', message, is.object, undefined, 'MESSAGE');
-  checkArgument('uniqueKey', uniqueKey, is.text);
-  checkArgument('limits', limits, is.object);
   checkSendTopic(message.topic);
   const body = bodyBytes(message, limits);
   const map = messageProperties(message, uniqueKey);

@@ -69,7 +69,6 @@ export function checkUserProperty(name: string, value: string): void {
 
 /** Empty texts would be lost, and separators cannot be escaped. @throws GantryError MESSAGE */
 export function checkPropertyText(text: string, what: string): void {
-  checkArgument(what, text, is.text, undefined, 'MESSAGE');
   if (text === '') throw new GantryError('MESSAGE', `the ${what} is empty`);
   if (text.includes('\u0001') || text.includes('\u0002')) {
     throw new GantryError('MESSAGE', `the ${what} holds a character (0x01 or 0x02) that separates properties`);

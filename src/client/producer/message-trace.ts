@@ -12,7 +12,7 @@ import { PropertyName, parseProperties } from '../../message/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
-import { type EncodedMessage, encodeMessage } from '../message/message-encoder.ts';
+import { type EncodedMessage, encodeChecked } from '../message/message-encoder.ts';
 import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { SendKernel } from './send-kernel.ts';
 
@@ -222,7 +222,7 @@ export class MessageTrace {
     const message = { topic: this.#topic, body, keys: [...keys] };
     const send = async (): Promise<void> => {
       try {
-        const encoded = await encodeMessage(message, this.#client.nextMessageId(), LIMITS);
+        const encoded = await encodeChecked(message, this.#client.nextMessageId(), LIMITS);
         await this.#kernel.send(encoded);
       } catch (error) {
         const text = `the message trace of ${this.#group} failed: ${errorText(error)}`;

@@ -14,7 +14,7 @@ import { RequestCode } from '../../remoting/index.ts';
 import { type Abortable, abortable, SIGNAL, throwIfAborted } from '../connection/abort.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
-import { type EncodeLimits, encodeBatchMessage, encodeMessage, type SystemFields } from '../message/message-encoder.ts';
+import { type EncodeLimits, encodeBatchMessage, encodeChecked, type SystemFields } from '../message/message-encoder.ts';
 import { type Message, RECEIVED, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
 import { checkMessage, type MessageContent, type OutgoingMessage } from '../message/outgoing.ts';
 import type { MessageQueue } from '../message/queues.ts';
@@ -192,7 +192,7 @@ export class Producer extends Closable {
    */
   async sendOneway(message: OutgoingMessage, options: Omit<SendOptions, 'timeoutMs'> = {}): Promise<void> {
     const sending = this.checkSending(message, options, ONEWAY_RULES);
-    const encoded = await encodeMessage(sending.message, this.client.nextMessageId(), this.#limits);
+    const encoded = await encodeChecked(sending.message, this.client.nextMessageId(), this.#limits);
     await abortable(sending.options.signal, this.#kernel.sendOneway(encoded, sending.selector));
   }
 
@@ -321,7 +321,7 @@ export class Producer extends Closable {
   /** @internal Sends a message, perhaps with fields that the application cannot set itself. */
   protected async sendAs({ message, options, selector }: Sending, system?: SystemFields): Promise<SendResult> {
     const { signal, timeoutMs } = options;
-    const encoded = await encodeMessage(message, this.client.nextMessageId(), this.#limits, system);
+    const encoded = await encodeChecked(message, this.client.nextMessageId(), this.#limits, system);
     return abortable(signal, this.#kernel.send(encoded, selector, timeoutMs, signal));
   }
 
