@@ -157,10 +157,10 @@ test('compressed bodies that cannot be read say why', () => {
   assert.throws(() => decompressBody(Buffer.from('no zlib'), 0x301), { code: 'MESSAGE' });
 });
 
-test('a priority is a property of the message, and a number that can be none is refused', () => {
+test('a priority is a property of the message, and a number that can be none is refused', async () => {
   const properties = messageProperties({ topic: 'T', body: 'x', priority: 3 }, 'K');
   assert.equal(properties.get('_SYS_MSG_PRIORITY_'), '3');
   for (const priority of [-1, 1.5, 2 ** 31, Number.NaN]) {
-    assert.throws(() => messageProperties({ topic: 'T', body: 'x', priority }, 'K'), { code: 'MESSAGE' });
+    await assert.rejects(encodeMessage({ topic: 'T', body: 'x', priority }, 'K', limits), { code: 'MESSAGE' });
   }
 });
