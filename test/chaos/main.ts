@@ -8,8 +8,9 @@ import { Command, InvalidArgumentError } from 'commander';
 import { countText, durationText } from '../../src/common/index.ts';
 import { print, table } from '../../src/tools/output/index.ts';
 import { Child } from '../interop/child.ts';
-import { dealFaults, faultsOf, MODES, type Mode, type Plan, USER } from './plan.ts';
+import { dealFaults, faultsOf, MODES, type Mode, type Plan } from './plan.ts';
 import type { Outcome } from './seed.ts';
+import { USER } from './servers.ts';
 
 interface Options {
   seed: number;

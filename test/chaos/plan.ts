@@ -18,9 +18,6 @@ export interface Plan {
   readonly settings: Readonly<Record<string, string>>;
 }
 
-/** The user of all clients under ACL. A broker creates it at its start, so it is there again after a wipe. */
-export const USER = { accessKey: 'admin', secretKey: 'chaos-admin-1' } as const;
-
 export function faultsOf(mode: Mode): string[] {
   const has = { elections: mode !== 'pair', controller: mode === 'controller' };
   return Object.entries(FAULTS).flatMap(([name, { only }]) => (only === undefined || has[only] ? name : []));

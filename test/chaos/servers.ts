@@ -6,7 +6,7 @@ import { AdminRequests } from '../../src/survey/index.ts';
 import { Ports } from '../interop/ports.ts';
 import type { Conf } from '../interop/replicas.ts';
 import { cutOff } from './loose-cables.ts';
-import { type Mode, type Plan, USER } from './plan.ts';
+import type { Mode, Plan } from './plan.ts';
 import { HOST, Server } from './server.ts';
 
 export interface Servers {
@@ -24,6 +24,9 @@ export interface Servers {
 /** The process of this run, with all its clients. */
 export const CLIENTS = 'clients';
 export type Link = readonly [Server, Server | typeof CLIENTS];
+
+/** The user of all clients under ACL. A broker creates it at its start, so it is there again after a wipe. */
+export const USER = { accessKey: 'admin', secretKey: 'chaos-admin-1' } as const;
 
 const MIB = 1024 * 1024;
 const INNER: Conf = { innerClientAuthenticationCredentials: '{"accessKey":"cluster","secretKey":"chaos-cluster-1"}' };
