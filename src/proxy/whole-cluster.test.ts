@@ -158,29 +158,31 @@ test('a topic whose only broker is down is not called missing, but a deleted one
   assert.equal((await newcomer.route(topic)).status.code, Code.INTERNAL_SERVER_ERROR);
 });
 
-test('a request that waits at a paused master ends when another one is elected', async (t) => {
-  const nameServer = await nameServerOf(t);
-  const paused = await masterOf(t, nameServer, 'broker-a');
-  await slaveOf(t, nameServer);
-  const client = new TestCaller(t, (await clusterProxyOf(t, nameServer)).port);
-  await client.join(topic);
-  const arrived = new Promise<void>((resolve) => {
-    paused.broker.server.setGate((request) => {
-      request.defer();
-      if (request.code === RequestCode.POP_MESSAGE) resolve();
+for (const where of ['beside it', 'alone'])
+  test(`a request that waits at a deposed master ends when another one is elected (proxy ${where})`, async (t) => {
+    const nameServer = await nameServerOf(t);
+    const paused = await masterOf(t, nameServer, 'broker-a');
+    await slaveOf(t, nameServer);
+    const client = new TestCaller(t, (where === 'alone' ? await clusterProxyOf(t, nameServer) : paused.proxy).port);
+    await client.join(topic);
+    const arrived = new Promise<void>((resolve) => {
+      paused.broker.server.setGate((request) => {
+        request.defer();
+        if (request.code === RequestCode.POP_MESSAGE) resolve();
+      });
     });
+    const waiting = client.receive(topic);
+    await arrived;
+    const next = await openProxyWorld(t, {}, {}, false, nameServer.address);
+    next.broker.context.topics.dataVersion.stateVersion = 2;
+    await next.createTopic(topic, 'NORMAL', 1);
+    // A timeout would have the code PROXY_TIMEOUT.
+    assert.equal((await waiting).status.code, Code.INTERNAL_SERVER_ERROR);
+    await paused.broker.context.role.become({ brokerRole: 'SLAVE', brokerId: 2 });
+    assert.equal((await client.put(topic, 'x')).code, Code.OK);
+    assert.equal(stored(next), 1);
+    for (const channel of paused.broker.server.channels) channel.close('the test is over');
   });
-  const waiting = client.receive(topic);
-  await arrived;
-  const next = await openProxyWorld(t, {}, {}, false, nameServer.address);
-  next.broker.context.topics.dataVersion.stateVersion = 2;
-  await next.createTopic(topic, 'NORMAL', 1);
-  // A timeout would have the code PROXY_TIMEOUT.
-  assert.equal((await waiting).status.code, Code.INTERNAL_SERVER_ERROR);
-  assert.equal((await client.put(topic, 'x')).code, Code.OK);
-  assert.equal(stored(next), 1);
-  for (const channel of paused.broker.server.channels) channel.close('the test is over');
-});
 
 test('message groups keep their brokers while one of these elects a master', async (t) => {
   const nameServer = await nameServerOf(t);

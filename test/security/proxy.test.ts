@@ -80,3 +80,26 @@ for (const mode of ['local', 'cluster']) {
     assert.equal(await send(good), UNAUTHORIZED);
   });
 }
+
+test('a proxy beside a broker signs its requests to the other brokers, and says so if it cannot', async (t) => {
+  const world = new World(t);
+  const brokers = [await world.broker(ACL_CONF), await world.broker({ ...ACL_CONF, brokerName: 'b' }, '/other')];
+  for (const broker of brokers) {
+    await createShop(world.asker(broker.address, ADMIN));
+    await broker.registration.registerTopics(['orders']);
+  }
+  const own = brokers[0]!;
+  const request = { messageQueue: { topic: { name: 'orders' }, broker: { name: 'b' } }, queryOffsetPolicy: 1 };
+  for (const credentials of [ADMIN, undefined]) {
+    const options = { ...world.deps, host: '127.0.0.1', port: 0, stopGraceMs: 0 };
+    const proxy = await GrpcProxy.start({ ...options, brokers: () => localBrokers(own, false, { credentials }) });
+    const client = new RawClient(`127.0.0.1:${proxy.port}`);
+    world.atEnd.push(
+      () => proxy.close(),
+      () => client.shutdown(),
+    );
+    const { messages } = await client.call<{ status: { code: number } }>('QueryOffset', request, signed(SHOP));
+    const isNamed = own.context.logger.findings!.list().some(({ id }) => id === 'proxy-lacks-credentials');
+    assert.deepEqual([messages[0]!.status.code === OK, isNamed], credentials ? [true, false] : [false, true]);
+  }
+});

@@ -50,7 +50,7 @@ export class ClientLink implements BrokerLink {
   constructor(parts: LinkParts, client: ClientIdentity) {
     this.#parts = parts;
     this.#client = client;
-    this.#own = parts.own && new OwnLink(parts.own, client);
+    this.#own = parts.own && new OwnLink(parts.own, client, parts.cluster);
     parts.cluster?.client.liteUnsubscribes.set(client.clientId, (liteTopic) => {
       void client.asked(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, { liteTopic }, undefined);
     });

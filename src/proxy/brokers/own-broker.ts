@@ -17,6 +17,7 @@ import {
 } from '../../remoting/index.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 import type { BrokerRequest, ClientIdentity, GroupInfo } from './brokers.ts';
+import type { Cluster } from './cluster.ts';
 
 export type TopicConfig = NonNullable<ReturnType<Broker['context']['topics']['select']>>;
 
@@ -80,12 +81,14 @@ export class OwnBroker {
 export class OwnLink {
   readonly #broker: Broker;
   readonly #peer: LoopbackPeer;
+  readonly #cluster: Cluster | undefined;
   #channel: LoopbackChannel | undefined;
 
-  constructor({ broker }: OwnBroker, client: Omit<ClientIdentity, 'clientId'>) {
+  constructor({ broker }: OwnBroker, client: Omit<ClientIdentity, 'clientId'>, cluster?: Cluster) {
     const { asked, dropped, language, localAddress, remoteAddress } = client;
     const { host, port } = splitAddress(remoteAddress);
     this.#broker = broker;
+    this.#cluster = cluster;
     this.#peer = {
       remoteAddress,
       remoteHost: hostBytes(host, port),
@@ -118,12 +121,15 @@ export class OwnLink {
     // The request gets a connection of its own, which closes when the client stops waiting.
     const channel = this.#broker.connectLoopback(this.#peer);
     waitsFor.onCancel = () => channel.close();
+    // It also ends when another broker takes over, so that the client does not wait at a former master.
+    const unwatch = this.#cluster?.client.watchMaster(this.#broker.address, () => channel.close());
     const stopped = new Promise<RemotingResponse>((resolve) => {
       waitsFor.onStop = () => resolve(NOTHING_CAME);
     });
     try {
       return await Promise.race([channel.ask(code, ext, body), stopped]);
     } finally {
+      unwatch?.();
       channel.close();
     }
   }
