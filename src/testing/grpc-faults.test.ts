@@ -1,6 +1,7 @@
 // What a test asks of its broker reaches gRPC clients as it reaches all others.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { RawClient } from '../proxy/grpc-client.test.support.ts';
 import { startBroker, type TestBroker } from './index.ts';
@@ -72,6 +73,8 @@ for (const kind of [undefined, 'kill', 'power cut'] as const) {
     const telemetry = client.open('Telemetry');
     telemetry.write(Buffer.alloc(5));
     const closed = new Promise<void>((resolve) => client.session.once('close', resolve));
+    // A connection that is made during the restart would be kept for the new broker.
+    await once(client.session, 'remoteSettings');
     await broker.restart(kind);
     await closed;
     assert.equal(await send(t, broker, 'after'), OK);
