@@ -5,6 +5,8 @@
 // master remembers these places, its forks, and a slave cuts its log only at one of them. A master on an empty or
 // restored store has none.
 
+import type { Clock } from '../common/index.ts';
+import type { BrokerRole } from '../store/index.ts';
 import type { Objection } from './follower.ts';
 import { type HAOptions, HAService } from './ha-service.ts';
 import type { HARuntimeInfo } from './runtime-info.ts';
@@ -15,26 +17,54 @@ export interface DefaultHAOptions extends HAOptions {
   enableSlaveActingMaster?: boolean | undefined;
   /** Asks the master for the `gantryForks` of its `runtimeInfo`. Rejects with a GantryError if it doesn't answer. */
   masterForks?: () => Promise<readonly number[]>;
+  /** The owner calls `beginToLead` for a master, because that may first have to copy its log back from a slave. */
+  leadsLater?: boolean;
 }
 
 const MAX_FORKS = 32;
+/** A master that has asked for the log of this slave must connect within this time. */
+const LEND_MS = 10_000;
 
 export class DefaultHAService extends HAService {
   /** Number of brokers of this group that the name server knows, this one included. */
   aliveReplicas: number = Number.POSITIVE_INFINITY;
   readonly #countsReplicas: boolean;
   readonly #masterForks: () => Promise<readonly number[]>;
+  readonly #clock: Clock;
   #forks: readonly number[] = [];
+  #lendsUntil = Number.NEGATIVE_INFINITY;
+  /** The role in the settings of a master that has begun as a slave, to copy its log back. */
+  #borrowerRole: BrokerRole | undefined;
 
   constructor(options: DefaultHAOptions) {
     super(options);
     this.#countsReplicas = options.enableSlaveActingMaster ?? false;
     this.#masterForks = options.masterForks ?? (async () => []);
-    if (this.isMaster) this.#beginToLead();
+    this.#clock = options.clock;
+    if (this.isMaster && !options.leadsLater) this.beginToLead();
     this.update();
   }
 
-  #beginToLead(): void {
+  /** Lets this slave serve its log, to a master that has lost some of it. */
+  lend(): void {
+    this.#lendsUntil = this.#clock.monotonic() + LEND_MS;
+  }
+
+  /** Makes this master a slave for now, so that `setMaster` can name the slave whose log it copies back. */
+  beginToBorrow(): void {
+    this.#borrowerRole = this.store.config.brokerRole;
+    this.store.config.brokerRole = 'SLAVE';
+  }
+
+  /** @throws GantryError IO, DISK_FULL. */
+  async endBorrowing(): Promise<void> {
+    await this.follow(undefined);
+    await this.store.replication.prepareToLead();
+    this.store.replication.standing.resume();
+  }
+
+  /** Notes where this master goes on. Call it before the first message. */
+  beginToLead(): void {
     const { standing } = this.store.replication;
     const { origin } = standing;
     const { wrote } = this.store.watermarks;
@@ -65,6 +95,15 @@ export class DefaultHAService extends HAService {
     void this.follow(this.isMaster ? undefined : address);
   }
 
+  protected override tick(): void {
+    super.tick();
+    if (this.isFollowing && this.#borrowerRole === undefined) this.store.replication.standing.becomeCurrent();
+  }
+
+  protected override get servesLog(): boolean {
+    return this.isMaster || this.#clock.monotonic() < this.#lendsUntil;
+  }
+
   protected override get isMaster(): boolean {
     return this.store.config.brokerRole !== 'SLAVE';
   }
@@ -75,7 +114,7 @@ export class DefaultHAService extends HAService {
 
   protected override update(): void {
     const { config, replication } = this.store;
-    const waits = config.brokerRole === 'SYNC_MASTER';
+    const waits = (this.#borrowerRole ?? config.brokerRole) === 'SYNC_MASTER';
     let copies = waits ? config.inSyncReplicas : 1;
     let shortage: string | undefined;
     if (waits && this.#countsReplicas) {

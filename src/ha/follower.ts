@@ -253,7 +253,6 @@ export class Follower {
     this.#isAppending = true;
     this.problem = undefined;
     this.#store.replication.standing.resume();
-    if (this.#options.election === undefined) this.#store.replication.standing.becomeCurrent();
     this.#options.logger.info(`following the master ${this.address} from offset ${first.offset}`);
     const endRead = (): void => {
       this.#store.replication.endRead();

@@ -58,6 +58,10 @@ export abstract class HAService {
 
   protected abstract objectToCut(offset: number): Promise<Objection | undefined>;
 
+  protected get servesLog(): boolean {
+    return this.isMaster;
+  }
+
   /** Sets the replication address of the master to follow. A master ignores it. */
   abstract setMaster(address: string | undefined): void;
 
@@ -137,7 +141,7 @@ export abstract class HAService {
   }
 
   #accept(socket: HASocket): SlaveFeed | undefined {
-    if (!this.isMaster || this.#isClosed) return undefined;
+    if (!this.servesLog || this.#isClosed) return undefined;
     if (this.#connections.size >= MOST_CONNECTIONS) {
       this.#seldom.warn('many', `${socket.address} is refused: haListenPort takes ${MOST_CONNECTIONS} connections`);
       return undefined;

@@ -134,7 +134,8 @@ export class SlaveFeed implements HAReceiver {
       return this.#refuse(offset, `it is too far behind: it asks for ${offset}, and this log begins at ${minimum}`);
     }
     const lastFile = committed - (committed % config.mappedFileSizeCommitLog);
-    const first = (this.hello?.syncFromLastFile ?? true) ? lastFile : minimum;
+    // A slave serves only a master that copies the log back, and that one needs all of it.
+    const first = (this.hello?.syncFromLastFile ?? config.brokerRole !== 'SLAVE') ? lastFile : minimum;
     this.next = offset === 0 ? first : offset;
     this.reported = offset;
     // A Java slave that has everything would not report again before its next heartbeat. Its epochs vouch for it.

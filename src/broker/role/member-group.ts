@@ -6,11 +6,11 @@ import { GantryError, type Timer } from '../../common/index.ts';
 import { type AutoSwitchHAService, DefaultHAService } from '../../ha/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { readObject, readStringMap } from '../json-fields.ts';
-import { askNameServers, brokerAddresses, type NameServers, topicRoute } from '../name-servers.ts';
+import { brokerAddresses, type NameServers, topicRoute } from '../name-servers.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { PeerBroker } from './peer-broker.ts';
+import { registeredMembers } from './registered-members.ts';
 import { MASTER_ID } from './role.ts';
 import { pause, Rounds } from './rounds.ts';
 
@@ -141,19 +141,12 @@ export class MemberGroup {
 
   async #members(): Promise<Map<number, string>> {
     const { config, reach, role } = this.#parts;
-    const { brokerName, brokerClusterName: clusterName } = config;
+    const { brokerName } = config;
     const all = (): string[] => this.#registration.states().map(({ address }) => address);
     const servers: NameServers = role.isOnline ? reach : { invoke: reach.invoke, nameServers: all };
     if (config.compatibleWithOldNameSrv) {
       return brokerAddresses((await topicRoute(servers, `rmq_sys_SYNC_BROKER_MEMBER_${brokerName}`)) ?? {}, brokerName);
     }
-    const body = await askNameServers(
-      servers,
-      RequestCode.GET_BROKER_MEMBER_GROUP,
-      { brokerName, clusterName },
-      TIMEOUT_MS,
-    );
-    const addresses = readStringMap(readObject(body ?? {}, 'brokerMemberGroup') ?? {}, 'brokerAddrs');
-    return new Map([...addresses].map(([id, address]) => [Number(id), address]));
+    return await registeredMembers(servers, config, TIMEOUT_MS);
   }
 }

@@ -6,6 +6,7 @@ import { errorText } from '../../common/index.ts';
 import { type AutoSwitchHAService, DefaultHAService, guardedNetwork } from '../../ha/index.ts';
 import {
   addressText,
+  type ExtFields,
   type RemotingClient,
   type Request,
   RequestCode,
@@ -16,27 +17,14 @@ import type { BrokerContext } from '../broker-context.ts';
 import { readList, toInteger } from '../json-fields.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { CopyBack, type CopyBackParts } from './copy-back.ts';
 import { MemberGroup } from './member-group.ts';
 import { PeerBroker } from './peer-broker.ts';
 import { ReplicasManager } from './replicas-manager.ts';
 import { pause, Rounds } from './rounds.ts';
 import { watchRoute } from './route-watch.ts';
 
-export type ReplicationParts = Pick<
-  BrokerContext,
-  | 'config'
-  | 'fs'
-  | 'peerClock'
-  | 'logger'
-  | 'store'
-  | 'role'
-  | 'reach'
-  | 'topics'
-  | 'offsets'
-  | 'schedule'
-  | 'timer'
-  | 'brokerAddress'
->;
+export type ReplicationParts = CopyBackParts & Pick<BrokerContext, 'fs'>;
 
 /** Pause between registrations with the name servers while a slave has no master. Each topic adds 1 ms. */
 const FIND_MASTER_MS = 1000;
@@ -52,6 +40,8 @@ export class Replication {
   readonly #registration: NameServerRegistration;
   readonly #replicas: ReplicasManager | undefined;
   readonly #group: MemberGroup | undefined;
+  /** Only for a master with a fixed role. */
+  readonly #copyBack: CopyBack | undefined;
   readonly #search: Rounds;
   #endRouteWatch: (() => void) | undefined;
 
@@ -69,7 +59,9 @@ export class Replication {
     this.#registration = registration;
     this.#replicas = store.config.enableControllerMode ? new ReplicasManager(parts, client, network) : undefined;
     const fixed = { store, network, clock, logger, enableSlaveActingMaster, masterForks: () => this.#masterForks() };
-    this.ha = this.#replicas?.ha ?? new DefaultHAService(fixed);
+    this.ha = this.#replicas?.ha ?? new DefaultHAService({ ...fixed, leadsLater: true });
+    if (this.ha instanceof DefaultHAService && !role.isSlave)
+      this.#copyBack = new CopyBack(parts, this.ha, registration);
     if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(parts, registration, this);
     role.isFollowing = () => this.ha.isFollowing;
     registration.onMaster = (masterAddr, haAddress) => void this.follow(masterAddr, haAddress);
@@ -84,7 +76,7 @@ export class Replication {
   }
 
   /**
-   * Opens the replication port.
+   * Opens the replication port. A master with a fixed role also finds out whether its slaves have more than itself.
    * @throws GantryError if that fails in controller mode or on a SYNC_MASTER with inSyncReplicas > 1. Others only warn.
    */
   async listen(host: string, port: number): Promise<void> {
@@ -99,12 +91,14 @@ export class Replication {
         throw error;
       logger.warn(`${errorText(error)}; no slave can copy this broker until haListenPort names a free port`);
     }
+    await this.#copyBack?.check();
   }
 
   /** Resolves after the first try to join the group. If that fails, further tries follow in the background. */
   async start(): Promise<void> {
     const { role, store } = this.#parts;
     this.#endRouteWatch = watchRoute(this.#parts, this.#registration, this.#replicas !== undefined);
+    if (this.#copyBack !== undefined) return await this.#copyBack.start(async () => this.#group?.start());
     if (this.#replicas !== undefined) await this.#replicas.start();
     else if (role.isSlave) {
       this.ha.setMaster(store.config.haMasterAddress || undefined);
@@ -139,6 +133,7 @@ export class Replication {
   stop(): void {
     this.#search.stop();
     this.#endRouteWatch?.();
+    this.#copyBack?.stop();
     this.#group?.stop();
     this.#replicas?.stop();
     this.#registration.onMaster = () => {};
@@ -153,6 +148,13 @@ export class Replication {
     for (let ms = 0; ms < DRAIN_MS && isBehind(); ms += DRAIN_LOOK_MS) await pause(peerClock, DRAIN_LOOK_MS);
     this.#replicas?.close();
     await this.ha.close();
+  }
+
+  /** Tells a master that starts how far this slave's log goes, and serves it if the master asks for that. */
+  #offerLog({ header }: Request): ExtFields | null {
+    if (!(this.ha instanceof DefaultHAService) || this.haAddress === undefined) return null;
+    if (header.bool('gantryLend', false)) this.ha.lend();
+    return { gantryLogEnd: this.#parts.store.watermarks.committed, gantryHaAddress: this.haAddress };
   }
 
   async #masterForks(): Promise<number[]> {
@@ -172,7 +174,7 @@ export class Replication {
         masterFlushOffset: store.watermarks.flushed,
         masterHaAddress: this.haAddress,
       };
-      return request.respond(ResponseCode.SUCCESS, null, role.isSlave ? null : own);
+      return request.respond(ResponseCode.SUCCESS, null, role.isSlave ? this.#offerLog(request) : own);
     }
     answerLater(request, async (responder) => {
       if (role.isSlave && this.#replicas === undefined) {

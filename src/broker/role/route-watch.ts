@@ -3,11 +3,9 @@
 // RocketMQ, where clients then find no master until its next periodic registration.
 
 import { clearFinding, raiseFinding } from '../../common/index.ts';
-import { RequestCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { readObject, readStringMap } from '../json-fields.ts';
-import { askNameServers } from '../name-servers.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
+import { registeredMembers } from './registered-members.ts';
 import { MASTER_ID } from './role.ts';
 
 export type RouteWatchParts = Pick<
@@ -48,12 +46,8 @@ export function watchRoute(
   };
 
   const look = async (nameServer: string): Promise<void> => {
-    const names = { clusterName: config.brokerClusterName, brokerName: config.brokerName };
     const server = { invoke: reach.invoke, nameServers: () => [nameServer] };
-    const body = await askNameServers(server, RequestCode.GET_BROKER_MEMBER_GROUP, names, TIMEOUT_MS);
-    const group = readObject(body ?? {}, 'brokerMemberGroup');
-    if (group === undefined) return;
-    const named = readStringMap(group, 'brokerAddrs').get(String(MASTER_ID));
+    const named = (await registeredMembers(server, config, TIMEOUT_MS)).get(MASTER_ID);
     const count = note(nameServer, named);
     // Another master is displaced only at the second look: by then this broker knows if it is the deposed one itself.
     // Two masters with fixed roles would take the route from each other for ever.

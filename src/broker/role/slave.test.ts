@@ -112,6 +112,7 @@ test('a new master delivers what its predecessor has not, and nothing twice', as
   await group.pop(master);
   const { schedule, timer } = slave.context;
   await group.until(() => offsetOf(slave) === 1 && schedule.offsets.of(1) === 1 && timer.position!.queueOffset === 3);
+  await group.until(() => slave.context.groups.find(GROUP) !== undefined);
   await master.stop();
   await promote(slave);
   await deliverAll(group, slave);

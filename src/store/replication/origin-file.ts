@@ -28,6 +28,10 @@ export class OriginFile {
     this.#path = `${this.#folder}/replica`;
   }
 
+  get exists(): boolean {
+    return this.#fs.stat(this.#path) !== undefined;
+  }
+
   /** Undefined if the file is missing, damaged or a copy. @throws GantryError IO */
   read(): Origin | undefined {
     const text = Buffer.from(readWhole(this.#fs, this.#path) ?? []).toString();

@@ -29,6 +29,8 @@ const LASTING_FAULT_MS = 1500;
 export class Standing {
   /** What the last run left; undefined if this store is empty, a copy, or new to Gantry's replication. */
   readonly origin: Origin | undefined;
+  /** Whether this store is the copy of one that ran in a group. */
+  readonly isCopy: boolean;
   readonly #parts: StandingParts;
   readonly #file: OriginFile;
   readonly #diskFault: () => string | undefined;
@@ -45,6 +47,7 @@ export class Standing {
     this.#diskFault = diskFault;
     this.#file = new OriginFile(parts.fs, parts.config.storePathRootDir);
     this.origin = this.#file.read();
+    this.isCopy = this.origin === undefined && this.#file.exists;
     this.#startedAt = parts.clock.monotonic();
   }
 

@@ -27,12 +27,13 @@ export const divergence: Suite = {
   long: true,
   scenarios: [
     {
-      name: 'a slave that took messages of its own keeps them aside, and follows its Java master again',
+      name: 'a slave that took messages of its own stops; if told to, it keeps them aside and follows its Java master',
       async run(env) {
         const { addr } = await env.startNamesrv('gantry');
         const master = await new Member(env, addr, 'pair', { ...MASTER, inSyncReplicas: 1 }).start('java');
         await send(master.addr, 2, 'common');
-        const slave = await new Member(env, addr, 'pair', SLAVE).start('gantry');
+        const conf = { ...SLAVE, gantryUncleanElections: false };
+        const slave = await new Member(env, addr, 'pair', conf).start('gantry');
         const { storeDir } = slave.broker;
         for (const [own, others] of [
           [15, 8],
@@ -44,6 +45,11 @@ export const divergence: Suite = {
           await send(alone.brokerAddr, own, 'of the slave');
           await alone.stop();
           await send(master.addr, others, 'of the master');
+          conf.gantryUncleanElections = false;
+          await slave.start();
+          await until('the slave stops', () => slave.broker.tail().includes(`lacks the messages from offset ${end} `));
+          await slave.stop();
+          conf.gantryUncleanElections = true;
           await slave.start();
           await until('the slave names the place', () => slave.broker.tail().includes(`at ${end} and was cut there`));
           await assertSameLogs(master, slave);

@@ -1,0 +1,219 @@
+// A master with a fixed role may start with less than its slaves have: on a new disk, on a backup, or after a power cut.
+// It then copies the rest back from the slave with the longest log, before it registers or takes a message. Unlike
+// RocketMQ, whose master writes other messages in those places.
+
+import { clearFinding, errorText, GantryError, raiseFinding } from '../../common/index.ts';
+import type { DefaultHAService } from '../../ha/index.ts';
+import { RequestCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { saveInTurn } from '../config-manager.ts';
+import { readDataVersion, readInteger, readText } from '../json-fields.ts';
+import type { Invoke } from '../name-servers.ts';
+import type { NameServerRegistration } from '../register/name-server-registration.ts';
+import { GROUPS, PeerBroker, TOPICS } from './peer-broker.ts';
+import { registeredMembers } from './registered-members.ts';
+import { pause, Rounds } from './rounds.ts';
+
+export type CopyBackParts = Pick<
+  BrokerContext,
+  | 'brokerAddress'
+  | 'config'
+  | 'peerClock'
+  | 'logger'
+  | 'store'
+  | 'role'
+  | 'reach'
+  | 'topics'
+  | 'mappings'
+  | 'groups'
+  | 'offsets'
+  | 'schedule'
+  | 'timer'
+>;
+
+interface Slave {
+  readonly address: string;
+  readonly logEnd: number;
+}
+
+/** The start waits no longer than this for each answer. */
+const MAX_WAIT_MS = 2000;
+/** A copy that makes no progress for so long has failed. */
+const MAX_STALL_MS = 10_000;
+const LOOK_MS = 20;
+const RETRY_MS = 1000;
+const FINDING = 'master-behind-slave';
+
+export class CopyBack {
+  readonly #parts: CopyBackParts;
+  readonly #ha: DefaultHAService;
+  readonly #registration: NameServerRegistration;
+  readonly #invoke: Invoke;
+  #rounds: Rounds | undefined;
+  /** Makes this broker the master that its settings name. Set while it is held back. */
+  #lead: (() => Promise<void>) | undefined;
+  /** Where this log ended at the start. */
+  readonly #ownEnd: number;
+  /** The end of the longest log that a slave has been seen with. */
+  #goal = 0;
+
+  constructor(parts: CopyBackParts, ha: DefaultHAService, registration: NameServerRegistration) {
+    this.#parts = parts;
+    this.#ha = ha;
+    this.#ownEnd = parts.store.watermarks.wrote;
+    this.#registration = registration;
+    this.#invoke = (address, code, ext, body) => parts.reach.invoke(address, code, ext, body, MAX_WAIT_MS);
+  }
+
+  /** Call this before the broker serves. It holds the broker back if a slave has more, or may have. */
+  async check(): Promise<void> {
+    const { config, role, store } = this.#parts;
+    const slaves = store.config.gantryUncleanElections ? undefined : await this.#slaves();
+    if (slaves === undefined || (this.#goal <= this.#ownEnd && this.#absent(slaves) === 0)) {
+      return this.#ha.beginToLead();
+    }
+    const { brokerRole } = store.config;
+    const { isOnline } = role;
+    this.#ha.beginToBorrow();
+    role.isolate();
+    this.#lead = async () => {
+      const step = async (): Promise<void> => {
+        await this.#ha.endBorrowing();
+        this.#ha.beginToLead();
+      };
+      if (isOnline) return await role.become({ brokerRole, brokerId: config.brokerId }, step);
+      // With enableSlaveActingMaster, MemberGroup has more to do before this broker goes online.
+      await step();
+      store.config.brokerRole = brokerRole;
+    };
+  }
+
+  /** Calls `then` at once if the broker is not held back, and otherwise in the background when it has become master. */
+  async start(then: () => Promise<void>): Promise<void> {
+    const { logger, peerClock: clock } = this.#parts;
+    const lead = this.#lead;
+    if (lead === undefined) return await then();
+    const work = async (): Promise<void> => {
+      if (!(await this.#catchUp()) || rounds.stopped) return;
+      await lead();
+      if (rounds.stopped) return;
+      rounds.stop();
+      clearFinding(logger, FINDING);
+      await then();
+    };
+    const rounds = new Rounds({ clock, logger, failure: 'cannot copy the log back', work, pauseMs: () => RETRY_MS });
+    this.#rounds = rounds;
+    void rounds.run();
+  }
+
+  stop(): void {
+    this.#rounds?.stop();
+  }
+
+  /** Returns whether this broker may lead now. @throws GantryError if a copy has failed and must be tried again. */
+  async #catchUp(): Promise<boolean> {
+    const { logger, store } = this.#parts;
+    const { standing } = store.replication;
+    if (store.config.gantryUncleanElections) return true;
+    const slaves = await this.#slaves();
+    const [longest] = slaves;
+    if (this.#absent(slaves) > 0) {
+      standing.sayWaiting(`${this.#absent(slaves)} of its slaves`);
+      return false;
+    }
+    standing.endWaiting();
+    if (this.#goal <= this.#ownEnd) return true;
+    try {
+      if (longest === undefined || longest.logEnd < this.#goal) {
+        throw new GantryError('RESPONSE', `the slave whose log ends at ${this.#goal} does not answer`);
+      }
+      await this.#copyFrom(longest);
+    } catch (error) {
+      // After a mere crash, or if the logs differ, the group goes on. The slave then decides about its own log.
+      if (standing.origin === undefined && standing.stopped === undefined) throw error;
+      logger.warn(`this master goes on without what its slave has: ${errorText(error)}`);
+    }
+    return true;
+  }
+
+  /** How many slaves this master still waits for. Only a copy of a store shows that there has been a group before. */
+  #absent(slaves: readonly Slave[]): number {
+    const { config, store } = this.#parts;
+    const promised = Math.max(config.totalReplicas, store.config.inSyncReplicas) - 1;
+    return store.replication.standing.isCopy ? Math.max(0, promised - slaves.length) : 0;
+  }
+
+  /** The slaves that answer, the longest log first. A Java slave doesn't tell where its log ends, and counts as empty. */
+  async #slaves(): Promise<Slave[]> {
+    const { brokerAddress, config } = this.#parts;
+    const nameServers = (): string[] => this.#registration.states().map(({ address }) => address);
+    // The registration that follows reports name servers that don't answer.
+    const members = await registeredMembers({ invoke: this.#invoke, nameServers }, config, MAX_WAIT_MS).catch(() => []);
+    const asked = [...new Map(members).values()]
+      .filter((address) => address !== brokerAddress)
+      .map(async (address) => {
+        const { ext } = await new PeerBroker(this.#invoke, address).ask(RequestCode.EXCHANGE_BROKER_HA_INFO);
+        return { address, logEnd: readInteger(ext, 'gantryLogEnd') ?? 0 };
+      });
+    const slaves = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+    this.#goal = Math.max(this.#goal, ...slaves.map(({ logEnd }) => logEnd));
+    return slaves.sort((a, b) => b.logEnd - a.logEnd);
+  }
+
+  async #copyFrom({ address, logEnd }: Slave): Promise<void> {
+    const { logger, offsets, reach, schedule, store, timer } = this.#parts;
+    const { wrote } = store.watermarks;
+    const slave = new PeerBroker(reach.invoke, address);
+    if (wrote < logEnd) {
+      raiseFinding(logger, {
+        id: FINDING,
+        severity: 'error',
+        text: `The log of this master ends at ${wrote}, and that of its slave ${address} at ${logEnd}. It copies the rest back, and serves nobody until then.`,
+        advice: 'Keep that slave running. To give its messages up instead, set gantryUncleanElections=true on both.',
+      });
+      // Topics come first, since their settings decide which kind of queue is built from the log.
+      if (wrote === 0) await this.#copyTables(slave, true);
+      await this.#copyLog(slave, logEnd);
+    }
+    await this.#copyTables(slave, false);
+    const progress = await slave.progress();
+    if (this.#rounds!.stopped) return;
+    offsets.adopt(progress.offsets, store, 'all');
+    schedule.offsets.adopt(progress.delays, 'all');
+    if (progress.timer !== undefined) timer.adopt(progress.timer.checkpoint, progress.timer.metrics, 'all');
+  }
+
+  async #copyLog(slave: PeerBroker, logEnd: number): Promise<void> {
+    const { peerClock, store } = this.#parts;
+    const { ext } = await slave.ask(RequestCode.EXCHANGE_BROKER_HA_INFO, { gantryLend: true });
+    this.#ha.setMaster(readText(ext, 'gantryHaAddress'));
+    let [reached, reachedAt] = [-1, 0];
+    for (; store.watermarks.wrote < logEnd; await pause(peerClock, LOOK_MS)) {
+      const { wrote } = store.watermarks;
+      if (wrote > reached) [reached, reachedAt] = [wrote, peerClock.monotonic()];
+      if (store.replication.standing.stopped !== undefined) throw new GantryError('RESPONSE', 'the logs differ');
+      if (this.#rounds!.stopped || peerClock.monotonic() - reachedAt > MAX_STALL_MS) {
+        throw new GantryError('REMOTING_TIMEOUT', this.#ha.runtimeInfo().gantryProblem ?? 'the log does not arrive');
+      }
+    }
+    await store.replication.settle();
+  }
+
+  /** Unless this store is empty, a table is taken only if the slave's is newer. */
+  async #copyTables(slave: PeerBroker, isEmpty: boolean): Promise<void> {
+    const { groups, mappings, store, topics } = this.#parts;
+    const [theirTopics, theirGroups] = [await slave.whole(TOPICS), await slave.whole(GROUPS)];
+    if (this.#rounds!.stopped) return;
+    if (isEmpty || (readDataVersion(theirTopics)?.counter ?? 0) > topics.dataVersion.counter) {
+      topics.replace(theirTopics);
+      store.replication.correctQueueKinds();
+      mappings.replace({
+        dataVersion: theirTopics['mappingDataVersion'] ?? null,
+        topicQueueMappingInfoMap: theirTopics['topicQueueMappingDetailMap'] ?? null,
+      });
+    }
+    if (isEmpty || (readDataVersion(theirGroups)?.counter ?? 0) > groups.dataVersion.counter)
+      groups.replace(theirGroups);
+    await saveInTurn([topics, mappings, groups]);
+  }
+}
