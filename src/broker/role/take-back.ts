@@ -3,13 +3,13 @@
 // which is MemberGroup's work.
 
 import { errorText, GantryError } from '../../common/index.ts';
-import { RequestCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { readObject, readStringMap } from '../json-fields.ts';
-import { askNameServers, type Invoke } from '../name-servers.ts';
+import { readObject } from '../json-fields.ts';
+import type { Invoke } from '../name-servers.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
 import { logTail } from './change-feed.ts';
 import { PeerBroker } from './peer-broker.ts';
+import { registeredMembers } from './registered-members.ts';
 
 type Parts = Pick<
   BrokerContext,
@@ -25,12 +25,9 @@ export async function takeBackProgress(parts: Parts, registration: NameServerReg
   if (store.recovery.clean || role.isSlave || !role.isOnline || config.skipPreOnline) return;
   const invoke: Invoke = (address, code, ext, body) => reach.invoke(address, code, ext, body, MAX_WAIT_MS);
   const nameServers = (): string[] => registration.states().map(({ address }) => address);
-  const group = { brokerName: config.brokerName, clusterName: config.brokerClusterName };
   // The registration that follows reports name servers that don't answer.
-  const members = await askNameServers({ invoke, nameServers }, RequestCode.GET_BROKER_MEMBER_GROUP, group, MAX_WAIT_MS)
-    .then((body) => readStringMap(readObject(body ?? {}, 'brokerMemberGroup') ?? {}, 'brokerAddrs').values())
-    .catch(() => []);
-  for (const address of members) {
+  const members = await registeredMembers({ invoke, nameServers }, config, MAX_WAIT_MS).catch(() => []);
+  for (const [, address] of members) {
     if (address === brokerAddress) continue;
     await takeFrom(parts, new PeerBroker(invoke, address)).then(
       () => logger.info(`after the crash, this master goes on from the progress that its slave ${address} has copied`),
