@@ -142,7 +142,8 @@ test("after a crash a master goes on from its slave's progress, unless it has lo
   const again = await group.start({}, {}, latest);
   assert.deepEqual([offsetOf(again), again.context.schedule.offsets.of(1), stored(again, 'Later')], [2, 1, 1]);
   await again.stop();
-  const shorter = await group.start({}, {}, earlier);
+  // Without this setting, the master would copy the lost messages back.
+  const shorter = await group.start({}, { gantryUncleanElections: true }, earlier);
   assert.equal(offsetOf(shorter), -1);
   for (let i = 0; i < 5; i++) await group.send(shorter);
   assert.ok(shorter.context.store.watermarks.wrote > slave.context.store.watermarks.wrote);
