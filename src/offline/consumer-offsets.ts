@@ -83,7 +83,7 @@ export function rebuiltOffsets(store: StoreDirectory, wishes: OffsetWishes, prog
       throw new GantryError('CONFIG_VALUE', `${reader}: the store has no queue of this topic`);
   }
   const { readers, popped } = tracesInLog(store, progress);
-  const from = store.offsetAt(wishes.since ?? 0);
+  const from = wishes.since === undefined ? store.log.start : store.times.startOf(wishes.since);
   const guessed = [...readers, ...(wishes.readers ?? [])].map(splitReader).flatMap(({ topic, group }) =>
     [...(queues.get(topic)?.values() ?? [])].map((queue) => ({
       topic,

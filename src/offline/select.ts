@@ -102,8 +102,8 @@ export class MessageFinder {
     const { since, until, scan } = this.#wanted;
     const store = this.#store;
     return [
-      since === undefined || scan ? store.log.start : store.offsetAt(since),
-      until === undefined || scan ? Number.POSITIVE_INFINITY : store.offsetAt(until),
+      since === undefined || scan ? store.log.start : store.times.startOf(since),
+      until === undefined || scan ? Number.POSITIVE_INFINITY : store.times.endOf(until),
     ];
   }
 

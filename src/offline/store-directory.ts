@@ -10,6 +10,7 @@ import {
   isLightQueue,
   LogCursor,
   LogFiles,
+  LogTimes,
   type QueueFiles,
   ReadingDisk,
   readMarks,
@@ -40,6 +41,7 @@ export class StoreDirectory {
   readonly #disk: ReadingDisk;
   #savedQueues: SavedQueues | undefined;
   #tables: SavedTables | undefined;
+  #times: LogTimes | undefined;
   #queues: QueueFiles[] | undefined;
   #queueKinds: Map<string, boolean> | undefined;
   #topics: Map<string, JsonObject> | undefined;
@@ -169,7 +171,13 @@ export class StoreDirectory {
     return { end: cursor.position, time };
   }
 
-  /** Where the records begin that were stored at `time` or later. */
+  /** For searches by time that must not skip a message. */
+  get times(): LogTimes {
+    this.#times ??= new LogTimes(this.fs, this.root, this.log, this.marks);
+    return this.#times;
+  }
+
+  /** Where the records begin that were stored at `time` or later. It reads only a few blocks, and assumes that times rise. */
   offsetAt(time: number): number {
     const cursor = new LogCursor(this.log);
     for (cursor.seek((record) => record.storeTimestamp >= time); cursor.next(); ) {

@@ -23,6 +23,7 @@ import type { MessageRows } from './rows/index.ts';
 import { openRows } from './rows/open-rows.ts';
 import { segmentMemory, warmFiles } from './segment/index.ts';
 import { isConfirmedByOthers } from './store-config.ts';
+import { TimeSurvey } from './time-order/index.ts';
 import { Turns } from './turns.ts';
 
 /** Learns which messages do not count any more, before any sender gets an answer about them. */
@@ -68,6 +69,7 @@ export class Engine {
   readonly watchers: LogWatcher[] = [];
   rows: MessageRows | undefined;
   readonly #parts: StoreParts;
+  readonly #survey: TimeSurvey;
 
   constructor(parts: StoreParts) {
     const { config, fs, clock, logger, kinds, checkpoint, dispatcher, index } = parts;
@@ -121,7 +123,8 @@ export class Engine {
     });
     this.deletion = this.#topicDeletion(parts);
     this.truncation = this.#truncationOptions(parts);
-    this.reader = new MessageReader({ logger, log: this.log, kinds, index, config, memoryBytes: parts.memoryBytes });
+    this.#survey = new TimeSurvey(dispatcher.times, this.log, parts);
+    this.reader = new MessageReader({ ...parts, log: this.log, survey: this.#survey });
     this.compaction = openCompaction(parts, this.log, this.reader);
     if (this.compaction === undefined) {
       this.watchers.push({ topicDeleted: (topic) => dropCompactionLogs(parts, topic) });
@@ -307,6 +310,7 @@ export class Engine {
     this.pool?.stop();
     this.disk.stop();
     await this.retention.stop();
+    await this.#survey.stop();
     await this.turns.quiet(true);
     await this.rows?.close();
     const compacted = (await this.compaction?.close()) ?? true;

@@ -19,19 +19,22 @@ import { parseDelayLevels } from './dispatch/delay-levels.ts';
 import { type ArrivalListener, type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
 import { loadLogFiles, logFolderOf } from './ledger/ledger-folders.ts';
+import { chooseStart, claimOf, lowerClaim } from './recovery/choose-start.ts';
 import { DamageCheck } from './recovery/damage.ts';
 import { DeletedTopics } from './recovery/deleted-topics.ts';
 import { checkLogIsNotMissing } from './recovery/missing-log.ts';
 import { loadQueueBounds, type QueueBounds } from './recovery/queue-bounds.ts';
 import { QueueLoader } from './recovery/queue-loader.ts';
-import { chooseStart, recover, verifyLevel } from './recovery/recover.ts';
+import { recover, verifyLevel } from './recovery/recover.ts';
 import { type LostUnits, openQueueKinds, recoverQueueKinds } from './recovery/recover-kinds.ts';
 import { headlessQueues, isOfEarlierLife } from './recovery/recover-queues.ts';
 import type { RecoveryReport } from './recovery/report.ts';
+import { SAVE_EVERY_MS } from './recovery/save-progress.ts';
 import { ShareParser } from './recovery/share-parser.ts';
 import { parseHours } from './retention/index.ts';
 import { planSegments, ReadCache, ReadLane, type SegmentFile, type SegmentPlan } from './segment/index.ts';
 import { isConfirmedByOthers, type MessageStoreConfig } from './store-config.ts';
+import { TimeOrder } from './time-order/index.ts';
 
 /** What the caller can pass in. Everything has a default: the real disk, clock and so on. */
 export interface StoreDependencies {
@@ -42,6 +45,8 @@ export interface StoreDependencies {
   memoryBytes?: number;
   /** Threads that parse a long log at the start; for tests. */
   parser?: ShareParser;
+  /** Milliseconds after which a recovery saves its progress; for tests. */
+  recoverySaveMs?: number;
   /** Written into the file `abort`. */
   processId?: number;
   /** Whether a topic has batch queues (attribute queue.type = BatchCQ); undefined for a topic without a config. */
@@ -165,7 +170,8 @@ async function load(
   const damageStarted = clock.monotonic();
   const { queues } = kinds;
   const verify = verifyLevel(config);
-  const damage = new DamageCheck({ ...around, parser, files, queues, checkpoint, durable, verify });
+  const saveEveryMs = dependencies.recoverySaveMs ?? SAVE_EVERY_MS;
+  const damage = new DamageCheck({ ...around, parser, files, queues, checkpoint, durable, verify, saveEveryMs });
   if (files.length > 0) {
     await damage.look(chooseStart({ files, kinds, checkpoint, bounds, clean, config }, silentLogger).scanFrom);
   }
@@ -184,7 +190,7 @@ async function load(
   markRunning(around, clean, dependencies.processId ?? process.pid);
   await loader.beginChanges();
   const logMinimum = files[0]?.base ?? 0;
-  const lost = cutDamagedQueues(around, kinds, bounds, clean, logMinimum);
+  const lost = cutDamagedQueues(around, kinds, saved, clean, files);
   removeDeletedQueues(kinds, deleted, logMinimum);
   let arrival: ArrivalListener = () => {};
   const dispatcher = new LogDispatcher({
@@ -198,6 +204,7 @@ async function load(
     onArrival: (topic, queueId, maxOffset, tagsCode, bytes, propertiesStart, propertiesEnd) =>
       arrival(topic, queueId, maxOffset, tagsCode, bytes, propertiesStart, propertiesEnd),
     filterBits: dependencies.filterBits,
+    times: new TimeOrder(bounds.times),
   });
   const report = await recover({
     ...around,
@@ -212,6 +219,8 @@ async function load(
     dispatcher,
     damage,
     parser,
+    saveEveryMs,
+    beforeCheckpoint: () => loader.noteProgress(),
     clean,
     started,
     phases,
@@ -307,6 +316,8 @@ function readSavedState({ fs, clock, logger, root, opened }: Surroundings): Save
   const { mark, found } = DurableMark.load(fs, clock, root, checkpoint.isAbsent ? undefined : checkpoint.values);
   checkpoint.mark = mark;
   const bounds = loadQueueBounds({ fs, root, checkpoint, isOurs: found !== undefined, deleted, logger });
+  // A Java broker may have added records without a change of the offset in the checkpoint.
+  if (found === undefined) bounds.times = undefined;
   return { checkpoint, deleted, durable: found, bounds };
 }
 
@@ -350,12 +361,16 @@ function markRunning({ fs, root, logFolder }: Surroundings, clean: boolean, proc
 function cutDamagedQueues(
   { logger }: Surroundings,
   kinds: QueueKinds,
-  bounds: QueueBounds,
+  { bounds, checkpoint }: SavedState,
   clean: boolean,
-  logMinimum: number,
+  files: readonly SegmentFile[],
 ): LostUnits[] {
   const { queues } = kinds;
+  const logMinimum = files[0]?.base ?? 0;
   const headless = headlessQueues(queues, bounds, logMinimum);
+  if (headless.length > 0 && files.length > 0 && claimOf(files, checkpoint) > logMinimum) {
+    lowerClaim(checkpoint, logMinimum);
+  }
   for (const queue of headless) {
     logger.warn(`${queue.folder} has lost its first file: the queue is built again from the log`);
     queues.clear(queue);

@@ -369,7 +369,7 @@ export class MessageStore {
 
   /**
    * RocketMQ: getOffsetInQueueByTime. LOWER finds the first message stored at `timestamp` or later, UPPER the last one stored by
-   * then.
+   * then. Unlike in RocketMQ, that also holds where store times step back.
    */
   offsetInQueueByTime(
     topic: string,

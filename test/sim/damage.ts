@@ -69,17 +69,14 @@ function removeQueues(fs: MemoryFileSystem, path: string | undefined): string | 
   return isWhole || known ? removeTree(fs, path) : undefined;
 }
 
-/**
- * Removes one file of a queue. If log files have expired since the bounds were saved, a missing first file would look
- * like retention. All the queue's files are removed then.
- */
+/** Removes one file of a queue. Without saved bounds, a missing first file would look like retention, so it stays then. */
 function removeQueueFile(fs: MemoryFileSystem, path: string | undefined): string | undefined {
   // The simulated RocksDB needs its WAL, although that of the queues is empty.
   if (path === undefined || path.endsWith('/WAL')) return undefined;
   const folder = path.slice(0, path.lastIndexOf('/'));
   const alone = filesBelow(fs, folder).length === 1;
   const start = Number(segmentNames(fs, `${ROOT}/commitlog`)[0] ?? 0);
-  if (isFirst(fs, path) && (alone || (start > 0 && bounds(fs).logMinimum !== start))) return removeQueues(fs, folder);
+  if (isFirst(fs, path) && (alone || (start > 0 && !bounds(fs).known))) return removeQueues(fs, folder);
   return remove(fs, path);
 }
 

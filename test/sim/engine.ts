@@ -38,7 +38,7 @@ export function smallConfig(settings: Partial<MessageStoreConfig> = {}): Message
 export async function openStore(
   world: World,
   config: MessageStoreConfig,
-  options: { fs?: MemoryFileSystem; logger?: Logger } = {},
+  options: { fs?: MemoryFileSystem; logger?: Logger; recoverySaveMs?: number } = {},
 ): Promise<MessageStore> {
   const opening = MessageStore.open(config, {
     fs: options.fs ?? world.diskOfThisLife(),
@@ -46,6 +46,7 @@ export async function openStore(
     logger: options.logger ?? silentLogger,
     memoryBytes: 64 * 1024 * 1024,
     processId: 1,
+    recoverySaveMs: options.recoverySaveMs ?? 1000,
   });
   return await world.settle(opening, 'the store opens');
 }

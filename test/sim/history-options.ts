@@ -29,6 +29,8 @@ export interface HistoryOptions {
   queues?: string;
   /** Old files are removed now and then; without it, also on a full disk none is. */
   retention?: boolean;
+  /** Starts save their progress after every file of the log, and most of them are interrupted. */
+  recovery?: boolean;
   /** Tells each event, to follow a failing seed. */
   trace?: (line: string) => void;
 }

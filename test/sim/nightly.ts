@@ -3,6 +3,7 @@
 // `--damage refuse`, `cut` or `skip`: bits of durable records flip, too (implies --plain). `--kinds`: histories of all kinds of queues
 // instead, `--pop`: of pops, `--compaction`: of a compaction topic, `--raft`: of a Raft group.
 // `--queues rocksdb`: another name in QUEUE_LAYOUTS, or `switching`.
+// `--recovery`: starts save their progress all the time, and most are interrupted.
 // `--cluster`: of a master, two slaves and a controller.
 // Ends with exit code 1 if any seed fails, after naming each.
 // `--dledger`: of a DLedger group on real stores.
@@ -36,6 +37,7 @@ const { values } = parseArgs({
     segments: { type: 'string', default: 'buffered' },
     queues: { type: 'string', default: 'files' },
     retention: { type: 'boolean', default: false },
+    recovery: { type: 'boolean', default: false },
     'sync-lies': { type: 'boolean', default: false },
   },
 });
@@ -53,6 +55,7 @@ const options: HistoryOptions = {
   segments,
   queues: values.queues,
   retention: values.retention,
+  recovery: values.recovery,
   ...(flush === undefined ? {} : { flushDiskType: flush }),
   ...(damage === undefined ? {} : { damage }),
 };
@@ -63,7 +66,7 @@ const flags =
   (segments === 'buffered' ? '' : ` --segments ${segments}`) +
   `${options.syncLies ? ' --sync-lies' : ''}${options.plain ? ' --plain' : ''}${options.retention ? ' --retention' : ''}` +
   (values.cluster ? ' --cluster' : '') +
-  (['kinds', 'pop', 'compaction', 'raft', 'dledger'] as const)
+  (['recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger'] as const)
     .map((kind) => (values[kind] ? ` --${kind}` : ''))
     .join('');
 const run = async (seed: number, more: HistoryOptions): Promise<object> => {

@@ -90,6 +90,7 @@ class History {
   /** Nothing has been read in this life before its load begins. */
   #cold = false;
   #troubles: Troubles;
+  readonly #opening: { logger: Logger; recoverySaveMs?: number };
 
   constructor(seed: number, options: HistoryOptions) {
     this.#world = new World(seed);
@@ -105,6 +106,7 @@ class History {
     this.#troubles = new Troubles(this.#world, trace);
     const tell = (text: string): void => trace(`  store: ${text}`);
     this.#logger = { debug: tell, info: tell, warn: tell, error: tell };
+    this.#opening = { logger: this.#logger, ...(options.recovery ? { recoverySaveMs: 0 } : {}) };
     const drawn = this.#world.random.int(4) > 0 ? 'SYNC_FLUSH' : 'ASYNC_FLUSH';
     this.#queues = options.queues ?? 'files';
     this.#segments = options.segments ?? 'buffered';
@@ -131,7 +133,11 @@ class History {
   async run(): Promise<HistoryReport> {
     const lives = 1 + this.#world.random.int(4);
     try {
-      for (let life = 0; life < lives; life++) await this.#life();
+      for (let life = 0; life < lives; life++) {
+        await this.#life();
+        if (this.#opening.recoverySaveMs === 0)
+          for (let n = this.#world.random.int(5); n > 0; n--) await this.#life(true);
+      }
       await this.#lastLife();
     } catch (error) {
       if (!(error instanceof TornTopic)) throw error;
@@ -141,8 +147,8 @@ class History {
     return this.report;
   }
 
-  /** One life of the process, to a violent or peaceful end. */
-  async #life(): Promise<void> {
+  /** One life of the process, to a violent or peaceful end. With `isShort` it ends during the start or soon after. */
+  async #life(isShort = false): Promise<void> {
     const random = this.#world.random;
     const fs = this.#world.fs;
     let started = false;
@@ -151,9 +157,10 @@ class History {
       this.#between.damage(this.#ending, this.#config, this.#tables);
       const doom = random.int(10);
       if (doom < 3) fs.powerOffAfter(random.int(random.int(2) === 0 ? 12 : 80));
+      if (isShort) fs.powerOffAfter(random.int(150));
       await this.#start();
       started = true;
-      if (doom >= 3 && doom < 6) fs.powerOffAfter(random.int(300));
+      if (!isShort && doom >= 3 && doom < 6) fs.powerOffAfter(random.int(300));
       // Nothing is in memory yet: all that is read now comes from files, which a deletion takes away under the reads.
       if (this.#extra !== undefined && this.#cold) await this.#delete(this.#extra, 16);
       const steps = 10 + random.int(300);
@@ -251,7 +258,7 @@ class History {
   /** Opens the store. One whose queues have files of another size refuses; then the operator removes what can be built again. */
   async #open(mayAsk = true): Promise<MessageStore> {
     try {
-      return await openStore(this.#world, this.#config, { logger: this.#logger });
+      return await openStore(this.#world, this.#config, this.#opening);
     } catch (error) {
       const advised = this.#queues === 'switching' && mayAsk ? advisedLayout(String(error)) : undefined;
       if (advised !== undefined) {
@@ -265,7 +272,7 @@ class History {
       this.#trace(`refused: ${error.message}`);
       this.#between.claimsHold = false;
       removeTree(this.#world.fs, `${ROOT}/${error.message.includes('maxHashSlotNum') ? 'index' : 'consumequeue'}`);
-      return await openStore(this.#world, this.#config, { logger: this.#logger });
+      return await openStore(this.#world, this.#config, this.#opening);
     }
   }
 

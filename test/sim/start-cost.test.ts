@@ -210,7 +210,8 @@ describe('a long scan', () => {
   it('says each second how far it is', async () => {
     const small = await SmallStore.create();
     await small.sendMany(200, () => ({ body: 'x'.repeat(500) }));
-    small.kill();
+    await small.stop();
+    small.fs.removeTree(`${ROOT}/consumequeue`);
     small.world.watch = (operation, path) => {
       if (operation === 'read' && path.startsWith(LOG)) small.world.stall('read', LOG, 400);
     };

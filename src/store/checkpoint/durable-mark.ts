@@ -106,6 +106,17 @@ export class DurableMark {
     file.syncSync();
   }
 
+  /** How far the last save, or the file, says that the log is durable. */
+  get flushed(): number {
+    return this.#last.flushed;
+  }
+
+  /** For a recovery, before `follow`: the next saves name at least this much. */
+  raise({ flushed, newest }: Durable): void {
+    const last = this.#last;
+    this.#last = { flushed: Math.max(last.flushed, flushed), newest: Math.max(last.newest, newest, this.#clock.now()) };
+  }
+
   /** Call this before the log is cut: saves name at most `offset` until `release` is called. */
   lower(offset: number): void {
     this.#cap = offset;

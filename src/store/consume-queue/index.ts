@@ -23,4 +23,5 @@ export * from './queue-rows.ts';
 export type { QueueStore, TopicQueues } from './queue-store.ts';
 export { canBeFolder, highestEnd } from './queue-table.ts';
 export { RocksDbQueues } from './rocksdb-queues.ts';
+export { STORE_TIME_HEAD_BYTES, storeTimeIn } from './store-times.ts';
 export { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize, unitTag } from './unit.ts';

@@ -7,13 +7,13 @@ import { segmentAt } from '../segment/index.ts';
 
 const WINDOW_BYTES = 16 * 1024 * 1024;
 /** These bytes of a record include its store time. */
-const HEAD_BYTES = 76;
+export const STORE_TIME_HEAD_BYTES = 76;
 /** Records so near the log's end were just written. They are read without a wait, or a busy queue would always be ahead. */
 const RECENT_BYTES = 2 * WINDOW_BYTES;
 
 export class StoreTimes {
   readonly #log: CommitLog;
-  readonly #head = new Uint8Array(HEAD_BYTES);
+  readonly #head = new Uint8Array(STORE_TIME_HEAD_BYTES);
   readonly #headView = viewOf(this.#head);
   #window = new DataView(new ArrayBuffer(0));
   #start = 0;
@@ -25,13 +25,14 @@ export class StoreTimes {
 
   /** undefined: call `moveTo` first. 0 if no record can be there. @throws GantryError IO. */
   at(offset: number): number | undefined {
-    if (offset >= this.#start && offset + HEAD_BYTES <= this.#end) return timeIn(this.#window, offset - this.#start);
+    if (offset >= this.#start && offset + STORE_TIME_HEAD_BYTES <= this.#end)
+      return storeTimeIn(this.#window, offset - this.#start);
     const { files, committed } = this.#log;
     const file = segmentAt(files, offset);
-    if (file === undefined || offset + HEAD_BYTES > file.end) return 0;
+    if (file === undefined || offset + STORE_TIME_HEAD_BYTES > file.end) return 0;
     if (committed - offset > RECENT_BYTES) return undefined;
-    file.handle().readSync(this.#head, 0, HEAD_BYTES, offset - file.base);
-    return timeIn(this.#headView, 0);
+    file.handle().readSync(this.#head, 0, STORE_TIME_HEAD_BYTES, offset - file.base);
+    return storeTimeIn(this.#headView, 0);
   }
 
   /** @throws GantryError IO. */
@@ -52,6 +53,6 @@ export class StoreTimes {
 }
 
 /** The store time of the record at `at`. */
-function timeIn(view: DataView, at: number): number {
+export function storeTimeIn(view: DataView, at: number): number {
   return peekI64(view, at + (view.getInt32(at + 36) & SysFlag.BORNHOST_V6 ? 68 : 56));
 }

@@ -42,6 +42,7 @@ import {
   UnitPut,
 } from '../consume-queue/index.ts';
 import { keyHash, topicSeeds } from '../index-file/index.ts';
+import { TimeOrder } from '../time-order/index.ts';
 import { delayLevel, deliveryTime, SCHEDULE_TOPIC } from './delay-levels.ts';
 import { LogWindow } from './log-window.ts';
 import { furtherPlaces, innerRange, mayGoFurther } from './multi-dispatch.ts';
@@ -113,6 +114,8 @@ export interface DispatcherOptions {
   onArrival: ArrivalListener;
   /** Computes the filter bits of extended units. */
   filterBits?: FilterBits | undefined;
+  /** What is known of the order of store times. By default, nothing is. */
+  times?: TimeOrder;
 }
 
 export class LogDispatcher {
@@ -127,6 +130,7 @@ export class LogDispatcher {
   disorders = 0;
   /** Number of queue names and offsets in INNER_ properties that made no sense. */
   oddities = 0;
+  readonly times: TimeOrder;
 
   /** Called with the queue's name for each record that has reached a light queue. */
   onLightArrival: ((queue: string) => void) | undefined;
@@ -154,6 +158,7 @@ export class LogDispatcher {
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
+    this.times = options.times ?? new TimeOrder();
     this.#queues = options.kinds.queues;
     this.#ext = options.kinds.ext;
     this.#window = new LogWindow(options.clock, options.logger, () => this.onRead());
@@ -166,6 +171,7 @@ export class LogDispatcher {
     this.dispatched = offset;
     this.indexed = offset;
     this.#waitsFor = 0;
+    this.times.cut(offset);
     this.lastPhysicalOffset = Math.min(this.lastPhysicalOffset, offset);
   }
 
@@ -229,6 +235,7 @@ export class LogDispatcher {
     }
     this.lastStoreTimestamp = record.storeTimestamp;
     this.lastPhysicalOffset = record.physicalOffset;
+    this.times.note(record.physicalOffset, record.storeTimestamp);
     if (toIndex && this.#options.index !== undefined) this.#index(bytes, record, topic);
   }
 

@@ -156,6 +156,8 @@ export class DerivedFlush {
     this.#lastFlush = started;
     const cuts = this.#cuts;
     const { lastStoreTimestamp, lastPhysicalOffset, dispatched, indexed } = dispatcher;
+    dispatcher.times.dropBelow(log.minimum);
+    const times = dispatcher.times.saved;
     const further = this.#options.further();
     const furtherFlush = further === undefined || further.isEmpty ? undefined : further.flush();
     let lags = false;
@@ -189,6 +191,7 @@ export class DerivedFlush {
         index: index?.progress,
         deleted,
         logMinimum: log.minimum,
+        times,
       };
       saveQueueBoundsLater(fs, clock, root, source, (boundsError) => {
         if (boundsError !== undefined && !this.#closed) this.#warnOfBounds(boundsError);
@@ -255,11 +258,12 @@ export class DerivedFlush {
    * pause. @throws GantryError IO, DISK_FULL.
    */
   async logCutTo(end: number): Promise<void> {
-    const { fs, root, checkpoint } = this.#options;
+    const { checkpoint, queues } = this.#options;
     this.#cuts++;
     this.#covered = -1;
     this.#vouched = Math.min(this.#vouched, end);
-    dropQueueBounds(fs, root);
+    // A cut to 0 also empties a log that then moves to another place. Its queues begin anew.
+    dropQueueBounds(this.#options, end === 0 ? [] : queues.queues.all());
     this.durableTo = Math.min(this.durableTo, end);
     if (checkpoint.logicsPhysicalOffset <= end) return;
     checkpoint.logicsPhysicalOffset = end;
@@ -279,7 +283,7 @@ export class DerivedFlush {
 
   /** With `closed`, the next start compares the queue files with sums that are saved here. */
   #saveBounds(closed = false): void {
-    const { fs, root, queues, mostLookedAt, index, checkpoint, deleted, log } = this.#options;
+    const { fs, root, queues, mostLookedAt, index, checkpoint, deleted, log, dispatcher } = this.#options;
     const sums = closed ? queueSums(queues, mostLookedAt) : undefined;
     saveQueueBounds(fs, root, {
       logicsPhysicalOffset: checkpoint.logicsPhysicalOffset,
@@ -287,6 +291,7 @@ export class DerivedFlush {
       index: index?.progress,
       deleted,
       logMinimum: log.minimum,
+      times: dispatcher.times.saved,
       ...(sums === undefined ? {} : { sums }),
     });
   }

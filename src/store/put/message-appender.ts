@@ -29,7 +29,7 @@ import type { LongBatch } from './long-batch.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from './put.ts';
 import { SpecialPuts } from './special-put.ts';
 
-/** If the clock is set back by less than this, store times stay at the last one. Searches by time rely on their order. */
+/** If the clock is set back by less than this, store times stay at the last one. A Java broker relies on their order. */
 const CLOCK_STEP_MS = 60_000;
 
 export class MessageAppender {

@@ -16,6 +16,8 @@ const DOUBTED_UNITS = 3;
 /** Called for a unit that leads to no record or to a wrong one. */
 export type TellUnit = (queue: BatchQueue, ordinal: number, position: number) => void;
 
+type BatchRecord = Pick<BatchUnit, 'base' | 'physicalOffset' | 'storeTimestamp'>;
+
 export class BatchReader {
   readonly #log: CommitLog;
   readonly #queues: BatchQueueStore;
@@ -184,10 +186,10 @@ export class BatchReader {
     return waits ? -1 : found;
   }
 
-  /** Store time of the message at a queue offset within [minimum, maximum). */
-  async storeTimestamp(queue: BatchQueue, offset: number): Promise<number> {
+  /** The record with the message at a queue offset within [minimum, maximum); undefined if its unit is damaged. */
+  async recordOf(queue: BatchQueue, offset: number): Promise<BatchRecord | undefined> {
     const unit = this.#unit;
-    let time = -1;
+    let record: BatchRecord | undefined;
     const look = (ready: Ready): boolean => {
       const first = this.#find(queue, offset, ready);
       if (first < 0) return false;
@@ -195,13 +197,13 @@ export class BatchReader {
       for (let index = first; index < end; index++) {
         if (!this.#queues.read(queue, index, unit, ready)) return false;
         if (!unit.isSound || unit.base > offset || offset >= unit.base + unit.count) continue;
-        time = unit.storeTimestamp;
+        record = { base: unit.base, physicalOffset: unit.physicalOffset, storeTimestamp: unit.storeTimestamp };
         break;
       }
       return true;
     };
     while (!(await settled(look)));
-    return time;
+    return record;
   }
 
   /**

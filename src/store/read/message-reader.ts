@@ -15,18 +15,22 @@ import {
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
+  type AnyQueue,
   type ConsumeQueue,
   CQ_UNIT_BYTES,
   FILLER_SIZE,
   isExtAddress,
   type QueueKinds,
   type QueueStore,
+  STORE_TIME_HEAD_BYTES,
+  storeTimeIn,
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
 import type { IndexService, IndexType } from '../index-file/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import type { TimeSurvey } from '../time-order/index.ts';
 import { BatchReader } from './batch-reader.ts';
 import { DamageNotes } from './damage-notes.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
@@ -36,11 +40,14 @@ import { RecordCopy } from './record-copy.ts';
 import { RecordLook } from './record-look.ts';
 import { emptyResult } from './result-records.ts';
 import { answer, settled } from './select-rules.ts';
+import { firstSince, lastUntil, type TimedQueue } from './time-search.ts';
 
 /** Units looked at in one step. */
 const STEP_UNITS = 256;
-/** These bytes of a record include its store time. */
+/** These bytes of a record include its size and physical offset, and no record is shorter. */
 const HEAD_BYTES = 68;
+/** The index keeps store times to the second, so the time of a unit can be so much too early. */
+const INDEX_ROUNDING_MS = 999;
 
 export interface QueryResult {
   /** Whole records as they lie in the log, oldest first. */
@@ -56,6 +63,7 @@ export interface MessageReaderOptions {
   index: IndexService | undefined;
   config: MessageStoreConfig;
   memoryBytes: number;
+  survey: TimeSurvey;
 }
 
 export class MessageReader {
@@ -74,8 +82,10 @@ export class MessageReader {
   readonly #units = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
   readonly #unitView = viewOf(this.#units);
   readonly #notes: DamageNotes;
+  readonly #survey: TimeSurvey;
 
-  constructor({ logger, log, kinds, index, config, memoryBytes }: MessageReaderOptions) {
+  constructor({ logger, log, kinds, index, config, memoryBytes, survey }: MessageReaderOptions) {
+    this.#survey = survey;
     this.#log = log;
     this.#kinds = kinds;
     this.#queues = kinds.queues;
@@ -198,19 +208,31 @@ export class MessageReader {
   async storeTimestamp(topic: string, queueId: number, ordinal: number): Promise<number> {
     const queue = this.#kinds.find(topic, queueId);
     if (queue === undefined || ordinal < queue.minOffset || ordinal >= queue.maxOffset) return -1;
-    return queue.isBatch ? this.#batch.storeTimestamp(queue, ordinal) : this.#unitTime(queue, ordinal);
+    return this.#timed(queue).timeAt(ordinal);
   }
 
-  async #unitTime(queue: ConsumeQueue, ordinal: number): Promise<number> {
+  #timed(queue: AnyQueue): TimedQueue {
+    const { minOffset, maxOffset } = queue;
+    if (queue.isBatch) {
+      const placeAt = async (offset: number) => (await this.#batch.recordOf(queue, offset))?.physicalOffset ?? -1;
+      const timeAt = async (offset: number) => (await this.#batch.recordOf(queue, offset))?.storeTimestamp ?? -1;
+      return { minOffset, maxOffset, placeAt, timeAt };
+    }
+    const placeAt = (offset: number): Promise<number> => this.#placeAt(queue, offset);
+    const timeAt = async (offset: number): Promise<number> => {
+      const head = await this.#bytes(await placeAt(offset), STORE_TIME_HEAD_BYTES);
+      return head === undefined ? -1 : storeTimeIn(viewOf(head), 0);
+    };
+    return { minOffset, maxOffset, placeAt, timeAt };
+  }
+
+  /** The physical offset in a unit; -1 if it has no message. */
+  async #placeAt(queue: ConsumeQueue, ordinal: number): Promise<number> {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const read = (ready: Ready): boolean => this.#queues.readUnits(queue, ordinal, 1, unit, ready) >= 0;
     while (!(await settled(read)));
     const view = viewOf(unit);
-    if (unitSize(view, 0) <= 0 || unitSize(view, 0) === FILLER_SIZE) return -1;
-    const head = await this.#bytes(unitOffset(view, 0), Math.min(HEAD_BYTES + 8, unitSize(view, 0)));
-    if (head === undefined) return -1;
-    const record = viewOf(head);
-    return peekI64(record, record.getInt32(36) & 0x10 ? 68 : 56);
+    return unitSize(view, 0) <= 0 || unitSize(view, 0) === FILLER_SIZE ? -1 : unitOffset(view, 0);
   }
 
   /** See `MessageStore.offsetInQueueByTime`. */
@@ -222,24 +244,14 @@ export class MessageReader {
   ): Promise<QueueOffset> {
     const queue = this.#kinds.find(topic, queueId);
     if (queue === undefined) return queueOffset(0);
-    if (queue.isBatch) {
+    const stretches = (await this.#survey.order(queue.minOffset < queue.maxOffset)).stretches(this.#log.minimum);
+    if (queue.isBatch && stretches.length === 1 && stretches[0]!.slack === 0) {
       return queueOffset(await this.#batch.offsetByTime(queue, timestamp, boundary));
     }
-    const min = queue.minOffset;
-    let low = min;
-    let high = queue.maxOffset;
-    if (low === high) return queueOffset(high);
-    // Invariant: everything before `low` lies before the boundary, everything from `high` on does not.
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      // An offset without a message counts as the next message.
-      let time = -1;
-      for (let ordinal = middle; time < 0 && ordinal < high; ordinal++) time = await this.#unitTime(queue, ordinal);
-      const before = time >= 0 && (boundary === 'LOWER' ? time < timestamp : time <= timestamp);
-      if (before) low = middle + 1;
-      else high = middle;
-    }
-    return queueOffset(boundary === 'LOWER' ? low : Math.max(min, low - 1));
+    const offset = await (boundary === 'LOWER' ? firstSince : lastUntil)(this.#timed(queue), stretches, timestamp);
+    // The messages in one record of a batch queue are read together, from the first one on.
+    const base = queue.isBatch && boundary === 'UPPER' ? (await this.#batch.recordOf(queue, offset))?.base : undefined;
+    return queueOffset(base ?? offset);
   }
 
   async query(
@@ -259,10 +271,14 @@ export class MessageReader {
     if (index === undefined) return result;
     const most = Math.min(maxMessages, this.#config.maxMsgsNumBatch);
     const type: IndexType = indexType === 'T' ? 'T' : indexType === 'U' ? 'U' : 'K';
-    for await (const { physicalOffset } of index.candidates(topic, key, begin, end, type)) {
+    // The index relies on rising times. So it is asked for a wider range, and the records' own times decide.
+    const step = (await this.#survey.order(begin > 0)).longestStep;
+    const isWanted = (time: number): boolean => time >= begin && time <= end;
+    for await (const unit of index.candidates(topic, key, begin - step - INDEX_ROUNDING_MS, end + step, type)) {
       if (result.records.length >= most) break;
-      const record = await this.recordAt(physicalOffset);
+      const record = await this.recordAt(unit.physicalOffset);
       if (record === undefined) continue;
+      if (!isWanted(unit.storeTimestamp) && !isWanted(storeTimeIn(viewOf(record), 0))) continue;
       this.keyReads++;
       if (hasKey(record, topic, key, type)) result.records.push(record);
       else this.keyStrangers++;

@@ -6,8 +6,8 @@
 //                                                 ^ durable: Gantry's own mark; in a store that Java left, the last record that
 //               damage: refuse, cut or skip         was stored by checkpoint.physicMsgTimestamp   torn tail: cut
 //
-// All this happens before the first change on disk, so a refused start leaves every file as it was. RocketMQ cuts the log at the
-// first bad record, whatever stands behind it (`gantryDamagedRecord=cut`).
+// All this happens before the first change on disk, so a refused start leaves every file as it was; only a slow check notes its
+// progress. RocketMQ cuts the log at the first bad record, whatever stands behind it (`gantryDamagedRecord=cut`).
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -16,10 +16,11 @@ import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueStore } from '../consume-queue/index.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import { CheckedRanges } from './checked-ranges.ts';
 import { type Placeholder, placeholdersFor } from './placeholders.ts';
 import { QueueTrails } from './queue-trails.ts';
 import { bytesAt, type DamagedRun, damagedRun, nextSound, recordLike } from './resync.ts';
-import { scanLog, scanProgress } from './scan-log.ts';
+import { type ScanResult, scanLog, scanProgress } from './scan-log.ts';
 import type { ShareParser } from './share-parser.ts';
 import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
 
@@ -43,6 +44,8 @@ export interface DamageInput {
   verify: Verify;
   /** Threads that parse the log; undefined if the settings don't ask for them. */
   parser: ShareParser | undefined;
+  /** Milliseconds between two notes of the progress. */
+  saveEveryMs: number;
 }
 
 /** All damage from one position of the log on, and what stands behind the first damaged place. */
@@ -61,6 +64,7 @@ interface Survey {
 
 export class DamageCheck {
   readonly #input: DamageInput;
+  readonly #noted: CheckedRanges;
   /** Records that an earlier start was about to write over damaged ones when it was killed. */
   #planned: readonly Placeholder[];
   /** The bodies of all records in this part of the log have been checked. */
@@ -75,6 +79,7 @@ export class DamageCheck {
 
   constructor(input: DamageInput) {
     this.#input = input;
+    this.#noted = new CheckedRanges(input.fs, input.root, `${input.checkpoint.physicMsgTimestamp} ${input.verify}`);
     this.#planned = plannedSkip(input.fs, input.root, input.checkpoint);
     this.mendedFrom = this.#planned[0]?.start ?? Number.POSITIVE_INFINITY;
   }
@@ -106,6 +111,27 @@ export class DamageCheck {
     endSkip(this.#input.fs, this.#input.root);
   }
 
+  /**
+   * Call this after the scan of the recovery, before the log is cut.
+   * @throws GantryError STORE_DAMAGED if the scan has met damage in a part that an earlier start had found sound.
+   */
+  endCheck({ end, damage }: ScanResult): void {
+    const isNewDamage = this.#noted.isResumed && this.#noted.behind(end) > end;
+    this.#noted.remove();
+    if (!isNewDamage) return;
+    throw new GantryError(
+      'STORE_DAMAGED',
+      `the log was sound at offset ${end} when an interrupted start checked it, and is not now (${damage ?? 'it ends there'}). ` +
+        'The log was not changed. The next start checks it again',
+    );
+  }
+
+  /** Whether a record is known to have been synced: by Gantry's mark, or else by the checkpoint's time. */
+  wasDurable({ physicalOffset, storeTimestamp }: RecordView): boolean {
+    const { durable, checkpoint } = this.#input;
+    return durable === undefined ? storeTimestamp < checkpoint.physicMsgTimestamp : physicalOffset < durable.flushed;
+  }
+
   /** Records below this offset were synced, so no power cut can have torn them. */
   get tornFrom(): number {
     return this.#input.durable?.flushed ?? 0;
@@ -121,18 +147,27 @@ export class DamageCheck {
 
   /** Finds the first bad record in [from, limit) that was durable. */
   async #findFirst(from: number, limit: number): Promise<{ offset: number } | undefined> {
-    const { files, durable, verify, checkpoint, clock, logger } = this.#input;
+    const { files, durable, verify, checkpoint, clock, logger, saveEveryMs } = this.#input;
     const to = Math.min(limit, durable?.flushed ?? Number.POSITIVE_INFINITY);
     const javaTime = checkpoint.physicMsgTimestamp;
     const { last } = this;
     let newest = 0;
     let records = 0;
     let passed = false;
-    const total = Math.min(to, files.at(-1)!.end) - from;
+    const at = this.#resumeAt(from, to);
+    const told = scanProgress(clock, logger, Math.min(to, files.at(-1)!.end) - at, 'what was durable is looked at');
+    let soundTo = at;
+    let saveAt = clock.monotonic() + saveEveryMs;
+    const save = (): void => {
+      this.#noted.save(from, soundTo);
+      saveAt = clock.monotonic() + saveEveryMs;
+      isSlow = true;
+    };
+    let isSlow = this.#noted.isResumed;
     const scan = await scanLog({
       files,
-      first: files.indexOf(segmentAt(files, from)!),
-      from,
+      first: files.indexOf(segmentAt(files, at)!),
+      from: at,
       to,
       verify,
       parser: this.#input.parser,
@@ -141,14 +176,19 @@ export class DamageCheck {
         if (passed) return false;
         newest = Math.max(newest, record.storeTimestamp);
         records++;
+        soundTo = record.frameOffset;
         if (record.physicalOffset > last.physicalOffset) {
           last.physicalOffset = record.physicalOffset;
           last.storeTimestamp = record.storeTimestamp;
         }
         return true;
       },
-      progress: scanProgress(clock, logger, total, 'what was durable is looked at'),
+      progress: (scanned) => {
+        if (soundTo > at && clock.monotonic() >= saveAt) save();
+        return told(scanned);
+      },
     });
+    if (isSlow && soundTo > at) save();
     this.#reached = scan.end;
     this.records += records;
     if (durable === undefined) {
@@ -163,6 +203,12 @@ export class DamageCheck {
       return this.#findFirst(from, limit);
     }
     return this.#isLostTail(scan.end, durable.flushed) ? undefined : { offset: scan.end };
+  }
+
+  /** Where the check of [from, to) begins: behind what earlier starts have checked, if the log is still that long. */
+  #resumeAt(from: number, to: number): number {
+    const at = Math.max(from, Math.min(to, this.#noted.behind(from)));
+    return segmentAt(this.#input.files, at) === undefined ? from : at;
   }
 
   /**

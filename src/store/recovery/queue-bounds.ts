@@ -6,12 +6,16 @@
 //
 // The file names the checkpoint that was written after it. If another broker has moved the checkpoint on since, the file is
 // ignored. A bound that is too high only costs a scan.
+//
+// Once all messages of a queue have expired, only its files and this one know the offset at which it goes on. So this file is
+// replaced in one step, and what it knows of such queues outlives a cut of the log and a recovery that is interrupted.
 
 import { type Clock, crc32, crc32On, errorText, GantryError, type Logger } from '../../common/index.ts';
-import { type Done, type FileHandle, type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
+import { type Done, type FileHandle, type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { AnyQueue } from '../consume-queue/index.ts';
 import type { IndexProgress } from '../index-file/index.ts';
+import type { SavedTimeOrder } from '../time-order/index.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import type { SavedSum } from './queue-sums.ts';
 
@@ -22,7 +26,13 @@ interface Saved {
   version: 2;
   /** The logicsPhysicalOffset of the checkpoint that was written right after. */
   logicsPhysicalOffset: number;
-  queues: Record<string, Record<string, SavedBound>>;
+  queues: SavedBounds;
+  /** See QueueBounds for these three. */
+  earlier?: SavedBounds;
+  recoveryFrom?: number;
+  times?: SavedTimeOrder;
+  /** Set while the log is being cut. Only `earlier` counts then. */
+  cut?: true;
   /** How far the index was durable, if there was one. */
   index?: IndexProgress;
   /** Where the log began. */
@@ -38,6 +48,7 @@ interface Saved {
  * unknown.
  */
 type SavedBound = [units: number, physicalEnd: number, minimum: number, minPhysicalOffset: number];
+type SavedBounds = Record<string, Record<string, SavedBound>>;
 
 /** What was saved of one queue. */
 export interface QueueBound {
@@ -54,6 +65,9 @@ export interface QueueBound {
   sum?: { from: number; crc: number; end: number };
 }
 
+/** By topic and queueId. */
+export type BoundsByQueue = Map<string, Map<number, QueueBound>>;
+
 /** The content of the file. */
 export interface QueueBounds {
   /**
@@ -67,8 +81,17 @@ export interface QueueBounds {
   anew?: string;
   /** Set by the QueueLoader: the checkpoint row of RocksDB. `isAlone`: Java kept no other checkpoint of the queues. */
   database?: { checkpoint: number; isAlone: boolean };
-  /** By topic and queueId. Topics that were deleted since are left out. */
-  queues: Map<string, Map<number, QueueBound>>;
+  /** Topics that were deleted since are left out. */
+  queues: BoundsByQueue;
+  /**
+   * Bounds that queues had before a cut or an unfinished recovery. They say nothing about the files, only where a queue goes on if
+   * the log has no message for it.
+   */
+  earlier: BoundsByQueue;
+  /** Set if a recovery saved the file on its way: it has dispatched the records in [from, to). */
+  recovered?: { from: number; to: number } | undefined;
+  /** Where store times step back in the log, up to logicsPhysicalOffset. */
+  times?: SavedTimeOrder | undefined;
   index: IndexProgress | undefined;
   /** Where the log began; -1 if unknown. */
   logMinimum: number;
@@ -82,31 +105,65 @@ export interface BoundsSource {
   index: IndexProgress | undefined;
   deleted: DeletedTopics;
   logMinimum: number;
+  times?: SavedTimeOrder | undefined;
+  earlier?: BoundsByQueue;
+  /** Only during a recovery: where it began to dispatch. */
+  recoveryFrom?: number;
+  cut?: true;
   /** Only at an orderly stop. */
   sums?: Record<string, Record<string, SavedSum>>;
 }
 
-function* pieces({ logicsPhysicalOffset, queues, index, deleted, logMinimum, sums }: BoundsSource): Generator<string> {
-  yield `{"version":2,"logicsPhysicalOffset":${logicsPhysicalOffset},"logMinimum":${logMinimum},`;
-  if (sums !== undefined) yield `"sums":${JSON.stringify(sums)},`;
-  if (index !== undefined) yield `"index":${JSON.stringify(index)},`;
-  yield '"queues":{';
-  const lives: string[] = [];
+function* pieces(source: BoundsSource): Generator<string> {
+  const { logicsPhysicalOffset, queues, index, deleted, logMinimum, sums, times, recoveryFrom, cut } = source;
+  const lives = new Map<string, number>();
+  const noteLife = (topic: string): void => {
+    if (deleted.endOf(topic) > 0) lives.set(topic, deleted.endOf(topic));
+  };
+  const earlier = source.earlier === undefined ? undefined : savedForm(source.earlier);
+  for (const topic of source.earlier?.keys() ?? []) noteLife(topic);
+  const head = { version: 2, logicsPhysicalOffset, logMinimum, sums, index, times, recoveryFrom, cut, earlier };
+  yield `${JSON.stringify(head).slice(0, -1)},"queues":{`;
   // All queues of a topic follow one another.
   let topic: string | undefined;
   for (const queue of queues) {
-    if (queue.synced === 0) continue;
-    const bound = `"${queue.queueId}":[${queue.synced},${physicalEndOf(queue)},${queue.minOffset},${minPhysicalOffsetOf(queue)}]`;
+    // The offsets below a queue's minimum were given out, even if the queue was built again and has no file yet.
+    const units = Math.max(queue.synced, queue.isBatch ? 0 : queue.minOffset);
+    if (units === 0) continue;
+    const bound = `"${queue.queueId}":[${units},${physicalEndOf(queue)},${queue.minOffset},${minPhysicalOffsetOf(queue)}]`;
     if (queue.topic === topic) yield `,${bound}`;
     else {
-      const name = JSON.stringify(queue.topic);
-      const life = deleted.endOf(queue.topic);
-      if (life > 0) lives.push(`${name}:${life}`);
-      yield `${topic === undefined ? '' : '},'}${name}:{${bound}`;
+      noteLife(queue.topic);
+      yield `${topic === undefined ? '' : '},'}${JSON.stringify(queue.topic)}:{${bound}`;
     }
     topic = queue.topic;
   }
-  yield `${topic === undefined ? '}' : '}}'},"lives":{${lives.join(',')}}}`;
+  yield `${topic === undefined ? '}' : '}}'},"lives":${JSON.stringify(Object.fromEntries(lives))}}`;
+}
+
+function savedForm(bounds: BoundsByQueue): SavedBounds {
+  const ofTopic = (queues: Map<number, QueueBound>): SavedBounds[string] =>
+    Object.fromEntries(
+      Array.from(queues, ([id, one]) => [id, [one.bound, one.physicalEnd, one.minOffset, one.minPhysicalOffset]]),
+    );
+  return Object.fromEntries(Array.from(bounds, ([topic, queues]) => [topic, ofTopic(queues)]));
+}
+
+/** Every saved bound of a store, the earlier ones last. */
+export function* eachBound({
+  queues,
+  earlier,
+}: Pick<QueueBounds, 'queues' | 'earlier'>): Generator<[topic: string, queueId: number, bound: QueueBound]> {
+  for (const bounds of [queues, earlier]) {
+    for (const [topic, ofTopic] of bounds) for (const [queueId, bound] of ofTopic) yield [topic, queueId, bound];
+  }
+}
+
+/** Adds the bound of a queue, unless the table has a higher one. */
+export function raiseBound(bounds: BoundsByQueue, topic: string, queueId: number, bound: QueueBound): void {
+  const ofTopic = bounds.get(topic) ?? new Map<number, QueueBound>();
+  bounds.set(topic, ofTopic);
+  if (bound.bound > (ofTopic.get(queueId)?.bound ?? 0)) ofTopic.set(queueId, bound);
 }
 
 function physicalEndOf(queue: AnyQueue): number {
@@ -166,8 +223,16 @@ function unsealed(bytes: Uint8Array): string {
  */
 export function saveQueueBounds(fs: FileSystem, root: string, source: BoundsSource): void {
   const { deletions } = source.deleted;
-  saveDurably(fs, pathOf(root), sealed([...pieces(source)]));
+  replaceFile(fs, root, sealed([...pieces(source)]));
   source.deleted.boundsSaved(deletions);
+}
+
+/** Unlike `saveDurably`, this keeps no backup, so that there is no moment without the file. */
+function replaceFile(fs: FileSystem, root: string, bytes: Uint8Array): void {
+  const path = pathOf(root);
+  writeWhole(fs, `${path}.tmp`, bytes, true);
+  fs.rename(`${path}.tmp`, path);
+  fs.syncDirectory(`${root}/gantry`);
 }
 
 /** As `saveQueueBounds`, in slices. All waiting for the disk happens in threads. */
@@ -190,7 +255,6 @@ export function saveQueueBoundsLater(
     file = undefined;
     if (error !== undefined) return done(error);
     attempt(() => {
-      if (fs.stat(path) !== undefined) fs.rename(path, `${path}.bak`);
       fs.rename(fresh, path);
       fs.syncDirectoryLater(`${root}/gantry`, (syncError) => {
         if (syncError === undefined) deleted.boundsSaved(deletions);
@@ -243,42 +307,88 @@ export function loadQueueBounds(input: {
   const { fs, root, checkpoint, isOurs, deleted, logger } = input;
   const path = pathOf(root);
   const lost = isOurs && checkpoint.logicsPhysicalOffset > 0;
-  const none = (): QueueBounds => ({ known: false, lost, queues: new Map(), index: undefined, logMinimum: -1 });
-  const bounds: QueueBounds = { known: true, lost: false, queues: new Map(), index: undefined, logMinimum: -1 };
+  const none = (): QueueBounds => ({ ...noBounds(), lost, logMinimum: -1 });
   try {
     const bytes = readWhole(fs, path);
     if (bytes === undefined) return none();
     const saved = JSON.parse(unsealed(bytes)) as Saved;
     // If the checkpoint is newer than the file, another broker wrote it.
     if (saved.version !== 2 || saved.logicsPhysicalOffset < checkpoint.logicsPhysicalOffset) return none();
-    bounds.index = saved.index;
-    bounds.logMinimum = saved.logMinimum ?? -1;
-    const lives = new Map(Object.entries(saved.lives ?? {}));
-    const sums = new Map(Object.entries(saved.sums ?? {}));
-    for (const [topic, queues] of Object.entries(saved.queues)) {
-      if (deleted.endOf(topic) > (lives.get(topic) ?? 0)) continue;
-      const ofTopic = new Map<number, QueueBound>();
-      for (const [queueId, [bound, physicalEnd, minOffset, minPhysicalOffset]] of Object.entries(queues)) {
-        const sum = sums.get(topic)?.[queueId];
-        ofTopic.set(Number(queueId), {
-          bound,
-          physicalEnd,
-          minOffset,
-          minPhysicalOffset,
-          ...(sum === undefined ? {} : { sum: { from: sum[0], crc: sum[1], end: sum[2] ?? bound } }),
-        });
-      }
-      bounds.queues.set(topic, ofTopic);
-    }
+    const earlier = readBounds(saved.earlier ?? {}, saved, deleted);
+    if (saved.cut) return { ...none(), earlier };
+    const { index, logMinimum = -1, times, recoveryFrom, logicsPhysicalOffset } = saved;
+    const queues = readBounds(saved.queues, saved, deleted);
+    const bounds: QueueBounds = { known: true, lost: false, queues, earlier, index, logMinimum, times };
+    if (recoveryFrom !== undefined) bounds.recovered = { from: recoveryFrom, to: logicsPhysicalOffset };
+    return bounds;
   } catch (error) {
     logger.warn(`${path} cannot be used (${errorText(error)}); the queues are checked against the whole log`);
     return none();
   }
+}
+
+/** The values of bounds that say nothing. */
+export function noBounds(): Omit<QueueBounds, 'lost' | 'logMinimum'> {
+  const nothing = { index: undefined, times: undefined, recovered: undefined };
+  return { known: false, queues: new Map(), earlier: new Map(), ...nothing };
+}
+
+function readBounds(table: SavedBounds, saved: Saved, deleted: DeletedTopics): BoundsByQueue {
+  const bounds: BoundsByQueue = new Map();
+  const lives = new Map(Object.entries(saved.lives ?? {}));
+  const sums = new Map(Object.entries(saved.sums ?? {}));
+  for (const [topic, queues] of Object.entries(table)) {
+    if (deleted.endOf(topic) > (lives.get(topic) ?? 0)) continue;
+    const ofTopic = new Map<number, QueueBound>();
+    for (const [queueId, [bound, physicalEnd, minOffset, minPhysicalOffset]] of Object.entries(queues)) {
+      const sum = sums.get(topic)?.[queueId];
+      ofTopic.set(Number(queueId), {
+        bound,
+        physicalEnd,
+        minOffset,
+        minPhysicalOffset,
+        ...(sum === undefined ? {} : { sum: { from: sum[0], crc: sum[1], end: sum[2] ?? bound } }),
+      });
+    }
+    bounds.set(topic, ofTopic);
+  }
   return bounds;
 }
 
-/** Removes the file durably, because it describes queues that are about to be cut. @throws GantryError IO. */
-export function dropQueueBounds(fs: FileSystem, root: string): void {
+/** The first offset of a queue that has not expired. */
+export interface QueueBeginning {
+  readonly topic: string;
+  readonly queueId: number;
+  readonly minOffset: number;
+}
+
+/**
+ * Takes back the saved bounds durably, because the queues are about to be cut. No cut reaches below a queue's beginning, so the
+ * file keeps the beginnings. On a disk that has no room for them it is removed. @throws GantryError IO.
+ */
+export function dropQueueBounds(
+  {
+    fs,
+    root,
+    checkpoint,
+    deleted,
+  }: { fs: FileSystem; root: string; checkpoint: StoreCheckpoint; deleted: DeletedTopics },
+  beginnings: Iterable<QueueBeginning>,
+): void {
+  const earlier: BoundsByQueue = new Map();
+  for (const { topic, queueId, minOffset } of beginnings) {
+    if (minOffset > 0)
+      raiseBound(earlier, topic, queueId, { bound: minOffset, physicalEnd: -1, minOffset, minPhysicalOffset: -1 });
+  }
+  if (earlier.size > 0) {
+    const { logicsPhysicalOffset } = checkpoint;
+    const nothing = { queues: [], index: undefined, logMinimum: -1 };
+    try {
+      return saveQueueBounds(fs, root, { ...nothing, logicsPhysicalOffset, deleted, earlier, cut: true });
+    } catch (error) {
+      if (!(error instanceof GantryError && error.code === 'DISK_FULL')) throw error;
+    }
+  }
   fs.remove(pathOf(root));
   fs.syncDirectory(`${root}/gantry`);
 }
@@ -288,5 +398,5 @@ export function dropIndexBound(fs: FileSystem, root: string): void {
   const bytes = readWhole(fs, pathOf(root));
   if (bytes === undefined) return;
   const { index: _, ...rest } = JSON.parse(unsealed(bytes)) as Saved;
-  saveDurably(fs, pathOf(root), sealed([JSON.stringify(rest)]));
+  replaceFile(fs, root, sealed([JSON.stringify(rest)]));
 }

@@ -2,6 +2,7 @@
 //
 //   load           decides which sides on disk can be trusted, and loads those; may refuse the start, and changes no queue
 //   beginChanges   empties the sides that are needed and not trusted; recovery or the back-fill builds them again
+//   noteProgress   during a long recovery: notes the leading side as whole, so that the next start keeps it
 //   finish         after recovery: notes the state of both sides, before the log takes a message
 
 import { type Clock, errorText, GantryError, type Logger, silentLogger } from '../../common/index.ts';
@@ -31,7 +32,7 @@ import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { isSameBoot } from './boot.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
-import type { QueueBounds } from './queue-bounds.ts';
+import { noBounds, type QueueBounds } from './queue-bounds.ts';
 import { DamageNote, type QueueSides, readQueueSides, saveQueueSides } from './queue-sides.ts';
 import { QueueEnds } from './recover-queues.ts';
 import { findShortTwins, trimTwins } from './recover-twins.ts';
@@ -139,7 +140,7 @@ export class QueueLoader {
     const { fs, logger, bounds, clean, isOurs, hasLog } = this.#options;
     const { leader } = this.#layout;
     // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
-    if (!isOurs) Object.assign(bounds, { known: false, queues: new Map(), index: undefined });
+    if (!isOurs) Object.assign(bounds, noBounds());
     const exists = {
       default: topicFolders(fs, this.#folder).length > 0,
       defaultRocksDB: this.#isSeparate !== undefined && !this.#note.exists,
@@ -253,6 +254,17 @@ export class QueueLoader {
     await this.#rocksDb?.beginWrites();
     this.ends.cut();
     if (this.queues instanceof CombinedQueues) trimTwins(this.queues, logMinimum);
+  }
+
+  /**
+   * Call this before a checkpoint vouches for what recovery has built so far. It vouches for the leading side only: the other one
+   * may have fallen behind, or is not written at all. @throws GantryError IO, DISK_FULL.
+   */
+  noteProgress(): void {
+    const state = this.#state(this.#layout.sides.length === 1);
+    if (!this.#knowsRocksDb || JSON.stringify(state) === JSON.stringify(this.#saved)) return;
+    saveQueueSides(this.#options.fs, this.#options.root, state);
+    this.#saved = state;
   }
 
   async finish(): Promise<void> {

@@ -80,7 +80,7 @@ test('a queue whose older pages a power cut has taken, as all of the log, begins
 
 test('a queue of which a power cut has left zeros ends at 0, not where the look at its newest files began', () => {
   const { store, queue } = withZeros(5);
-  const bounds = { known: false, lost: false, queues: new Map(), index: undefined, logMinimum: -1 };
+  const bounds = { known: false, lost: false, queues: new Map(), earlier: new Map(), index: undefined, logMinimum: -1 };
   const options = { clean: false, bounds, count: 1, mostLookedAt: 10, nothingLost: false, logger: silentLogger };
   new QueueEnds(store, options).find(queue);
   assert.equal(queue.maxOffset, 0);

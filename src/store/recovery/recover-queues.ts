@@ -15,7 +15,7 @@ import {
   unitSize,
 } from '../consume-queue/index.ts';
 import { lastPhysicalEnd } from './cut-queues.ts';
-import type { QueueBound, QueueBounds } from './queue-bounds.ts';
+import { eachBound, type QueueBound, type QueueBounds } from './queue-bounds.ts';
 import { UnitSum, unitsLookedAt } from './queue-sums.ts';
 
 const STEP_UNITS = 3200;
@@ -199,10 +199,20 @@ export function headlessQueues(store: QueueStore, bounds: QueueBounds, logMinimu
         ? logMinimum === 0 || (bounds.lost && queue.maxPhysicalEnd > logMinimum)
         : saved.minOffset < first &&
           saved.minOffset < saved.bound &&
-          (bounds.logMinimum === logMinimum || saved.minPhysicalOffset >= logMinimum);
+          (bounds.logMinimum === logMinimum ||
+            saved.minPhysicalOffset >= logMinimum ||
+            showsNoExpiry(queue, logMinimum));
     if (isHeadless) headless.push(queue);
   }
   return headless;
+}
+
+/**
+ * Retention has moved on since the bounds were saved, and may have removed the queue's first file. If it has, the file that is
+ * first now nearly always begins with an expired message. If it begins with one that is still in the log, only the log can tell.
+ */
+function showsNoExpiry(queue: ConsumeQueue, logMinimum: number): boolean {
+  return queue.files.length > 0 && queue.minPhysicalOffset >= logMinimum;
 }
 
 /** Place of the record of the view's first unit; -1 if it has none. */
@@ -288,21 +298,19 @@ export function continueExpiredQueues(
   logEnd: number = Number.POSITIVE_INFINITY,
 ): void {
   const store = kinds.queues;
-  for (const [topic, ofTopic] of bounds.queues) {
+  for (const [topic, queueId, saved] of eachBound(bounds)) {
     if (!canBeFolder(topic) || kinds.isBatch(topic) === true) continue;
-    for (const [queueId, saved] of ofTopic) {
-      const { physicalEnd } = saved;
-      // Messages behind the log's end were cut, and their offsets are given again.
-      const bound = saved.minPhysicalOffset >= logEnd ? saved.minOffset : saved.bound;
-      const queue = store.findOrCreate(topic, queueId);
-      if (queue.nextOffset >= bound) continue;
-      // The remaining units are older than the lost ones.
-      const isExpired = physicalEnd >= 0 && physicalEnd <= logMinimum && queue.maxPhysicalEnd <= logMinimum;
-      if (!queue.isFresh && !isExpired) continue;
-      store.clear(queue);
-      store.beginAt(queue, bound);
-      logger.warn(`${topic} queue ${queueId} was lost; its messages are gone from the log, and it goes on at ${bound}`);
-    }
+    const { physicalEnd } = saved;
+    // Messages behind the log's end were cut, and their offsets are given again.
+    const bound = saved.minPhysicalOffset >= logEnd ? saved.minOffset : saved.bound;
+    const queue = store.findOrCreate(topic, queueId);
+    if (queue.nextOffset >= bound) continue;
+    // The remaining units are older than the lost ones.
+    const hasExpired = saved.bound === saved.minOffset || (physicalEnd >= 0 && physicalEnd <= logMinimum);
+    if (!queue.isFresh && !(hasExpired && queue.maxPhysicalEnd <= logMinimum)) continue;
+    store.clear(queue);
+    store.beginAt(queue, bound);
+    logger.warn(`${topic} queue ${queueId} was lost; its messages are gone from the log, and it goes on at ${bound}`);
   }
 }
 

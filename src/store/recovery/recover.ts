@@ -1,16 +1,18 @@
 // Recovers a store at the start: finds out where the log really ends, and dispatches again what queues and index lack.
 //
-//   1 choose  the lowest position from which a queue or the index may lack something
+//   1 choose  the lowest position from which a queue or the index may lack something (choose-start.ts)
 //   2 check   whether durable records from there on are damaged (damage.ts)
 //   3 scan    the log from the file with that position on, and dispatch every sound record; repeats are skipped
 //   4 cut     what lies behind the last sound record: copy it to `gantry/cut`, then cut log, queues and index, durably
 //
+// Steps 2 and 3 can take minutes, so both save their progress (checked-ranges.ts, save-progress.ts).
+//
 // RocketMQ: DefaultMessageStore#recover. It scans at most commitLogRecoverMaxNum files, and older messages that lack a queue unit
 // stay lost. Gantry goes back as far as something is missing.
 
-import { type Clock, type Logger, peekI64, viewOf } from '../../common/index.ts';
+import type { Clock, Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT, Verify } from '../../message/index.ts';
+import { type RecordView, Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import {
   type AnyQueue,
@@ -23,16 +25,20 @@ import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import { cutSegments, type SegmentFile, segmentAt } from '../segment/index.ts';
 import { isConfirmedByOthers, type MessageStoreConfig } from '../store-config.ts';
+import { chooseStart, claimOf, lowerClaim, recordBeginsAt, type Start } from './choose-start.ts';
 import { cutToLog, dropUnitOf, rebuildFrom } from './cut-queues.ts';
 import type { DamageCheck } from './damage.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import { keepAside } from './keep-aside.ts';
-import { dropIndexBound, dropQueueBounds, type QueueBounds } from './queue-bounds.ts';
+import { LogSyncs } from './log-syncs.ts';
+import { dropIndexBound, dropQueueBounds, eachBound, type QueueBeginning, type QueueBounds } from './queue-bounds.ts';
 import type { LostUnits } from './recover-kinds.ts';
 import { continueExpiredQueues, type QueueEnds, recoverQueueStart } from './recover-queues.ts';
 import { describeRecovery, emptyReport, type RecoveryReport } from './report.ts';
-import { hasTornTopic, type ScanResult, scanLog, scanProgress } from './scan-log.ts';
+import { ProgressSaver } from './save-progress.ts';
+import { type ScanResult, scanLog, scanProgress } from './scan-log.ts';
 import type { ShareParser } from './share-parser.ts';
+import { hasLostBytes } from './torn-records.ts';
 import { reserveOffsets, savedConfirmOffset } from './unconfirmed.ts';
 
 export interface RecoverInput {
@@ -58,22 +64,14 @@ export interface RecoverInput {
   damage: DamageCheck;
   /** Threads that parse the log; undefined if the settings don't ask for them. */
   parser: ShareParser | undefined;
+  /** Milliseconds between two saves of the progress, and what to call in each (save-progress.ts). */
+  saveEveryMs: number;
+  beforeCheckpoint: () => void;
   /** Whether the last run ended with an orderly stop, which removes the file `abort`. */
   clean: boolean;
   /** Monotonic time at which loading began, and the duration of its parts in ms. */
   started: number;
   phases: Pick<RecoveryReport['phases'], 'queues' | 'look' | 'index'>;
-}
-
-/** Where the scan begins, and why. */
-interface Start {
-  /** Records from here on are dispatched. */
-  dispatchFrom: number;
-  /** Records from here on are checked. This is the start of the file with `dispatchFrom`, or that position itself. */
-  scanFrom: number;
-  /** Index of the file with `scanFrom`. */
-  first: number;
-  reason: string;
 }
 
 /** What the steps of a recovery share. */
@@ -82,6 +80,8 @@ interface Recovery extends RecoverInput {
   readonly rebuilt: Set<AnyQueue>;
   /** Records that end above this offset are not dispatched. */
   readonly confirmed: number;
+  /** Syncs the log after an unclean stop. */
+  readonly durable: LogSyncs | undefined;
 }
 
 /** @throws GantryError STORE_DAMAGED, IO, DISK_FULL. When it throws, all reads and syncs of the log have ended. */
@@ -104,13 +104,14 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
   const clean = given.clean && damage.mendedFrom === Number.POSITIVE_INFINITY;
   const isShared = isConfirmedByOthers(given.config);
   const confirmed = isShared ? savedConfirmOffset(given.checkpoint, kinds) : Number.POSITIVE_INFINITY;
-  const input: Recovery = { ...given, clean, confirmed, rebuilt: new Set() };
-  const report = emptyReport(clean);
   const durable = clean ? undefined : syncs;
+  const input: Recovery = { ...given, clean, confirmed, durable, rebuilt: new Set() };
+  const report = emptyReport(clean);
+  if (given.bounds.times === undefined) dispatcher.times.beginAt(start.dispatchFrom);
   durable?.also(start.first);
   const scanStarted = clock.monotonic();
   let { scan, gap } = await scanFrom(input, start, report);
-  if (gap !== undefined && start.dispatchFrom > files[0]!.base) {
+  if (gap !== undefined) {
     // Neither the checkpoint nor the saved bounds knew of these missing units, so none of them can be trusted.
     logger.warn(`${gap.topic} queue ${gap.queueId} lacks units: all queues are checked against the whole log`);
     const reason = `${gap.topic} queue ${gap.queueId} lacks units`;
@@ -122,6 +123,7 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
   }
   dispatcher.onRecovered = undefined;
   dispatcher.onSetAside = undefined;
+  damage.endCheck(scan);
 
   report.scannedFrom = start.scanFrom;
   report.dispatchedFrom = start.dispatchFrom;
@@ -151,9 +153,8 @@ async function recoverWith(given: RecoverInput, syncs: LogSyncs): Promise<Recove
       logger.error(
         `the log was durable up to ${damage.tornFrom} and ends at ${scan.end} now: what was between is lost`,
       );
-      input.checkpoint.mark?.lower(scan.end);
-      input.checkpoint.flush(true);
     }
+    lowerMark(input.checkpoint, scan.end);
     report.aside = keepAside(fs, clock, logger, files, scan.end, `${input.root}/gantry/cut`);
     await durable?.ended();
     cutSegments(fs, input.logFolder, files, scan.end, true);
@@ -231,13 +232,13 @@ async function lookForDamage({ files, index, damage }: RecoverInput, start: Star
   };
 }
 
-/** Scans the log once. `gap` is a queue that turned out to lack units of earlier records. */
+/** Scans the log once. `gap` is a queue that turned out to lack units of records that lie before the scan. */
 async function scanFrom(
   input: Recovery,
   start: Start,
   report: RecoveryReport,
 ): Promise<{ scan: ScanResult; gap: AnyQueue | undefined }> {
-  const { clock, logger, config, files, kinds, index, dispatcher, damage, clean, rebuilt } = input;
+  const { clock, logger, config, files, kinds, index, dispatcher, damage, clean, rebuilt, bounds } = input;
   const verify = verifyLevel(config);
   const indexFrom = index?.durableOffset ?? 0;
   const { dispatchFrom } = start;
@@ -246,6 +247,13 @@ async function scanFrom(
   // These units are put again and not durable until the next flush, so the checkpoint must not claim them.
   if (dispatchFrom < claimOf(files, input.checkpoint)) lowerClaim(input.checkpoint, dispatchFrom);
   kinds.queues.doubtFrom?.(dispatchFrom);
+  if (dispatchFrom < dispatcher.times.from) dispatcher.times.beginAt(dispatchFrom);
+  const recoveryFrom = Math.min(dispatchFrom, bounds.recovered?.from ?? dispatchFrom);
+  const saver = new ProgressSaver(input, recoveryFrom, async () => {
+    await input.durable?.ended();
+    if (input.durable !== undefined) input.fs.syncDirectory(input.logFolder);
+    return { flushed: damage.checked.to, newest: damage.last.storeTimestamp };
+  });
   let gap: AnyQueue | undefined;
   const told = scanProgress(clock, logger, total, start.reason);
   report.dispatched = 0;
@@ -254,7 +262,9 @@ async function scanFrom(
     if (rebuilt.has(queue)) return;
     rebuilt.add(queue);
     if (!clean) rebuildFrom(kinds, queue, ordinal, physicalOffset, dispatchFrom);
-    if (ordinal > queue.maxOffset) gap ??= queue;
+    if (ordinal <= queue.maxOffset || recoveryFrom <= files[0]!.base) return;
+    gap ??= queue;
+    saver.stop();
   };
   dispatcher.onSetAside = (record) => {
     if (!clean) dropUnitOf(kinds, record, rebuilt);
@@ -264,9 +274,9 @@ async function scanFrom(
     dispatcher.lastPhysicalOffset = last.physicalOffset;
   }
   let again = 0;
-  // Nothing behind a torn topic was synced. A replica gives it up and copies it again, or its log would differ for ever.
+  // Nothing behind a torn record was synced. A replica gives it up and copies it again, or its log would differ for ever.
   const isReplica = isConfirmedByOthers(config) || config.brokerRole === 'SLAVE';
-  const copiesFrom = isReplica && !clean && damage.tornFrom > 0 ? damage.tornFrom : Number.POSITIVE_INFINITY;
+  const mayBeTorn = (record: RecordView): boolean => !clean && !damage.wasDurable(record);
   let isTorn = false;
   const scan = await scanLog({
     files,
@@ -278,8 +288,14 @@ async function scanFrom(
     tornFrom: damage.tornFrom,
     checkedTo: damage.checked.from <= start.scanFrom ? damage.checked.to : 0,
     visit: (bytes, record) => {
-      isTorn = record.physicalOffset >= copiesFrom && hasTornTopic(bytes, record);
-      if (isTorn) return false;
+      // The caller scans the whole log then.
+      if (gap !== undefined) return false;
+      if (mayBeTorn(record) && hasLostBytes(bytes, record, config.mappedFileSizeCommitLog)) {
+        isTorn = isReplica;
+        if (isTorn) return false;
+        // Its queues may have a unit of it that only the end of the scan removes.
+        saver.stop();
+      }
       if (record.physicalOffset < damage.checked.to) again++;
       if (record.physicalOffset < dispatchFrom) return dispatcher.skipRecord(record);
       if (record.physicalOffset + record.totalSize > input.confirmed) {
@@ -288,13 +304,16 @@ async function scanFrom(
       }
       dispatcher.dispatchRecord(bytes, record, record.physicalOffset >= indexFrom);
       report.dispatched++;
+      saver.lastOffset = record.physicalOffset;
+      saver.lastTime = record.storeTimestamp;
     },
     progress: (scanned) => {
       while (kinds.sweep());
+      if (saver.isDue) return saver.save().then(() => told(scanned));
       return kinds.queues.backlog?.()?.then(() => told(scanned)) ?? told(scanned);
     },
   });
-  if (isTorn) scan.damage = 'a record has zeros in its topic: it was written in part';
+  if (isTorn) scan.damage = 'a record has zeros in its topic or properties: it was written in part';
   if (at > start.scanFrom) {
     scan.records += records - again;
     scan.scannedBytes += at - start.scanFrom;
@@ -329,55 +348,12 @@ function behindChecked(
   return { at: scanFrom, records: 0, last };
 }
 
-/** Syncs the files of the CommitLog, one after the other, while the log is scanned. */
-class LogSyncs {
-  readonly #files: readonly SegmentFile[];
-  #from: number;
-  #last: Promise<void> = Promise.resolve();
-  #stopped = false;
-
-  constructor(files: readonly SegmentFile[]) {
-    this.#files = files.slice();
-    this.#from = this.#files.length;
-  }
-
-  /** Also syncs the files from index `from` on. */
-  also(from: number): void {
-    this.#last = this.#chain(this.#last, this.#files.slice(from, this.#from));
-    this.#from = from;
-  }
-
-  /** @throws GantryError IO, DISK_FULL: a sync failed, and nobody knows what the disk holds. */
-  ended(): Promise<void> {
-    return this.#last;
-  }
-
-  /** Starts no further sync. Resolves when the running one has ended. */
-  async stop(): Promise<void> {
-    this.#stopped = true;
-    await this.#last.catch(() => {});
-  }
-
-  #chain(before: Promise<void>, files: readonly SegmentFile[]): Promise<void> {
-    let last = before;
-    for (const file of files) last = last.then(() => (this.#stopped ? undefined : sync(file)));
-    // `ended` reports the failure. Until somebody calls it, the rejection must not count as unhandled.
-    last.catch(() => {});
-    return last;
-  }
-}
-
-function sync(file: SegmentFile): Promise<void> {
-  return new Promise((resolve, reject) => {
-    file.handle().sync((error) => (error === undefined ? resolve() : reject(error)));
-  });
-}
-
 /**
  * The log ends before the offset that the checkpoint and the saved bounds name. They must not claim new bytes that are appended
  * there.
  */
-function takeBackClaims({ fs, root, checkpoint, bounds, config, kinds }: RecoverInput, end: number): void {
+function takeBackClaims(input: RecoverInput, end: number): void {
+  const { fs, root, checkpoint, bounds, config, kinds, files } = input;
   kinds.queues.doubtFrom?.(end);
   if (isConfirmedByOthers(config) && checkpoint.confirmPhyOffset > end) {
     checkpoint.confirmPhyOffset = end;
@@ -388,20 +364,24 @@ function takeBackClaims({ fs, root, checkpoint, bounds, config, kinds }: Recover
     if ((bounds.index?.durableOffset ?? 0) > end) dropIndexBound(fs, root);
     return;
   }
-  dropQueueBounds(fs, root);
+  dropQueueBounds(input, end === 0 ? [] : savedBeginnings(bounds, files[0]?.base ?? end));
   lowerClaim(checkpoint, end);
 }
 
-function lowerClaim(checkpoint: StoreCheckpoint, offset: number): void {
-  checkpoint.logicsPhysicalOffset = offset;
-  // Used where no offset is known, and by Java brokers.
-  checkpoint.logicsMsgTimestamp = 0;
-  checkpoint.flush(true);
+/** Where the queues begin, as far as the saved bounds tell. */
+function* savedBeginnings(bounds: QueueBounds, logMinimum: number): Generator<QueueBeginning> {
+  for (const [topic, queueId, { bound, physicalEnd, minOffset }] of eachBound(bounds)) {
+    yield { topic, queueId, minOffset: physicalEnd >= 0 && physicalEnd <= logMinimum ? bound : minOffset };
+  }
 }
 
-/** Every record below this position has its durable queue units, according to the checkpoint. */
-function claimOf(files: readonly SegmentFile[], { logicsPhysicalOffset, logicsMsgTimestamp }: StoreCheckpoint): number {
-  return logicsPhysicalOffset > 0 ? logicsPhysicalOffset : startByTime(files, logicsMsgTimestamp);
+/** The log is about to be cut at `end`, so the durable mark must not lie behind that. */
+function lowerMark(checkpoint: StoreCheckpoint, end: number): void {
+  const { mark } = checkpoint;
+  if (mark === undefined || mark.flushed <= end) return;
+  mark.lower(end);
+  checkpoint.flush(true);
+  mark.release();
 }
 
 /** Without any CommitLog file, queues and index describe nothing and are removed, as in RocketMQ. */
@@ -414,10 +394,7 @@ async function recoverEmpty(input: RecoverInput): Promise<RecoveryReport> {
   await index?.destroy();
   input.deleted.lowerTo(0);
   takeBackClaims(input, 0);
-  if (input.damage.tornFrom > 0) {
-    input.checkpoint.mark?.lower(0);
-    input.checkpoint.flush(true);
-  }
+  lowerMark(input.checkpoint, 0);
   const report = emptyReport(input.clean);
   report.reason = 'the log is empty';
   report.tookMs = clock.monotonic() - input.started;
@@ -428,96 +405,4 @@ async function recoverEmpty(input: RecoverInput): Promise<RecoveryReport> {
 export function verifyLevel(config: MessageStoreConfig): Verify {
   if (!config.checkCRCOnRecover) return Verify.STRUCTURE;
   return config.forceVerifyPropCRC ? Verify.PROPERTY_CRC : Verify.BODY_CRC;
-}
-
-/**
- * Chooses the position from which records are dispatched again, and where the scan begins. Without an index, only the queues
- * count.
- */
-export function chooseStart(
-  input: Pick<RecoverInput, 'files' | 'kinds' | 'checkpoint' | 'bounds' | 'clean' | 'config'> & {
-    index?: IndexService | undefined;
-    /** undefined if batch queues and extended units have not been checked yet. They don't count then. */
-    lost?: RecoverInput['lost'];
-  },
-  logger: Logger,
-): Start {
-  const { files, kinds, checkpoint, index, bounds, clean, config } = input;
-  const minimum = files[0]!.base;
-  // Records are dispatched in log order, so no queue has a unit behind the highest end, whatever a checkpoint claims.
-  let highest = minimum;
-  for (const queue of kinds.all()) highest = Math.max(highest, queue.maxPhysicalEnd);
-  let offset = highest;
-  let reason = 'the queues end here';
-  const lower = (position: number, why: string): void => {
-    if (position >= offset) return;
-    offset = position;
-    reason = why;
-  };
-  if (bounds.anew !== undefined) lower(minimum, bounds.anew);
-  if (bounds.database !== undefined) lower(bounds.database.checkpoint, 'RocksDB vouches for the queues up to here');
-  if (!clean && !bounds.database?.isAlone) {
-    const { logicsPhysicalOffset, logicsMsgTimestamp } = checkpoint;
-    const what = logicsPhysicalOffset > 0 ? 'the checkpoint' : "the checkpoint's time";
-    const vouches = logicsPhysicalOffset > 0 || logicsMsgTimestamp > 0;
-    lower(
-      claimOf(files, checkpoint),
-      vouches ? `${what} vouches for the queues up to here` : 'the checkpoint vouches for nothing',
-    );
-  }
-  for (const [topic, ofTopic] of bounds.anew === undefined ? bounds.queues : []) {
-    for (const [queueId, { bound }] of ofTopic) {
-      const queue = kinds.find(topic, queueId);
-      if (input.lost === undefined && queue?.isBatch) continue;
-      const found = queue?.maxOffset ?? 0;
-      if (found >= bound) continue;
-      logger.warn(
-        `${topic} queue ${queueId} ends at ${found}, but had ${bound} durable units: it is built again from the log`,
-      );
-      const lostFrom = Math.max(minimum, queue?.maxPhysicalEnd ?? minimum);
-      if (lostFrom <= offset) reason = `${topic} queue ${queueId} has lost units`;
-      offset = Math.min(offset, lostFrom);
-    }
-  }
-  if (bounds.lost) lower(minimum, 'what was saved of the queues is lost');
-  for (const { queue, position } of input.lost ?? []) {
-    lower(Math.max(minimum, position), `${queue.topic} queue ${queue.queueId} has lost units`);
-  }
-  if (index !== undefined) lower(Math.max(minimum, index.durableOffset), 'the index ends here');
-  offset = Math.max(minimum, offset);
-  const file = segmentAt(files, offset) ?? files.at(-1)!;
-  const start: Start = { dispatchFrom: offset, scanFrom: file.base, first: files.indexOf(file), reason };
-  // Another broker wrote last, so the bounds tell nothing. Its queues are compared with the log from the start of the file on.
-  if (!bounds.known) start.dispatchFrom = file.base;
-  if (config.enableAcceleratedRecovery && !clean && bounds.known && recordBeginsAt(file, offset)) {
-    start.scanFrom = offset;
-    start.reason += ', and the log before is not looked at';
-  }
-  return start;
-}
-
-/** Whether the bytes at an offset look like the head of a record. */
-function recordBeginsAt(file: SegmentFile, offset: number): boolean {
-  const head = new Uint8Array(PHYSICAL_OFFSET_AT + 8);
-  if (file.handle().readSync(head, 0, head.length, offset - file.base) < head.length) return false;
-  const view = viewOf(head);
-  const magic = view.getInt32(4);
-  return (magic === MAGIC_V1 || magic === MAGIC_V2) && peekI64(view, PHYSICAL_OFFSET_AT) === offset;
-}
-
-/**
- * RocketMQ: without logicsPhysicalOffset, the scan begins with the newest file whose first record was stored by
- * logicsMsgTimestamp.
- */
-export function startByTime(files: readonly SegmentFile[], time: number): number {
-  const head = new Uint8Array(ENTRY_HEAD_BYTES + 80);
-  for (let i = files.length - 1; i > 0; i--) {
-    const file = files[i]!;
-    if (file.handle().readSync(head, 0, head.length, 0) < head.length) continue;
-    const view = new DataView(head.buffer, headBytesAt(viewOf(head), 0));
-    const born = view.getInt32(36) & 0x10 ? 20 : 8;
-    const storeTimestamp = view.getInt32(48 + born) * 0x1_0000_0000 + view.getUint32(52 + born);
-    if (view.getInt32(0) > 0 && storeTimestamp > 0 && storeTimestamp <= time) return file.base;
-  }
-  return files[0]!.base;
 }

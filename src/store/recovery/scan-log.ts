@@ -2,26 +2,17 @@
 // are no record. RocketMQ: CommitLog#recoverNormally and #recoverAbnormally.
 
 import { type Clock, type Logger, viewOf } from '../../common/index.ts';
-import {
-  frameSizeAt,
-  isFillerAt,
-  RecordOutcome,
-  RecordView,
-  readFrame,
-  readRecord,
-  Verify,
-} from '../../message/index.ts';
+import { frameSizeAt, isFillerAt, RecordOutcome, RecordView, readFrame, Verify } from '../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { SharesScan } from './scan-shares.ts';
 import type { ShareParser } from './share-parser.ts';
+import { looksTorn, propertyCrcHolds } from './torn-records.ts';
 
 /** Bytes read at once. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
 /** Room in front of a window for a record that began in the previous one. */
 const CARRY_BYTES = 512 * 1024;
 const PROGRESS_EVERY_MS = 1000;
-/** A disk writes a sector completely or not at all. */
-const SECTOR_BYTES = 512;
 /** After so many bytes other work gets a turn, such as writing the index that was collected so far. */
 const SLICE_BYTES = 16 * 1024 * 1024;
 
@@ -356,39 +347,6 @@ class LogScan {
     ahead.catch(() => {});
     this.#ahead = ahead;
   }
-}
-
-/**
- * Whether the record that begins at `bytes[start]`, at byte `position` of its file, has lost bytes of its topic or properties in
- * a power cut. Bytes that did not reach the disk are zeros: whole sectors, or everything up to the record's end. A single byte 0
- * among others was sent by the client.
- */
-function looksTorn(bytes: Uint8Array, record: RecordView, start: number, position: number): boolean {
-  const { propertiesStart, propertiesEnd } = record;
-  if (hasTornTopic(bytes, record)) return true;
-  if (propertiesEnd === propertiesStart) return false;
-  if (bytes[propertiesEnd - 1] === 0) return true;
-  // Checks, for each sector with properties, the part that belongs to the record.
-  const toSector = start - position;
-  let from = Math.max(start, propertiesStart - ((propertiesStart - toSector) % SECTOR_BYTES));
-  while (from < propertiesEnd) {
-    const end = Math.min(propertiesEnd, from - ((from - toSector) % SECTOR_BYTES) + SECTOR_BYTES);
-    let i = from;
-    while (i < end && bytes[i] === 0) i++;
-    if (i === end) return true;
-    from = end;
-  }
-  return false;
-}
-
-export function hasTornTopic(bytes: Uint8Array, { topicStart, topicEnd }: RecordView): boolean {
-  for (let i = topicStart; i < topicEnd; i++) if (bytes[i] === 0) return true;
-  return false;
-}
-
-/** Whether the record at `at` ends with a correct property CRC. */
-function propertyCrcHolds(bytes: Uint8Array, view: DataView, at: number, end: number): boolean {
-  return readRecord(bytes, view, at, end, Verify.PROPERTY_CRC, new RecordView()) === RecordOutcome.RECORD;
 }
 
 /** Whether a sound record stands at a position of a file. Behind a filler, the start of the next file counts. */

@@ -3,9 +3,9 @@
 import type { Clock, Logger } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
+import { startByTime } from './choose-start.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import { topicOf } from './queue-trails.ts';
-import { startByTime } from './recover.ts';
 import { scanLog, scanProgress } from './scan-log.ts';
 
 export interface ScanSinceOptions {

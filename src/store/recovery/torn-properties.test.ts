@@ -48,3 +48,38 @@ for (const another of [true, false]) {
     await rebuilt.store.close();
   });
 }
+
+/** Kills a store that has not noted its last three records as durable, and returns the middle one. */
+async function killedWithUnsynced(bench: Bench, properties: Record<string, string>): Promise<PutResult> {
+  await bench.open();
+  await bench.put('T');
+  await bench.store.close();
+  await bench.open();
+  await bench.put('T');
+  const middle = await bench.put('T', properties);
+  await bench.put('T');
+  bench.fs.kill(new SeededRandom(1));
+  return middle;
+}
+
+test('a replica gives up a record that has lost a sector of its properties, though sound records follow it', async () => {
+  const bench = new Bench(1_700_000_000_000, { brokerRole: 'SLAVE' });
+  const master = new Bench(1_700_000_000_000);
+  const torn = await killedWithUnsynced(master, { long: 'v'.repeat(2000) });
+  Object.assign(bench, { fs: master.fs });
+  tear(bench, { ...torn, wroteOffset: 1024, wroteBytes: 512 }, 512);
+  await bench.open();
+  assert.equal(bench.store.watermarks.wrote, torn.wroteOffset);
+  assert.match(bench.logger.texts('warn').join(), /zeros in its topic or properties/);
+  await bench.store.close();
+});
+
+test('a replica keeps a record to whose properties the client has put a few zeros', async () => {
+  const bench = new Bench(1_700_000_000_000, { brokerRole: 'SLAVE' });
+  const master = new Bench(1_700_000_000_000);
+  await killedWithUnsynced(master, { long: 'v\0\0\0'.repeat(500) });
+  Object.assign(bench, { fs: master.fs });
+  await bench.open();
+  assert.equal(bench.store.maxOffsetInQueue('T', 0), 4);
+  await bench.store.close();
+});

@@ -18,7 +18,7 @@ import {
 import { parseDelayLevels } from '../dispatch/delay-levels.ts';
 import { LogDispatcher } from '../dispatch/dispatcher.ts';
 import { IndexLayout, IndexService } from '../index-file/index.ts';
-import { loadQueueBounds, type QueueBounds } from '../recovery/queue-bounds.ts';
+import { loadQueueBounds, noBounds, type QueueBounds } from '../recovery/queue-bounds.ts';
 import { openQueueKinds } from '../recovery/recover-kinds.ts';
 import { continueExpiredQueues } from '../recovery/recover-queues.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
@@ -76,7 +76,7 @@ export async function buildDerived(
   const queues = new SavedQueues(disk, root, input.log.start, marks);
   const bounds = loadQueueBounds({ fs: disk.fs, root, ...marks, isOurs: false, logger: silentLogger });
   // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
-  if (marks.flushed === undefined && queues.databasePath !== undefined) bounds.queues.clear();
+  if (marks.flushed === undefined && queues.databasePath !== undefined) Object.assign(bounds, noBounds());
   return await build(input, choice, { marks, queues, bounds }).finally(() => queues.close());
 }
 

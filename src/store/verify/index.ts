@@ -24,6 +24,7 @@ export { guessIndexSizes, keyCandidates, listIndexFiles } from './index-files.ts
 export { refuseHalfChangedStore } from './interrupted-tool.ts';
 export { type Damage, LogCursor } from './log-cursor.ts';
 export { LogFiles } from './log-files.ts';
+export { LogTimes } from './log-times.ts';
 export { listQueues, type QueueFiles, type QueueUnit } from './queue-files.ts';
 export { IS_FOLDER, ReadingDisk } from './reading-disk.ts';
 export { repairStore } from './repair.ts';

@@ -123,6 +123,13 @@ class MessagePrinter {
     if (this.#count === 0) process.stderr.write('No message was found.\n');
     if (this.#packed !== undefined && (this.#showedPacked || this.#options.body))
       process.stderr.write(`note: some bodies were taken as they are stored: ${this.#packed}\n`);
+    const { since, until, scan } = this.#options;
+    const assumed = scan || (since ?? until) === undefined ? 0 : this.#store.times.assumedBytes;
+    if (assumed > 0) {
+      process.stderr.write(
+        `note: ${bytesText(assumed)} of the log were searched as if store times never step back; --scan reads all of it\n`,
+      );
+    }
     this.#faults.end(this.#store);
   }
 }

@@ -1,0 +1,66 @@
+// Remembers in `<root>/gantry/checked.json` which parts of the log a start has checked for damage. The check comes before every
+// other change on disk, and can take minutes. Without this note, a start that is killed meanwhile would begin it again each time.
+// Only a slow check writes the file, and the end of the recovery removes it.
+
+import { GantryError } from '../../common/index.ts';
+import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+
+/** From the start of one sound record or file to the start of a later sound record. */
+type Range = [from: number, to: number];
+
+export class CheckedRanges {
+  readonly #fs: FileSystem;
+  readonly #folder: string;
+  readonly #path: string;
+  readonly #key: string;
+  /** Sorted, and none touches the next. */
+  #ranges: Range[] = [];
+  /** Whether an earlier start has left ranges. */
+  readonly isResumed: boolean;
+
+  /** `key` changes when the log gets new records or is checked in another way. A note with another key is ignored. */
+  constructor(fs: FileSystem, root: string, key: string) {
+    this.#fs = fs;
+    this.#folder = `${root}/gantry`;
+    this.#path = `${this.#folder}/checked.json`;
+    this.#key = key;
+    const bytes = readWhole(fs, this.#path);
+    try {
+      const saved = bytes === undefined ? undefined : JSON.parse(Buffer.from(bytes).toString());
+      if (saved?.key === key) for (const [from, to] of saved.ranges as Range[]) this.#add(from, to);
+    } catch {
+      // The file is not synced, so a power cut may have torn it. The log is checked again then.
+    }
+    this.isResumed = this.#ranges.length > 0;
+  }
+
+  /** Where a check that begins at `offset` goes on. */
+  behind(offset: number): number {
+    return this.#ranges.find(([from, to]) => from <= offset && offset < to)?.[1] ?? offset;
+  }
+
+  /** Adds a range and saves the note. If the disk refuses that, the start goes on without it. */
+  save(from: number, to: number): void {
+    this.#add(from, to);
+    try {
+      this.#fs.makeDirectory(this.#folder);
+      writeWhole(this.#fs, `${this.#path}.tmp`, JSON.stringify({ key: this.#key, ranges: this.#ranges }));
+      this.#fs.rename(`${this.#path}.tmp`, this.#path);
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+    }
+  }
+
+  /** Removes the note durably. Call this before the log changes. @throws GantryError IO. */
+  remove(): void {
+    if (this.#fs.stat(this.#path) === undefined) return;
+    this.#fs.remove(this.#path);
+    this.#fs.syncDirectory(this.#folder);
+  }
+
+  #add(from: number, to: number): void {
+    const touched = this.#ranges.filter((range) => range[0] <= to && from <= range[1]);
+    const joined: Range = [Math.min(from, touched[0]?.[0] ?? from), Math.max(to, touched.at(-1)?.[1] ?? to)];
+    this.#ranges = [...this.#ranges.filter((range) => !touched.includes(range)), joined].sort((a, b) => a[0] - b[0]);
+  }
+}

@@ -1,0 +1,47 @@
+// After a crash, the bytes that a start finds in the log may be in the system's memory only. They count as durable once synced.
+
+import type { SegmentFile } from '../segment/index.ts';
+
+/** Syncs the files of the CommitLog, one after the other, while the log is scanned. */
+export class LogSyncs {
+  readonly #files: readonly SegmentFile[];
+  #from: number;
+  #last: Promise<void> = Promise.resolve();
+  #stopped = false;
+
+  constructor(files: readonly SegmentFile[]) {
+    this.#files = files.slice();
+    this.#from = this.#files.length;
+  }
+
+  /** Also syncs the files from index `from` on. */
+  also(from: number): void {
+    this.#last = this.#chain(this.#last, this.#files.slice(from, this.#from));
+    this.#from = from;
+  }
+
+  /** @throws GantryError IO, DISK_FULL: a sync failed, and nobody knows what the disk holds. */
+  ended(): Promise<void> {
+    return this.#last;
+  }
+
+  /** Starts no further sync. Resolves when the running one has ended. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    await this.#last.catch(() => {});
+  }
+
+  #chain(before: Promise<void>, files: readonly SegmentFile[]): Promise<void> {
+    let last = before;
+    for (const file of files) last = last.then(() => (this.#stopped ? undefined : sync(file)));
+    // `ended` reports the failure. Until somebody calls it, the rejection must not count as unhandled.
+    last.catch(() => {});
+    return last;
+  }
+}
+
+function sync(file: SegmentFile): Promise<void> {
+  return new Promise((resolve, reject) => {
+    file.handle().sync((error) => (error === undefined ? resolve() : reject(error)));
+  });
+}

@@ -1,0 +1,119 @@
+// Saves how far a long recovery has come, so that the next start goes on from there if this one is killed. What is saved is an
+// ordinary checkpoint in the middle of the log, and the next start is an ordinary start after a crash:
+//
+//   sync the log ─► write and sync queues and index ─► save the queues' bounds ─► write the checkpoint (I5)
+
+import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
+import type { QueueKinds } from '../consume-queue/index.ts';
+import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { IndexService } from '../index-file/index.ts';
+import type { SegmentFile } from '../segment/index.ts';
+import type { DeletedTopics } from './deleted-topics.ts';
+import { type BoundsByQueue, eachBound, type QueueBounds, raiseBound, saveQueueBounds } from './queue-bounds.ts';
+
+/** Default of `StoreDependencies.recoverySaveMs`. */
+export const SAVE_EVERY_MS = 1000;
+/** The scan runs at least so many times as long as the last save took. */
+const REST_FACTOR = 4;
+
+export interface ProgressInput {
+  fs: FileSystem;
+  clock: Clock;
+  logger: Logger;
+  root: string;
+  files: readonly SegmentFile[];
+  kinds: QueueKinds;
+  index: IndexService | undefined;
+  checkpoint: StoreCheckpoint;
+  deleted: DeletedTopics;
+  bounds: QueueBounds;
+  dispatcher: LogDispatcher;
+  /** Milliseconds between two saves. */
+  saveEveryMs: number;
+  /** Called in each save, before the checkpoint claims more. */
+  beforeCheckpoint: () => void;
+}
+
+export class ProgressSaver {
+  /** Start and store time of the last record that the scan has dispatched; -1 if there is none. */
+  lastOffset = -1;
+  lastTime = 0;
+  readonly #input: ProgressInput;
+  readonly #recoveryFrom: number;
+  readonly #syncLog: () => Promise<Durable>;
+  #dueAt: number;
+
+  /** `recoveryFrom` is where the first of the interrupted starts began. `syncLog` tells how far the log is sound and durable. */
+  constructor(input: ProgressInput, recoveryFrom: number, syncLog: () => Promise<Durable>) {
+    this.#input = input;
+    this.#recoveryFrom = recoveryFrom;
+    this.#syncLog = syncLog;
+    this.#dueAt = input.clock.monotonic() + input.saveEveryMs;
+  }
+
+  get isDue(): boolean {
+    return this.lastOffset > 0 && this.#input.clock.monotonic() >= this.#dueAt;
+  }
+
+  /** Saves no more: what follows can be set right only by a scan that reaches the end. */
+  stop(): void {
+    this.#dueAt = Number.POSITIVE_INFINITY;
+  }
+
+  /** No record may be dispatched meanwhile. If the disk refuses the save, the recovery goes on without it. */
+  async save(): Promise<void> {
+    const { clock, logger, saveEveryMs } = this.#input;
+    const log = await this.#syncLog();
+    const started = clock.monotonic();
+    try {
+      await this.#flush();
+      this.#publish(log);
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      logger.warn(`the progress of this recovery cannot be saved (${error.message})`);
+    }
+    const now = clock.monotonic();
+    this.#dueAt = now + Math.max(saveEveryMs, REST_FACTOR * (now - started));
+  }
+
+  async #flush(): Promise<void> {
+    const { kinds, index } = this.#input;
+    await new Promise<void>((resolve, reject) => kinds.flush((error) => (error ? reject(error) : resolve())));
+    // A failed index does not matter here, since its own progress is saved with the bounds.
+    if (index !== undefined) await new Promise<void>((resolve) => index.flush(() => resolve()));
+  }
+
+  #publish(log: Durable): void {
+    const { fs, root, files, kinds, index, checkpoint, deleted, dispatcher, beforeCheckpoint } = this.#input;
+    saveQueueBounds(fs, root, {
+      logicsPhysicalOffset: this.lastOffset,
+      queues: kinds.all(),
+      index: index?.progress,
+      deleted,
+      logMinimum: files[0]!.base,
+      times: dispatcher.times.saved,
+      earlier: this.#unreached(),
+      recoveryFrom: this.#recoveryFrom,
+    });
+    beforeCheckpoint();
+    checkpoint.logicsPhysicalOffset = this.lastOffset;
+    checkpoint.logicsMsgTimestamp = this.lastTime;
+    checkpoint.mark?.raise({
+      flushed: Math.max(log.flushed, this.lastOffset),
+      newest: Math.max(log.newest, this.lastTime),
+    });
+    checkpoint.flush(true);
+  }
+
+  /** The bounds that this start has found, of the queues that are not that long again yet. */
+  #unreached(): BoundsByQueue {
+    const { bounds, kinds } = this.#input;
+    const unreached: BoundsByQueue = new Map();
+    for (const [topic, queueId, saved] of eachBound(bounds)) {
+      if ((kinds.find(topic, queueId)?.maxOffset ?? 0) < saved.bound) raiseBound(unreached, topic, queueId, saved);
+    }
+    return unreached;
+  }
+}

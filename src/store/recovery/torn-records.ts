@@ -1,0 +1,65 @@
+// Recognizes records that have lost bytes of their topic or properties in a crash. Unless enabledAppendPropCRC is on, no CRC
+// covers these bytes, so all that shows the loss is zeros in their place.
+
+import { viewOf } from '../../common/index.ts';
+import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+
+/** A disk writes a sector completely or not at all. */
+const SECTOR_BYTES = 512;
+/** Fewer zeros in a row, in a record that sound ones follow, were sent by the client. */
+const LEAST_LOST_BYTES = 8;
+
+/**
+ * Whether the record that begins at `bytes[start]`, at byte `position` of its file, has lost bytes of its topic or properties in
+ * a power cut. Bytes that did not reach the disk are zeros: whole sectors, or everything up to the record's end. A single byte 0
+ * among others was sent by the client.
+ */
+export function looksTorn(bytes: Uint8Array, record: RecordView, start: number, position: number): boolean {
+  const { propertiesStart, propertiesEnd } = record;
+  if (hasTornTopic(bytes, record)) return true;
+  if (propertiesEnd === propertiesStart) return false;
+  if (bytes[propertiesEnd - 1] === 0) return true;
+  // Checks, for each sector with properties, the part that belongs to the record.
+  const toSector = start - position;
+  let from = Math.max(start, propertiesStart - ((propertiesStart - toSector) % SECTOR_BYTES));
+  while (from < propertiesEnd) {
+    const end = Math.min(propertiesEnd, from - ((from - toSector) % SECTOR_BYTES) + SECTOR_BYTES);
+    let i = from;
+    while (i < end && bytes[i] === 0) i++;
+    if (i === end) return true;
+    from = end;
+  }
+  return false;
+}
+
+/**
+ * As `looksTorn`, for a record anywhere in the part of the log that was not synced. It asks for more zeros, because a wrong verdict
+ * would cost the records behind it, too. Lost bytes reach to the end of a sector or of the record.
+ */
+export function hasLostBytes(bytes: Uint8Array, record: RecordView, fileBytes: number): boolean {
+  if (hasTornTopic(bytes, record)) return true;
+  const { propertiesStart, propertiesEnd, totalSize, physicalOffset } = record;
+  const start = propertiesEnd - totalSize;
+  const inLastSector = ((physicalOffset % fileBytes) + totalSize) % SECTOR_BYTES;
+  let isTorn = endsWithZeros(bytes, propertiesStart, propertiesEnd);
+  for (let end = propertiesEnd - inLastSector; !isTorn && end > propertiesStart; end -= SECTOR_BYTES) {
+    isTorn = endsWithZeros(bytes, propertiesStart, end);
+  }
+  return isTorn && !propertyCrcHolds(bytes, viewOf(bytes), start, propertiesEnd);
+}
+
+function endsWithZeros(bytes: Uint8Array, start: number, end: number): boolean {
+  if (end - start < LEAST_LOST_BYTES) return false;
+  for (let i = end - LEAST_LOST_BYTES; i < end; i++) if (bytes[i] !== 0) return false;
+  return true;
+}
+
+function hasTornTopic(bytes: Uint8Array, { topicStart, topicEnd }: RecordView): boolean {
+  for (let i = topicStart; i < topicEnd; i++) if (bytes[i] === 0) return true;
+  return false;
+}
+
+/** Whether the record at `at` ends with a correct property CRC. */
+export function propertyCrcHolds(bytes: Uint8Array, view: DataView, at: number, end: number): boolean {
+  return readRecord(bytes, view, at, end, Verify.PROPERTY_CRC, new RecordView()) === RecordOutcome.RECORD;
+}

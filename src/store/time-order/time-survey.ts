@@ -1,0 +1,111 @@
+// Finds the steps of store times in the part of the log that Gantry has not dispatched itself, such as the log of a Java broker.
+// That means reading it once, so it is done only when somebody searches by time. It goes from the newest file to the oldest, and
+// what it has found is saved with the queues' bounds.
+
+import { bytesText, type Clock, GantryError, type Logger, viewOf } from '../../common/index.ts';
+import { ENTRY_HEAD_BYTES, frameSizeAt, headBytesAt, isFillerAt, MIN_RECORD_BYTES } from '../../message/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../consume-queue/index.ts';
+import { TimeOrder } from './time-order.ts';
+
+const WINDOW_BYTES = 1024 * 1024;
+/** Searches wait for a survey so long after it began. Clients give up after 3 s. */
+const MAX_WAIT_MS = 1500;
+
+export class TimeSurvey {
+  readonly #order: TimeOrder;
+  readonly #log: CommitLog;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  /** Set while a survey runs. It resolves when searches need not wait any longer. */
+  #waited: Promise<void> | undefined;
+  #running: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(order: TimeOrder, log: CommitLog, { clock, logger }: { clock: Clock; logger: Logger }) {
+    this.#order = order;
+    this.#log = log;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /**
+   * The order of store times. With `isNeeded`, that of the whole log; but a survey that takes long goes on in the background, and
+   * the order is known only in part until it ends.
+   */
+  async order(isNeeded: boolean): Promise<TimeOrder> {
+    if (!isNeeded) return this.#order;
+    if (this.#hasWork) this.#waited ??= new Promise((resolve) => this.#start(resolve));
+    await this.#waited;
+    return this.#order;
+  }
+
+  /** Resolves when nothing is being read any more. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+
+  get #hasWork(): boolean {
+    return !this.#isStopped && this.#order.from > this.#log.minimum;
+  }
+
+  #start(endWait: () => void): void {
+    const timer = this.#clock.after(MAX_WAIT_MS, () => {
+      this.#logger.warn(
+        `${bytesText(this.#order.from - this.#log.minimum)} of the log are being checked for store times that step back; ` +
+          'until that is done, a search by time can skip messages at such a step',
+      );
+      endWait();
+    });
+    this.#running = this.#run().finally(() => {
+      timer.cancel();
+      this.#waited = undefined;
+      endWait();
+    });
+  }
+
+  async #run(): Promise<void> {
+    const window = new Uint8Array(WINDOW_BYTES);
+    try {
+      while (this.#hasWork) await this.#addFile(window);
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      this.#logger.warn(`a search by time can skip messages, because the log cannot be read: ${error.message}`);
+    }
+  }
+
+  /** Adds the records of one file that lie before the known part. Only their heads are looked at. */
+  async #addFile(window: Uint8Array): Promise<void> {
+    const log = this.#log;
+    const end = this.#order.from;
+    const base = Math.floor((end - 1) / log.fileSize) * log.fileSize;
+    const older = new TimeOrder();
+    older.beginAt(base);
+    // Retention may remove the file meanwhile, and a cut may change it.
+    const isCurrent = (): boolean => this.#hasWork && this.#order.from === end && base >= log.minimum;
+    for (let position = base; end - position >= MIN_RECORD_BYTES; ) {
+      const bytes = window.subarray(0, Math.min(window.length, end - position));
+      await new Promise<void>((resolve, reject) => {
+        log.reads.readUnpaced(position, bytes.length, bytes, (error) => (error ? reject(error) : resolve()));
+      });
+      if (!isCurrent()) return;
+      position += noteHeads(older, viewOf(bytes), position);
+    }
+    this.#order.prepend(older);
+  }
+}
+
+/** Notes the records whose heads are in the view. Returns how far the next one lies; Infinity if the file has no more. */
+function noteHeads(order: TimeOrder, view: DataView, position: number): number {
+  let at = 0;
+  do {
+    const size = frameSizeAt(view, at);
+    const record = at + headBytesAt(view, at);
+    const isRecord = size >= MIN_RECORD_BYTES && record + STORE_TIME_HEAD_BYTES <= view.byteLength;
+    if (!isRecord || isFillerAt(view, at)) return Number.POSITIVE_INFINITY;
+    order.note(position + record, storeTimeIn(view, record));
+    at += size;
+  } while (at + ENTRY_HEAD_BYTES + STORE_TIME_HEAD_BYTES <= view.byteLength);
+  return at;
+}
