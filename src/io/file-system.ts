@@ -9,6 +9,7 @@
 
 import type { GantryError, Logger } from '../common/index.ts';
 import type { FileMapper } from './file-mapper.ts';
+import type { NameRules } from './name-rules.ts';
 
 /** Called exactly once; `error` is undefined on success. */
 export type Done = (error: GantryError | undefined) => void;
@@ -91,6 +92,11 @@ export interface FileSystem {
   usedFraction(path: string): number;
   /** Bytes of the whole partition; -1 if the system does not tell. */
   partitionBytes(path: string): number;
+  /**
+   * Which names the disk can hold in a folder, which need not exist yet. With `mayWrite`, a file is made and removed again to find
+   * out. A disk without this method holds every name.
+   */
+  nameRules?(folder: string, mayWrite: boolean): NameRules;
   /** Maps files into memory; absent where that is unsupported. Each access returns a new mapper. */
   readonly mapper?: FileMapper | undefined;
 }

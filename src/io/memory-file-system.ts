@@ -12,6 +12,7 @@ import { type FaultRule, Faults, type Hold, type InjectedFault, type Operation }
 import { MemoryFileHandle, powerError } from './memory-file-handle.ts';
 import { DirectoryNode, FileNode, MemoryMapping, type MemoryNode } from './memory-node.ts';
 import { ioError, MemoryTree } from './memory-tree.ts';
+import { ANY_NAME, type NameRules } from './name-rules.ts';
 
 const PAGE = 4096;
 
@@ -24,6 +25,8 @@ export interface MemoryFileSystemOptions {
   random?: Random;
   /** Folders that exist, durably, from the start. */
   directories?: readonly string[];
+  /** Lets the disk treat names as those of macOS or Windows do. By default it holds every name. */
+  names?: NameRules;
 }
 
 /** Applies as much of an operation in flight as an interruption might leave. */
@@ -70,7 +73,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#clock = clock;
     this.#random = options.random;
     this.#schedule = options.schedule ?? ((task) => clock.soon(task));
-    this.#tree = new MemoryTree(clock);
+    this.#tree = new MemoryTree(clock, options.names ?? ANY_NAME);
     for (const path of options.directories ?? []) this.makeDirectory(path);
     this.settle();
   }
@@ -211,6 +214,10 @@ export class MemoryFileSystem implements FileSystem {
     return Number.POSITIVE_INFINITY;
   }
 
+  nameRules(): NameRules {
+    return this.#tree.rules;
+  }
+
   #idOf(node: MemoryNode): number {
     let id = this.#ids.get(node);
     if (id === undefined) {
@@ -325,7 +332,7 @@ export class MemoryFileSystem implements FileSystem {
   clone(options: Omit<MemoryFileSystemOptions, 'directories'> = {}): MemoryFileSystem {
     this.#absorb();
     const copy = new MemoryFileSystem({ clock: this.#clock, ...options });
-    copy.#tree = this.#tree.clone(copy.#clock);
+    copy.#tree = this.#tree.clone(copy.#clock, options.names ?? this.#tree.rules);
     return copy;
   }
 

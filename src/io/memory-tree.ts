@@ -9,13 +9,16 @@ import {
   type NameChange,
   settleNames,
 } from './memory-node.ts';
+import { foldName, type NameRules, whyForbidden } from './name-rules.ts';
 
 export class MemoryTree {
+  readonly rules: NameRules;
   readonly #clock: Clock;
   #root: DirectoryNode;
   #changes: NameChange[] = [];
 
-  constructor(clock: Clock, root: DirectoryNode = new DirectoryNode(clock.now())) {
+  constructor(clock: Clock, rules: NameRules, root: DirectoryNode = new DirectoryNode(clock.now())) {
+    this.rules = rules;
     this.#clock = clock;
     this.#root = root;
   }
@@ -24,9 +27,16 @@ export class MemoryTree {
     let node: MemoryNode | undefined = this.#root;
     for (const name of split(path)) {
       if (!(node instanceof DirectoryNode)) return undefined;
-      node = node.seen.get(name);
+      node = node.seen.get(this.#spelling(node, name));
     }
     return node;
+  }
+
+  /** The name that a folder has for `name`. A disk that ignores case keeps the spelling with which a file was made. */
+  #spelling(directory: DirectoryNode, name: string): string {
+    if (!this.rules.ignoresCase || directory.seen.has(name)) return name;
+    const folded = foldName(this.rules, name);
+    return [...directory.seen.keys()].find((other) => foldName(this.rules, other) === folded) ?? name;
   }
 
   /** The folder that a path lies in, and its name there. @throws GantryError IO. */
@@ -36,7 +46,8 @@ export class MemoryTree {
     if (name === undefined) throw ioError(action, path, 'EBUSY');
     const directory = this.find(names.join('/'));
     if (!(directory instanceof DirectoryNode)) throw ioError(action, path, 'ENOENT');
-    return { directory, name };
+    if (whyForbidden(this.rules, name) !== undefined) throw ioError(action, path, 'EINVAL');
+    return { directory, name: this.#spelling(directory, name) };
   }
 
   change(change: NameChange): void {
@@ -57,7 +68,8 @@ export class MemoryTree {
   makeDirectory(path: string): void {
     let directory = this.#root;
     for (const name of split(path)) {
-      let next = directory.seen.get(name);
+      if (whyForbidden(this.rules, name) !== undefined) throw ioError('create the directory', path, 'EINVAL');
+      let next = directory.seen.get(this.#spelling(directory, name));
       if (next instanceof FileNode) throw ioError('create the directory', path, 'ENOTDIR');
       if (next === undefined) {
         next = new DirectoryNode(this.#clock.now());
@@ -118,8 +130,8 @@ export class MemoryTree {
   }
 
   /** An independent copy of the tree, with all content durable. */
-  clone(clock: Clock): MemoryTree {
-    return new MemoryTree(clock, this.#root.clone());
+  clone(clock: Clock, rules: NameRules): MemoryTree {
+    return new MemoryTree(clock, rules, this.#root.clone());
   }
 
   get usedPages(): number {

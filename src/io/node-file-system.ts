@@ -6,6 +6,7 @@ import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
 import { ioError } from './io-error.ts';
 import { loadFileMapper } from './mmap.ts';
+import { probeNameRules } from './node-name-rules.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { adviseRandom } from './read-advice.ts';
 
@@ -257,6 +258,8 @@ export const nodeFileSystem: FileSystem = {
       return -1;
     }
   },
+
+  nameRules: probeNameRules,
 
   get mapper(): FileMapper | undefined {
     return loadFileMapper();

@@ -1,6 +1,6 @@
 // The whole check of a store: `verifyStore` compares log and derived files, and this adds the files around them.
 
-import { type Fault, FileBytes, listIndexFiles, type StoreReport, verifyStore } from '../store/index.ts';
+import { type Fault, FileBytes, listIndexFiles, type StoreReport, sharingText, verifyStore } from '../store/index.ts';
 import { readConfigFiles } from './config-files.ts';
 import { limitedOffsets, offsetsPath } from './consumer-offsets.ts';
 import { unfinishedJournal } from './journal.ts';
@@ -73,6 +73,7 @@ function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
     for (const { file, reason } of odd) fault(file, reason);
   };
   const queueBytes = settings.mappedFileSizeConsumeQueue && Math.ceil(settings.mappedFileSizeConsumeQueue / 20) * 20;
+  for (const shared of store.sharedFolders) fault(`${root}/${shared.kind}/${shared.owner}`, sharingText(shared));
   for (const folder of store.extFolders) checkSizes(folder, settings.mappedFileSizeConsumeQueueExt);
   checkSizes(new FileBytes(fs, `${root}/timerlog`, 1, 0), settings.mappedFileSizeTimerLog);
   for (const { bytes, isBatch, physicalEnd } of store.queues) {

@@ -3,7 +3,7 @@
 import { basename } from 'node:path';
 import { countOf, GantryError } from '../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../io/index.ts';
-import { buildDerived, buildTimer, isLightQueue, type QueueKind } from '../store/index.ts';
+import { buildDerived, buildTimer, isLightQueue, type QueueKind, withTopicFolders } from '../store/index.ts';
 import { type OffsetWishes, offsetsPath, offsetsText, rebuiltOffsets } from './consumer-offsets.ts';
 import type { Journal } from './journal.ts';
 import { queueKindsOf, requireSettings, settingsOf } from './settings.ts';
@@ -93,6 +93,11 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
       hasTopic,
       isBatchTopic: (topic) => store.isBatchTopic(topic),
     });
+    // A topic without messages needs a folder of its own, too. Otherwise it would seem to share the other's still.
+    for (const { kind, owner, topic } of queues ? store.sharedFolders : []) {
+      for (const name of [owner, topic])
+        makeDirectoryDurably(withTopicFolders(fs, target, true), `${target}/${kind}/${name}`);
+    }
     notes.push(`the log has ${countOf(built.records, 'record')}`, ...built.notes);
   }
   if (parts.includes('timer'))

@@ -13,9 +13,12 @@ import {
   LogTimes,
   type QueueFiles,
   ReadingDisk,
+  readBounds,
   readMarks,
   type SavedMarks,
   SavedQueues,
+  sharedFolders,
+  withTopicFolders,
 } from '../store/index.ts';
 import { isObject } from './config-files.ts';
 import type { StoreSettings } from './settings.ts';
@@ -50,10 +53,10 @@ export class StoreDirectory {
   constructor(fs: FileSystem, root: string, given: Partial<StoreSettings> = {}, clock: Clock = systemClock) {
     if (fs.stat(root)?.isDirectory !== true) throw new GantryError('IO', `${root} is no directory`);
     this.root = root.replace(/(?<=.)\/+$/, '');
-    this.writableFs = fs;
+    this.writableFs = withTopicFolders(fs, this.root, false);
     this.clock = clock;
     this.given = given;
-    this.#disk = new ReadingDisk(fs);
+    this.#disk = new ReadingDisk(this.writableFs);
     this.fs = this.#disk.fs;
     this.marks = readMarks(this.fs, this.root);
     this.log = new LogFiles(this.fs, this.root, { ...given, commitLog: given.storePathCommitLog ?? undefined });
@@ -135,6 +138,16 @@ export class StoreDirectory {
   get #kinds(): ReadonlyMap<string, boolean> {
     this.#queueKinds ??= new Map(this.queues.map(({ topic, isBatch }) => [topic, isBatch]));
     return this.#queueKinds;
+  }
+
+  /** The folders that two topics have shared, because the disk cannot tell their names apart. */
+  get sharedFolders(): ReturnType<typeof sharedFolders> {
+    return sharedFolders(this.writableFs, this.root, this.#knownTopics(), false);
+  }
+
+  *#knownTopics(): Generator<string> {
+    yield* this.topics.keys();
+    yield* readBounds(this.fs, this.root, this.marks).queues.keys();
   }
 
   /** What could not be read so far. */

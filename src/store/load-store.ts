@@ -19,7 +19,8 @@ import { parseDelayLevels } from './dispatch/delay-levels.ts';
 import { type ArrivalListener, type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
 import { loadLogFiles, logFolderOf } from './ledger/ledger-folders.ts';
-import { chooseStart, claimOf, lowerClaim } from './recovery/choose-start.ts';
+import { reportNames, withTopicFolders } from './names/index.ts';
+import { chooseStart, claimNothing } from './recovery/choose-start.ts';
 import { DamageCheck } from './recovery/damage.ts';
 import { DeletedTopics } from './recovery/deleted-topics.ts';
 import { checkLogIsNotMissing } from './recovery/missing-log.ts';
@@ -30,6 +31,7 @@ import { type LostUnits, openQueueKinds, recoverQueueKinds } from './recovery/re
 import { headlessQueues, isOfEarlierLife } from './recovery/recover-queues.ts';
 import type { RecoveryReport } from './recovery/report.ts';
 import { SAVE_EVERY_MS } from './recovery/save-progress.ts';
+import { separateTopics } from './recovery/separate-topics.ts';
 import { ShareParser } from './recovery/share-parser.ts';
 import { parseHours } from './retention/index.ts';
 import { planSegments, ReadCache, ReadLane, type SegmentFile, type SegmentPlan } from './segment/index.ts';
@@ -51,6 +53,8 @@ export interface StoreDependencies {
   processId?: number;
   /** Whether a topic has batch queues (attribute queue.type = BatchCQ); undefined for a topic without a config. */
   isBatchTopic?: (topic: string) => boolean | undefined;
+  /** The topics that have a config. A start looks among them for names that its disk cannot tell apart. */
+  topicNames?: () => Iterable<string>;
   /** Whether a topic is compacted by key (attribute cleanup.policy = COMPACTION). Default: none is. */
   isCompactionTopic?: (topic: string) => boolean;
   random?: Random;
@@ -119,8 +123,9 @@ interface Surroundings {
 
 /** @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, STORE_UNWRITABLE, IO, CONFIG_VALUE. */
 export async function loadStore(config: MessageStoreConfig, dependencies: StoreDependencies): Promise<StoreParts> {
-  const { fs = nodeFileSystem, clock = systemClock, logger = silentLogger } = dependencies;
+  const { clock = systemClock, logger = silentLogger } = dependencies;
   const root = config.storePathRootDir;
+  const fs = withTopicFolders(dependencies.fs ?? nodeFileSystem, root, true);
   const logFolder = logFolderOf(config);
   // It starts its threads only if there is much to parse.
   const parser = config.enableBuildConsumeQueueConcurrently
@@ -192,6 +197,9 @@ async function load(
   const logMinimum = files[0]?.base ?? 0;
   const lost = cutDamagedQueues(around, kinds, saved, clean, files);
   removeDeletedQueues(kinds, deleted, logMinimum);
+  const isOurs = durable !== undefined;
+  lost.push(...separateTopics({ ...around, ...saved, files, kinds, isOurs }, dependencies.topicNames?.() ?? []));
+  reportNames(fs, root, logger);
   let arrival: ArrivalListener = () => {};
   const dispatcher = new LogDispatcher({
     clock,
@@ -368,9 +376,7 @@ function cutDamagedQueues(
   const { queues } = kinds;
   const logMinimum = files[0]?.base ?? 0;
   const headless = headlessQueues(queues, bounds, logMinimum);
-  if (headless.length > 0 && files.length > 0 && claimOf(files, checkpoint) > logMinimum) {
-    lowerClaim(checkpoint, logMinimum);
-  }
+  if (headless.length > 0) claimNothing(files, checkpoint);
   for (const queue of headless) {
     logger.warn(`${queue.folder} has lost its first file: the queue is built again from the log`);
     queues.clear(queue);

@@ -2,15 +2,17 @@
 // this file do the work, and engine.ts connects them.
 
 import { type Clock, type GantryError, type Logger, type QueueOffset, queueOffset } from '../common/index.ts';
+import { ANY_NAME } from '../io/index.ts';
 import type { RecordView } from '../message/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
 import type { CompactionStore } from './compaction/index.ts';
-import { type ConsumeQueue, canBeFolder, type QueueKinds } from './consume-queue/index.ts';
+import { type ConsumeQueue, canBeFolder, FILES, type QueueKinds, queueLayout } from './consume-queue/index.ts';
 import type { ArrivalListener, LogDispatcher } from './dispatch/dispatcher.ts';
 import { Engine, type LogWatcher, type StoreFigures } from './engine.ts';
 import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
 import { Ledger } from './ledger/ledger.ts';
 import { loadStore, type StoreDependencies, type StoreParts } from './load-store.ts';
+import { nameRulesOf, QueueNames } from './names/index.ts';
 import {
   BatchEncoder,
   LongBatch,
@@ -60,6 +62,11 @@ export class MessageStore {
   readonly times: StageTimes;
   /** The confirm offset, and what else masters and slaves need. */
   readonly replication: Replication;
+  /**
+   * Which names the disk can hold. The store itself takes every name and keeps all apart, but a Java broker could not. So a broker
+   * asks here before it accepts a new one.
+   */
+  readonly names: QueueNames;
 
   /** The logs of topics that are compacted by key; undefined if enableCompaction is off. */
   readonly compaction: CompactionStore | undefined;
@@ -88,6 +95,8 @@ export class MessageStore {
   private constructor(parts: StoreParts, engine: Engine) {
     this.config = parts.config;
     this.recovery = parts.report;
+    const hasFolders = queueLayout(parts.config).sides.includes(FILES);
+    this.names = new QueueNames(hasFolders ? nameRulesOf(parts.fs) : ANY_NAME, parts.kinds);
     this.retention = engine.retention;
     this.times = engine.times;
     this.replication = new Replication(parts, engine);

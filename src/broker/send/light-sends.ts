@@ -5,6 +5,7 @@
 //
 // A send is refused if its message would not be listed. RocketMQ: stores it and reports success, and the consumer waits for ever.
 
+import { holdsAnyName } from '../../io/index.ts';
 import { nameBytes, PropertyName, type PropertyTable } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue, mayNameLightQueues } from '../../store/index.ts';
@@ -23,7 +24,8 @@ export function lightRefusal({ config, store }: Context, topic: string, table: P
   const isLite = table.find(LITE_TOPIC) >= 0;
   if (!isLite && table.find(QUEUE_NAMES) < 0) return undefined;
   const { enableLmq, enableMultiDispatch } = store.config;
-  if (!isLite && enableLmq && enableMultiDispatch) return undefined;
+  const checksNames = !holdsAnyName(store.names.rules);
+  if (!isLite && enableLmq && enableMultiDispatch && !checksNames) return undefined;
   const lite = table.get(LITE_TOPIC) ?? '';
   const names = table.get(QUEUE_NAMES) ?? '';
   if (lite === '' && !names.split(',').some(isLightQueue)) return undefined;
@@ -36,7 +38,8 @@ export function lightRefusal({ config, store }: Context, topic: string, table: P
       `enableLmq is ${enableLmq} and enableMultiDispatch is ${enableMultiDispatch}, both must be true`;
     return { code: ResponseCode.NO_PERMISSION, remark };
   }
-  const fault = lite === '' ? undefined : liteTopicFault(topic, lite);
+  let fault = lite === '' ? undefined : liteTopicFault(topic, lite);
+  if (checksNames) fault ??= store.names.lightFault(lite === '' ? names.split(',') : [lightQueueOf(topic, lite)]);
   return fault === undefined ? undefined : { code: ResponseCode.MESSAGE_ILLEGAL, remark: fault };
 }
 

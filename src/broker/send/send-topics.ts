@@ -28,8 +28,8 @@ export interface SendTopic {
   queues: readonly ConsumeQueue[] | undefined;
   readonly name: string;
   readonly bytes: Uint8Array;
-  /** The refusal, if the topic's name alone forbids sending to it. */
-  readonly fault: { code: number; remark: string } | undefined;
+  /** The refusal, if the topic's name forbids sending to it or creating it. */
+  fault: { code: number; remark: string } | undefined;
   readonly isRetry: boolean;
   /** For a static topic: the mapping of its logic queues. */
   mapping: TopicQueueMappingDetail | undefined;
@@ -116,6 +116,7 @@ export class SendTopics {
     const config = topics.isUnsaved(topic.name) ? undefined : topics.select(topic.name);
     topic.config = config;
     topic.version = topics.version;
+    topic.fault = nameFault(topic.name) ?? diskFault(topics.diskFault(topic.name));
     topic.queueNums = config === undefined ? 0 : Math.max(config.writeQueueNums, config.readQueueNums);
     topic.queues = config === undefined ? undefined : this.#context.store.queuesOf(topic.name);
     if (config !== undefined) topic.puts = this.#context.traffic.puts.of(topic.name);
@@ -141,6 +142,10 @@ export class SendTopics {
     if (created !== undefined || !topic.isRetry) return created;
     return topics.createInSendBack(topic.name, 1, Perm.READ | Perm.WRITE, false, topicSysFlag);
   }
+}
+
+function diskFault(remark: string | undefined): SendTopic['fault'] {
+  return remark === undefined ? undefined : { code: ResponseCode.INVALID_PARAMETER, remark };
 }
 
 function nameFault(name: string): SendTopic['fault'] {

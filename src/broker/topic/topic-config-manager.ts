@@ -8,6 +8,7 @@
 // RocketMQ: TopicConfigManager saves the whole table before it continues, and reports success even if the save failed.
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
+import { ANY_NAME, type NameRules, nameFault } from '../../io/index.ts';
 import { isLightQueue, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
@@ -40,6 +41,8 @@ export class TopicConfigManager extends ConfigManager {
    * here. RocketMQ: LmqTopicConfigManager.
    */
   lightQueues = false;
+  /** Which names the store's disk can hold. */
+  nameRules: NameRules = ANY_NAME;
   readonly #config: BrokerConfig;
   readonly #table = new Map<string, TopicConfig>();
   readonly #changed: TopicsChanged;
@@ -73,6 +76,16 @@ export class TopicConfigManager extends ConfigManager {
 
   #isLight(topic: string): boolean {
     return this.lightQueues && isLightQueue(topic);
+  }
+
+  /**
+   * Why a client may not create this topic on the store's disk; undefined if it may, or if the topic exists. `beside` are other
+   * topics that it creates at the same time. Unlike Gantry, RocketMQ accepts such names and mixes up their messages.
+   */
+  diskFault(topic: string, beside: readonly string[] = []): string | undefined {
+    if (this.has(topic)) return undefined;
+    const fault = nameFault(this.nameRules, topic, this.#table.keys()) ?? nameFault(this.nameRules, topic, beside);
+    return fault === undefined ? undefined : `The topic ${topic} cannot be created: ${fault}.`;
   }
 
   /** True while a power failure could still lose the topic. It must not accept messages until then. */
@@ -127,6 +140,11 @@ export class TopicConfigManager extends ConfigManager {
   ): TopicConfig | undefined {
     const existing = this.select(topic);
     if (existing !== undefined) return existing;
+    const fault = this.diskFault(topic);
+    if (fault !== undefined) {
+      this.environment.logger.warn(`${fault} (producer ${producerAddress})`);
+      return undefined;
+    }
     const example = this.#table.get(defaultTopic);
     if (example === undefined) {
       this.environment.logger.warn(

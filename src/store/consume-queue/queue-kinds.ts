@@ -32,7 +32,7 @@ export function isOneLightName(bytes: Uint8Array, start: number, end: number): b
 }
 
 export class QueueKinds {
-  /** Whether a topic can have no queues, because a file of RocksDB has the name of its folder. */
+  /** Whether a topic can have no queues, because the disk has no name for its folder. */
   isBlocked: (topic: string) => boolean = () => false;
   /** The plain queues. */
   readonly queues: QueueStore;

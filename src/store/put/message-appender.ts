@@ -20,7 +20,14 @@ import {
   writeRecord,
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import { type AnyQueue, canBeFolder, isLightQueue, type QueueKinds, type QueueStore } from '../consume-queue/index.ts';
+import {
+  type AnyQueue,
+  canBeFolder,
+  clashesWithDatabase,
+  isLightQueue,
+  type QueueKinds,
+  type QueueStore,
+} from '../consume-queue/index.ts';
 import { furtherPlaces } from '../dispatch/multi-dispatch.ts';
 import type { EntryWriter } from '../ledger/entry-writer.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -280,7 +287,8 @@ export class MessageAppender {
 
   #illegalTopic({ topic }: PutRequest, result: PutResult): PutMessageStatus {
     result.reason = `the topic ${JSON.stringify(topic)} cannot be the name of a folder`;
-    if (this.#kinds.isBlocked(topic)) result.reason += ' beside the files of RocksDB';
+    if (this.#kinds.isBlocked(topic))
+      result.reason += clashesWithDatabase(topic.toUpperCase()) ? ' beside the files of RocksDB' : ' on this disk';
     return PutMessageStatus.MESSAGE_ILLEGAL;
   }
 

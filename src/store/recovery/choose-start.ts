@@ -135,3 +135,9 @@ export function claimOf(
 ): number {
   return logicsPhysicalOffset > 0 ? logicsPhysicalOffset : startByTime(files, logicsMsgTimestamp);
 }
+
+/** Call this before queues are emptied in order to be built again from the whole log. @throws GantryError IO, DISK_FULL. */
+export function claimNothing(files: readonly SegmentFile[], checkpoint: StoreCheckpoint): void {
+  const minimum = files[0]?.base;
+  if (minimum !== undefined && claimOf(files, checkpoint) > minimum) lowerClaim(checkpoint, minimum);
+}

@@ -28,6 +28,7 @@ import {
   SIDE_NAMES,
   topicFolders,
 } from '../consume-queue/index.ts';
+import { nameRulesOf, TopicFolders } from '../names/index.ts';
 import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { isSameBoot } from './boot.ts';
@@ -114,8 +115,8 @@ export class QueueLoader {
       sides.length === 1
         ? (rocksDb ?? this.#files)
         : new CombinedQueues({ default: this.#files, defaultRocksDB: rocksDb! }, this.#layout);
-    const blocked = [...bounds.queues.keys(), ...Array.from(rocksDb?.all() ?? [], ({ topic }) => topic)].find(
-      this.isBlocked,
+    const blocked = [...bounds.queues.keys(), ...Array.from(rocksDb?.all() ?? [], ({ topic }) => topic)].find((topic) =>
+      this.#clashes(topic),
     );
     if (blocked === undefined) return;
     const advice = 'run gantry store migrate on the stopped store';
@@ -125,11 +126,18 @@ export class QueueLoader {
     );
   }
 
-  /** Whether the folder of a topic would have the name of a file of the database. */
+  /** Whether a topic can have no folder: it would have the name of a file of the database, or an escaped name that is too long. */
   readonly isBlocked = (topic: string): boolean => {
-    const sharesFolder = this.#isSeparate === false || this.#rocksDb?.path === this.#folder;
-    return sharesFolder && this.#layout.sides.includes(FILES) && clashesWithDatabase(topic);
+    const { fs } = this.#options;
+    if (!this.#layout.sides.includes(FILES)) return false;
+    return this.#clashes(topic) || (fs instanceof TopicFolders && fs.isTooLong(this.#folder, topic));
   };
+
+  #clashes(topic: string): boolean {
+    const sharesFolder = this.#isSeparate === false || this.#rocksDb?.path === this.#folder;
+    const name = sharesFolder && nameRulesOf(this.#options.fs).ignoresCase ? topic.toUpperCase() : topic;
+    return sharesFolder && this.#layout.sides.includes(FILES) && clashesWithDatabase(name);
+  }
 
   /** False for a store that has only ever had files. */
   get #knowsRocksDb(): boolean {

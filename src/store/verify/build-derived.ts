@@ -18,7 +18,8 @@ import {
 import { parseDelayLevels } from '../dispatch/delay-levels.ts';
 import { LogDispatcher } from '../dispatch/dispatcher.ts';
 import { IndexLayout, IndexService } from '../index-file/index.ts';
-import { loadQueueBounds, noBounds, type QueueBounds } from '../recovery/queue-bounds.ts';
+import { nameRulesOf, withTopicFolders } from '../names/index.ts';
+import { noBounds, type QueueBounds } from '../recovery/queue-bounds.ts';
 import { openQueueKinds } from '../recovery/recover-kinds.ts';
 import { continueExpiredQueues } from '../recovery/recover-queues.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
@@ -29,7 +30,7 @@ import type { LogFiles } from './log-files.ts';
 import { findMisfiled, MOST_SUSPECTS } from './misfiled.ts';
 import type { QueueFiles } from './queue-files.ts';
 import { ReadingDisk } from './reading-disk.ts';
-import { readMarks, type SavedMarks } from './saved-marks.ts';
+import { readBounds, readMarks, type SavedMarks } from './saved-marks.ts';
 import { type QueueKind, SavedQueues } from './saved-queues.ts';
 
 /** After so many bytes of the log, what was built from them is written. */
@@ -74,10 +75,11 @@ export async function buildDerived(
   const disk = new ReadingDisk(input.fs);
   const marks = readMarks(disk.fs, root);
   const queues = new SavedQueues(disk, root, input.log.start, marks);
-  const bounds = loadQueueBounds({ fs: disk.fs, root, ...marks, isOurs: false, logger: silentLogger });
+  const bounds = readBounds(disk.fs, root, marks);
   // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
   if (marks.flushed === undefined && queues.databasePath !== undefined) Object.assign(bounds, noBounds());
-  return await build(input, choice, { marks, queues, bounds }).finally(() => queues.close());
+  const fs = withTopicFolders(input.fs, input.target, true);
+  return await build({ ...input, fs }, choice, { marks, queues, bounds }).finally(() => queues.close());
 }
 
 /** What the store that is read knows of its queues. */
@@ -110,7 +112,8 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
     const records = await dispatchAll(input, dispatcher, kinds, (damage) => {
       if (!(mayBeTorn && damage.isTail && damage.start >= old.marks.knownEnd)) refuseDamage(log, damage);
     });
-    for (const [start, reason] of findMisfiled(log, old.queues.list(), suspects)) refuseDamage(log, { start, reason });
+    for (const [start, reason] of findMisfiled(log, old.queues.list(), suspects, nameRulesOf(input.fs)))
+      refuseDamage(log, { start, reason });
     if (choice.queues && log.start > 0) continueExpiredQueues(kinds, old.bounds, log.start, silentLogger);
     if (choice.queues && (log.start > 0 || choice.wholeBelow !== undefined)) keepExpiredQueues(old, kinds, log.start);
     kinds.syncLanes = SYNC_LANES;

@@ -12,6 +12,7 @@ export {
   unitTag,
 } from '../consume-queue/index.ts';
 export { furtherPlaces } from '../dispatch/multi-dispatch.ts';
+export { sharedFolders, sharingText, withTopicFolders } from '../names/index.ts';
 export { openRowDatabase } from '../rows/row-database.ts';
 export { ROW_HALF_TOPIC } from '../rows/trans-rows.ts';
 export { type BuildInput, buildDerived, refuseDamage } from './build-derived.ts';
@@ -29,7 +30,7 @@ export { listQueues, type QueueFiles, type QueueUnit } from './queue-files.ts';
 export { IS_FOLDER, ReadingDisk } from './reading-disk.ts';
 export { repairStore } from './repair.ts';
 export { fillerBytes, planReplacements } from './replacements.ts';
-export { readMarks, type SavedMarks } from './saved-marks.ts';
+export { readBounds, readMarks, type SavedMarks } from './saved-marks.ts';
 export {
   hasRocksDbQueues,
   isLibraryMissing,

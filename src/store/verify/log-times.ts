@@ -1,13 +1,11 @@
 // Searches the log of a store that is not open by store time, also where the times step back (time-order.ts).
 
-import { silentLogger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
-import { loadQueueBounds } from '../recovery/queue-bounds.ts';
 import { type Stretch, TimeOrder } from '../time-order/index.ts';
 import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
-import type { SavedMarks } from './saved-marks.ts';
+import { readBounds, type SavedMarks } from './saved-marks.ts';
 
 /** A part of the log for which no broker has saved the order of times is read, if it has at most so many bytes. */
 const MAX_READ_BYTES = 256 * 1024 * 1024;
@@ -21,7 +19,7 @@ export class LogTimes {
   constructor(fs: FileSystem, root: string, log: LogFiles, marks: SavedMarks) {
     this.#log = log;
     const end = log.start + new LogCursor(log).total;
-    const saved = loadQueueBounds({ fs, root, ...marks, isOurs: false, logger: silentLogger }).times;
+    const saved = readBounds(fs, root, marks).times;
     const isKnown = saved !== undefined && marks.flushed !== undefined && end - saved.to <= MAX_READ_BYTES;
     const order = new TimeOrder(isKnown ? saved : undefined);
     const tail = new LogCursor(log).seek((record) => record.physicalOffset > (isKnown ? saved.to : end));

@@ -1,6 +1,7 @@
 // No CRC covers a record's topic, queue id and queue offset. If one of them is damaged, only the queue's unit still
 // knows the truth. Building the queues again would then spread the damage.
 
+import { foldName, type NameRules } from '../../io/index.ts';
 import { isLightQueue } from '../consume-queue/index.ts';
 import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
@@ -14,6 +15,7 @@ export function findMisfiled(
   log: LogFiles,
   queues: Iterable<QueueFiles>,
   suspects: readonly number[],
+  rules: NameRules,
 ): Map<number, string> {
   const found = new Map<number, string>();
   if (suspects.length === 0) return found;
@@ -24,7 +26,8 @@ export function findMisfiled(
     const unit = queue.unit(n);
     if (unit === undefined || !cursor.at(unit.physicalOffset) || record.totalSize !== unit.size) return -1;
     const same = [
-      cursor.topic === queue.topic,
+      // If two topics have shared a folder, the unit is at fault and not the record.
+      foldName(rules, cursor.topic) === foldName(rules, queue.topic),
       record.queueId === queue.queueId,
       record.queueOffset === unit.queueOffset,
     ];

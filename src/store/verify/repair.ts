@@ -29,8 +29,10 @@ export function repairStore(
   const move = (from: string, name: string): void => {
     if (fs.stat(from) === undefined) return;
     makeDirectoryDurably(fs, aside);
-    let to = `${aside}/${name}`;
-    for (let n = 2; fs.stat(to) !== undefined; n++) to = `${aside}/${name}.${n}`;
+    // Not every disk holds every character of a topic's name.
+    const first = `${aside}/${name.replace(/[^\w%$+.-]/g, '_')}`;
+    let to = first;
+    for (let n = 2; fs.stat(to) !== undefined; n++) to = `${first}.${n}`;
     rename(from, to);
     fs.syncDirectory(aside);
     fs.syncDirectory(from.slice(0, from.lastIndexOf('/')));

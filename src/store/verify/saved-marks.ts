@@ -4,6 +4,7 @@ import { FakeClock, silentLogger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
 import { DeletedTopics } from '../recovery/deleted-topics.ts';
+import { loadQueueBounds, type QueueBounds } from '../recovery/queue-bounds.ts';
 import { TimerCheckpoint } from '../timer/timer-checkpoint.ts';
 
 export interface SavedMarks {
@@ -16,6 +17,11 @@ export interface SavedMarks {
   readonly knownEnd: number;
   readonly deleted: DeletedTopics;
   readonly timer: TimerCheckpoint;
+}
+
+/** The bounds of the queues, as Gantry has saved them. */
+export function readBounds(fs: FileSystem, root: string, marks: SavedMarks): QueueBounds {
+  return loadQueueBounds({ fs, root, ...marks, isOurs: false, logger: silentLogger });
 }
 
 export function readMarks(fs: FileSystem, root: string): SavedMarks {

@@ -3,6 +3,7 @@
 
 import type { FileSystem } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
+import { nameRulesOf, withTopicFolders } from '../names/index.ts';
 import { checkSecondKind } from './compare-saved.ts';
 import { type CrcResult, startCrcThread } from './crc-thread.ts';
 import { type Fault, faultOfPath } from './fault.ts';
@@ -59,7 +60,7 @@ export interface StoreReport {
 
 /** A file that can't be read is a fault. @throws GantryError CONFIG_VALUE for messageDelayLevel. */
 export async function verifyStore(real: FileSystem, root: string, options: VerifyOptions): Promise<StoreReport> {
-  const disk = new ReadingDisk(real);
+  const disk = new ReadingDisk(withTopicFolders(real, root, false));
   const marks = readMarks(disk.fs, root);
   const log = new LogFiles(disk.fs, root, options);
   log.knownEnd = options.thorough ? Number.POSITIVE_INFINITY : marks.knownEnd;
@@ -75,7 +76,8 @@ async function compareAll(
 ): Promise<StoreReport> {
   let check = new RecordCheck(fs, root, options, log, marks, saved);
   let walked = await walk(real, root, log, check, options);
-  for (const [offset, reason] of findMisfiled(log, saved.list(), check.suspects)) log.rejected.set(offset, reason);
+  for (const [offset, reason] of findMisfiled(log, saved.list(), check.suspects, nameRulesOf(real)))
+    log.rejected.set(offset, reason);
   if (log.rejected.size > 0) {
     check = new RecordCheck(fs, root, options, log, marks, saved);
     walked = await walk(real, root, log, check, options);

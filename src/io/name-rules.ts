@@ -1,0 +1,47 @@
+// Which names a disk can hold and tell apart. The usual disks of macOS and Windows take `orders` and `Orders` for one name, and
+// Windows forbids some characters and the names of its devices.
+
+export interface NameRules {
+  /** Names that differ only in case, or in how an accented letter is encoded, name the same file. */
+  readonly ignoresCase: boolean;
+  /** The rules of Windows hold. They also do on a FAT or exFAT disk of another system. */
+  readonly isWindows: boolean;
+}
+
+/** The rules of the usual disks of Linux. */
+export const ANY_NAME: NameRules = { ignoresCase: false, isWindows: false };
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: Windows forbids them.
+const WINDOWS_CHARACTERS = /[\u0000-\u001f<>:"\\|?*]/;
+const WINDOWS_DEVICES = /^(CON|PRN|AUX|NUL|CONIN\$|CONOUT\$|(COM|LPT)[1-9¹²³]) *(\.|$)/i;
+
+export function holdsAnyName({ ignoresCase, isWindows }: NameRules): boolean {
+  return !ignoresCase && !isWindows;
+}
+
+/** Two names are the same to the disk if this gives the same for both. */
+export function foldName({ ignoresCase }: NameRules, name: string): string {
+  return ignoresCase ? name.normalize('NFD').toUpperCase().toLowerCase() : name;
+}
+
+/** Why the disk cannot hold a name; undefined if it can. */
+export function whyForbidden({ isWindows }: NameRules, name: string): string | undefined {
+  if (!isWindows) return undefined;
+  const character = WINDOWS_CHARACTERS.exec(name)?.[0];
+  if (character !== undefined) return `the store's disk allows no ${JSON.stringify(character)} in the name of a folder`;
+  if (WINDOWS_DEVICES.test(name)) return 'Windows keeps that name for a device';
+  return /[. ]$/.test(name) ? "the store's disk allows no dot or space at the end of a folder's name" : undefined;
+}
+
+/** Why a folder cannot get this name beside the folders named `others`; undefined if it can. */
+export function nameFault(rules: NameRules, name: string, others: Iterable<string>): string | undefined {
+  const forbidden = whyForbidden(rules, name);
+  if (forbidden !== undefined || !rules.ignoresCase) return forbidden;
+  const folded = foldName(rules, name);
+  for (const other of others) {
+    if (other !== name && foldName(rules, other) === folded) {
+      return `it differs only in case from ${other}, and the store's disk cannot tell such names apart`;
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,53 @@
+// Finds out which names a real disk can hold. The system does not tell: a Mac can have a disk that heeds case, and Linux one that
+// does not. So the disk is tried.
+
+import * as fs from 'node:fs';
+import { dirname } from 'node:path';
+import type { NameRules } from './name-rules.ts';
+
+const PROBE = 'gantry-probe';
+/** What a disk answers to a name that it cannot hold. */
+const BAD_NAME = ['EINVAL', 'ENOENT', 'EILSEQ'];
+
+/** See `FileSystem.nameRules`. */
+export function probeNameRules(folder: string, mayWrite: boolean): NameRules {
+  let existing = folder;
+  while (!fs.existsSync(existing) && dirname(existing) !== existing) existing = dirname(existing);
+  return {
+    ignoresCase: ignoresCase(existing, mayWrite),
+    // Node gets round some rules of Windows, and a Java broker on the same store would not.
+    isWindows: process.platform === 'win32' || (mayWrite && refusesBar(existing)),
+  };
+}
+
+/** Asks for a file of the folder in another spelling. An empty folder gets a file for that, or else its parent is asked. */
+function ignoresCase(folder: string, mayWrite: boolean): boolean {
+  try {
+    const names = new Set(fs.readdirSync(folder));
+    for (const name of names) {
+      const other = name.replace(/[a-z]/i, (letter) => (letter < 'a' ? letter.toLowerCase() : letter.toUpperCase()));
+      if (other !== name) return !names.has(other) && fs.existsSync(`${folder}/${other}`);
+    }
+    if (mayWrite) return withFile(`${folder}/${PROBE}`, () => fs.existsSync(`${folder}/${PROBE.toUpperCase()}`));
+  } catch {
+    // The folder cannot be read or written. The start says so when it needs the folder.
+  }
+  return dirname(folder) !== folder && ignoresCase(dirname(folder), false);
+}
+
+function refusesBar(folder: string): boolean {
+  try {
+    return withFile(`${folder}/${PROBE}|`, () => false);
+  } catch (error) {
+    return BAD_NAME.includes((error as NodeJS.ErrnoException).code ?? '');
+  }
+}
+
+function withFile(path: string, look: () => boolean): boolean {
+  fs.closeSync(fs.openSync(path, 'w'));
+  try {
+    return look();
+  } finally {
+    fs.rmSync(path, { force: true });
+  }
+}

@@ -1,0 +1,47 @@
+// Tells a broker which new names it must refuse, because the store's disk cannot hold them or would take them for others.
+
+import { foldName, type NameRules, nameFault } from '../../io/index.ts';
+import { isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
+
+/** The table of light queues is made again when it has grown by its own size and so many more. */
+const LEAST_GROWTH = 1000;
+
+export class QueueNames {
+  readonly rules: NameRules;
+  readonly #kinds: QueueKinds;
+  /** The light queues by their names as the disk compares them. Some may have been deleted since. */
+  #light = new Map<string, string>();
+  #rebuildAt = 0;
+
+  constructor(rules: NameRules, kinds: QueueKinds) {
+    this.rules = rules;
+    this.#kinds = kinds;
+  }
+
+  /** Why a message cannot go to the light queues with these names; undefined if it can. Those in use are never refused. */
+  lightFault(names: readonly string[]): string | undefined {
+    for (const name of names) {
+      if (!isLightQueue(name) || this.#isInUse(name)) continue;
+      const known = this.#table().get(foldName(this.rules, name));
+      const fault = nameFault(this.rules, name, known !== undefined && this.#isInUse(known) ? [known] : names);
+      if (fault !== undefined) return `the light queue ${name} cannot be created: ${fault}`;
+      this.#light.set(foldName(this.rules, name), name);
+    }
+    return undefined;
+  }
+
+  /** A pull that waits creates an empty queue, which does not count. */
+  #isInUse(name: string): boolean {
+    return (this.#kinds.find(name, 0)?.nextOffset ?? 0) > 0;
+  }
+
+  #table(): ReadonlyMap<string, string> {
+    if (this.#light.size < this.#rebuildAt) return this.#light;
+    this.#light = new Map();
+    for (const { topic, nextOffset } of this.#kinds.queues.all()) {
+      if (nextOffset > 0 && isLightQueue(topic)) this.#light.set(foldName(this.rules, topic), topic);
+    }
+    this.#rebuildAt = 2 * this.#light.size + LEAST_GROWTH;
+    return this.#light;
+  }
+}

@@ -1,0 +1,63 @@
+// Finds and reports topics whose names the disk cannot hold or tell apart (topic-folders.ts).
+
+import { clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { TopicFolders } from './topic-folders.ts';
+
+const QUEUE_FOLDERS = ['consumequeue', 'batchconsumequeue'];
+const MAX_NAMES_TOLD = 10;
+
+/** A folder that may hold the units of two topics. */
+export interface SharedFolder {
+  /** The folder of topic folders, below the store. */
+  readonly kind: string;
+  /** The topic whose name the folder has, and the other one. */
+  readonly owner: string;
+  readonly topic: string;
+}
+
+/**
+ * The folders that one of `topics` may have written to, although they are another topic's. That is so if the topic has no folder of
+ * its own. With `afterJava` it is so in any case, because a Java broker does not use escaped names.
+ */
+export function sharedFolders(
+  fs: FileSystem,
+  root: string,
+  topics: Iterable<string>,
+  afterJava: boolean,
+): SharedFolder[] {
+  if (!(fs instanceof TopicFolders) || !fs.rules.ignoresCase) return [];
+  const names = [...topics];
+  return QUEUE_FOLDERS.flatMap((kind) => {
+    const escaped = fs.escapedIn(`${root}/${kind}`);
+    const suspects = afterJava ? [...names, ...escaped] : names.filter((topic) => !escaped.has(topic));
+    return [...new Set(suspects)].flatMap((topic) => {
+      const owner = fs.ownerIn(`${root}/${kind}`, topic);
+      return owner === undefined || !fs.stat(`${root}/${kind}/${owner}`)?.isDirectory ? [] : [{ kind, owner, topic }];
+    });
+  });
+}
+
+export function sharingText({ owner, topic }: SharedFolder): string {
+  return `the topics ${owner} and ${topic} have shared a folder, because the disk cannot tell their names apart`;
+}
+
+/** Lets a finding stand for as long as there are topics whose queues a Java broker would not find. */
+export function reportNames(fs: FileSystem, root: string, logger: Logger): void {
+  if (!(fs instanceof TopicFolders)) return;
+  const id = 'names-unfit-for-disk';
+  fs.onEscaped = () => {
+    const topics = QUEUE_FOLDERS.flatMap((kind) => [...fs.escapedIn(`${root}/${kind}`)]);
+    if (topics.length === 0) return clearFinding(logger, id);
+    const more = topics.length > MAX_NAMES_TOLD ? ` and ${topics.length - MAX_NAMES_TOLD} more` : '';
+    raiseFinding(logger, {
+      id,
+      severity: 'note',
+      text:
+        `The store's disk cannot hold these names, or tell them from others: ${topics.slice(0, MAX_NAMES_TOLD).join(', ')}${more}. ` +
+        'Gantry keeps their queues in folders with other names, where a Java broker would not find them.',
+      advice: 'Before a Java broker starts on this store, move their messages to other topics and delete them.',
+    });
+  };
+  fs.onEscaped();
+}
