@@ -1,21 +1,22 @@
 // A signal that ends `npm start` doesn't reach the script. So a server started by npm watches whether npm still runs.
 
-import { readFileSync } from 'node:fs';
+import { factsOf, isAlive, parentOf } from './processes.ts';
 import type { Environment } from './server-settings.ts';
 
 const LOOK_MS = 250;
 /** Matches scripts that are meant to outlive npm. */
 const LIVES_ON = /&\s*$|\b(nohup|setsid)\b/;
+/** Matches the command line of the shell in which npm runs a script: `sh -c`, or `cmd.exe /d /s /c`. */
+const SHELL = /^\s*\S+ -c |\bcmd(\.exe)?"? (\/\w )*\/c /i;
 
 /** Resolves when the npm that started this process has ended. Never, if there is none or we should outlive it. */
-export function npmGone(environment: Environment): Promise<string> {
-  return new Promise((resolve) => {
-    const script = environment['npm_lifecycle_script'];
-    if (script === undefined || LIVES_ON.test(script)) return;
-    const parents = parentsToNpm();
+export async function npmGone(environment: Environment): Promise<string> {
+  const script = environment['npm_lifecycle_script'];
+  const parents = script === undefined || LIVES_ON.test(script) ? undefined : await parentsToNpm();
+  return await new Promise((resolve) => {
     if (parents === undefined) return;
     const timer = setInterval(() => {
-      if (`${parentsToNpm()}` === `${parents}`) return;
+      if (areThere(parents)) return;
       clearInterval(timer);
       resolve('npm has gone');
     }, LOOK_MS);
@@ -23,29 +24,22 @@ export function npmGone(environment: Environment): Promise<string> {
   });
 }
 
-/** The process ids up to npm; undefined if npm is not our parent or grandparent. Without /proc, only the parent. */
-function parentsToNpm(): number[] | undefined {
+/** The process ids up to npm; undefined if npm is not our parent or grandparent. If the system does not tell, only the parent. */
+async function parentsToNpm(): Promise<number[] | undefined> {
   const { ppid } = process;
-  const words = commandOf(ppid);
-  if (words === undefined) return ppid > 1 ? [ppid] : undefined;
-  const parents = words[1] === '-c' ? [ppid, parentOf(ppid)] : [ppid];
-  return commandOf(parents.at(-1)!)?.join(' ').includes('npm') ? parents : undefined;
+  const parent = await factsOf(ppid);
+  if (parent === undefined) return ppid > 1 ? [ppid] : undefined;
+  if (!SHELL.test(parent.command)) return parent.command.includes('npm') ? [ppid] : undefined;
+  const grandparent = await factsOf(parent.parent);
+  return grandparent?.command.includes('npm') ? [ppid, parent.parent] : undefined;
 }
 
-function commandOf(pid: number): string[] | undefined {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
-  } catch {
-    return undefined;
-  }
-}
-
-function parentOf(pid: number): number {
-  try {
-    // "12 (sh) S 11 ...": the name may hold anything.
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    return Number(stat.slice(stat.lastIndexOf(')') + 4).split(' ')[0]);
-  } catch {
-    return 0;
-  }
+/**
+ * A process that has ended keeps its id until its own parent notices. Its children get a new parent at once, except on Windows. So
+ * both are looked at.
+ */
+function areThere(parents: readonly number[]): boolean {
+  const [parent, grandparent] = parents as [number, number?];
+  if (process.ppid !== parent || !parents.every(isAlive)) return false;
+  return grandparent === undefined || (parentOf(parent) ?? grandparent) === grandparent;
 }

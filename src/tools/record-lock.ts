@@ -1,7 +1,7 @@
-// Java's FileChannel.lock is an fcntl record lock, which Node does not offer. Through FFI (koffi, optional) we take the same one;
-// without it we can only see on Linux who holds one.
+// Java's FileChannel.lock is a record lock: fcntl on Linux and macOS, LockFileEx on Windows. Node offers neither. Through FFI (koffi,
+// optional) we take the same one; without it we can only see on Linux who holds one.
 //
-// A record lock belongs to process and file. Closing any descriptor of the file releases it, and a second lock by the
+// An fcntl lock belongs to process and file. Closing any descriptor of the file releases it, and a second lock by the
 // same process succeeds. So nothing else in this process may open the file while it is locked.
 //
 //   struct flock, Linux 64 bit         struct flock, macOS
@@ -11,16 +11,23 @@
 //   16 l_len     i64                   20 l_type    i16
 //   24 l_pid     i32                   22 l_whence  i16
 
-import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from 'node:fs';
+import * as fs from 'node:fs';
+import { resolve, toNamespacedPath } from 'node:path';
 import { loadKoffi } from '../io/index.ts';
 
-/** Locks byte 0 of open files for this process. */
+/** Locks byte 0 of files for this process. */
 export interface RecordLocks {
-  /** Takes a write lock on byte 0; false if another process holds one. @throws Error if the system refuses for another reason. */
-  take(fd: number): boolean;
-  /** The process that holds a lock on byte 0; undefined if none does or the system does not say. */
-  holder(fd: number): number | undefined;
+  /**
+   * Takes a write lock on byte 0 of a file, which is made if it is missing, and writes `lock` there as RocketMQ does.
+   * @throws Error if the system refuses for another reason than that the file is locked.
+   */
+  take(path: string): LockOutcome;
 }
+
+/** The lock, or else the process that has it, if the system tells. */
+export type LockOutcome = { release: () => void } | { holder: number | undefined };
+
+const CONTENT = Buffer.from('lock');
 
 interface Layout {
   getLock: number;
@@ -41,41 +48,100 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
 const SIXTY_FOUR_BIT = ['x64', 'arm64', 'riscv64', 'loong64', 'ppc64'];
 
 interface Koffi {
-  load(path: null): { func(prototype: string): (...args: unknown[]) => number };
+  load(path: string | null): { func(prototype: string): (...args: unknown[]) => number };
   errno(): number;
   os: { errno: Readonly<Record<string, number>> };
 }
 
 /** The record locks of this system; undefined where koffi is not installed or the system is not known. */
 export function loadRecordLocks(): RecordLocks | undefined {
-  const layout = LAYOUTS[process.platform];
-  if (layout === undefined || !SIXTY_FOUR_BIT.includes(process.arch)) return undefined;
-  let koffi: Koffi;
-  let fcntl: (...args: unknown[]) => number;
+  const layout = SIXTY_FOUR_BIT.includes(process.arch) ? LAYOUTS[process.platform] : undefined;
   try {
-    koffi = loadKoffi() as Koffi;
-    fcntl = koffi.load(null).func('int fcntl(int fd, int cmd, ...)');
+    if (process.platform === 'win32') return windowsLocks(loadKoffi() as Koffi);
+    return layout === undefined ? undefined : fcntlLocks(loadKoffi() as Koffi, layout);
   } catch {
     return undefined;
   }
+}
+
+function fcntlLocks(koffi: Koffi, layout: Layout): RecordLocks {
+  const fcntl = koffi.load(null).func('int fcntl(int fd, int cmd, ...)');
   const request = (): Buffer => {
     const flock = Buffer.alloc(layout.size);
     flock.writeInt16LE(layout.writeLock, layout.type);
     flock.writeBigInt64LE(1n, layout.length);
     return flock;
   };
+  const holderOf = (fd: number): number | undefined => {
+    const flock = request();
+    if (fcntl(fd, layout.getLock, 'void *', flock) !== 0) return undefined;
+    return flock.readInt16LE(layout.type) === layout.unlocked ? undefined : flock.readInt32LE(layout.pid);
+  };
   return {
-    take(fd) {
-      if (fcntl(fd, layout.setLock, 'void *', request()) === 0) return true;
-      const errno = koffi.errno();
-      if (errno === koffi.os.errno['EACCES'] || errno === koffi.os.errno['EAGAIN']) return false;
-      throw new Error(`fcntl failed with error ${errno}`);
+    take(path) {
+      const fd = fs.openSync(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o644);
+      let isTaken = false;
+      try {
+        if (fcntl(fd, layout.setLock, 'void *', request()) !== 0) {
+          const errno = koffi.errno();
+          if (errno === koffi.os.errno['EACCES'] || errno === koffi.os.errno['EAGAIN']) return { holder: holderOf(fd) };
+          throw new Error(`fcntl failed with error ${errno}`);
+        }
+        fs.writeSync(fd, CONTENT, 0, CONTENT.length, 0);
+        isTaken = true;
+        return { release: () => fs.closeSync(fd) };
+      } finally {
+        if (!isTaken) fs.closeSync(fd);
+      }
     },
-    holder(fd) {
-      const flock = request();
-      if (fcntl(fd, layout.getLock, 'void *', flock) !== 0) return undefined;
-      if (flock.readInt16LE(layout.type) === layout.unlocked) return undefined;
-      return flock.readInt32LE(layout.pid);
+  };
+}
+
+/** The constants of Windows that are used here. */
+const Win = {
+  /** GENERIC_READ and GENERIC_WRITE. */
+  READ_AND_WRITE: 0xc000_0000,
+  /** Others may read, write and delete the file, so that the lock alone keeps them out. */
+  SHARE_ALL: 7,
+  OPEN_ALWAYS: 4,
+  /** LOCKFILE_EXCLUSIVE_LOCK and LOCKFILE_FAIL_IMMEDIATELY. */
+  EXCLUSIVE_AT_ONCE: 3,
+  OVERLAPPED_BYTES: 32,
+  INVALID_HANDLE: -1,
+  ERROR_LOCK_VIOLATION: 33,
+  ERROR_DISK_FULL: 112,
+} as const;
+
+/** A lock of Windows belongs to one handle, and only that handle can write to the locked byte. So Node's own files are of no use. */
+function windowsLocks(koffi: Koffi): RecordLocks {
+  const kernel = koffi.load('kernel32.dll');
+  const lastError = kernel.func('uint32 __stdcall GetLastError()');
+  const open = kernel.func('intptr __stdcall CreateFileW(str16, uint32, uint32, void *, uint32, uint32, void *)');
+  const lock = kernel.func('int __stdcall LockFileEx(intptr, uint32, uint32, uint32, uint32, void *)');
+  const unlock = kernel.func('int __stdcall UnlockFile(intptr, uint32, uint32, uint32, uint32)');
+  const write = kernel.func('int __stdcall WriteFile(intptr, void *, uint32, void *, void *)');
+  const close = kernel.func('int __stdcall CloseHandle(intptr)');
+  const failure = (call: string, number: number): Error =>
+    Object.assign(new Error(`${call} failed with error ${number}`), {
+      code: number === Win.ERROR_DISK_FULL ? 'ENOSPC' : 'EIO',
+    });
+  return {
+    take(path) {
+      const name = toNamespacedPath(resolve(path));
+      const handle = open(name, Win.READ_AND_WRITE, Win.SHARE_ALL, null, Win.OPEN_ALWAYS, 0, null);
+      if (handle === Win.INVALID_HANDLE) throw failure('CreateFileW', lastError());
+      // The structure holds the position of the first locked byte, which is 0.
+      const isLocked = lock(handle, Win.EXCLUSIVE_AT_ONCE, 0, 1, 0, Buffer.alloc(Win.OVERLAPPED_BYTES)) !== 0;
+      const release = (): void => {
+        // Without this, Windows may keep the lock for a while after the file is closed.
+        if (isLocked) unlock(handle, 0, 0, 1, 0);
+        close(handle);
+      };
+      if (isLocked && write(handle, CONTENT, CONTENT.length, Buffer.alloc(4), null) !== 0) return { release };
+      const number = lastError();
+      release();
+      if (!isLocked && number === Win.ERROR_LOCK_VIOLATION) return { holder: undefined };
+      throw failure(isLocked ? 'WriteFile' : 'LockFileEx', number);
     },
   };
 }
@@ -85,7 +151,7 @@ export function loadRecordLocks(): RecordLocks | undefined {
  * Opens nothing.
  */
 export function lockHolderInProc(path: string, locks: string = readProcLocks()): number | undefined {
-  const stat = statSync(path, { throwIfNoEntry: false });
+  const stat = fs.statSync(path, { throwIfNoEntry: false });
   if (stat === undefined) return undefined;
   // 1: POSIX  ADVISORY  WRITE 1234 fe:00:9986204 0 0
   for (const line of locks.split('\n')) {
@@ -102,7 +168,7 @@ export function lockHolderInProc(path: string, locks: string = readProcLocks()):
 
 function readProcLocks(): string {
   try {
-    return readFileSync('/proc/locks', 'utf8');
+    return fs.readFileSync('/proc/locks', 'utf8');
   } catch {
     return '';
   }
@@ -118,8 +184,8 @@ function minor(device: number): number {
 
 function hasOpen(pid: number, path: string): boolean {
   try {
-    const real = realpathSync(path);
-    return readdirSync(`/proc/${pid}/fd`).some((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`) === real);
+    const real = fs.realpathSync(path);
+    return fs.readdirSync(`/proc/${pid}/fd`).some((fd) => fs.readlinkSync(`/proc/${pid}/fd/${fd}`) === real);
   } catch {
     return false;
   }

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import { GantryError } from '../common/index.ts';
+import { HIDE_PROC } from './processes.test.support.ts';
+import { secondsRunning } from './processes.ts';
 import { loadRecordLocks, lockHolderInProc } from './record-lock.ts';
 import { lockStore } from './store-lock.ts';
 
@@ -77,7 +79,7 @@ test('a failed start leaves a directory as it was', () => {
 test('the same process does not get a store twice, and its record lock survives the try', withFfi, async () => {
   const root = freshRoot();
   const lock = lockStore(root);
-  assert.equal(lock.kind, 'fcntl');
+  assert.equal(lock.kind, 'record');
   assert.equal(fs.statSync(`${root}/lock`).size, 4);
   assert.match(
     refusal(() => lockStore(root)),
@@ -126,6 +128,42 @@ test('a pid file of an earlier process with the id of this one is stale', () => 
   lockStore(root, { recordLocks: null }).release();
 });
 
+/** Takes and releases the store in a process that finds no /proc, as on macOS. Returns the refusal, or an empty text. */
+function takeWithoutProc(root: string, options: string): string {
+  const module = new URL('./store-lock.js', import.meta.url).href;
+  const program = `${HIDE_PROC}
+  import(${JSON.stringify(module)}).then(({ lockStore }) => {
+    const lock = lockStore(${JSON.stringify(root)}, ${options});
+    try { lockStore(${JSON.stringify(root)}, ${options}); console.log('it was taken twice'); } catch {}
+    lock.release();
+  }).catch((error) => console.log(error.message));`;
+  return execFileSync(process.execPath, ['-e', program], { encoding: 'utf8' });
+}
+
+test(
+  'without /proc, the id of a killed broker that another program has now does not keep the store',
+  withFfi,
+  async () => {
+    const root = freshRoot();
+    const other = await holdElsewhere(root, '{}');
+    assert.match(takeWithoutProc(root, '{}'), new RegExp(`in use by process ${other.pid}`));
+    await other.end('SIGKILL');
+    const path = `${root}/gantry/pid`;
+    fs.writeFileSync(path, fs.readFileSync(path, 'utf8').replace(/^\d+/, `${process.pid}`));
+    assert.equal(takeWithoutProc(root, '{}'), '');
+  },
+);
+
+test('without /proc and FFI, a process that is younger than the pid file has not written it', (t) => {
+  if (secondsRunning(process.pid) === undefined) return t.skip('ps is not installed here');
+  const root = freshRoot();
+  const lock = lockStore(root, { recordLocks: null });
+  assert.match(takeWithoutProc(root, '{ recordLocks: null }'), /in use by process .* If that process is no broker/);
+  fs.utimesSync(`${root}/gantry/pid`, 1_000_000, 1_000_000);
+  assert.equal(takeWithoutProc(root, '{ recordLocks: null }'), '');
+  lock.release();
+});
+
 test('without FFI a record lock of any process, such as a Java broker, is seen in /proc/locks', () => {
   const root = freshRoot();
   fs.writeFileSync(`${root}/lock`, 'lock');
@@ -158,7 +196,7 @@ test('a full disk is named, and a store that was not taken is as it was', () => 
     throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
   };
   assert.throws(
-    () => lockStore(root, { recordLocks: { take: full, holder: () => undefined } }),
+    () => lockStore(root, { recordLocks: { take: full } }),
     (error) => error instanceof GantryError && error.code === 'DISK_FULL' && error.message.includes(`${root} is full`),
   );
   assert.deepEqual(fs.readdirSync(root), []);

@@ -1,15 +1,19 @@
-// Only one process may open a store. With FFI we take Java's fcntl lock on byte 0 of `lock`. We also write
+// Only one process may open a store. With FFI we take Java's record lock on byte 0 of `lock`. We also write
 // `gantry/pid`, which works without FFI and within one process. Without FFI we can't keep a later Java broker out, but
 // on Linux we see one that is running.
 
 import * as fs from 'node:fs';
 import { errorText, GantryError } from '../common/index.ts';
+import { isAlive, secondsRunning, startMark } from './processes.ts';
 import { loadRecordLocks, lockHolderInProc, type RecordLocks } from './record-lock.ts';
+
+/** A process that started this long after the pid file was written has not written it. The start is known to a second or two. */
+const START_SLACK_MS = 5000;
 
 /** Held for the life of the process, or until `release`. */
 export interface StoreLock {
-  /** `fcntl` keeps Java out too, `pid` keeps only Gantry out. */
-  readonly kind: 'fcntl' | 'pid';
+  /** `record` keeps Java out too, `pid` keeps only Gantry out. */
+  readonly kind: 'record' | 'pid';
   /** Releases the lock; safe to repeat. `undo` also removes the files that locking created. */
   release(undo?: boolean): void;
 }
@@ -28,24 +32,25 @@ export interface StoreLockOptions {
 export function lockStore(root: string, options: StoreLockOptions = {}): StoreLock {
   const lockPath = `${root}/lock`;
   const pidPath = `${root}/gantry/pid`;
-  // Check this first: closing a second descriptor of `lock` would release this process's lock.
-  refuseIfHeld(root, pidPath);
   const recordLocks = options.recordLocks === undefined ? loadRecordLocks() : (options.recordLocks ?? undefined);
+  const kind = recordLocks === undefined ? 'pid' : 'record';
+  // Check this first: closing a second descriptor of `lock` would release this process's lock.
+  refuseIfHeld(root, pidPath, kind);
   const before = { folder: fs.existsSync(`${root}/gantry`), lock: fs.existsSync(lockPath) };
-  let fd: number | undefined;
+  let unlock = (): void => {};
   const giveUp = (undo: boolean): void => {
     if (undo && !before.lock) fs.rmSync(lockPath, { force: true });
     if (undo && !before.folder && isEmptyFolder(`${root}/gantry`)) fs.rmdirSync(`${root}/gantry`);
-    if (fd !== undefined) fs.closeSync(fd);
+    unlock();
   };
+  let pidFile: number;
   try {
     if (recordLocks === undefined) refuseIfLocked(root, lockPath, options.procLocks);
-    else fd = takeLock(root, lockPath, recordLocks);
-    writePidFile(root, pidPath);
-    if (fd !== undefined) fs.writeSync(fd, 'lock', 0);
+    else unlock = takeLock(root, lockPath, pidPath, recordLocks);
+    pidFile = writePidFile(root, pidPath, kind);
   } catch (error) {
     if (error instanceof GantryError) {
-      if (fd !== undefined) fs.closeSync(fd);
+      unlock();
       throw error;
     }
     giveUp(true);
@@ -58,10 +63,11 @@ export function lockStore(root: string, options: StoreLockOptions = {}): StoreLo
   }
   let held = true;
   return {
-    kind: fd === undefined ? 'pid' : 'fcntl',
+    kind,
     release: (undo = false) => {
       if (!held) return;
       held = false;
+      fs.closeSync(pidFile);
       fs.rmSync(pidPath, { force: true });
       giveUp(undo);
     },
@@ -72,16 +78,13 @@ function isEmptyFolder(path: string): boolean {
   return fs.existsSync(path) && fs.readdirSync(path).length === 0;
 }
 
-function takeLock(root: string, lockPath: string, recordLocks: RecordLocks): number {
-  const fd = fs.openSync(lockPath, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o644);
-  let taken = false;
-  try {
-    taken = recordLocks.take(fd);
-    if (!taken) throw locked(root, recordLocks.holder(fd));
-    return fd;
-  } finally {
-    if (!taken) fs.closeSync(fd);
-  }
+function takeLock(root: string, lockPath: string, pidPath: string, recordLocks: RecordLocks): () => void {
+  const outcome = recordLocks.take(lockPath);
+  if ('release' in outcome) return outcome.release;
+  // Windows does not tell who has a lock. If that is Gantry, the pid file does.
+  const named = readPidFile(pidPath)?.pid;
+  const isOther = named !== undefined && named !== process.pid && isAlive(named);
+  throw locked(root, outcome.holder ?? (isOther ? named : undefined));
 }
 
 function refuseIfLocked(root: string, lockPath: string, procLocks: string | undefined): void {
@@ -89,74 +92,83 @@ function refuseIfLocked(root: string, lockPath: string, procLocks: string | unde
   if (holder !== undefined) throw locked(root, holder);
 }
 
-function locked(root: string, pid: number | undefined): GantryError {
+function locked(root: string, pid: number | undefined, doubt = ''): GantryError {
   const who =
     pid === undefined || pid <= 0 ? 'another process' : pid === process.pid ? 'this process' : `process ${pid}`;
   return new GantryError(
     'STORE_LOCKED',
-    `the store ${root} is in use by ${who}; stop that broker, or choose another directory with --store`,
+    `the store ${root} is in use by ${who}; stop that broker, or choose another directory with --store${doubt}`,
   );
 }
 
-/** Process id, and a mark of its start, since ids are used again. */
+/** What the pid file says, line by line. Earlier versions wrote only the first two. */
 interface Owner {
   pid: number;
-  started: string;
+  /** See `startMark`. */
+  started: string | undefined;
+  kind: string | undefined;
+  /** The descriptor with which the owner keeps the pid file open. */
+  fd: string | undefined;
+  /** When the file was written. */
+  writtenMs: number;
 }
 
 function readPidFile(path: string): Owner | undefined {
-  let text: string;
   try {
-    text = fs.readFileSync(path, 'utf8');
+    const [pid = '', started, kind, fd] = fs.readFileSync(path, 'utf8').trim().split('\n');
+    if (!/^[1-9]\d*$/.test(pid)) return undefined;
+    return { pid: Number(pid), started, kind, fd, writtenMs: fs.statSync(path).mtimeMs };
   } catch {
     return undefined;
   }
-  const [pid, started] = text.trim().split('\n');
-  return pid !== undefined && /^\d+$/.test(pid) ? { pid: Number(pid), started: started ?? '' } : undefined;
 }
 
-function refuseIfHeld(root: string, pidPath: string): void {
+/** After a kill or a reboot the pid file stays, and its id may belong to any other program by now. `kind` is the lock that we take. */
+function refuseIfHeld(root: string, pidPath: string, kind: StoreLock['kind']): void {
   const owner = readPidFile(pidPath);
-  if (owner !== undefined && isRunning(owner)) throw locked(root, owner.pid);
-}
-
-function isRunning(owner: Owner): boolean {
-  if (owner.pid !== process.pid) {
-    try {
-      process.kill(owner.pid, 0);
-    } catch (error) {
-      // EPERM: it is there, and belongs to someone else.
-      if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false;
-    }
+  if (owner === undefined || !isAlive(owner.pid)) return;
+  const { pid } = owner;
+  if (pid === process.pid && owner.fd !== undefined) {
+    if (isOpenAs(pidPath, Number(owner.fd))) throw locked(root, pid);
+    return;
   }
-  const mark = startMark(owner.pid);
-  return mark === undefined || mark === owner.started;
+  const mark = startMark(pid);
+  if (mark !== undefined) {
+    if (mark === owner.started) throw locked(root, pid);
+    return;
+  }
+  // The system ends a record lock with its process, so the attempt to take it will tell.
+  if (kind === 'record' && owner.kind === 'record') return;
+  const seconds = pid === process.pid ? process.uptime() : secondsRunning(pid);
+  if (seconds !== undefined && Date.now() - 1000 * seconds > owner.writtenMs + START_SLACK_MS) return;
+  throw locked(root, pid, `. If that process is no broker, remove ${pidPath}`);
 }
 
-/**
- * Distinguishes a process from a later one with the same id. On Linux it is the start time in ticks since boot.
- * Elsewhere only this process's start is known, to ten seconds.
- */
-function startMark(pid: number): string | undefined {
+/** Whether a descriptor of this process, which all its threads share, is that of the file. */
+function isOpenAs(path: string, fd: number): boolean {
   try {
-    const stat = fs.readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The second field is a name in parentheses that may hold blanks; the start is the 22nd.
-    return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19];
+    const [open, named] = [fs.fstatSync(fd, { bigint: true }), fs.statSync(path, { bigint: true })];
+    return open.isFile() && open.ino === named.ino;
   } catch {
-    return pid === process.pid ? String(Math.round((Date.now() - performance.now()) / 10_000)) : undefined;
+    return false;
   }
 }
 
-function writePidFile(root: string, path: string): void {
+/** Returns the file's descriptor. */
+function writePidFile(root: string, path: string, kind: StoreLock['kind']): number {
   fs.mkdirSync(`${root}/gantry`, { recursive: true });
   // Check again: two processes may have found the same stale file, and only one of them creates the new one.
-  refuseIfHeld(root, path);
+  refuseIfHeld(root, path, kind);
   fs.rmSync(path, { force: true });
+  let fd: number | undefined;
   try {
-    fs.writeFileSync(path, `${process.pid}\n${startMark(process.pid)}\n`, { flag: 'wx' });
+    fd = fs.openSync(path, 'wx');
+    fs.writeFileSync(fd, `${process.pid}\n${startMark(process.pid) ?? '-'}\n${kind}\n${fd}\n`);
+    return fd;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') throw locked(root, readPidFile(path)?.pid);
     // On a full disk it is there, and empty.
+    if (fd !== undefined) fs.closeSync(fd);
     fs.rmSync(path, { force: true });
     throw error;
   }
