@@ -43,7 +43,7 @@ export class IndexFile {
 /** A unit whose hash is that of the key. */
 export interface IndexUnit {
   physicalOffset: number;
-  /** Store time in ms as the unit tells it: up to 999 ms before the real one (docs/formats/index-file.md has the exception). */
+  /** Store time in ms as the unit tells it: up to 999 ms before the real one. */
   storeTimestamp: number;
 }
 
@@ -78,7 +78,8 @@ export async function* walkChain(
       if (hash < 0 || timeDiff < 0 || hash % layout.slots !== slot) {
         return onDamage(`unit ${unit} does not belong to slot ${slot}, whose chain leads there`);
       }
-      const storeTimestamp = header.beginTimestamp + timeDiff * 1000;
+      // The first unit's difference counts from the end of the file before, but the header has its time.
+      const storeTimestamp = header.beginTimestamp + (unit === 1 ? 0 : timeDiff * 1000);
       if (hash === keyHash && storeTimestamp >= begin && storeTimestamp <= end) {
         yield { physicalOffset: peekI64(reader.view, at + 4), storeTimestamp };
       }

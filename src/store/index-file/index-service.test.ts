@@ -50,14 +50,14 @@ test('the worked example of the format page, byte for byte', async () => {
   });
 });
 
-test("a rolled file's first unit counts from the previous file's end, and a window that ends at it misses it", async () => {
+test("a rolled file's first unit counts from the previous file's end, and a window finds it all the same", async () => {
   const b = memory(100, 4);
   const index = open(b);
   put(index, T, ['k1', 'k2'], 4096, T0 + 123);
   put(index, T, ['k1'], 8192, T0 + 5999);
   put(index, T, ['k1'], 9000, T0 + 10_000);
   put(index, T, ['k1'], 9100, T0 + 13_500);
-  assert.deepEqual(await find(index, T, 'k1', T0 + 10_000, T0 + 13_500), [9100]);
+  assert.deepEqual(await find(index, T, 'k1', T0 + 10_000, T0 + 13_500), [9100, 9000]);
   assert.deepEqual(await find(index, T, 'k1'), [9100, 9000, 8192, 4096]);
   await index.close();
   const bytes = bytesOf(b, 1);
