@@ -140,6 +140,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const groups = new SubscriptionGroupManager(environment, config);
   topics.lightQueues = enableLmq;
   groups.lightQueues = enableLmq;
+  topics.nameRules = store.names.rules;
+  groups.nameRules = store.names.rules;
   const offsets = new ConsumerOffsetManager(environment, config, enableLmq);
   const filters = options.filters ?? new ConsumerFilterManager(environment, config);
   const orders = new QueueLevelConsumerManager(environment, {

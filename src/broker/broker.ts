@@ -453,6 +453,7 @@ async function openStore(
   const store = await MessageStore.open(storeConfig, {
     ...environment,
     isBatchTopic: (topic) => topics.select(topic)?.isBatchQueue,
+    topicNames: () => Array.from(topics.all(), ({ topicName }) => topicName),
     isCompactionTopic: (topic) => {
       const found = topics.select(topic);
       return found?.isCompacted === true && !found.isBatchQueue;

@@ -19,8 +19,10 @@ export function byMissingGroup(text: string, group: string): string {
   return `${text} (${why})`;
 }
 
-export function missingGroup(group: string): string {
-  return byMissingGroup(`subscription group [${group}] does not exist`, group);
+/** `diskFault` is set if the group cannot be created on the store's disk. */
+export function missingGroup(group: string, diskFault?: string): string {
+  const text = `subscription group [${group}] does not exist`;
+  return diskFault === undefined ? byMissingGroup(text, group) : `${text}. ${diskFault}`;
 }
 
 export function suspendedGroup(group: string): string {

@@ -63,9 +63,13 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
 }
 
 function update(context: Context, request: Request, wishes: readonly SubscriptionGroupConfig[]): void {
+  const names = wishes.map(({ groupName }) => groupName);
   for (const wish of wishes) {
     // A negative value acts like 0: failed messages are dropped.
-    const fault = groupNameFault(wish.groupName) ?? queueNumsFault('retryQueueNums', Math.max(0, wish.retryQueueNums));
+    const fault =
+      groupNameFault(wish.groupName) ??
+      context.groups.diskFault(wish.groupName, names) ??
+      queueNumsFault('retryQueueNums', Math.max(0, wish.retryQueueNums));
     if (fault !== undefined) {
       request.respond(ResponseCode.INVALID_PARAMETER, fault);
       return;

@@ -26,9 +26,13 @@ export function registerTopicAdmin(registry: HandlerRegistry, context: Context):
   });
 }
 
-/** Returns why an administrator may not change a topic of this name, or undefined. */
-export function topicFault(context: Pick<Context, 'config' | 'topics'>, topic: string): string | undefined {
-  const fault = topicNameFault(topic);
+/** Returns why an administrator may not change a topic of this name, or undefined. `beside` are the request's other topics. */
+export function topicFault(
+  context: Pick<Context, 'config' | 'topics'>,
+  topic: string,
+  beside: readonly string[] = [],
+): string | undefined {
+  const fault = topicNameFault(topic) ?? context.topics.diskFault(topic, beside);
   if (fault !== undefined) return fault;
   const ours = context.config.validateSystemTopicWhenUpdateTopic && context.topics.systemTopics.isSystem(topic);
   return ours ? systemTopicRemark(topic) : undefined;
@@ -92,13 +96,16 @@ function updateTopic(context: Context, request: Request): void {
 
 function updateTopicList(context: Context, request: Request): void {
   const wishes: Array<{ topic: TopicConfig; attributes: ReadonlyMap<string, string> }> = [];
+  const names: string[] = [];
   for (const json of objectsOf(bodyObject(request.bodyCopy()), 'topicConfigList')) {
     const topic = readTopicConfig(json, readText(json, 'topicName') ?? '');
-    const fault = topicFault(context, topic.topicName) ?? mixedFault(context, topic.attributes) ?? queuesFault(topic);
+    const fault =
+      topicFault(context, topic.topicName, names) ?? mixedFault(context, topic.attributes) ?? queuesFault(topic);
     if (fault !== undefined) {
       request.respond(ResponseCode.INVALID_PARAMETER, fault);
       return;
     }
+    names.push(topic.topicName);
     // RocketMQ: one unchanged topic ends the whole request with success, and the others are not created.
     if (context.topics.select(topic.topicName)?.equals(topic)) continue;
     wishes.push({ topic, attributes: topic.attributes });

@@ -119,7 +119,7 @@ export class NotificationProcessor {
     }
     const groupConfig = groups.findOrCreate(group);
     if (groupConfig === undefined) {
-      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: missingGroup(group) };
+      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: missingGroup(group, groups.diskFault(group)) };
     }
     if (!groupConfig.consumeEnable) {
       return { code: NO_PERMISSION, remark: suspendedGroup(group) };

@@ -74,7 +74,7 @@ export class PopChecks {
     }
     const group = groups.findOrCreate(pop.group);
     if (group === undefined) {
-      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: missingGroup(pop.group) };
+      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: missingGroup(pop.group, groups.diskFault(pop.group)) };
     }
     if (!group.consumeEnable) {
       return { code: NO_PERMISSION, remark: suspendedGroup(pop.group) };

@@ -52,7 +52,7 @@ export class PullChecks {
     }
     const groupConfig = groups.findOrCreate(group);
     if (groupConfig === undefined) {
-      return refusal(SUBSCRIPTION_GROUP_NOT_EXIST, missingGroup(group));
+      return refusal(SUBSCRIPTION_GROUP_NOT_EXIST, missingGroup(group, groups.diskFault(group)));
     }
     if (!groupConfig.consumeEnable) {
       return refusal(NO_PERMISSION, suspendedGroup(group), Forbidden.GROUP);

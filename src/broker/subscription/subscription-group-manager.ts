@@ -4,7 +4,8 @@
 // RocketMQ: SubscriptionGroupManager creates a group whenever an unknown name is looked up, so mistyped names stay and deleted
 // groups come back. Here only requests that consume create a group (`findOrCreate`); other requests use `find`.
 
-import { type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
+import { type JsonObject, type PrettyDocument, PrettyTable, raiseFinding } from '../../common/index.ts';
+import { ANY_NAME, holdsAnyName, type NameRules, nameFault } from '../../io/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -12,7 +13,7 @@ import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readInteger, readObject, readTable } from '../json-fields.ts';
 import { alterAttributes, GROUP_ATTRIBUTES } from '../topic/attributes.ts';
-import { groupNameFault, isSystemGroup } from '../topic/topic-names.ts';
+import { groupNameFault, isSystemGroup, retryTopic } from '../topic/topic-names.ts';
 import {
   defaultGroupConfig,
   groupFields,
@@ -41,6 +42,8 @@ export class SubscriptionGroupManager extends ConfigManager {
    * RocketMQ: LmqSubscriptionGroupManager.
    */
   lightQueues = false;
+  /** Which names the store's disk can hold. */
+  nameRules: NameRules = ANY_NAME;
   readonly #config: BrokerConfig;
   readonly #table = new Map<string, SubscriptionGroupConfig>();
   /** Forbidden bits, by group and topic. */
@@ -79,7 +82,16 @@ export class SubscriptionGroupManager extends ConfigManager {
     const existing = this.find(group);
     if (existing !== undefined) return existing;
     const may = this.#config.autoCreateSubscriptionGroup || (isSystemGroup(group) && this.#config.enableCreateSysGroup);
-    return may && groupNameFault(group) === undefined ? defaultGroupConfig(group) : undefined;
+    return may && (groupNameFault(group) ?? this.diskFault(group)) === undefined
+      ? defaultGroupConfig(group)
+      : undefined;
+  }
+
+  /** Why a new group's retry topic can have no folder on the store's disk, or undefined. `beside` are other new groups. */
+  diskFault(group: string, beside: readonly string[] = []): string | undefined {
+    if (holdsAnyName(this.nameRules) || this.has(group)) return undefined;
+    const fault = nameFault(this.nameRules, retryTopic(group), [...this.#table.keys(), ...beside].map(retryTopic));
+    return fault && `The group ${group} cannot be created, because of its topic ${retryTopic(group)}: ${fault}.`;
   }
 
   /** The group, created with defaults if it is missing; undefined if it may not be created. For requests that consume. */
@@ -87,7 +99,14 @@ export class SubscriptionGroupManager extends ConfigManager {
     const existing = this.find(group);
     if (existing !== undefined) return existing;
     const created = this.findOrDefault(group);
-    if (created === undefined) return undefined;
+    if (created === undefined) {
+      // A heartbeat has no place for a refusal, so without this its consumer would just get nothing.
+      const text = this.diskFault(group);
+      const finding = { id: 'group-name-refused', subject: group, advice: 'Give the group another name.' };
+      if (text !== undefined)
+        raiseFinding(this.environment.logger, { ...finding, text, severity: 'warning', forMs: 120_000 });
+      return undefined;
+    }
     this.environment.logger.info(`subscription group ${group} is created`);
     this.#put(created);
     this.#saveSoon();
