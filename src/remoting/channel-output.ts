@@ -25,6 +25,8 @@ export class ChannelOutput {
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #slabs: Buffer[] = [];
+  /** Bytes of answers that are still being made. */
+  #reserved = 0;
   /** Bytes queued in socket and kernel at the last check. */
   #queueSize = 0;
   /** When the peer last read something, or had nothing to read. */
@@ -41,6 +43,27 @@ export class ChannelOutput {
   /** All that the peer has not taken. */
   get unsentBytes(): number {
     return this.unsent + this.#piecesBytes + this.#writer.length;
+  }
+
+  /**
+   * Whether the peer should get no more for now. Answers that wait for the disk are not the peer's fault, so they count
+   * only while all connections together hold too much.
+   */
+  get isBackedUp(): boolean {
+    const { unsentBytes } = this;
+    const { budget, limits } = this.#hub;
+    if (unsentBytes > limits.unsentLimit) return true;
+    return budget !== undefined && unsentBytes + this.#reserved > budget.unsent.share(Number.POSITIVE_INFINITY);
+  }
+
+  /** Whether a peer that was backed up has caught up. */
+  get hasDrained(): boolean {
+    return this.unsent <= this.#hub.limits.unsentLimit / 2 && !this.isBackedUp;
+  }
+
+  reserve(bytes: number): void {
+    this.#reserved += bytes;
+    this.#count(bytes);
   }
 
   /** For whole frames. */
@@ -122,7 +145,11 @@ export class ChannelOutput {
   #queue(piece: Uint8Array): void {
     this.#pieces.push(piece);
     this.#piecesBytes += piece.length;
-    if (this.#hub.budget !== undefined) this.#hub.budget.unsent.bytes += piece.length;
+    this.#count(piece.length);
+  }
+
+  #count(bytes: number): void {
+    if (this.#hub.budget !== undefined) this.#hub.budget.unsent.bytes += bytes;
   }
 
   #write(pieces: Uint8Array[], slabs: Buffer[], bytes: number): void {
@@ -146,7 +173,7 @@ export class ChannelOutput {
   }
 
   #recycle(slabs: Buffer[], bytes: number): void {
-    if (this.#hub.budget !== undefined) this.#hub.budget.unsent.bytes -= bytes;
+    this.#count(-bytes);
     for (const slab of slabs) this.#hub.slabs.give(slab);
   }
 }

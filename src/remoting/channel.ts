@@ -143,6 +143,15 @@ export class SocketChannel implements ServedChannel {
     return this.#output.unsentBytes;
   }
 
+  get isBackedUp(): boolean {
+    return this.#output.isBackedUp;
+  }
+
+  reserveOutput(bytes: number): void {
+    this.#output.reserve(bytes);
+    if (bytes < 0) this.#onTaken();
+  }
+
   /** Output of this turn, for whole frames. */
   get output(): FrameWriter {
     this.#queueOutput();
@@ -332,7 +341,7 @@ export class SocketChannel implements ServedChannel {
       this.#handler(this, header, buffer, bodyStart, end);
     }
     header.release();
-    if (this.unsentBytes > this.#hub.unsentLimit) this.#throttled = true;
+    if (this.#output.isBackedUp) this.#throttled = true;
     return --this.#framesLeft > 0 && !this.#stopped && this.#open && !this.#deaf;
   }
 
@@ -421,7 +430,7 @@ export class SocketChannel implements ServedChannel {
     this.#outputQueued = false;
     if (this.#output.flush(!this.#gone && !this.#socket.destroyed)) {
       this.#activeAt = this.#hub.now;
-      if (this.#output.unsent > this.#hub.unsentLimit) this.#throttle();
+      if (this.#output.isBackedUp) this.#throttle();
     }
     const isQuiet = this.inFlight === 0 && this.#backlog.bytes === undefined && !this.#held;
     if (this.#open && (this.#endAfterFlush || (this.#endWhenQuiet && isQuiet))) this.#endSocket();
@@ -437,10 +446,10 @@ export class SocketChannel implements ServedChannel {
     this.#hub.watcher?.();
   }
 
-  /** Called when a write has completed or failed. */
+  /** Called when a write has completed or failed, or reserved bytes were taken back. */
   #onTaken(): void {
     this.#hub.watcher?.();
-    if (this.#throttled && this.#open && this.#output.unsent <= this.#hub.unsentLimit / 2) {
+    if (this.#throttled && this.#open && this.#output.hasDrained) {
       this.#throttled = false;
       if (!this.#held) this.#queueInput();
     }

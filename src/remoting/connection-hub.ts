@@ -119,12 +119,6 @@ export class ConnectionHub {
     this.now = clock.monotonic();
   }
 
-  /** Bytes that a peer may leave unread now. They are fewer while many peers don't read. */
-  get unsentLimit(): number {
-    const { unsentLimit } = this.limits;
-    return this.budget === undefined ? unsentLimit : this.budget.unsent.share(unsentLimit);
-  }
-
   /** Calls `fn` once at the end of each turn that had input or output, before output is written. */
   onTurnEnd(fn: () => void): void {
     this.#turnEnds.push(fn);

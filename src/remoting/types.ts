@@ -134,6 +134,10 @@ export interface Channel {
   readonly inFlight: number;
   /** Bytes that the peer has not taken yet. */
   readonly unsentBytes: number;
+  /** Whether so much waits for the peer that it should get no long answer now. Only a socket can be backed up. */
+  readonly isBackedUp?: boolean;
+  /** Counts the buffer of an answer that waits for the disk. The same number with a minus takes it back. */
+  reserveOutput?(bytes: number): void;
   /** Sends a one-way request. */
   sendOneway(code: number, ext?: ExtFields | null, body?: Uint8Array | null): void;
   /** Sends a request and waits. Rejects with GantryError REMOTING_TIMEOUT or REMOTING_CLOSED. */

@@ -23,7 +23,7 @@ export interface FrameListener {
   onPreface(): void;
   /** `fields` are the FieldKind bits of the block. */
   onHeaders(id: number, headers: Headers, fields: number, isLast: boolean): void;
-  /** `counted` is the frame's length with its padding, which is what flow control counts. */
+  /** A long frame may come in several calls. `counted` is its length with padding, which flow control counts. */
   onData(id: number, bytes: Buffer, start: number, end: number, counted: number, isLast: boolean): void;
   onReset(id: number): void;
   onSettings(settings: ReadonlyMap<number, number>): void;
@@ -37,6 +37,8 @@ export class Http1Request extends Error {}
 const HTTP1_START = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /;
 /** The most frames of one header block. Without a limit, empty frames could go on for ever. */
 const MAX_HEADER_FRAMES = 128;
+/** A shorter frame is likely to hold one whole message, which is read fastest in one piece. */
+const MIN_STREAMED_BYTES = 16 * 1024;
 const PRIORITY_BYTES = 5;
 const SETTING_BYTES = 6;
 const STREAM_BITS = 0x7fff_ffff;
@@ -63,6 +65,8 @@ export class Http2Input {
   readonly #decoder = new HeaderDecoder();
   /** The bytes of a frame that is not whole yet. */
   #rest: Buffer | undefined;
+  /** A long DATA frame whose remaining bytes are handed on as they arrive, which saves copying them. */
+  #data: { id: number; isLast: boolean; missing: number } | undefined;
   #hasPreface = false;
   #hasSettings = false;
   /** A header block that goes on in the next frame. */
@@ -75,17 +79,37 @@ export class Http2Input {
   /** Hands each frame that is now whole to the listener. @throws ConnectionFault or Http1Request */
   read(chunk: Buffer): void {
     const bytes = this.#rest === undefined ? chunk : Buffer.concat([this.#rest, chunk]);
-    let at = this.#hasPreface ? 0 : this.#preface(bytes);
+    let at = this.#hasPreface ? this.#continueData(bytes) : this.#preface(bytes);
     while (this.#hasPreface && at + FRAME_HEAD <= bytes.length) {
       const length = bytes.readUIntBE(at, 3);
       if (length > MAX_FRAME_BYTES) throw sizeFault(`a frame of ${length} bytes; the limit is ${MAX_FRAME_BYTES}`);
       const start = at + FRAME_HEAD;
-      if (start + length > bytes.length) break;
+      const type = bytes[at + 3]!;
+      const flags = bytes[at + 4]!;
       const id = bytes.readUInt32BE(at + 5) & STREAM_BITS;
-      this.#frame(bytes[at + 3]!, bytes[at + 4]!, id, bytes, start, start + length);
-      at = start + length;
+      const missing = start + length - bytes.length;
+      if (missing <= 0) {
+        this.#frame(type, flags, id, bytes, start, start + length);
+        at = start + length;
+        continue;
+      }
+      if (type !== FrameType.DATA || (flags & Flag.PADDED) !== 0 || length < MIN_STREAMED_BYTES) break;
+      this.#data = { id, isLast: (flags & Flag.END_STREAM) !== 0, missing };
+      this.#frame(type, 0, id, bytes, start, bytes.length);
+      at = bytes.length;
     }
     this.#rest = at < bytes.length ? bytes.subarray(at) : undefined;
+  }
+
+  /** Hands on the bytes that belong to an unfinished DATA frame. Returns where the next frame begins. */
+  #continueData(bytes: Buffer): number {
+    const data = this.#data;
+    if (data === undefined) return 0;
+    const length = Math.min(data.missing, bytes.length);
+    data.missing -= length;
+    if (data.missing === 0) this.#data = undefined;
+    this.#listener.onData(data.id, bytes, 0, length, length, data.isLast && data.missing === 0);
+    return length;
   }
 
   /** Returns where the frames begin, or 0 while the preface is not whole. */
