@@ -52,6 +52,21 @@ function headerFrames(dice: Dice, id: number, block: Buffer): Buffer[] {
   });
 }
 
+/**
+ * This client does not look at its window. The server always leaves room for the rest of the current message, so a long
+ * request stays within the window if its frames have no padding and end with their messages.
+ */
+function requestFrames(dice: Dice, id: number, messages: Buffer[]): Buffer[] {
+  const sent = messages.map((one) => (dice.oneIn(5) ? framed(gzipSync(one)).fill(1, 0, 1) : framed(one)));
+  const isLong = sent.some(({ length }) => length > 1_000);
+  const parts = (isLong ? sent : [Buffer.concat(sent)]).flatMap((bytes) => pieces(dice, bytes, 60_000));
+  if (parts.length === 0 || dice.oneIn(2)) parts.push(Buffer.alloc(0));
+  return parts.map((part, i) => {
+    const flags = i === parts.length - 1 ? Flag.END_STREAM : 0;
+    return isLong ? frame(DATA, flags, id, part) : padded(dice, DATA, flags, id, part);
+  });
+}
+
 function conversationOf(dice: Dice): Conversation {
   const encoder = new RandomEncoder(dice);
   const frames: Buffer[] = [];
@@ -62,12 +77,9 @@ function conversationOf(dice: Dice): Conversation {
       frames.push(dice.oneIn(2) ? frame(PING, 0, 0, dice.bytes(8)) : frame(0x77, 0xff, id, dice.bytes(9)));
     if (calls > 0 && (open.length === 0 || dice.oneIn(3))) {
       const messages = dice.times(4, () => dice.bytes(dice.int(dice.pick([10, 10, 300, 300, 300, 200_000]))));
-      const sent = messages.map((one) => (dice.oneIn(5) ? framed(gzipSync(one)).fill(1, 0, 1) : framed(one)));
       echoes.set(id, Buffer.concat(messages.map(framed)));
       frames.push(...headerFrames(dice, id, encoder.encode(CALL)));
-      const parts = [...pieces(dice, Buffer.concat(sent), 60_000), ...dice.times(2, () => Buffer.alloc(0))];
-      if (parts.length === 0) parts.push(Buffer.alloc(0));
-      open.push(parts.map((part, i) => padded(dice, DATA, i === parts.length - 1 ? Flag.END_STREAM : 0, id, part)));
+      open.push(requestFrames(dice, id, messages));
       calls--;
       id += 2 * (1 + dice.int(3));
     } else {
