@@ -314,7 +314,7 @@ export class PullMessageProcessor {
     }
     if (moved >= 0) this.#moveTo(pull, result, moved);
     else if (!store.select(wants, result, again)) return;
-    else if (this.#isHeldUp(pull, result)) return;
+    else if (this.#isHeldUp(pull, result) || this.#isPutOff(pull, result)) return;
     if (wants.broadcaster !== undefined) this.#noteBroadcastOffset(wants, result);
     if (result.status === GetMessageStatus.FOUND) {
       const entry = offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
@@ -351,6 +351,14 @@ export class PullMessageProcessor {
     slowConsumers.note(wants.group, wants.askedTopic, wants.queueId, bytes);
   }
 
+  /** A client that has left too much unread is told to ask again. We read its next request when it has caught up. */
+  #isPutOff(pull: Pull, result: GetResult): boolean {
+    if (result.count === 0 || pull.channel.isBackedUp !== true) return false;
+    this.#moveTo(pull, result, pull.wants.offset);
+    this.#answer(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
+    return true;
+  }
+
   /** Whether a pull of old data is refused, or waits, since its group has read too much of it. RocketMQ: PullMessageProcessor. */
   #isHeldUp(pull: Pull, result: GetResult): boolean {
     const { coldData, consumers, store } = this.#context;
@@ -380,7 +388,9 @@ export class PullMessageProcessor {
     const output = pull.oneway || result.totalBytes > OUTPUT_BYTES ? undefined : channel.output;
     let writer = output ?? new FrameWriter(channel.slabs);
     let at = this.#begin(writer, pull, result);
+    let reserved = 0;
     const copy = (error?: GantryError): void => {
+      if (reserved > 0) channel.reserveOutput?.(-reserved);
       if (error !== undefined) {
         this.#endEarly(pull, result, error);
       } else if (this.#context.store.copyRecords(result, writer.bytes, at, copy)) {
@@ -409,6 +419,8 @@ export class PullMessageProcessor {
           writer.bytes.set(copied, at);
           output.abandon();
         }
+        reserved = result.totalBytes;
+        channel.reserveOutput?.(reserved);
         // This pull keeps the result object, so other pulls need another one.
         if (this.#result === result) this.#result = this.#spareResults.pop() ?? new GetResult();
       }

@@ -80,9 +80,6 @@ const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const WAIT = nameBytes(PropertyName.WAIT);
 const DELAY = nameBytes(PropertyName.DELAY);
 
-/** Buffers of bodies above this size are released. */
-const LONG_BODY_BYTES = 64 * 1024;
-
 export class SendMessageProcessor {
   readonly #context: Context;
   readonly #header = new SendHeader();
@@ -239,8 +236,6 @@ export class SendMessageProcessor {
     if (put.topic === topic.name) this.#context.stats.stored(topic.puts, result);
     else this.#storedElsewhere();
     this.#context.stats.events?.stored(put.topic, this.#isFifo ? 'fifo' : 'normal', result);
-    // The record has the bytes now. The answer below still reads the header, before anything else can use the memory.
-    if (result.wroteBytes > LONG_BODY_BYTES) request.keepBody().release();
     if (request.oneway) return;
     request.takeOver();
     const { channel, opaque } = request;
