@@ -70,7 +70,7 @@ for (const kind of [undefined, 'kill', 'power cut'] as const) {
     const broker = await started(t);
     assert.equal(await send(t, broker, 'before'), OK);
     const client = new RawClient(broker.grpcAddress);
-    const telemetry = client.open('Telemetry');
+    const telemetry = client.open('Telemetry').resume();
     telemetry.write(Buffer.alloc(5));
     const closed = new Promise<void>((resolve) => client.session.once('close', resolve));
     // A connection that is made during the restart would be kept for the new broker.
