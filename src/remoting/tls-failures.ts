@@ -23,7 +23,7 @@ const CAUSES: ReadonlyArray<readonly [RegExp, string]> = [
 ];
 
 /** Returns the reason for an error on a connection that this side has opened: TLS's, or else the system's code. */
-export function failureText(error: NodeJS.ErrnoException): string {
+export function failureText(error: Error & { code?: string | undefined }): string {
   const { code = '', message } = error;
   // If a write meets the failure, the code is only EPROTO, and OpenSSL's reason is part of the message.
   const name = code === 'EPROTO' ? message.toUpperCase().replaceAll(' ', '_') : code;
