@@ -118,7 +118,7 @@ test('the check of a subscription takes tags and refuses SQL92 with the reason',
   const refused = await check('SQL92');
   assert.deepEqual(
     [refused.code, refused.remark],
-    [1, 'The broker does not support consumer to filter message by SQL92'],
+    [1, 'The broker does not support consumer to filter message by SQL92 (enablePropertyFilter is false)'],
   );
 });
 

@@ -29,7 +29,7 @@ export function suspendedGroup(group: string): string {
   return `subscription group no permission, ${group} (consumeEnable of the group is false)`;
 }
 
-export function noPropertyFilter(type: string): string {
+export function noPropertyFilter(type: string | undefined): string {
   return `The broker does not support consumer to filter message by ${type} (enablePropertyFilter is false)`;
 }
 

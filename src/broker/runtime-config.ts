@@ -110,7 +110,9 @@ export class RuntimeConfig {
   #requireAllowed(changes: ReadonlyArray<{ key: string }>): void {
     const blackList = this.#options.blackList.split(';');
     if (changes.some(({ key }) => blackList.includes(key))) {
-      throw new GantryError('CONFIG_UNSUPPORTED', 'Can not update config in black list.', { responseCode: 16 });
+      throw new GantryError('CONFIG_UNSUPPORTED', 'Can not update config in black list. (configBlackList)', {
+        responseCode: 16,
+      });
     }
   }
 

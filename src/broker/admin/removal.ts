@@ -81,7 +81,9 @@ export async function removeGroup(
   const forgetsOffsets = cleanOffset || bindTopicOf(groups.find(group)) !== undefined;
   const hasRead = offsets.topicsOf(group).length > 0;
   const retries = [...topics.all()].map(({ topicName }) => topicName).filter((name) => isRetryOf(context, name, group));
+  const unread = retries.reduce((sum, retry) => sum + countMessages(context, retry, group), 0);
   groups.delete(group);
+  if (unread > 0) logger.warn(`up to ${unread} messages that group ${group} was to retry are dropped with it`);
   // The check points of its pops lie in the log. The time of the deletion keeps them from the next group of this name.
   if (hasRead || retries.length > 0) offsets.starts.groupDeleted(group);
   if (forgetsOffsets) offsets.starts.forgetStarts(group);
@@ -145,10 +147,12 @@ function isUsedByOthers({ groups, offsets }: TopicRemovalContext, retry: string,
   return name !== group && groups.has(name);
 }
 
-function countMessages({ store, topics }: TopicRemovalContext, topic: string): number {
+/** The number of messages in a topic, or of those that `reader` has not consumed. */
+function countMessages({ offsets, store, topics }: TopicRemovalContext, topic: string, reader?: string): number {
   let count = 0;
   for (let queueId = 0; queueId < (topics.select(topic)?.readQueueNums ?? 0); queueId++) {
-    count += store.maxOffsetInQueue(topic, queueId, false) - store.minOffsetInQueue(topic, queueId);
+    const consumed = reader === undefined ? 0 : offsets.query(reader, topic, queueId);
+    count += store.maxOffsetInQueue(topic, queueId, false) - Math.max(consumed, store.minOffsetInQueue(topic, queueId));
   }
   return count;
 }

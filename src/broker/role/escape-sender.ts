@@ -45,20 +45,33 @@ export class EscapeSender {
 
   /** Resolves when another broker has stored the message. @throws GantryError RESPONSE, REMOTING_... */
   async send(stored: EscapedMessage): Promise<void> {
-    const { config, reach } = this.#parts;
-    const { topic, flag, sysFlag, bornTimestamp, reconsumeTimes, body, properties } = this.#asSent(stored);
-    const targets = await this.targetsOf(topic, properties.get(PropertyName.ORIGIN_GROUP));
-    // A check point and its acknowledgements must meet in one queue.
-    const isPopRecord = topic === reviveTopic(config.brokerClusterName);
+    const { config } = this.#parts;
+    const message = this.#asSent(stored);
+    const targets = await this.targetsOf(message.topic, message.properties.get(PropertyName.ORIGIN_GROUP));
+    // A check point and its acknowledgements must meet in one queue. Any other message may go to the next master.
+    const isPopRecord = message.topic === reviveTopic(config.brokerClusterName);
     const turn = isPopRecord ? javaStringHash(config.brokerName) >>> 0 : this.#turn++;
-    const { address, brokerName, queues } = targets[turn % targets.length]!;
+    const tries = isPopRecord ? 1 : targets.length;
+    for (let i = 0; ; i++) {
+      const target = targets[(turn + i) % targets.length]!;
+      try {
+        return await this.#sendTo(target, Math.floor(turn / targets.length) % target.queues, message);
+      } catch (error) {
+        if (i + 1 >= tries) throw error;
+      }
+    }
+  }
+
+  async #sendTo({ address, brokerName, queues }: Target, queueId: number, message: EscapedMessage): Promise<void> {
+    const { config, reach } = this.#parts;
+    const { topic, flag, sysFlag, bornTimestamp, reconsumeTimes, body, properties } = message;
     const header = {
       producerGroup:
         properties.get(PropertyName.PGROUP) ?? `InnerProducerGroup_${config.brokerName}_${config.brokerId}`,
       topic,
       defaultTopic: names.AUTO_CREATE_TOPIC_KEY_TOPIC,
       defaultTopicQueueNums: queues,
-      queueId: Math.floor(turn / targets.length) % queues,
+      queueId,
       sysFlag,
       bornTimestamp,
       flag,

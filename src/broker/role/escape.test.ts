@@ -99,14 +99,17 @@ test('a slave that becomes master delivers what no other master has taken from i
   await cluster.until(() => stored(slave) === 2);
 });
 
-test('any number of delayed messages pass one that no other master takes', async (t) => {
+test('any number of delayed messages pass one that no other master takes, and a master that refuses them', async (t) => {
   const config = { ...ACTING, enableScheduleAsyncDeliver: true, scheduleAsyncDeliverMaxPendingLimit: 1 };
   const { cluster, readers, master, fail } = await pair(t, config);
   const other = await cluster.start(OTHER);
   await readers.makeTopic(other, TOPIC);
+  const refusing = await cluster.start({ ...OTHER, brokerName: 'refusing', startAcceptSendRequestTimeStamp: 2 ** 42 });
+  await readers.makeTopic(refusing, TOPIC);
   await readers.send(master, 'OnlyHere', ['m'], 0, { DELAY: '1' });
   await readers.send(master, TOPIC, Array(40).fill('m'), 0, { DELAY: '1' });
   await fail();
   cluster.aheadMs += 1.5 * HOUR_MS;
   await cluster.until(() => stored(other) === 40);
+  assert.doesNotMatch(cluster.logger.texts('warn').join('\n'), /refusing refuses/);
 });
