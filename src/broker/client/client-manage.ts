@@ -8,6 +8,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { compileExpression } from '../filter/expression-filter.ts';
 import { heavyExpressions, prepareInTurns, restAfter } from '../filter/heavy-expressions.ts';
 import { readObject, readText } from '../json-fields.ts';
+import { noPropertyFilter } from '../refusal-remarks.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { buildTopicSysFlag, Perm } from '../topic/topic-config.ts';
 import { retryTopic } from '../topic/topic-names.ts';
@@ -144,7 +145,7 @@ class ClientManageProcessor {
       return;
     }
     if (!this.#context.config.enablePropertyFilter) {
-      request.respond(ResponseCode.SYSTEM_ERROR, `The broker does not support consumer to filter message by ${type}`);
+      request.respond(ResponseCode.SYSTEM_ERROR, noPropertyFilter(type));
       return;
     }
     const expression = readText(subscription, 'subString') ?? '';

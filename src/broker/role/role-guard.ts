@@ -6,7 +6,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import type { Refusal } from '../send/send-outcome.ts';
 
-type Parts = Pick<BrokerContext, 'config' | 'role'>;
+type Parts = Pick<BrokerContext, 'config' | 'role' | 'store'>;
 type Rule = (parts: Parts) => Refusal | undefined;
 
 const BUSY = '[REJECTREQUEST]system busy, start flow control for a while';
@@ -27,8 +27,15 @@ const pull: Rule = (parts) => {
   return { code: ResponseCode.SYSTEM_BUSY, remark: `${BUSY} (${why(parts)}, and slaveReadEnable is false)` };
 };
 
-const pop: Rule = (parts) =>
-  parts.role.isActing ? undefined : { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: why(parts) };
+const pop: Rule = (parts) => {
+  const { config, role } = parts;
+  if (role.isActing) return undefined;
+  // A slave of a fixed master that is away could serve pops with this setting.
+  const mayAct =
+    role.isOnline && !role.hasMaster && !parts.store.config.enableControllerMode && parts.store.ledger === undefined;
+  const hint = mayAct && !config.enableSlaveActingMaster ? ', and enableSlaveActingMaster is false' : '';
+  return { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: `${why(parts)}${hint}` };
+};
 
 const masterOnly: Rule = (parts) => ({ code: ResponseCode.SLAVE_NOT_AVAILABLE, remark: why(parts) });
 
