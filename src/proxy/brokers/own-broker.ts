@@ -15,6 +15,8 @@ import {
   ResponseCode,
   splitAddress,
 } from '../../remoting/index.ts';
+import { Code } from '../protocol/codes.ts';
+import { ProxyError } from '../proxy-error.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 import type { BrokerRequest, ClientIdentity, GroupInfo } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
@@ -64,16 +66,30 @@ export class OwnBroker {
     return this.broker.context.topics.select(name);
   }
 
-  /** Creates a topic as a first send over remoting would, which needs autoCreateTopicEnable. Returns whether it exists now. */
+  /**
+   * Creates a topic as a first send over remoting would, which needs autoCreateTopicEnable. Returns whether it exists now.
+   * @throws ProxyError ILLEGAL_TOPIC if the store's disk can't hold the name
+   */
   createTopic(name: string): boolean {
     if (!this.createsTopics || !this.isMaster) return false;
-    return this.broker.context.topics.createInSend(name, 'TBW102', 'a gRPC client', QUEUES, 0) !== undefined;
+    const { topics } = this.broker.context;
+    if (topics.createInSend(name, 'TBW102', 'a gRPC client', QUEUES, 0) !== undefined) return true;
+    const fault = topics.diskFault(name);
+    if (fault !== undefined) throw new ProxyError(Code.ILLEGAL_TOPIC, fault);
+    return false;
   }
 
-  /** A master creates the group if that is allowed. */
+  /**
+   * A master creates the group if that is allowed.
+   * @throws ProxyError ILLEGAL_CONSUMER_GROUP if the store's disk can't hold the name
+   */
   group(name: string): GroupInfo | undefined {
     const { groups } = this.broker.context;
-    return this.isMaster ? groups.findOrCreate(name) : groups.find(name);
+    if (!this.isMaster) return groups.find(name);
+    const group = groups.findOrCreate(name);
+    const fault = group === undefined ? groups.diskFault(name) : undefined;
+    if (fault !== undefined) throw new ProxyError(Code.ILLEGAL_CONSUMER_GROUP, fault);
+    return group;
   }
 }
 

@@ -89,13 +89,12 @@ export class ProxyBrokers implements Brokers {
 
   async topic(name: string): Promise<TopicInfo | undefined> {
     const { own, topics } = this.#parts;
-    try {
-      const topic = await topics.fresh(name);
-      if (topic !== undefined || own?.createTopic(name) !== true) return topic;
-    } catch (error) {
+    const topic = await topics.fresh(name).catch((error: unknown) => {
+      // A broker that creates topics does so also while no name server answers.
       if (own?.createTopic(name) !== true) throw error;
-    }
-    return await topics.fresh(name);
+      return undefined;
+    });
+    return topic ?? (own?.createTopic(name) ? await topics.fresh(name) : undefined);
   }
 
   knownTopic(name: string): TopicInfo | undefined {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import { MemoryFileSystem } from '../io/index.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import { startBroker } from '../testing/index.ts';
 import { TestCaller } from './caller.test.support.ts';
@@ -33,4 +34,18 @@ test('at the test broker only the receives of push consumers wait briefly', asyn
   const client = new TestCaller(t, Number(running.grpcAddress.split(':')[1]));
   for (const autoRenew of [true, false]) await client.receive('orders', { autoRenew });
   assert.deepEqual(pollTimes, [500, 20_000]);
+});
+
+test('a topic or group that the disk cannot tell from another is refused with the reason', async (t) => {
+  const disk = new MemoryFileSystem({ names: { ignoresCase: true, isWindows: false } });
+  const running = await startBroker({ disk, topics: ['orders'] });
+  t.after(() => running.stop());
+  running.broker.context.groups.findOrCreate('Readers');
+  const client = new TestCaller(t, Number(running.grpcAddress.split(':')[1]));
+  const statuses = [(await client.route('Orders')).status, (await client.join('orders')).status!];
+  assert.deepEqual(
+    statuses.map(({ code }) => code),
+    [Code.ILLEGAL_TOPIC, Code.ILLEGAL_CONSUMER_GROUP],
+  );
+  for (const { message } of statuses) assert.match(message, /cannot be created/);
 });
