@@ -8,7 +8,7 @@ import {
   SimpleConsumer,
   TransactionProducer,
 } from '../../src/client/index.ts';
-import { silentLogger as logger } from '../../src/common/index.ts';
+import { silentLogger } from '../../src/common/index.ts';
 import { within } from '../interop/wait.ts';
 import { bodyOf, GROUPS, READS, type Sent, type Topic } from './history.ts';
 import type { Load, Sender } from './load.ts';
@@ -34,7 +34,7 @@ const STATES = { commit: 'COMMIT_MESSAGE', rollback: 'ROLLBACK_MESSAGE', open: '
 const RESOLUTIONS = { open: 0, commit: 1, rollback: 2 };
 
 export async function createTopicsAndGroups({ namesrv }: Servers): Promise<void> {
-  const admin = new AdminClient({ namesrvAddr: namesrv.addr, logger });
+  const admin = new AdminClient({ namesrvAddr: namesrv.addr, logger: silentLogger });
   await admin.start();
   const firstMaster = (await admin.clusterInfo()).brokers['broker-a']!.brokerAddrs[0]!;
   for (const [topic, type] of Object.entries(TYPES)) {
@@ -56,7 +56,7 @@ export async function createTopicsAndGroups({ namesrv }: Servers): Promise<void>
 }
 
 export async function startRemotingClients({ namesrv }: Servers, load: Load): Promise<Sender> {
-  const base = { namesrvAddr: namesrv.addr, logger };
+  const base = { namesrvAddr: namesrv.addr, logger: load.logger };
   const push = new PushConsumer({
     ...base,
     ...FROM_FIRST,
@@ -118,7 +118,7 @@ export async function startGrpcClients({ credentials, proxy }: Servers, load: Lo
   const login = credentials && {
     sessionCredentials: { accessKey: credentials.accessKey, accessSecret: credentials.secretKey },
   };
-  const base = { endpoints: proxy.addr, namespace: '', logger, ...login };
+  const base = { endpoints: proxy.addr, namespace: '', logger: load.logger, ...login };
   for (const group of ['grpc', 'grpc-fifo'] as const) {
     for (const topic of READS[group]) {
       const subscriptions = new Map([[topic, '*']]);

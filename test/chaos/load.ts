@@ -1,7 +1,7 @@
 // What the applications do: a light, steady stream of all kinds of messages, and consumers that take them.
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { errorText, type Random } from '../../src/common/index.ts';
+import { errorText, type Logger, type Random, silentLogger } from '../../src/common/index.ts';
 import { type Group, History, type Protocol, type Sent, type Wish } from './history.ts';
 
 /** Resolves when the message is acknowledged as safe. */
@@ -20,6 +20,12 @@ export class Load {
   readonly history: History = new History();
   /** How often each error has occurred. Errors are expected during a fault, so they only help to explain a failure. */
   readonly errors: Map<string, number> = new Map();
+  /** For the clients: it counts their warnings among the errors. */
+  readonly logger: Logger = {
+    ...silentLogger,
+    warn: (text) => this.failed('warning', text),
+    error: (text) => this.failed('error', text),
+  };
   readonly #random: Random;
   readonly #leftAlone = new Set<string>();
   readonly #underway = new Set<Promise<void>>();

@@ -3,6 +3,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { errorText, SeededRandom } from '../../src/common/index.ts';
 import { until, within } from '../interop/wait.ts';
@@ -34,6 +35,7 @@ const NOTICE_MS = 8000;
 const FAILOVER_MS = 30_000;
 const HEAL_MS = 60_000;
 const DRAIN_MS = 60_000;
+const MAX_STANDSTILL_MS = 5000;
 /** Clients get this long to show that they are served again. It is longer than the gap that they are allowed. */
 const CALM_MS = 3500;
 
@@ -41,6 +43,7 @@ const [planText, dir, portRange] = process.argv.slice(2) as [string, string, str
 const plan = JSON.parse(planText) as Plan;
 const random = new SeededRandom(plan.seed);
 const load = new Load(new SeededRandom(plan.seed + 1));
+const loopDelays = monitorEventLoopDelay({ resolution: 100 });
 const episodes: Episode[] = [];
 const problems: string[] = [];
 let witness: Witness | undefined;
@@ -68,6 +71,7 @@ async function runSeed(): Promise<void> {
     brokers.map(({ addr }) => addr),
   );
   const [remoting, grpc] = await Promise.all([startRemotingClients(servers, load), startGrpcClients(servers, load)]);
+  loopDelays.enable();
   load.startSending('remoting', remoting);
   load.startSending('grpc', grpc);
   await delay(CALM_MS);
@@ -75,16 +79,23 @@ async function runSeed(): Promise<void> {
     for (const broker of brokers) await broker.backUp();
     await delay(CALM_MS);
   }
-  for (const name of plan.faults) await runFault(servers, witness, name);
-
-  await within('the last sends', load.stopSending(), DRAIN_MS);
-  const isDrained = (): boolean => GROUPS.every((group) => load.history.missing(group).length === 0);
-  // The verdict names what is missing.
-  await until('all messages', () => delay(500).then(isDrained), DRAIN_MS).catch(() => {});
+  try {
+    for (const name of plan.faults) await runFault(servers, witness, name);
+  } finally {
+    // Also after a failure, so that messages which are only under way do not count as lost.
+    await drain();
+  }
   await untilHealthy(servers, 'the last message');
   await witness.stop();
   for (const { addr } of brokers) await witness.assertComplete(addr);
   await compareStores(servers);
+}
+
+async function drain(): Promise<void> {
+  await within('the last sends', load.stopSending(), DRAIN_MS);
+  const isDrained = (): boolean => GROUPS.every((group) => load.history.missing(group).length === 0);
+  // The verdict names what is missing.
+  await until('all messages', () => delay(500).then(isDrained), DRAIN_MS).catch(() => {});
 }
 
 async function runFault(servers: Servers, witness: Witness, name: string): Promise<void> {
@@ -161,6 +172,8 @@ async function compareStores({ controllers, groups, proxy, requests }: Servers):
 function outcome(): Outcome {
   const { errors, history } = load;
   const verdict = new Verdict(history, episodes, witness?.beats ?? [], timeText);
+  const stoodMs = Math.round(loopDelays.max / 1e6);
+  if (stoodMs > MAX_STANDSTILL_MS) problems.push(`the clients' event loop stood still for ${stoodMs} ms`);
   const lines = [...errors].sort((a, b) => b[1] - a[1]).map(([text, count]) => `${count} ${text}\n`);
   writeFileSync(join(dir, 'client-errors.txt'), lines.join(''));
   const deliveries = [...history.got].map(([group, got]) => [group, Object.fromEntries(got)]);

@@ -30,6 +30,8 @@ const RESTART_REPEAT_MS = 11_000;
 const MAX_BEAT_PAUSE_MS = 700;
 /** The gRPC client waits for a second or more before it dials a proxy again. */
 const REDIAL_MS = 5000;
+/** After this time both clients send a message again, and do not tell that they have. */
+const SEND_TIMEOUT_MS = 3000;
 const EXAMPLES = 3;
 
 /** The times in which one and the same broker took messages without a break. */
@@ -136,13 +138,18 @@ export class Verdict {
 }
 
 /**
- * A message may be stored twice if it was sent, or fell due, around a failover. Otherwise each delivery but the last must
+ * A message may be stored twice if its send was retried, or if it was sent or fell due around a failover. Otherwise each delivery but the last must
  * lie there, because only then can the group's acknowledgement have been lost.
  */
-function mayRepeat({ sentMs, dueMs, hasFailed }: Sent, deliveries: readonly number[], spans: readonly Span[]): boolean {
+function mayRepeat(
+  { sentMs, ackedMs = sentMs, dueMs, hasFailed }: Sent,
+  deliveries: readonly number[],
+  spans: readonly Span[],
+): boolean {
   const isNear = (ms: number | undefined): boolean =>
     spans.some(([fromMs, toMs]) => ms !== undefined && ms >= fromMs && ms <= toMs);
-  return hasFailed === true || isNear(sentMs) || isNear(dueMs) || deliveries.slice(0, -1).every(isNear);
+  const wasRetried = hasFailed === true || ackedMs - sentMs >= SEND_TIMEOUT_MS;
+  return wasRetried || isNear(sentMs) || isNear(dueMs) || deliveries.slice(0, -1).every(isNear);
 }
 
 function listed(kind: string, examples: readonly string[]): string {

@@ -19,7 +19,18 @@ import { ageOf } from './waiting-messages.ts';
 
 export type GroupSource = Pick<
   BrokerContext,
-  'clock' | 'consumers' | 'groups' | 'lite' | 'offsets' | 'orders' | 'pop' | 'store' | 'topics' | 'traffic' | 'watch'
+  | 'beginnings'
+  | 'clock'
+  | 'consumers'
+  | 'groups'
+  | 'lite'
+  | 'offsets'
+  | 'orders'
+  | 'pop'
+  | 'store'
+  | 'topics'
+  | 'traffic'
+  | 'watch'
 >;
 
 const MODES = { CONSUME_ACTIVELY: 'pull', CONSUME_PASSIVELY: 'push', CONSUME_POP: 'pop' } as const;
@@ -146,7 +157,8 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const { offsets, store } = context;
   const maxOffset = store.maxOffsetInQueue(topic, queueId);
   const committed = offsets.query(group, topic, queueId);
-  const first = Math.min(maxOffset, Math.max(committed, store.minOffsetInQueue(topic, queueId)));
+  const position = committed < 0 ? await beginningOf(context, group, topic, queueId) : committed;
+  const first = Math.min(maxOffset, Math.max(position, store.minOffsetInQueue(topic, queueId)));
   const isReset = offsets.hasReset(group, topic, queueId);
   const popped = isReset ? undefined : context.pop.queues.find(topic, group, queueId);
   const delivered =
@@ -163,4 +175,16 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const isAsked = inFlight > 0 || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
   const neglect = !isAsked && (readyMs ?? 0) >= NOT_READ_MS ? { isNeglected: true } : undefined;
   return { queueId, maxOffset, consumerOffset, lag: ready + inFlight, ready, inFlight, lagMs, readyMs, ...neglect };
+}
+
+/** Where a group without an offset will begin. For one that has never read the topic, all messages count. */
+async function beginningOf(context: GroupSource, group: string, topic: string, queueId: number): Promise<number> {
+  const sinceMs = context.beginnings.sinceMs(group, topic);
+  if (!sinceMs) return 0;
+  try {
+    return await context.store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER');
+  } catch {
+    // A queue that cannot be searched must not cost the whole snapshot.
+    return 0;
+  }
 }

@@ -45,12 +45,12 @@ function toGroup(call: Call, message: StoredMessage, group: string, topic = ''):
   const retry = topicNames.retryTopic(group);
   if (reads(retry)) return sendEncoded(call, copyFor(message, retry));
   const popRetry = popRetryTopic(topic, group, config.enableRetryTopicV2);
-  if (reads(popRetry)) return toPopRetry(call, message, popRetry);
+  if (reads(popRetry)) return toPopRetry(call, message, group, popRetry);
   throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
 }
 
 /** Stores directly, because a send would take the name %RETRY%group_topic for that of a new group. */
-function toPopRetry(call: Call, message: StoredMessage, topic: string): Promise<Sent> {
+function toPopRetry(call: Call, message: StoredMessage, group: string, topic: string): Promise<Sent> {
   const { config, store, storeHost } = call.context;
   if (!isWriteable(config.brokerPermission)) throw new Refusal(409, 'brokerPermission forbids writing.');
   const { properties, sysFlag } = copyFor(message, topic);
@@ -63,6 +63,8 @@ function toPopRetry(call: Call, message: StoredMessage, topic: string): Promise<
     properties: parseProperties(properties),
   };
   copy.properties.delete(PropertyName.CRC32);
+  // Two groups may share a retry topic, and each reads only the records that name it.
+  copy.properties.set(PropertyName.ORIGIN_GROUP, group);
   return new Promise((resolve, reject) => {
     putInternal(store, copy, storeHost, (status, { wroteOffset }, reason) => {
       if (status !== PutMessageStatus.PUT_OK) return reject(new Refusal(409, `${putStatusName(status)}: ${reason}`));
