@@ -155,7 +155,7 @@ test('a client that stands still for an hour keeps its connection, with or witho
     peer.send(...pongs, openCall(3), hello(3));
     assert.deepEqual(await said(peer), ['hello from undefined']);
     clock.advance(SWEEP_MS);
-    assert.deepEqual([await peer.faults(), peer.socket.destroyed], [[], false]);
+    assert.deepEqual([await peer.faults(), peer.socket.destroyed, peer.isKeptAlive], [[], false, true]);
   }
 });
 

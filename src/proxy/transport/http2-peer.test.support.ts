@@ -57,6 +57,8 @@ export function dataFrames(id: number, bytes: Buffer): Buffer {
 
 export class Http2Peer {
   readonly socket: Duplex;
+  /** Whether the server has asked the kernel to watch for a dead peer. */
+  isKeptAlive = false;
   readonly #written: Buffer[] = [];
 
   constructor(server: GrpcServer, greeting: Buffer = GREETING) {
@@ -67,7 +69,10 @@ export class Http2Peer {
         done();
       },
     });
-    server.accept(this.socket as unknown as Socket, { ip: '127.0.0.1', port: 1 });
+    const setKeepAlive = (isOn: boolean): void => {
+      this.isKeptAlive = isOn;
+    };
+    server.accept(Object.assign(this.socket, { setKeepAlive }) as unknown as Socket, { ip: '127.0.0.1', port: 1 });
     this.send(greeting);
   }
 
