@@ -147,6 +147,13 @@ export function prepareNode(version: number, platform?: 'win-64'): string {
   return join(folder, 'env', platform === undefined ? 'bin/node' : 'node.exe');
 }
 
+/** The program of Bun, from its package on npm. */
+export function prepareBun(version: string): string {
+  const folder = join(cacheDir(), `bun-${version}`);
+  once(folder, (part) => run('npm', ['install', '--prefix', part, `bun@${version}`], part));
+  return join(folder, 'node_modules/.bin/bun');
+}
+
 /** The jars and the compiled program of a folder, downloaded and compiled unless the cache has them. */
 export function prepareJava(log: (line: string) => void, folder: 'java' | 'grpc/java' = 'java'): JavaTools {
   const source = join(ROOT, 'test/interop', folder);

@@ -2,6 +2,7 @@
 
 import type { Suite } from '../runner.ts';
 import { allKinds } from './all-kinds.ts';
+import { bun } from './bun.ts';
 import { clientJava } from './client-java.ts';
 import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
@@ -103,6 +104,7 @@ export const suites: readonly Suite[] = [
   dledgerLong,
   packedGit,
   node24,
+  bun,
   windows,
   exfat,
 ];
