@@ -3,10 +3,11 @@
 //   node --expose-gc dist/bench/client-outage.js dead|electing|paused [SECONDS]
 //
 // `dead` is a broker without replicas, `electing` one whose slave never becomes master, and `paused` takes no bytes. The default
-// is ten minutes. It fails if memory grows, or if the event loop stands for 100 ms. That time is counted as CPU time of the
-// process, so that other work on the machine doesn't count.
+// is ten minutes. It fails if memory grows, or if the event loop stands for 100 ms. On Linux that is the CPU time of the loop's
+// thread, so that other work on the machine doesn't count.
 
 import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FakeCluster } from '../src/client/fake-cluster.test.support.ts';
@@ -19,6 +20,7 @@ const MAX_STAND_MS = 100;
 const MAX_GROWTH_MB = 30;
 /** Memory is compared with that after this time, when the bounded queues are full. */
 const SETTLED_MS = 20_000;
+const THREAD_TIME = '/proc/self/schedstat';
 const body = Buffer.alloc(1024, 'x');
 
 const cluster = await FakeCluster.open({ T: 4 });
@@ -33,9 +35,8 @@ await producer.start();
 await producer.publishQueues('T');
 await cluster.broker.close();
 
-function cpuMs(): number {
-  const { system, user } = process.cpuUsage();
-  return (system + user) / 1000;
+function busyMs(): number {
+  return existsSync(THREAD_TIME) ? Number.parseInt(readFileSync(THREAD_TIME, 'utf8'), 10) / 1e6 : performance.now();
 }
 
 function memoryMb(): number {
@@ -53,12 +54,12 @@ const memory: number[] = [];
 const start = performance.now();
 for (let now = 0; now < Number(seconds) * 1000; now = performance.now() - start) {
   if (now > SETTLED_MS * (memory.length + 1)) memory.push(memoryMb());
-  const [cpu, wall] = [cpuMs(), performance.now()];
+  const before = busyMs();
   // After a pause of the whole process it catches up in small steps.
-  const due = Math.min(now * SENDS_PER_MS, sent + 50 * SENDS_PER_MS);
+  const due = Math.min(now * SENDS_PER_MS, sent + 150 * SENDS_PER_MS);
   for (; sent < due; sent++) producer.send({ topic: 'T', body }).catch(note);
   await sleep(5);
-  longestStand = Math.max(longestStand, Math.min(cpuMs() - cpu, performance.now() - wall));
+  longestStand = Math.max(longestStand, busyMs() - before);
 }
 console.log(`${kind}: ${sent} sends, ${failed} failed; the longest error has ${longestText} characters`);
 console.log(

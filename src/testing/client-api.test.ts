@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { type TestContext, test } from 'node:test';
 import { type Context, context, propagation, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { type OutgoingMessage, Producer, PullConsumer, PushConsumer, SimpleConsumer } from '../client/index.ts';
-import { CollectingLogger } from '../common/index.ts';
+import { CollectingLogger, systemClock } from '../common/index.ts';
 import { startBroker, type TestBroker } from './index.ts';
 
 const WAIT = { timeoutMs: 20_000 };
@@ -235,4 +235,16 @@ test('the trace context goes from a send to a handler, and on with what that sen
     own!.runInTrace(() => trace.getSpanContext(context.active())?.spanId),
     span.spanId,
   );
+});
+
+test('a broker whose clock is ahead hides no message from a pop', async (t) => {
+  const { broker, reading, warnings } = await start(t);
+  const clock = { ...systemClock, now: () => systemClock.now() - 60_000 };
+  await using consumer = new SimpleConsumer({ ...reading, clock, awaitDurationMs: 0 });
+  await consumer.subscribe('T');
+  await consumer.start();
+  await broker.publish('T', 'x');
+  await broker.messages('T');
+  assert.equal((await consumer.receive())[0]?.text(), 'x');
+  assert.match(warnings().join(), /its clock is ahead of ours/);
 });

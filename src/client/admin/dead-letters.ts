@@ -49,6 +49,7 @@ const OF_ITS_WAY = [
   PropertyName.MIN_OFFSET,
   PropertyName.MAX_OFFSET,
 ];
+const DEAD = deadLetterTopic('');
 const POLL_MS = 3000;
 
 /**
@@ -131,6 +132,9 @@ export function deadLetterCopy(message: ReceivedMessage, topic: string): Encoded
   const properties = new Map(message.properties);
   for (const name of OF_ITS_WAY) properties.delete(name);
   if (!topic.startsWith('%RETRY%')) properties.delete(PropertyName.RETRY_TOPIC);
+  // Two groups can share a retry topic of pops. The broker tells their messages apart by this.
+  else if (message.queue.topic.startsWith(DEAD))
+    properties.set(PropertyName.ORIGIN_GROUP, message.queue.topic.slice(DEAD.length));
   return copyOf(message, topic, properties);
 }
 

@@ -33,6 +33,10 @@ export const ANY_QUEUE = -1;
 const FIRST_POP_TIME = '1ST_POP_TIME';
 /** Ms for the answer after the broker has stopped to wait for messages. RocketMQ: PullAPIWrapper#popAsync. */
 const ANSWER_MS = 10_000;
+/** A broker says this, without looking at its queues, of a pop whose wait ended over half a second ago by its own clock. */
+const TOO_LATE = 'timeout too much';
+/** A pop that doesn't wait may claim any time of birth. With one this far ahead, no broker finds it too old. */
+const NEVER_LATE_MS = 365 * 24 * 3_600_000;
 /** A batch has a bit for each offset from the start of the pop. A message that is further away is acknowledged alone. */
 const BATCH_SPAN = 0x1_0000;
 
@@ -86,28 +90,15 @@ export class PopKernel {
 
   /** @throws BrokerError for answers that are no pop results, GantryError NO_ROUTE and REMOTING_... */
   async pop(request: PopRequest): Promise<PopResult> {
-    const { queue, subscription } = request;
+    const { queue } = request;
     const address = await this.#client.masterAddress(queue);
-    const response = await this.#client.invokeBroker(
-      address,
-      RequestCode.POP_MESSAGE,
-      {
-        consumerGroup: request.group,
-        topic: queue.topic,
-        queueId: queue.queueId,
-        maxMsgNums: request.maxMessages,
-        invisibleTime: request.invisibleMs,
-        pollTime: request.pollMs,
-        bornTime: this.#client.clock.now(),
-        initMode: request.initMode,
-        expType: subscription.expressionType,
-        exp: subscription.subString,
-        order: request.inOrder,
-        bname: queue.brokerName,
-      },
-      null,
-      request.pollMs + ANSWER_MS,
-    );
+    const now = this.#client.clock.now();
+    let response = await this.#ask(address, request, now);
+    if (response.code === ResponseCode.POLLING_TIMEOUT && response.remark?.includes(TOO_LATE)) {
+      // Taken for an empty queue, this answer would hide the broker's messages for as long as it is slow or its clock is ahead.
+      this.#client.warn(`${address} finds pops too old to look at: it is overloaded, or its clock is ahead of ours`);
+      response = await this.#ask(address, { ...request, pollMs: 0 }, now + NEVER_LATE_MS);
+    }
     const status = STATUS.get(response.code);
     if (status === undefined) throw new BrokerError(`a pop from ${popText(queue)}`, address, response);
     return status === 'FOUND' ? this.#read(response, request) : { status, messages: [], unwanted: [] };
@@ -174,6 +165,25 @@ export class PopKernel {
   /** Makes a message visible again at once. RocketMQ's `suspend` says that this does not count as a try. @throws as `ack` */
   giveBack(message: ReceivedMessage): Promise<void> {
     return this.changeInvisibleTime(message, 1, true);
+  }
+
+  #ask(address: string, request: PopRequest, bornTime: number): Promise<RemotingResponse> {
+    const { queue, subscription } = request;
+    const header = {
+      consumerGroup: request.group,
+      topic: queue.topic,
+      queueId: queue.queueId,
+      maxMsgNums: request.maxMessages,
+      invisibleTime: request.invisibleMs,
+      pollTime: request.pollMs,
+      bornTime,
+      initMode: request.initMode,
+      expType: subscription.expressionType,
+      exp: subscription.subString,
+      order: request.inOrder,
+      bname: queue.brokerName,
+    };
+    return this.#client.invokeBroker(address, RequestCode.POP_MESSAGE, header, null, request.pollMs + ANSWER_MS);
   }
 
   #invoke(

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { clientPage } from '../../client-page.test.support.ts';
 import type { Env, Suite } from '../runner.ts';
-import { ROOT } from '../toolchain.ts';
+import { prepareNode, ROOT } from '../toolchain.ts';
 
 const TOOLS = ['typescript@7', '@types/node@20', 'vitest', 'jest'];
 const STRICT = [
@@ -72,6 +72,7 @@ async function recipes(env: Env): Promise<void> {
   writeFileSync(join(folder, 'client-page.mts'), program);
   await tsc('--module', 'nodenext', '--outDir', 'page', 'client-page.mts');
   assert.equal(await run(folder, 'node', 'page/client-page.mjs'), printed);
+  assert.equal(await run(folder, prepareNode(24), '--no-warnings', 'client-page.mts'), printed);
   // Every entry point, in a project that doesn't load Node's types.
   const entries = Object.keys(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).exports);
   const imports = entries
