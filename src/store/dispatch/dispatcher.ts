@@ -17,6 +17,7 @@ import {
   type Logger,
   type QueueOffset,
   queueOffset,
+  raiseFinding,
   SeldomWarning,
 } from '../../common/index.ts';
 import {
@@ -77,6 +78,7 @@ export interface KeyIndex {
 
 /** Milliseconds until a failed index is tried again. */
 const INDEX_RETRY_MS = 500;
+const SET_ASIDE_FINDING_MS = 3_600_000;
 /** A gap in a queue up to this many units is filled without a check. */
 const SMALL_GAP = 2 ** 20;
 /** No record is shorter, and no queue is longer. */
@@ -247,10 +249,9 @@ export class LogDispatcher {
 
   /** Leaves out a record whose topic was torn by a power cut (no CRC covers topics). Later records are dispatched as usual. */
   #setAside({ name }: DispatchTopic, record: RecordView): void {
-    this.disorders++;
-    this.#options.logger.warn(
-      `the record at ${record.physicalOffset} (${record.totalSize} bytes) names the topic ${JSON.stringify(name)}, which no topic can be called: ` +
-        'it is in no queue and can be read by its offset only',
+    this.#leaveOut(
+      record.physicalOffset,
+      `the record at ${record.physicalOffset} (${record.totalSize} bytes) names the topic ${JSON.stringify(name)}, which no topic can be called`,
     );
     this.onSetAside?.(record);
   }
@@ -288,12 +289,24 @@ export class LogDispatcher {
   #isImpossible(queue: ConsumeQueue, ordinal: number, physicalOffset: number): boolean {
     const mostMissing = queue.isFresh ? MOST_UNITS : (physicalOffset - queue.maxPhysicalEnd) / LEAST_RECORD_BYTES;
     if (ordinal - queue.maxOffset <= mostMissing) return false;
-    this.disorders++;
-    this.#options.logger.warn(
-      `${queue.topic} queue ${queue.queueId} ends at ${queue.maxOffset}, and the record at ${physicalOffset} claims ` +
-        `queue offset ${ordinal}: it is in no queue and can be read by its offset only`,
+    this.#leaveOut(
+      physicalOffset,
+      `${queue.topic} queue ${queue.queueId} ends at ${queue.maxOffset}, and the record at ${physicalOffset} claims queue offset ${ordinal}`,
     );
     return true;
+  }
+
+  /** Reports a record that goes to no queue. */
+  #leaveOut(physicalOffset: number, why: string): void {
+    this.disorders++;
+    raiseFinding(this.#options.logger, {
+      id: 'record-set-aside',
+      subject: String(physicalOffset),
+      severity: 'warning',
+      text: `${why}: it is in no queue and can be read by its offset only.`,
+      advice: `"gantry store cat --at ${physicalOffset}" shows it.`,
+      forMs: SET_ASIDE_FINDING_MS,
+    });
   }
 
   #arrived(
