@@ -111,5 +111,6 @@ test('a part of the log that is damaged after an interrupted start has checked i
 
 test('histories in which most starts are interrupted', async () => {
   for (const seed of [79, 93]) await runHistory(seed, { recovery: true, retention: true, queues: 'switching' });
-  for (let seed = 0; seed < 3; seed++) await runHistory(seed, { recovery: true, retention: seed % 2 === 0 });
+  // In this one, a torn unit lies behind those that the interrupted start has put again.
+  await runHistory(1122, { recovery: true, retention: true });
 });

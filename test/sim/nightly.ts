@@ -49,6 +49,8 @@ if (flush !== undefined && flush !== 'SYNC_FLUSH' && flush !== 'ASYNC_FLUSH') th
 const { damage } = values;
 if (damage !== undefined && damage !== 'refuse' && damage !== 'cut' && damage !== 'skip')
   throw new Error(`--damage ${damage}`);
+// A start does not check again what an interrupted one has checked, so it would not see all of the damage.
+if (damage !== undefined && values.recovery) throw new Error('--damage does not go with --recovery');
 const options: HistoryOptions = {
   syncLies: values['sync-lies'],
   plain: values.plain,

@@ -1,7 +1,7 @@
 // Saves how far a long recovery has come, so that the next start goes on from there if this one is killed. What is saved is an
 // ordinary checkpoint in the middle of the log, and the next start is an ordinary start after a crash:
 //
-//   sync the log ─► write and sync queues and index ─► save the queues' bounds ─► write the checkpoint (I5)
+//   sync the log ─► cut old units ─► write and sync queues and index ─► save the queues' bounds ─► write the checkpoint (I5)
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -10,6 +10,7 @@ import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
+import { cutToLog } from './cut-queues.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import { type BoundsByQueue, eachBound, type QueueBounds, raiseBound, saveQueueBounds } from './queue-bounds.ts';
 
@@ -79,7 +80,10 @@ export class ProgressSaver {
   }
 
   async #flush(): Promise<void> {
-    const { kinds, index } = this.#input;
+    const { kinds, index, logger } = this.#input;
+    // Behind the units that were put again, the files may hold old ones, torn ones among them. The next start would trust these.
+    for (const queue of kinds.all()) cutToLog(kinds, queue, Number.POSITIVE_INFINITY, logger);
+    await kinds.queues.syncCuts?.();
     await new Promise<void>((resolve, reject) => kinds.flush((error) => (error ? reject(error) : resolve())));
     // A failed index does not matter here, since its own progress is saved with the bounds.
     if (index !== undefined) await new Promise<void>((resolve) => index.flush(() => resolve()));
