@@ -26,7 +26,7 @@ const EMPTY = Buffer.alloc(0);
 /** Handlers for codes below this are kept in an array. */
 const DENSE_CODES = 1024;
 
-/** Sees a request before its handler does. Returns true if it has answered or deferred it, so that the handler is skipped. */
+/** Sees a request before its handler does. Returns true if it has answered or deferred it in the handler's place. */
 export type Diversion = (request: Request) => boolean;
 
 /** The connection that carries responses: a socket, or an in-process channel. */

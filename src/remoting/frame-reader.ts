@@ -57,7 +57,7 @@ export class FrameReader {
     return this.#total;
   }
 
-  /** Lets the sink keep the frame's buffer. Returns it if it is one of the pool's, which the sink may give back later. */
+  /** Lets the sink keep the frame's buffer. Returns it if it is the pool's, so that the sink can give it back. */
   takeSlab(buffer: Buffer): Buffer | undefined {
     if (this.#lent !== buffer) return undefined;
     this.#lent = undefined;

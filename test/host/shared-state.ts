@@ -1,5 +1,5 @@
-// A picture of what a program shares with its libraries: the globals, Node's modules, the process, and the packages that
-// it may use as well as Gantry. Two pictures are compared value by value.
+// A picture of what a program shares with its libraries: the globals, Node's modules, the process, and the packages
+// that it may use as well as Gantry. Two pictures are compared value by value.
 
 import { createRequire } from 'node:module';
 

@@ -32,9 +32,9 @@ export class Health {
   #retry: Timer | undefined;
 
   /**
-   * `canServe` is asked until it says yes, and must not reject. From then on the proxy counts as serving until it stops.
-   * A later failure of a name server or broker hits all proxies alike, and taking them all out of a load balancer would
-   * also end the work that can still be done.
+   * `canServe` is asked until it says yes, and must not reject. From then on the proxy counts as serving until it
+   * stops. A later failure of a name server or broker hits all proxies alike, and taking them all out of a load
+   * balancer would also end the work that can still be done.
    */
   constructor(clock: Clock, canServe: () => Promise<boolean>) {
     this.#clock = clock;
