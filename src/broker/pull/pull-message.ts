@@ -31,6 +31,7 @@ import { isYoungQueue } from '../store-reads.ts';
 import { deletedGroup } from '../subscription/subscription-group-manager.ts';
 import { lightQueueOf } from '../topic/topic-names.ts';
 import { PullChecks, type PullRefusal } from './pull-checks.ts';
+import { pullCode } from './pull-code.ts';
 import { PullFilters } from './pull-filters.ts';
 import { slaveCode } from './slave-reads.ts';
 
@@ -586,24 +587,5 @@ class Pull implements HeldPull, ColdPull {
   send(frame: Uint8Array, slab?: Buffer): void {
     if (this.oneway) this.channel.drop(1);
     else this.channel.send(frame, 1, slab);
-  }
-}
-
-/** RocketMQ: composeResponseHeader. */
-function pullCode(status: GetMessageStatus, offset: number): number {
-  switch (status) {
-    case GetMessageStatus.FOUND:
-      return ResponseCode.SUCCESS;
-    case GetMessageStatus.MESSAGE_WAS_REMOVING:
-    case GetMessageStatus.NO_MATCHED_MESSAGE:
-      return ResponseCode.PULL_RETRY_IMMEDIATELY;
-    case GetMessageStatus.NO_MATCHED_LOGIC_QUEUE:
-    case GetMessageStatus.NO_MESSAGE_IN_QUEUE:
-      return offset !== 0 ? ResponseCode.PULL_OFFSET_MOVED : ResponseCode.PULL_NOT_FOUND;
-    case GetMessageStatus.OFFSET_FOUND_NULL:
-    case GetMessageStatus.OFFSET_OVERFLOW_ONE:
-      return ResponseCode.PULL_NOT_FOUND;
-    default:
-      return ResponseCode.PULL_OFFSET_MOVED;
   }
 }
