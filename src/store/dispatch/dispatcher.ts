@@ -304,7 +304,7 @@ export class LogDispatcher {
       subject: String(physicalOffset),
       severity: 'warning',
       text: `${why}: it is in no queue and can be read by its offset only.`,
-      advice: `"gantry store cat --at ${physicalOffset}" shows it.`,
+      advice: `"gantry store cat DIRECTORY --at ${physicalOffset}" shows it.`,
       forMs: SET_ASIDE_FINDING_MS,
     });
   }
