@@ -13,7 +13,7 @@ import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { GET_LOG_TAIL, GET_PROGRESS_CHANGES } from './peer-broker.ts';
 
-type Parts = Pick<BrokerContext, 'clock' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'>;
+type Parts = Pick<BrokerContext, 'clock' | 'groups' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'>;
 
 /** An answer takes no more entries of a table once it has this many characters of them. */
 const MAX_TABLE_CHARS = 256 * 1024;
@@ -89,7 +89,7 @@ export class ChangeFeed {
 
   /** Other work runs between the pieces. The end of the log comes last, so that it covers all that the answer describes. */
   *#pieces(reader: Reader, page: number, withMetrics: boolean): Generator<string> {
-    const { offsets, orders, role, schedule, store, timer } = this.#parts;
+    const { groups, offsets, orders, role, schedule, store, timer } = this.#parts;
     const committed = ({ group, key, topic }: GroupOffsets): Entry => [key, offsets.find(group, topic)?.committed];
     yield '{"offsets":';
     const moreOffsets = yield* oldestOf(reader.offsets, committed);
@@ -103,6 +103,7 @@ export class ChangeFeed {
       page,
       hasMore: moreOffsets || moreOrders || moreStarts,
       dataVersion: offsets.dataVersion.fields(),
+      groupsVersion: groups.dataVersion.fields(),
       delayOffsets: {
         dataVersion: schedule.offsets.dataVersion.fields(),
         offsetTable: new Map(schedule.offsets.entries()),

@@ -98,6 +98,7 @@ test('progress does not wait for gantrySlaveSyncInterval, and a new master goes 
   await group.until(() => stored(master, 'Later') === 2);
   master.context.offsets.commit('test', 'last', TOPIC, 0, 1);
   await group.until(() => slave.context.offsets.query('last', TOPIC, 0) === 1);
+  assert.ok(slave.context.groups.has(GROUP), 'a group arrives before its progress');
   assert.equal(slave.context.offsets.starts.sinceMs(GROUP, TOPIC), master.context.offsets.starts.sinceMs(GROUP, TOPIC));
 
   await slave.context.role.become({ brokerRole: 'ASYNC_MASTER', brokerId: 0 }, async () =>

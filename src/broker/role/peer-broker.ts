@@ -53,6 +53,8 @@ export interface Changes extends Pick<Progress, 'delays' | 'timer'> {
   readonly entries: Readonly<Record<'offsets' | 'orderedPops' | 'groupStarts', JsonObject>>;
   /** The version of the consumer offsets. */
   readonly version: NonNullable<ReturnType<typeof readDataVersion>>;
+  /** A text that changes whenever the table of groups does. */
+  readonly groupsVersion: string;
   readonly isMaster: boolean;
   readonly logEnd: number;
 }
@@ -203,6 +205,7 @@ function readChanges(json: JsonObject): Changes {
       timer === undefined
         ? undefined
         : { checkpoint: Buffer.from(timer, 'base64'), metrics: readObject(json, 'timerMetrics') },
+    groupsVersion: JSON.stringify(field(readObject, 'groupsVersion')),
     isMaster: field(readBoolean, 'isMaster'),
     logEnd: field(readInteger, 'logEnd'),
   };

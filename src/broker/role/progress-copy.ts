@@ -5,6 +5,8 @@
 // Progress describes messages, so it must not arrive before them. Each answer says where the master's log ended, and
 // waits here until the slave's log is durable up to there. Otherwise the slave would skip messages after a failover.
 // RocketMQ's SlaveSynchronize takes the progress at once.
+//
+// Nor must it arrive before its group. A new master brings back no popped message of a group that it doesn't know.
 
 import { GantryError, type JsonObject } from '../../common/index.ts';
 import { groupAt } from '../../store/index.ts';
@@ -25,6 +27,8 @@ interface Waiting {
   /** When it was asked for, on the monotonic clock. */
   readonly askedAtMs: number;
   readonly logEnd: number;
+  /** Only a Gantry master tells it. */
+  readonly groupsVersion?: string;
   /** What takes each table. */
   readonly steps: ReadonlyMap<CopiedTable, () => Promise<void> | void>;
 }
@@ -50,6 +54,7 @@ export class ProgressCopy {
   readonly #master: PeerBroker;
   readonly #status: CopyStatus;
   readonly #isFollowing: () => boolean;
+  readonly #copyGroups: () => Promise<void>;
   readonly #rounds: Rounds;
   readonly #tables: Readonly<Record<keyof Changes['entries'], KeyedTable>>;
   #waiting: Waiting | undefined;
@@ -57,16 +62,25 @@ export class ProgressCopy {
   #page: number | undefined = 0;
   #hasMore = false;
   #hasFailed = false;
+  #groupsVersion = '';
   /** While everything is being copied: the keys of this slave that the master has not named so far. */
   #unnamed: Map<KeyedTable, Set<string>> | undefined;
   /** When the timer's metrics were last asked for. They are only shown, so they need not be as fresh as the rest. */
   #metricsAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: ProgressParts, master: PeerBroker, status: CopyStatus, isFollowing: () => boolean) {
+  /** `copyGroups` brings the table of groups up to date, and never rejects. */
+  constructor(
+    parts: ProgressParts,
+    master: PeerBroker,
+    status: CopyStatus,
+    isFollowing: () => boolean,
+    copyGroups: () => Promise<void>,
+  ) {
     this.#parts = parts;
     this.#master = master;
     this.#status = status;
     this.#isFollowing = isFollowing;
+    this.#copyGroups = copyGroups;
     this.#tables = keyedTables(parts);
     this.#rounds = new Rounds({
       clock: parts.peerClock,
@@ -131,6 +145,8 @@ export class ProgressCopy {
     const askedAtMs = peerClock.monotonic();
     const fetched = (await this.#fetchChanges(askedAtMs)) ?? (await this.#fetchWhole());
     refuseShorterLog(fetched.logEnd, dispatched);
+    if (fetched.groupsVersion !== this.#groupsVersion) await this.#copyGroups();
+    this.#groupsVersion = fetched.groupsVersion ?? '';
     return { askedAtMs, ...fetched };
   }
 
@@ -156,7 +172,7 @@ export class ProgressCopy {
     steps.set('consumer offsets', async () => {
       for (const page of pages) await this.#takeEntries(page);
     });
-    return { logEnd: last.logEnd, steps };
+    return { logEnd: last.logEnd, groupsVersion: last.groupsVersion, steps };
   }
 
   async #fetchWhole(): Promise<Omit<Waiting, 'askedAtMs'>> {

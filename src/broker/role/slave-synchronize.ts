@@ -27,6 +27,7 @@ export class SlaveSynchronize {
   readonly #progress: ProgressCopy;
   readonly #versions = new Map<PagedTable, string>();
   #requestModes = '';
+  #copyingGroups: Promise<unknown> = Promise.resolve();
   /** Topics with messages here that the master's table has left out; true until the master was asked about them. */
   #strays = new Map<string, boolean>();
 
@@ -44,7 +45,9 @@ export class SlaveSynchronize {
       pauseMs: () => config.gantrySlaveSyncInterval,
     });
     this.#status = new CopyStatus(parts, masterAddr);
-    this.#progress = new ProgressCopy(parts, this.#master, this.#status, isFollowing);
+    this.#progress = new ProgressCopy(parts, this.#master, this.#status, isFollowing, () =>
+      this.#copy('groups', () => this.#copyGroups()),
+    );
   }
 
   get hasTopics(): boolean {
@@ -78,24 +81,26 @@ export class SlaveSynchronize {
   }
 
   async #fetch(): Promise<void> {
-    const { groups, mappings, peerClock, requestModes, store, topics } = this.#parts;
+    const { groups, mappings, requestModes, store, topics } = this.#parts;
     const copies = new Map<CopiedTable, () => Promise<void>>([
       ['topics', () => this.#copyTopics()],
       ['groups', () => this.#copyGroups()],
       ['request modes', () => this.#copyRequestModes()],
     ]);
-    const askedAtMs = peerClock.monotonic();
     const masterEnd = await this.#masterEnd().catch((error: unknown) => this.#status.failed([...copies.keys()], error));
     if (masterEnd === undefined) return;
     this.#progress.limitTo(masterEnd);
-    for (const [table, copy] of copies) {
-      await copy().then(
-        () => this.#status.copied(table, askedAtMs),
-        (error: unknown) => this.#status.failed([table], error),
-      );
-    }
+    for (const [table, copy] of copies) await this.#copy(table, copy);
     await saveInTurn([topics, mappings, groups, requestModes]);
     if (this.#isFollowing() && store.watermarks.dispatched >= masterEnd) await this.#deleteStrays();
+  }
+
+  #copy(table: CopiedTable, copy: () => Promise<void>): Promise<void> {
+    const askedAtMs = this.#parts.peerClock.monotonic();
+    return copy().then(
+      () => this.#status.copied(table, askedAtMs),
+      (error: unknown) => this.#status.failed([table], error),
+    );
   }
 
   async #masterEnd(): Promise<number> {
@@ -132,7 +137,14 @@ export class SlaveSynchronize {
     this.#versions.set(TOPICS, version);
   }
 
-  async #copyGroups(): Promise<void> {
+  /** ProgressCopy asks for this too. One copy runs at a time, so that an older table can't replace a newer one. */
+  #copyGroups(): Promise<void> {
+    const done = this.#copyingGroups.then(() => this.#replaceGroups());
+    this.#copyingGroups = done.catch(() => {});
+    return done;
+  }
+
+  async #replaceGroups(): Promise<void> {
     const version = await this.#master.versionOf(GROUPS);
     if (version === this.#versions.get(GROUPS)) return;
     const table = await this.#master.whole(GROUPS);
