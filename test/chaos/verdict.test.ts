@@ -34,6 +34,12 @@ test('clients may need two seconds more than the election, and no longer', () =>
   );
 });
 
+test('a run in which no master served steadily does not pass', () => {
+  const beats = [1000, 2000, 3000, 4000].map((atMs) => ({ atMs, addr: 'a' }));
+  const episodes = [{ name: 'storm', fromMs: 0, toMs: 500, hasRestart: true }];
+  assert.match([...new Verdict(new History(), episodes, beats, String).problems()].join(), /cannot be judged/);
+});
+
 test('only the last second before a failover may be repeated', () => {
   const { deliver, sentAt, problems } = failover(13_000);
   deliver(sentAt(9100), 14_000);

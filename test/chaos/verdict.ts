@@ -35,7 +35,7 @@ const SEND_TIMEOUT_MS = 3000;
 const EXAMPLES = 3;
 
 /** The times in which one and the same broker took messages without a break. */
-export function servedSpans(beats: readonly Beat[]): Span[] {
+function servedSpans(beats: readonly Beat[]): Span[] {
   const spans: Array<[number, number]> = [];
   for (const [at, { atMs, addr }] of beats.entries()) {
     const before = beats[at - 1];
@@ -97,6 +97,13 @@ export class Verdict {
   /** One line for each thing that is wrong. */
   *problems(): Iterable<string> {
     for (const [kind, examples] of this.#history.wrong) yield listed(kind, examples);
+    for (const [at, { name, fromMs }] of this.#episodes.entries()) {
+      const nextMs = this.#episodes[at + 1]?.fromMs ?? Number.POSITIVE_INFINITY;
+      const isLong = ([beginMs, endMs]: Span): boolean =>
+        Math.min(endMs, nextMs) - Math.max(beginMs, fromMs) > MAX_EXTRA_GAP_MS;
+      if (!this.#served.some(isLong))
+        yield `no master served steadily after ${name}, so gaps cannot be judged; is the machine too busy?`;
+    }
     for (const by of ['remoting', 'grpc'] as const) {
       const { ms, fromMs } = this.longestGap(by);
       if (ms > MAX_EXTRA_GAP_MS)
