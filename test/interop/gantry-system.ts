@@ -66,6 +66,8 @@ export class GantrySystem implements System {
     const brokerAddr = `127.0.0.1:${port}`;
     options.spawned?.(brokerAddr);
     await untilReady(child, 'is registered', async () => await isRegistered(namesrvAddr, brokerAddr));
+    // The proxy opens its port after the broker has registered.
+    if (grpcPort !== undefined) await untilReady(child, 'is ready', async () => child.tail().includes('is ready'));
     return {
       kind: 'gantry',
       namesrvAddr,
