@@ -94,6 +94,21 @@ test('after a power cut the controller has all it answered, and gives the master
   assert.equal(await world.master(again), '2@2');
 });
 
+test('a controller without its store learns the group from heartbeats, and then replaces a full master', async (t) => {
+  const { world, controller, first, second } = await setUp(t);
+  await controller.stop();
+  world.fs.removeTree('/store/gantry-n0');
+  const again = await world.start();
+  const master = { epoch: 4, gantryMasterEpoch: 4, gantrySyncStateSet: '1,2', gantrySyncStateSetEpoch: 6 };
+  await Promise.all([first.heartbeat(again, master), second.heartbeat(again, { epoch: 4 })]);
+  await world.until(async () => (await world.master(again)) === '1@4', 100);
+  assert.match(world.logger.texts('warn').join(), /this controller had lost its state/);
+  await first.heartbeat(again, { ...master, gantryUnfit: true });
+  await world.until(async () => (await world.master(again)) === '2@5', 100);
+  const header = { brokerId: 1, brokerAddr: first.address, gantrySyncStateSet: '1,x' };
+  assert.equal((await first.ask(again, 'BROKER_HEARTBEAT', header)).code, ResponseCode.CONTROLLER_INVALID_REQUEST);
+});
+
 test('an election whose sync fails is not announced', async (t) => {
   const { world, controller, second } = await setUp(t);
   world.fs.fail({ operation: 'sync' });

@@ -58,6 +58,17 @@ test('the slave takes over from a master that stops, and that one returns as sla
   assert.deepEqual([again.context.config.brokerId, second.context.config.brokerId], [1, 0]);
 });
 
+test('a master whose sync has failed hands over to its slave', async (t) => {
+  const { group, start, bothInSync } = await controlled(t);
+  const [first, second] = [await start(), await start()];
+  await bothInSync();
+  assert.equal(await group.send(first), ResponseCode.SUCCESS);
+  (first.context.fs as MemoryFileSystem).fail({ operation: 'sync', path: '/commitlog/' });
+  assert.notEqual(await group.send(first), ResponseCode.SUCCESS);
+  await group.until(() => first.context.role.isSlave && !second.context.role.isSlave);
+  assert.equal(await group.send(second), ResponseCode.SUCCESS);
+});
+
 test('running brokers swap roles again and again, and news of an old election changes nothing', async (t) => {
   const { group, controller, start, bothInSync } = await controlled(t);
   const brokers = [await start(), await start()];

@@ -50,14 +50,15 @@ export class OriginFile {
     const fresh = `${this.#path}.tmp`;
     makeDirectoryDurably(fs, this.#folder);
     writeWhole(fs, fresh, '');
-    writeWhole(
-      fs,
-      fresh,
-      `file=${this.#identityOf(fresh)}\nmaster=${isMaster}\nfoundAt=${foundAt}\nforks=${forks}\n`,
-      true,
-    );
+    const fill = (path: string): void => {
+      const text = `file=${this.#identityOf(path)}\nmaster=${isMaster}\nfoundAt=${foundAt}\nforks=${forks}\n`;
+      writeWhole(fs, path, text, true);
+    };
+    fill(fresh);
     fs.rename(fresh, this.#path);
     fs.syncDirectory(this.#folder);
+    // NTFS gives a renamed file the birth time of the one that it replaces.
+    if (this.read() === undefined) fill(this.#path);
   }
 
   #identityOf(path: string): string {

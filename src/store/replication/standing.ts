@@ -84,11 +84,14 @@ export class Standing {
     if (this.#saidWaiting || this.#msSinceStart < QUIET_WAIT_MS) return;
     this.#saidWaiting = true;
     const why = this.origin === undefined ? 'Its store is new or a copy' : 'It has restarted';
+    const setting = this.#parts.config.enableControllerMode
+      ? 'enableElectUncleanMaster=true on the controller'
+      : 'gantryUncleanElections=true here';
     raiseFinding(this.#parts.logger, {
       id: 'election-waits',
       severity: 'warning',
       text: `This replica waits for ${whom}. ${why}, so they may have acknowledged messages that it lacks.`,
-      advice: 'Start them. If they are lost for good, set gantryUncleanElections=true here until there is a master.',
+      advice: `Start them. If they are lost for good, set ${setting} until there is a master.`,
     });
   }
 
