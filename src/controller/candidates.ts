@@ -1,8 +1,9 @@
 // Who may become the master of a replica set.
 //
-// The sync state set names the brokers that have every acknowledged message. That is only known of a broker that has run
-// since: one that has restarted may be on a restored disk. Its heartbeats say so until it has caught up with a master,
-// and it is elected only in comparison with others. Unlike RocketMQ, which elects the first member that returns.
+// The sync state set names the brokers that have every acknowledged message. That is only known of a broker that has
+// run since: one that has restarted may be on a restored disk. Its heartbeats say so until it has caught up with a
+// master, and it is elected only in comparison with others. Unlike RocketMQ, which elects the first member that
+// returns.
 
 import type { Liveness } from './liveness.ts';
 import type { BrokerHeartbeat } from './protocol.ts';

@@ -1,5 +1,6 @@
 // The controller's decisions, without sockets, files or timers. A method only decides. The caller makes the decision's
 // change durable, calls `apply`, and only then answers or asks for the next decision on the same replica set.
+// Only `liveness`, which is not durable, is changed at once.
 
 import type { Clock } from '../common/index.ts';
 import { type ExtFields, ResponseCode } from '../remoting/index.ts';

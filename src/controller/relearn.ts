@@ -38,7 +38,9 @@ export function relearned(before: ReplicaSet | undefined, heard: readonly Broker
   }
   if (!heard.some((heartbeat) => isAhead(before, heartbeat))) return set;
   const masterEpoch = Math.max(set.masterEpoch, ...heard.map(epochOf));
-  const master = heard.find((one) => one.gantrySyncStateSet !== undefined && epochOf(one) === masterEpoch);
+  const [master] = heard
+    .filter((one) => one.gantrySyncStateSet !== undefined && epochOf(one) === masterEpoch)
+    .sort((a, b) => (b.gantrySyncStateSetEpoch ?? 0) - (a.gantrySyncStateSetEpoch ?? 0));
   // A master that runs keeps its role, so its clients notice nothing.
   return {
     ...set,

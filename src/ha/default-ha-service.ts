@@ -1,8 +1,8 @@
 // Replication without elections: `brokerRole` says who is the master.
 //
 // Here no master confirms anything, so a slave has to take every byte of its log for acknowledged. Still, a master can
-// lose the unsynced end of its log in a power cut, or be a former slave that lagged, and the group must go on then. So a
-// master remembers these places, its forks, and a slave cuts its log only at one of them. A master on an empty or
+// lose the unsynced end of its log in a power cut, or be a former slave that lagged, and the group must go on then. So
+// a master remembers these places, its forks, and a slave cuts its log only at one of them. A master on an empty or
 // restored store has none.
 
 import type { Clock } from '../common/index.ts';

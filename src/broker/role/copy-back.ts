@@ -1,5 +1,5 @@
-// A master with a fixed role may start with less than its slaves have: on a new disk, on a backup, or after a power cut.
-// It then copies the rest back from the slave with the longest log, before it registers or takes a message. Unlike
+// A master with a fixed role may start with less than its slaves have: on a new disk, on a backup, or after a power
+// cut. It then copies the rest back from the slave with the longest log, before it registers or takes a message. Unlike
 // RocketMQ, whose master writes other messages in those places.
 
 import { clearFinding, errorText, GantryError, raiseFinding } from '../../common/index.ts';
@@ -143,7 +143,7 @@ export class CopyBack {
     return store.replication.standing.isCopy ? Math.max(0, promised - slaves.length) : 0;
   }
 
-  /** The slaves that answer, the longest log first. A Java slave doesn't tell where its log ends, and counts as empty. */
+  /** The slaves that answer, the longest log first. A Java slave doesn't tell its log's end, and counts as empty. */
   async #slaves(): Promise<Slave[]> {
     const { brokerAddress, config } = this.#parts;
     const nameServers = (): string[] => this.#registration.states().map(({ address }) => address);

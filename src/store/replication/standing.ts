@@ -100,7 +100,7 @@ export class Standing {
     this.#saidWaiting = false;
   }
 
-  /** Whether the disk has been full or failing for a while, as of the last `watchDisk`. Such a replica should not lead. */
+  /** Whether `watchDisk` has found the disk full or failing for a while. Such a replica should not lead. */
   get isUnfit(): boolean {
     return this.#isUnfit;
   }
