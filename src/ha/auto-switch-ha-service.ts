@@ -130,6 +130,10 @@ export class AutoSwitchHAService extends HAService {
   protected override async objectToCut(offset: number): Promise<Objection | undefined> {
     const { confirmed } = this.store.watermarks;
     if (!this.store.config.allAckInSyncStateSet || offset >= confirmed) return undefined;
+    // A start counts the filler behind the last confirmed record as confirmed, but a filler holds no message.
+    const fileSize = this.store.config.mappedFileSizeCommitLog;
+    const endsFile = confirmed === offset - (offset % fileSize) + fileSize;
+    if (endsFile && (await this.store.recordAt(offset)) === undefined) return undefined;
     if (await this.#options.electsUnclean?.()) return undefined;
     return {
       lacks: `the confirmed messages from offset ${offset} to ${confirmed}`,

@@ -14,6 +14,10 @@ test('three brokers lose nothing through crashes and partitions, and end with th
   assert.ok(total.acknowledged > 500 && total.cuts > 0, JSON.stringify(total));
 });
 
+test('a former master whose confirmed log ends with a filler that the new master lacks follows it', async () => {
+  assert.ok((await runClusterHistory(100)).cuts > 0);
+});
+
 test('a seed gives the same history each time', async () => {
   const traces: string[][] = [[], []];
   for (const lines of traces) await runClusterHistory(3, (line) => lines.push(line));

@@ -255,7 +255,9 @@ class History {
     await this.#rest();
     this.#isLoaded = true;
     await time.until(() => machines.every(isCurrent), 'all are current');
-    const victim = machines[random.int(IDS.length + 1)];
+    // With an unlimited wait, restarted brokers under a controller that has lost its disk need an operator.
+    const waitsForEver = this.#settings.gantryElectionWaitMillis === -1;
+    const victim = machines[random.int(IDS.length + (waitsForEver ? 0 : 1))];
     const backup: Backup = victim === undefined || random.int(3) === 0 ? new Map() : backupOf(victim.fs);
     if (random.int(2) === 0) machines[random.int(IDS.length)]!.life.freeze(1500);
     await time.pass(300 + random.int(1000));
@@ -267,7 +269,7 @@ class History {
       this.#end(machine, random.int(2) === 0 ? 'kill' : 'powerCut');
       await time.pass(random.int(2) * random.int(700));
     }
-    const isSnapshot = backup.size > 0 && this.#settings.gantryElectionWaitMillis === -1;
+    const isSnapshot = backup.size > 0 && waitsForEver;
     if (victim === undefined) this.#elections!.loseStore();
     else restore(victim.fs, backup, isSnapshot ? 'snapshot' : 'copy');
     this.#restored = victim;
