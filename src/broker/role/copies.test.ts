@@ -82,6 +82,8 @@ test('a slave drops the offsets that its master has lost or removed while they w
 
 test('progress does not wait for gantrySlaveSyncInterval, and a new master goes on with an ordered pop', async (t) => {
   const { group, master, slave } = await pair(t, { gantrySlaveSyncInterval: HOUR_MS });
+  await slave.context.role.synchronized();
+  assert.equal(slave.context.groups.has(GROUP), false);
   const queue = { consumerGroup: GROUP, topic: TOPIC, queueId: 0 };
   const pop = (broker: Broker) => {
     const wants = { maxMsgNums: 2, initMode: 0, order: true, invisibleTime: 10 * HOUR_MS };
