@@ -8,7 +8,7 @@ const MEMBER = 'dledger/ledger-member.js';
 const STANDING = 'store/replication/standing.js';
 const LEDGER = 'store/ledger/ledger.js';
 
-const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string]> = [
+const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string, from?: number]> = [
   ['the leader commits alone', LEADER, 'majorityValue(reached)', 'reached[0]'],
   ['a deposed leader takes messages', LEADER, 'this.#ledger.refusal = reason;', ''],
   ['entries count before they are synced', LEDGER, 'isSync ?', 'false ?'],
@@ -21,10 +21,11 @@ const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, 
   ['a restored member stands at once', MEMBER, '&& this.#probation.isOver &&', '&&'],
   ['a copied store counts after a wait', STANDING, 'this.origin !== undefined && this.isWaitOver', 'this.isWaitOver'],
   ['a deposed leader takes the route', 'namesrv/route-info.js', 'return live.term > r.term', 'return false'],
-  ['a master does not watch its route', 'broker/role/route-watch.js', 'registration.registerAt(nameServer)', '0'],
+  ['a master does not watch its route', 'broker/role/route-watch.js', 'registration.registerAt(nameServer)', '0', 26],
 ];
 
-export const DLEDGER_MUTATIONS: readonly Mutation[] = BROKEN.map(([name, file, find, replace]) => ({
+export const DLEDGER_MUTATIONS: readonly Mutation[] = BROKEN.map(([name, file, find, replace, from = 0]) => ({
+  from,
   name: `DLedger: ${name}`,
   changes: [{ file, find, replace }],
   histories: '--dledger',
