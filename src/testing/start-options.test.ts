@@ -65,3 +65,16 @@ test('the broker keeps the real time while timers and Date are faked', async (t)
   const [message] = await broker.messages('T');
   assert.ok(message!.bornTimestamp > 0);
 });
+
+test('a broker that is killed in the middle of a sync starts again', async () => {
+  await using broker = await startBroker();
+  await broker.publish('T', 'before');
+  broker.disk!.hold('sync');
+  broker.broker.context.store.flushLog().catch(() => {});
+  await broker.restart('kill');
+  await broker.publish('T', 'after');
+  assert.deepEqual(
+    (await broker.messages('T')).map((message) => message.text()),
+    ['before', 'after'],
+  );
+});

@@ -282,6 +282,8 @@ export class TestBroker {
     else disk.powerCut(random);
     // All handles are invalid from here on, so the old broker can't change the disk.
     const survivor = disk.clone();
+    // Its stop would wait for ever for a write or sync that was under way.
+    disk.failInterrupted();
     for (const channel of this.#broker.server.channels) channel.close(kind);
     this.#proxy.disconnect();
     await this.#proxy.suspend();
