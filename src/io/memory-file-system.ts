@@ -62,7 +62,8 @@ export class MemoryFileSystem implements FileSystem {
   #operationsLeft = Number.POSITIVE_INFINITY;
   #down = false;
   readonly #mappings = new Set<MemoryMapping>();
-  readonly #inFlight = new Set<{ leave: Leave }>();
+  readonly #inFlight = new Set<{ leave: Leave; fail: () => void }>();
+  #interrupted: Array<{ fail: () => void }> = [];
   readonly #faults = new Faults();
   readonly #clock: Clock;
   readonly #random: Random | undefined;
@@ -328,6 +329,14 @@ export class MemoryFileSystem implements FileSystem {
     this.#endProcess(random);
   }
 
+  /**
+   * Fails the operations that the last kill or power cut has interrupted. Otherwise they never end, and code that is still in this
+   * process and waits for them can't be stopped.
+   */
+  failInterrupted(): void {
+    for (const { fail } of this.#interrupted.splice(0)) this.#schedule(fail);
+  }
+
   /** An independent copy of the disk, with all content durable and no faults. */
   clone(options: Omit<MemoryFileSystemOptions, 'directories'> = {}): MemoryFileSystem {
     this.#absorb();
@@ -397,7 +406,7 @@ export class MemoryFileSystem implements FileSystem {
       const fits = this.#fitting(handle.node, length, position);
       if (fits > 0) handle.node.write(bytes.slice(0, fits), position);
     };
-    this.#submit('write', handle.path, leave, run);
+    this.#submit('write', handle.path, leave, done, run);
   }
 
   readLater(
@@ -409,16 +418,22 @@ export class MemoryFileSystem implements FileSystem {
     done: DoneBytes,
   ): void {
     const fault = this.#attempt('read', handle.path);
-    this.#submit('read', handle.path, undefined, () => {
-      if (fault !== undefined) return done(fault.error, 0);
-      let node: FileNode;
-      try {
-        node = this.#holder(handle.number, 'read', handle.path);
-      } catch (error) {
-        return done(error as GantryError, 0);
-      }
-      done(undefined, node.seen.read(target, start, length, position));
-    });
+    this.#submit(
+      'read',
+      handle.path,
+      undefined,
+      (error) => done(error, 0),
+      () => {
+        if (fault !== undefined) return done(fault.error, 0);
+        let node: FileNode;
+        try {
+          node = this.#holder(handle.number, 'read', handle.path);
+        } catch (error) {
+          return done(error as GantryError, 0);
+        }
+        done(undefined, node.seen.read(target, start, length, position));
+      },
+    );
   }
 
   syncNow(handle: MemoryFileHandle): void {
@@ -428,7 +443,7 @@ export class MemoryFileSystem implements FileSystem {
   syncLater(handle: MemoryFileHandle, done: Done): void {
     const fault = this.#attempt('sync', handle.path);
     const order = handle.node.order;
-    this.#submit('sync', handle.path, undefined, () => {
+    this.#submit('sync', handle.path, undefined, done, () => {
       try {
         const node = this.#holder(handle.number, 'sync', handle.path);
         if (node === handle.node) this.#sync(node, order, fault);
@@ -486,7 +501,7 @@ export class MemoryFileSystem implements FileSystem {
     } catch (error) {
       return this.failLater(done, error as GantryError);
     }
-    this.#submit(operation, path, fault === undefined ? leave : undefined, () => {
+    this.#submit(operation, path, fault === undefined ? leave : undefined, done, () => {
       let failure = fault?.error;
       try {
         if (failure === undefined) work();
@@ -497,9 +512,9 @@ export class MemoryFileSystem implements FileSystem {
     });
   }
 
-  #submit(operation: Operation, path: string, leave: Leave, work: () => void): void {
+  #submit(operation: Operation, path: string, leave: Leave, fail: Done, work: () => void): void {
     const epoch = this.#epoch;
-    const entry = { leave };
+    const entry = { leave, fail: () => fail(powerError(operation, path)) };
     this.#inFlight.add(entry);
     const task = (): void => {
       // The process that waited for this is gone.
@@ -520,6 +535,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#faults.clear();
     const interrupted = [...this.#inFlight];
     this.#inFlight.clear();
+    this.#interrupted = interrupted;
     for (const entry of interrupted) {
       try {
         entry.leave?.(random);

@@ -38,7 +38,7 @@ export class PendingCalls {
     const opaque = this.nextOpaque();
     const timer = this.#clock.after(timeoutMs, () => {
       this.#calls.delete(opaque);
-      const text = `${this.#peer()} did not answer request ${code} within ${timeoutMs} ms`;
+      const text = `${this.#peer()} did not answer request ${code} within ${Math.round(timeoutMs)} ms`;
       done(new GantryError('REMOTING_TIMEOUT', text), undefined);
     });
     this.#calls.set(opaque, { code, done, timer });
