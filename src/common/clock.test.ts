@@ -1,35 +1,29 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { systemClock } from './clock.ts';
+import { type Clock, systemClock, type Timer, withLongTimers } from './clock.ts';
 
-/** Node's timers while `work` runs: the delay of each that was started, and how to let the last one fire. */
-function withTimers(work: (delays: number[], fire: () => void) => void): void {
-  const { clearInterval, clearTimeout, setInterval, setTimeout } = globalThis;
+/** Gives `work` a clock, the delay of each timer that it starts below, and a way to let the last one fire. */
+function withTimers(work: (clock: Clock, delays: number[], fire: () => void) => void): void {
   const delays: number[] = [];
   let last: (() => void) | undefined;
-  const start = (fn: () => void, delay: number): unknown => {
-    delays.push(delay);
-    last = fn;
-    return { unref: () => {} };
-  };
-  const stop = (): void => {
+  const cancel = (): void => {
     last = undefined;
   };
-  Object.assign(globalThis, { setTimeout: start, setInterval: start, clearTimeout: stop, clearInterval: stop });
-  try {
-    work(delays, () => last?.());
-  } finally {
-    Object.assign(globalThis, { clearInterval, clearTimeout, setInterval, setTimeout });
-  }
+  const start = (delay: number, fn: () => void): Timer => {
+    delays.push(delay);
+    last = fn;
+    return { cancel };
+  };
+  work(withLongTimers({ ...systemClock, after: start, every: start }), delays, () => last?.());
 }
 
 const MONTH_MS = 30 * 24 * 3600 * 1000;
 const MOST = 2 ** 31 - 1;
 
 test('what is due in a month does not run at once: Node counts 24.8 days', () => {
-  withTimers((delays, fire) => {
+  withTimers((clock, delays, fire) => {
     let runs = 0;
-    systemClock.after(MONTH_MS, () => {
+    clock.after(MONTH_MS, () => {
       runs++;
     });
     fire();
@@ -37,7 +31,7 @@ test('what is due in a month does not run at once: Node counts 24.8 days', () =>
     fire();
     assert.equal(runs, 1);
     assert.deepEqual(delays, [MOST, MONTH_MS - MOST]);
-    const timer = systemClock.after(MONTH_MS, () => {
+    const timer = clock.after(MONTH_MS, () => {
       runs++;
     });
     fire();
@@ -48,9 +42,9 @@ test('what is due in a month does not run at once: Node counts 24.8 days', () =>
 });
 
 test('what runs once a month does not run all the time', () => {
-  withTimers((delays, fire) => {
+  withTimers((clock, delays, fire) => {
     let runs = 0;
-    const timer = systemClock.every(MONTH_MS, () => {
+    const timer = clock.every(MONTH_MS, () => {
       runs++;
     });
     for (let i = 0; i < 5; i++) fire();

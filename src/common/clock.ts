@@ -50,17 +50,16 @@ const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = n
 const realDate: DateConstructor = 'clock' in Date ? runInNewContext('Date') : Date;
 const dateNow = realDate.now;
 
-export const systemClock: Clock = {
+/** Node's timers, which take at most `LONGEST_MS`. */
+const nodeClock: Clock = {
   now: () => dateNow(),
   monotonic: performance.now.bind(performance),
   after(delayMs, fn) {
-    if (delayMs > LONGEST_MS) return afterLong(delayMs, fn);
     const handle = setTimeout(fn, delayMs);
     handle.unref();
     return { cancel: () => clearTimeout(handle) };
   },
   every(intervalMs, fn) {
-    if (intervalMs > LONGEST_MS) return everyLong(intervalMs, fn);
     const handle = setInterval(fn, intervalMs);
     handle.unref();
     return { cancel: () => clearInterval(handle) };
@@ -70,21 +69,28 @@ export const systemClock: Clock = {
   },
 };
 
-function afterLong(delayMs: number, fn: () => void): Timer {
-  let timer = systemClock.after(LONGEST_MS, () => {
-    timer = systemClock.after(delayMs - LONGEST_MS, fn);
-  });
-  return { cancel: () => timer.cancel() };
-}
+export const systemClock: Clock = withLongTimers(nodeClock);
 
-function everyLong(intervalMs: number, fn: () => void): Timer {
-  const again = (): Timer =>
-    systemClock.after(intervalMs, () => {
-      timer = again();
-      fn();
+/** Waits out in several steps what is too long for one timer of `clock`. */
+export function withLongTimers(clock: Clock): Clock {
+  const after = (delayMs: number, fn: () => void): Timer => {
+    if (!(delayMs > LONGEST_MS)) return clock.after(delayMs, fn);
+    let timer = clock.after(LONGEST_MS, () => {
+      timer = after(delayMs - LONGEST_MS, fn);
     });
-  let timer = again();
-  return { cancel: () => timer.cancel() };
+    return { cancel: () => timer.cancel() };
+  };
+  const every = (intervalMs: number, fn: () => void): Timer => {
+    if (!(intervalMs > LONGEST_MS)) return clock.every(intervalMs, fn);
+    const again = (): Timer =>
+      after(intervalMs, () => {
+        timer = again();
+        fn();
+      });
+    let timer = again();
+    return { cancel: () => timer.cancel() };
+  };
+  return { ...clock, after, every };
 }
 
 const DELAY = { allowed: 'a number', passes: (value: unknown) => typeof value === 'number' };

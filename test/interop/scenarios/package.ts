@@ -100,7 +100,7 @@ async function junit(env: Env): Promise<void> {
 
 export const packed: Suite = {
   name: 'package',
-  needs: [],
+  needs: ['conda'],
   shared: 'none',
   scenarios: [{ name: 'recipes for node:test, Vitest and Jest', run: recipes }],
 };
