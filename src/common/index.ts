@@ -36,7 +36,7 @@ export {
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
 export { BUILT_IN_GROUP, type Lag, NOT_READ_MS, totalLag } from './lag.ts';
-export { CollectingLogger, type Logger, silentLogger } from './logger.ts';
+export { CollectingLogger, guardedLogger, type Logger, silentLogger } from './logger.ts';
 export { nearestName } from './nearest.ts';
 export { advance, type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { setOwn } from './own-property.ts';

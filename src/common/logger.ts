@@ -34,3 +34,18 @@ export class CollectingLogger implements Logger {
     return this.lines.filter((line) => level === undefined || line.level === level).map((line) => line.text);
   }
 }
+
+/** Wraps a program's own logger, so that an error in it can't end that program from one of our timers or sockets. */
+export function guardedLogger(logger: Logger): Logger {
+  const guarded =
+    (level: 'debug' | 'info' | 'warn' | 'error'): Logger['warn'] =>
+    (...line) => {
+      try {
+        logger[level](...line);
+      } catch {
+        // There is no other place to tell of it.
+      }
+    };
+  const lines = { debug: guarded('debug'), info: guarded('info'), warn: guarded('warn'), error: guarded('error') };
+  return logger.findings === undefined ? lines : { ...lines, findings: logger.findings };
+}

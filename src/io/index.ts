@@ -1,5 +1,6 @@
 export type { DoneMapping, FileMapper, MapOptions, Mapping } from './file-mapper.ts';
 export type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode, SyncLane } from './file-system.ts';
+export { withHomeFolder } from './home-path.ts';
 export { findSaved, type Loaded, loadSaved, type TakeJson } from './json-file.ts';
 export { loadKoffi } from './koffi.ts';
 export type { FaultRule, Hold, InjectedFault, Operation } from './memory-faults.ts';

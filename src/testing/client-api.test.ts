@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { type Context, context, propagation, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { type OutgoingMessage, Producer, PullConsumer, PushConsumer, SimpleConsumer } from '../client/index.ts';
@@ -247,4 +249,67 @@ test('a broker whose clock is ahead hides no message from a pop', async (t) => {
   await broker.messages('T');
   assert.equal((await consumer.receive())[0]?.text(), 'x');
   assert.match(warnings().join(), /its clock is ahead of ours/);
+});
+
+test('a buffer that is filled again before its send is done keeps its first content', async (t) => {
+  const { broker, producer } = await start(t);
+  const body = Buffer.alloc(1);
+  await Promise.all([...'abc'].map((letter) => producer.send({ topic: 'T', body: body.fill(letter) })));
+  assert.deepEqual((await broker.messages('T')).map((message) => message.text()).sort(), ['a', 'b', 'c']);
+});
+
+test('headers as properties, a Set inside json and a bare signal are not dropped in silence', async (t) => {
+  const { broker, producer } = await start(t);
+  await assert.rejects(producer.send({ topic: 'T', json: { ids: new Set([1]) } }), /"ids" is a Set/);
+  await assert.rejects(producer.send({ topic: 'T', body: 'x' }, AbortSignal.abort() as never), { name: 'AbortError' });
+  await producer.send({ topic: 'T', json: { empty: {} }, properties: new Headers({ a: 'b' }) as never });
+  assert.deepEqual(
+    (await broker.messages('T')).map((message) => message.properties.get('a')),
+    ['b'],
+  );
+});
+
+test("a filter in the official client's shape is SQL, and is refused where the broker has none", async (t) => {
+  const { reading } = await start(t);
+  const consumer = new SimpleConsumer({ ...reading, awaitDurationMs: 0 });
+  t.after(() => consumer.close());
+  await consumer.start();
+  const read = async () => {
+    await consumer.subscribe('T', { type: 'SQL92', expression: 'a >' } as never);
+    await consumer.receive();
+  };
+  await assert.rejects(read(), { code: 'RESPONSE' });
+});
+
+test('for await renews the messages that wait behind a slow one', async (t) => {
+  const { broker, reading } = await start(t);
+  for (const body of 'abc') await broker.publish('T', body);
+  let workedMs = 0;
+  const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + workedMs };
+  const consumer = new SimpleConsumer({ ...reading, clock, invisibleDurationMs: 20_000 });
+  t.after(() => consumer.close());
+  await consumer.subscribe('T');
+  await consumer.start();
+  const seen: Array<[string, number]> = [];
+  for await (const message of consumer) {
+    seen.push([message.text(), message.reconsumeTimes]);
+    await consumer.ack(message);
+    if (seen.length === 3) break;
+    workedMs += 12_000;
+    await broker.advance('12s');
+  }
+  assert.deepEqual(seen, [
+    ['a', 0],
+    ['b', 0],
+    ['c', 0],
+  ]);
+});
+
+test('restarts and a stop that overlap run in turn, and a logger that throws ends nothing', async () => {
+  const fail = (): never => assert.fail('the logger is broken');
+  const broker = await startBroker({ logger: { debug: fail, info: fail, warn: fail, error: fail } });
+  await Promise.all([broker.restart(), broker.restart('kill'), broker.stop()]);
+  const [host, port] = broker.address.split(':');
+  await assert.rejects(once(connect(Number(port), host), 'connect'), { code: 'ECONNREFUSED' });
+  await assert.rejects(broker.restart(), /is stopped/);
 });

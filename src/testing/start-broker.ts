@@ -5,8 +5,14 @@
 
 import { Broker } from '../broker/index.ts';
 import { AdminClient, stderrLogger } from '../client/index.ts';
-import { type Logger, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
-import { type FileSystem, MemoryFileSystem, makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
+import { guardedLogger, type Logger, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
+import {
+  type FileSystem,
+  MemoryFileSystem,
+  makeDirectoryDurably,
+  nodeFileSystem,
+  withHomeFolder,
+} from '../io/index.ts';
 import { NameServer } from '../namesrv/index.ts';
 import { GrpcProxy, localBrokers } from '../proxy/index.ts';
 import { checkStartOptions, type StartBrokerOptions } from './start-options.ts';
@@ -43,10 +49,10 @@ export async function startBroker(given: StartBrokerOptions = {}): Promise<TestB
   const clock = options.clock ?? new TestClock();
   // Client timeouts use real time, so `advance` doesn't disconnect anyone. A FakeClock controls them too.
   const peerClock = clock instanceof TestClock ? systemClock : clock;
-  const logger = options.logger ?? silentLogger;
+  const logger = guardedLogger(options.logger ?? silentLogger);
   const random = options.random ?? new SeededRandom(options.seed ?? 1);
   const disk = options.dir === undefined ? (options.disk ?? new MemoryFileSystem({ clock, random })) : undefined;
-  const dir = options.dir ?? MEMORY_DIR;
+  const dir = options.dir === undefined ? MEMORY_DIR : withHomeFolder(options.dir, warnings.warn);
   makeDirectoryDurably(disk ?? nodeFileSystem, dir);
 
   let nameServer: NameServer | undefined;

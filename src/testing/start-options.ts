@@ -73,7 +73,7 @@ export interface StartBrokerOptions {
 
 const PORT = is.whole(0, 65_535);
 const NAMES: Rule = {
-  allowed: 'an array of names, or an object with settings by name',
+  allowed: 'an array of names, or an object that has an object of settings for each name',
   passes: (value) => is.listOf(is.text).passes(value) || (isRecord(value) && Object.values(value).every(isRecord)),
 };
 

@@ -8,6 +8,7 @@ import {
   type Clock,
   checkArgument,
   checkFields,
+  GantryError,
   is,
   isRecord,
   type Random,
@@ -84,6 +85,8 @@ export class TestBroker {
   #producer: Promise<Producer> | undefined;
   #isChecking = false;
   #stopped: Promise<void> | undefined;
+  /** Resolves when the last restart, crash or stop that was asked for is over. */
+  #lastTurn: Promise<unknown> = Promise.resolve();
   /** Told of each request. */
   readonly #waiting = new Set<() => void>();
 
@@ -254,6 +257,18 @@ export class TestBroker {
    * Restarts the broker on the same addresses. Without `kind` it stops cleanly. A crash needs a disk in memory.
    */
   async restart(kind?: CrashKind): Promise<void> {
+    if (this.#stopped !== undefined) throw new GantryError('CLIENT_STATE', 'the test broker is stopped');
+    await this.#inTurn(() => this.#restart(kind));
+  }
+
+  /** Restarts, crashes and the stop follow one another, also if a test does not await them. */
+  #inTurn<T>(step: () => Promise<T>): Promise<T> {
+    const result = this.#lastTurn.then(step);
+    this.#lastTurn = result.catch(() => {});
+    return result;
+  }
+
+  async #restart(kind: CrashKind | undefined): Promise<void> {
     const before = this.#broker;
     if (kind !== undefined) this.#disk = await this.#end(kind, this.#parts.random);
     await this.#proxy.suspend();
@@ -269,7 +284,9 @@ export class TestBroker {
    */
   async crash(kind: CrashKind, seed?: number): Promise<MemoryFileSystem> {
     if (seed !== undefined) checkArgument('seed', seed, is.number());
-    const survivor = await this.#end(kind, seed === undefined ? this.#parts.random : new SeededRandom(seed));
+    const survivor = await this.#inTurn(() =>
+      this.#end(kind, seed === undefined ? this.#parts.random : new SeededRandom(seed)),
+    );
     await this.stop().catch(() => {});
     return survivor;
   }
@@ -293,7 +310,7 @@ export class TestBroker {
 
   /** Stops both as an operator would: leaves the name server, answers, flushes, saves. May be called twice. */
   stop(): Promise<void> {
-    this.#stopped ??= this.#stop();
+    this.#stopped ??= this.#inTurn(() => this.#stop());
     return this.#stopped;
   }
 

@@ -1,22 +1,14 @@
 // A path that begins with ~ lies in the home folder. Shells expand it only at the start of a word, so not in
 // --store=~/data and not in a file, and the shells of Windows don't expand it for other programs at all.
 
-import { existsSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { resolve } from 'node:path';
 import type { Command } from 'commander';
-
-const HOME = /^~(?=$|[/\\])/;
+import { withHomeFolder } from '../io/index.ts';
 
 /** The names by which the help calls an argument, or an option's value, that is a path. */
 const PATH_NAMES = new Set(['file', 'directory', 'source', 'other']);
 
-/** Java takes ~ for the name of a folder, and so may have put a store there. What exists under that name is kept. */
 export function expandHome(path: string): string {
-  if (!HOME.test(path)) return path;
-  if (path === '~' || !existsSync(path)) return path.replace(HOME, homedir);
-  process.stderr.write(`gantry: ${path} is taken as ${resolve(path)}, which exists, and not as in the home folder\n`);
-  return path;
+  return withHomeFolder(path, (text) => process.stderr.write(`gantry: ${text}\n`));
 }
 
 /** Expands ~ in all paths on the command line of a command that is about to run. */
