@@ -91,6 +91,7 @@ async function sendLines(producer: Producer, topic: string, options: ProduceOpti
     if (failures.length === 0) fail(number + 1, error);
   }
   await pending.at(-1);
+  if (number === 0) process.stderr.write('gantry: the input has no line, so nothing was sent\n');
   if (empty > 0) process.stderr.write(`gantry: left out empty lines (${empty}): a message has at least one byte\n`);
   if (failures.length > 0) throw new CommandFailure(failureText(failures, stored, lastSent, options));
 }

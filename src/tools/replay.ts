@@ -37,6 +37,7 @@ export async function replay(group: string, options: ReplayCommandOptions): Prom
   await replayed.catch((error) => {
     throw count === 0 ? error : new CommandFailure(`${failureLine(error)}. Before that, ${summary()}`);
   });
-  process.stderr.write(`gantry: ${summary()}\n`);
+  const hint = count === 0 ? ', because none is waiting; "gantry dead-letters" lists the groups that have some' : '';
+  process.stderr.write(`gantry: ${summary()}${hint}\n`);
   return ExitCode.OK;
 }

@@ -112,11 +112,30 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
       if (sent % 100 === 0) await consumer.commit();
     }
     await consumer.commit();
+    if (sent < wanted && (await hasUnread(consumer, queues, ends))) {
+      throw new GantryError(
+        'REMOTING_TIMEOUT',
+        `${wanted - sent} dead letters of ${group} could not be read within ${POLL_MS / 1000} s; try again`,
+      );
+    }
     if (sent > 0 && target === retryTopic(group)) await checkNoneCameBack(consumer, queues, ends, sent);
     return sent;
   } finally {
     await consumer.close();
   }
+}
+
+/** A queue may hold fewer messages than its offsets say, as when retention removes some meanwhile. That is no failure. */
+async function hasUnread(
+  consumer: PullConsumer,
+  queues: readonly MessageQueue[],
+  ends: ReadonlyMap<string, number>,
+): Promise<boolean> {
+  for (const queue of queues) {
+    const from = Math.max((await consumer.committed(queue)) ?? 0, await consumer.minOffset(queue));
+    if (from < ends.get(queueKey(queue))!) return true;
+  }
+  return false;
 }
 
 /** A message that was given up in a retry topic of pops goes back there: its consumers may read no other one. */

@@ -81,9 +81,17 @@ export class SimpleMember extends Member {
         await abortable(signal, this.client.pauseAfterFailure(changes, RETRY_MS)).catch(() => {});
       }
       // From then on the broker hands them out again, perhaps to another member.
-      const expiresAt = this.#clock.monotonic() + invisibleDurationMs;
+      let expiresAt = this.#clock.monotonic() + invisibleDurationMs;
       try {
-        while (inHand.length > 0 && goesOn() && this.#clock.monotonic() < expiresAt) yield inHand.shift()!;
+        while (inHand.length > 0 && goesOn() && this.#clock.monotonic() < expiresAt) {
+          // Work on the earlier messages must not use up the time of the later ones.
+          const now = this.#clock.monotonic();
+          if (expiresAt - now < invisibleDurationMs / 2) {
+            inHand = await this.#renewed(inHand, invisibleDurationMs);
+            expiresAt = now + invisibleDurationMs;
+          }
+          if (inHand.length > 0) yield inHand.shift()!;
+        }
       } finally {
         if (this.#clock.monotonic() < expiresAt) await this.#giveBack(inHand);
       }
@@ -203,6 +211,15 @@ export class SimpleMember extends Member {
   /** Makes messages visible again that the program never got. Never rejects: without it they come after their invisible time. */
   async #giveBack(messages: readonly ReceivedMessage[]): Promise<void> {
     if (this.isRunning()) await Promise.allSettled(messages.map((message) => this.#kernel.giveBack(message)));
+  }
+
+  /** The messages up to the first whose invisible time could not be started anew. The others come again by themselves. */
+  async #renewed(messages: ReceivedMessage[], invisibleMs: number): Promise<ReceivedMessage[]> {
+    const results = await Promise.allSettled(
+      messages.map((message) => this.#kernel.changeInvisibleTime(message, invisibleMs)),
+    );
+    const failed = results.findIndex(({ status }) => status === 'rejected');
+    return failed < 0 ? messages : messages.slice(0, failed);
   }
 
   #noRoute(): GantryError {

@@ -55,7 +55,7 @@ export function parseSubscription(
 ): SubscriptionData {
   checkArgument('expression', selector, SELECTOR);
   const expression = typeof selector === 'string' ? selector : selector.expression;
-  if (typeof selector !== 'string' && selector.expressionType === 'SQL92') {
+  if (typeof selector !== 'string' && isSql(selector)) {
     if (expression.trim() === '') {
       throw new GantryError('CONFIG_VALUE', `the SQL92 expression of the subscription to ${topic} is empty`);
     }
@@ -82,6 +82,12 @@ export function parseSubscription(
     tagsSet: tags,
     topic,
   };
+}
+
+/** The official gRPC client calls the field `type`, and its value for SQL92 is 2. */
+function isSql(selector: MessageSelector): boolean {
+  const type: unknown = selector.expressionType ?? (selector as { type?: unknown }).type;
+  return type === 2 || (typeof type === 'string' && /^SQL(92)?$/i.test(type));
 }
 
 function splitTags(expression: string): string[] {

@@ -78,7 +78,12 @@ const RULES: Rules<OutgoingMessage> = {
     mend: (value) =>
       is.listOf(is.either(is.text, is.number())).passes(value) ? (value as unknown[]).map(String) : value,
   },
-  properties: { allowed: 'an object or a Map of strings', passes: (value) => isRecord(value) || types.isMap(value) },
+  properties: {
+    allowed: 'an object or a Map of strings',
+    passes: (value) => (isRecord(value) && !(Symbol.iterator in value)) || types.isMap(value),
+    // Headers and URLSearchParams have their pairs where Object.entries doesn't look.
+    mend: (value) => (isRecord(value) && typeof value['entries'] === 'function' ? new Map(value as never) : value),
+  },
   flag: is.whole(-INT_MAX - 1, INT_MAX),
   delayLevel: is.whole(0),
   delayMs: is.whole(0),
@@ -148,7 +153,8 @@ function contentOf(received: object): OutgoingMessage {
 function bodyOf({ body, json, bodyBase64 }: MessageContent, warn: Warn): Message['body'] {
   if (body !== undefined) {
     if (json !== undefined) warn('json in the message is ignored, since it has a body too');
-    return body;
+    // The bytes are read later, when the program may have filled its buffer with the next message.
+    return typeof body === 'string' ? body : Buffer.from(body);
   }
   if (json !== undefined) return jsonText(json);
   if (bodyBase64 !== undefined) return Buffer.from(bodyBase64, 'base64');
@@ -162,6 +168,8 @@ function jsonText(json: unknown): string {
   let text: string | undefined;
   try {
     text = JSON.stringify(json);
+    // Only an empty object in the text can stand for something that was lost, so most values are not looked at twice.
+    if (text?.includes('{}')) JSON.stringify(json, refuseCollections);
   } catch (error) {
     throw new GantryError('MESSAGE', `json in the message cannot be written as JSON: ${errorText(error)}`, {
       cause: error,
@@ -170,6 +178,11 @@ function jsonText(json: unknown): string {
   // JSON.stringify makes `{}` of a Map, a Set and a promise that was not awaited.
   if (text !== undefined && (text !== '{}' || isRecord(json))) return text;
   throw new GantryError('MESSAGE', `json in the message is ${shown(json)}, which JSON cannot hold`);
+}
+
+function refuseCollections(name: string, value: unknown): unknown {
+  if (name === '' || !(types.isMap(value) || types.isSet(value) || types.isPromise(value))) return value;
+  throw new TypeError(`${shown(name)} is ${shown(value)}, whose content would be lost`);
 }
 
 /** Sets the properties of `message`. The trace context replaces that of a received message, but not one that the program wrote. */

@@ -327,6 +327,7 @@ export class Producer extends Closable {
 
   #checkSendOptions(given: SendOptions, rules: Partial<Rules<SendOptions>>): SendOptions {
     this.#checkRunning();
+    if (SIGNAL.passes(given)) return this.#checkSendOptions({ signal: given } as SendOptions, rules);
     // `messages.map(producer.send, producer)` hands in an index here.
     const fields = checkArgument('the options of a send', given, is.harmless(is.object), this.client.warn) ?? {};
     const options = checkFields(fields, rules as Rules<SendOptions>, {
