@@ -77,3 +77,20 @@ test('with gantryCreateTopics a producer needs no topic, and may send messages o
   const messages = await receiveAll(await consumerOf(world, 'fresh'), 2);
   assert.deepEqual(messages.map(({ body }) => body.toString()).sort(), ['in order', 'plain']);
 });
+
+test('a consumer of many topics starts, although its settings are answered before its last route', async (t) => {
+  const world = await openProxyWorld(t);
+  const topics = Array.from({ length: 20 }, (_, n) => `topic-${n}`);
+  for (const topic of topics) await world.createTopic(topic);
+  const subscriptions = new Map(topics.map((topic) => [topic, '*']));
+  const consumer = new SimpleConsumer({
+    endpoints: world.endpoints,
+    namespace: '',
+    consumerGroup: 'all',
+    subscriptions,
+    logger,
+  });
+  await consumer.startup();
+  world.clients.push(consumer);
+  assert.equal(consumer.isRunning(), true);
+});

@@ -6,7 +6,7 @@ import type { ClientSession } from '../clients/client-session.ts';
 import { consumerSettings, producerSettings } from '../clients/client-settings.ts';
 import { reportNamespace } from '../findings.ts';
 import { groupName, topicName } from '../messages/names.ts';
-import { ClientType, Code, FilterType } from '../protocol/codes.ts';
+import { ClientType, Code, FilterType, LanguageOfAgent } from '../protocol/codes.ts';
 import type {
   HeartbeatRequest,
   NotifyClientTerminationRequest,
@@ -71,10 +71,28 @@ export async function telemetry(
     session.questions.answered(command);
     return;
   }
+  const isFirst = session.command !== reply;
   const settings = await accept(parts, session, command.settings);
   checkNamespace(parts, caller, command.settings);
   session.command = reply;
   reply({ status: OK, settings });
+  if (isFirst && mayMissSettings(command.settings)) {
+    const repeat = (): void => {
+      if (session.command === reply) reply({ status: OK, settings });
+    };
+    for (const ms of REPEAT_SETTINGS_MS) parts.clock.after(ms, repeat);
+  }
+}
+
+const REPEAT_SETTINGS_MS = [200, 1000, 4000, 15_000];
+
+/**
+ * The client for Node sends its settings when it has the route of its first topic, but waits for our answer only when it
+ * has all routes. If the answer comes in between, its `startup()` never returns. So the answer is repeated.
+ */
+function mayMissSettings({ publishing, subscription, userAgent }: Settings): boolean {
+  const topics = publishing?.topics ?? subscription?.subscriptions ?? [];
+  return topics.length > 1 && userAgent?.language === LanguageOfAgent.NODE_JS;
 }
 
 /** Clients name their namespace in a header, in their settings, or in both. */
