@@ -115,3 +115,27 @@ test('a hint names Gantry in the way that it is installed, and never lets npm do
   assert.equal(ownCommand(script, `${project}/node_modules/gantry`, {}), 'node dist/lib/gantry.js');
   assert.equal(ownCommand(script, `${project}/bin`, {}), `node '${script}'`);
 });
+
+test('an emptied master with its own name server copies the log back from its slave', async () => {
+  const free = createServer().listen(0, '127.0.0.1');
+  await once(free, 'listening');
+  const port = String((free.address() as AddressInfo).port);
+  await once(free.close(), 'close');
+  const shared = 'brokerName=pair\nbrokerIP1=127.0.0.1\nbindAddress=127.0.0.1\ntotalReplicas=2\n';
+  fs.writeFileSync(`${base}/m.conf`, `${shared}brokerRole=SYNC_MASTER\ninSyncReplicas=2\n`);
+  fs.writeFileSync(`${base}/s.conf`, `${shared}brokerRole=SLAVE\nbrokerId=1\n`);
+  const n = ['-n', `127.0.0.1:${port}`];
+  const startMaster = (store: string) => startServer(store, '-c', 'm.conf', '--namesrv-port', port, '--no-dashboard');
+  const sendUntilConfirmed = async (topic: string): Promise<void> => {
+    while ((await new Run(['produce', topic, 'kept', ...n]).end()) !== 0);
+  };
+  const slave = new Run(['broker', '-c', 's.conf', '--store', `${base}/slave`, '--port', '0', ...n]);
+  const first = await startMaster(`${base}/lost`);
+  await sendUntilConfirmed('before');
+  const { msgId } = JSON.parse(await succeed(['produce', 'before', 'last', '--json', ...n]));
+  await first.run.stop('SIGKILL');
+  const second = await startMaster(`${base}/empty`);
+  await sendUntilConfirmed('after');
+  await Promise.all([second.run.stop(), slave.stop()]);
+  assert.ok((await succeed(['store', 'export', `${base}/empty`, '--topic', 'before'])).includes(msgId));
+});

@@ -1,5 +1,6 @@
 // What a broker's settings say about its place in a group.
 
+import { existsSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 
@@ -14,6 +15,20 @@ export function haPortOption(settings: Settings): { haPort?: number } {
   const given = settings.isGiven('haListenPort') ? settings.number('haListenPort') : 0;
   const listenPort = settings.number('listenPort');
   return { haPort: given > 0 ? given : listenPort && listenPort + 1 };
+}
+
+/** A slave tries a name server that is away once a second. */
+export const SLAVES_REGISTER_MS = 3000;
+
+/**
+ * Whether this is a fixed master with slaves and without a log. It may have lost its disk, and it finds the slave that
+ * has the log through the name servers. One that starts in the same process knows no slave yet.
+ */
+export function isEmptyMaster(settings: Settings, store: string): boolean {
+  const isElected = settings.value('enableControllerMode') === true || settings.value('enableDLegerCommitLog') === true;
+  const hasSlaves = settings.number('totalReplicas') > 1 || settings.number('inSyncReplicas') > 1;
+  const hasLog = existsSync(settings.text('storePathCommitLog') ?? `${store}/commitlog`);
+  return hasSlaves && !isElected && !hasLog && settings.value('brokerRole') !== 'SLAVE';
 }
 
 /** The banner's line; undefined for a broker that is alone. */

@@ -4,6 +4,7 @@
 import { mkdirSync, rmdirSync, statSync, writeSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { hasTlsSettings } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
@@ -48,7 +49,7 @@ import {
 import { openDashboard } from './start-dashboard.ts';
 import { monitorProxy, openMonitoring } from './start-monitoring.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
-import { brokerIdOf, haPortOption, roleText } from './start-replication.ts';
+import { brokerIdOf, haPortOption, isEmptyMaster, roleText, SLAVES_REGISTER_MS } from './start-replication.ts';
 import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
 import { lockStore } from './store-lock.ts';
 
@@ -102,6 +103,7 @@ export async function start(options: StartOptions, environment: Environment): Pr
     });
     running.push(() => nameServer.stop());
     const controller = await openEmbeddedController(namesrv, running, logger);
+    if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
     const own = nameServer.address;
     const others = namesrvAddresses(settings).filter((address) => address !== own);
     const { broker, facts } = await openBroker(plan, [own, ...others], running, logger);
