@@ -1,4 +1,4 @@
-// Brokers that vanished without unregistering. Routes forget them at once, so without this list `gantry doctor` could
+// Brokers that have left. Routes forget them at once, so without this list `gantry doctor` could
 // not tell a cluster that has lost a whole broker group from one that never had it.
 
 export interface LostBroker {

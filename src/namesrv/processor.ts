@@ -54,6 +54,8 @@ export class NamesrvProcessor {
   readonly #config: NamesrvConfig;
   readonly #bodies = new RegisterBodies();
   readonly #lost = new LostBrokers();
+  /** Those that have unregistered. */
+  readonly #stopped = new LostBrokers();
   /** Channels that brokers have registered over, by id. */
   readonly #channels = new Map<number, Channel>();
   readonly #startedAt: number;
@@ -143,7 +145,12 @@ export class NamesrvProcessor {
   #clusterInfo(request: Request): void {
     const info = this.#routes.clusterInfo();
     if (!request.header.bool('gantryLost', false)) return succeed(request, info);
-    succeed(request, { ...info, gantryLostBrokers: this.#lost.list(this.#deps.clock.monotonic()) });
+    const now = this.#deps.clock.monotonic();
+    succeed(request, {
+      ...info,
+      gantryLostBrokers: this.#lost.list(now),
+      gantryStoppedBrokers: this.#stopped.list(now),
+    });
   }
 
   #registerBroker(request: Request): void {
@@ -177,7 +184,7 @@ export class NamesrvProcessor {
     if (result.outcome === 'ignored') {
       this.#deps.logger.warn(`${nameOf(who)} is ignored: a broker with a newer state holds its id`);
     } else if (result.fresh) {
-      this.#lost.arrived(who.brokerName, who.brokerAddr);
+      for (const gone of [this.#lost, this.#stopped]) gone.arrived(who.brokerName, who.brokerAddr);
       this.#deps.logger.info(`${nameOf(who)} registered with ${registration.tables.topics.length} topics`);
     }
     if (result.minBrokerChange !== undefined) this.#notify(result.minBrokerChange);
@@ -191,6 +198,8 @@ export class NamesrvProcessor {
   #unregisterBroker(request: Request): void {
     const who = identity(request);
     const change = this.#routes.unregisterBroker(who);
+    const { clusterName: cluster, brokerName, brokerAddr: address } = who;
+    this.#stopped.add({ cluster, brokerName, address }, this.#deps.clock.monotonic());
     this.#deps.logger.info(`${nameOf(who)} unregistered`);
     if (change !== undefined) this.#notify(change);
     succeed(request);

@@ -27,6 +27,8 @@ class Scripted {
   lost: object[] = [];
   inSync = [A, B, C];
   notInSync: string[] = [];
+  stopped: object[] = [];
+  logBegins: Record<string, number> = {};
   logEnds: Record<string, number> = {};
   settings: Record<string, string>;
 
@@ -84,6 +86,7 @@ class Scripted {
         return {
           brokerAddrTable: { g: { cluster: 'c', brokerName: 'g', brokerAddrs: this.routed } },
           gantryLostBrokers: this.lost,
+          gantryStoppedBrokers: this.stopped,
         };
       case RequestCode.GET_BROKER_CONFIG:
       case RequestCode.GET_NAMESRV_CONFIG:
@@ -91,7 +94,12 @@ class Scripted {
           .map((pair) => `${pair.join('=')}\n`)
           .join('');
       case RequestCode.GET_BROKER_RUNTIME_INFO:
-        return { table: { commitLogMaxOffset: `${this.logEnds[address] ?? 100}` } };
+        return {
+          table: {
+            commitLogMinOffset: `${this.logBegins[address] ?? 0}`,
+            commitLogMaxOffset: `${this.logEnds[address] ?? 100}`,
+          },
+        };
       case RequestCode.CONTROLLER_GET_SYNC_STATE_DATA:
         return { replicasInfoTable: this.inSync.length === 0 ? {} : { g: set } };
       default:
@@ -104,6 +112,13 @@ const GROUP = 'broker group g';
 const STATES: Array<[string, Record<string, string>, (cluster: Scripted) => unknown, string[]]> = [
   ['a whole group under controllers', CONTROLLED, () => {}, []],
   ['a whole DLedger group', LEDGER, () => {}, []],
+  ['a slave that has only the last file', {}, (c) => (c.logBegins[B] = 50), [`g at ${B}: replica-incomplete`]],
+  [
+    'a group that was stopped',
+    {},
+    (c) => c.stopped.push({ brokerName: 'h' }, { brokerName: 'g' }),
+    ['stopped brokers: group-stopped'],
+  ],
   ['a dead DLedger member', LEDGER, (c) => c.kill(C), [`${GROUP}: member-missing`]],
   ['a DLedger group of two', { ...LEDGER, dLegerPeers: 'na-a:1;nb-b:1' }, (c) => c.kill(C), [`${GROUP}: no-spare`]],
   ['fewer members than totalReplicas', { totalReplicas: '3' }, (c) => c.kill(B), [`${GROUP}: member-missing`]],

@@ -32,6 +32,7 @@ export function diagnoseCluster(survey: Survey): Diagnosis[] {
       subject: 'name servers',
       findings: [...nameServerFindings(survey), ...unsigned(survey, 'name server', survey.nameServers)],
     },
+    { subject: 'stopped brokers', findings: [...stoppedGroups(survey)] },
     { subject: 'consumer groups', findings: [...untouchedTopics(survey)].slice(0, MAX_UNREAD_FINDINGS) },
   ];
   const brokers = groups.flat().map((member) => ({
@@ -68,6 +69,16 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       advice: 'If the gap does not shrink, check its disk, and the network to the master.',
     };
   }
+  if (member.missingOldBytes !== undefined) {
+    yield {
+      id: 'replica-incomplete',
+      severity: 'warning',
+      figures: { address, bytes: member.missingOldBytes },
+      text: `This slave lacks the oldest ${bytesText(member.missingOldBytes)} of its master's log, which would be lost with the master's disk.`,
+      advice:
+        "A slave that starts empty may get only the last file. Stop it, give it a copy of the master's store, and start it. Or wait until the master's old files expire.",
+    };
+  }
   if (report === undefined) {
     yield {
       id: 'no-report',
@@ -75,6 +86,21 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       figures: {},
       text: 'Only the role and the log of this broker can be examined from here: it is RocketMQ, or an older Gantry.',
       advice: 'Run "gantry doctor DIRECTORY" on its store.',
+    };
+  }
+}
+
+/** A broker group that has left in good order may have been retired, so this is only a note. */
+function* stoppedGroups({ members, nameServers }: Survey): Iterable<Finding> {
+  const names = new Set(nameServers.flatMap(({ routes }) => routes?.stopped ?? []).map(({ brokerName }) => brokerName));
+  for (const { brokerName } of members) names.delete(brokerName);
+  for (const brokerName of names) {
+    yield {
+      id: 'group-stopped',
+      severity: 'note',
+      figures: { brokerName },
+      text: `${brokerName} was stopped in good order within the last day. Nobody can read its messages.`,
+      advice: 'Start it, unless it was retired.',
     };
   }
 }

@@ -3,7 +3,7 @@
 import type { Finding } from '../broker/index.ts';
 import { countOf } from '../common/index.ts';
 import { MASTER_ID } from './routes.ts';
-import { advertised, type MemberState, type Survey } from './survey.ts';
+import { advertised, type MemberState, nameServersOf, type Survey } from './survey.ts';
 
 /** `members` have the same broker name. */
 export function groupFindings(survey: Survey, members: readonly MemberState[]): Finding[] {
@@ -44,11 +44,13 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
 }
 
 function* routes({ nameServers }: Survey, present: readonly MemberState[]): Iterable<Finding> {
-  for (const { address: nameServer, routes } of nameServers) {
+  for (const { address: nameServer, isGiven, routes } of nameServers) {
     for (const member of routes === undefined ? [] : present) {
       const address = advertised(member);
       const ids = routes!.brokers.filter((one) => one.address === address).map(({ brokerId }) => brokerId);
       if (ids.length > 0 && ids.includes(MASTER_ID) === member.isMaster) continue;
+      // Another broker may have a name server to itself, as that of `gantry start` has.
+      if (ids.length === 0 && !isGiven && !nameServersOf(member).includes(nameServer)) continue;
       const role = member.isMaster ? 'master' : 'slave';
       const wrong = ids.length === 0 ? 'does not list it' : `lists it as ${member.isMaster ? 'a slave' : 'the master'}`;
       yield {

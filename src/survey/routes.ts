@@ -17,11 +17,14 @@ export interface Routes {
   readonly brokers: readonly RoutedBroker[];
   /** Brokers that left without an orderly stop and have not come back. A Java name server tells none. */
   readonly lost: readonly BrokerPlace[];
+  /** The same for brokers that have left in good order. */
+  readonly stopped: readonly BrokerPlace[];
 }
 
 interface ClusterInfo {
   brokerAddrTable?: Record<string, { cluster: string; brokerName: string; brokerAddrs?: object }>;
   gantryLostBrokers?: BrokerPlace[];
+  gantryStoppedBrokers?: BrokerPlace[];
 }
 
 export const MASTER_ID = 0;
@@ -36,7 +39,7 @@ export async function routesAt(requests: AdminRequests, nameServer: string): Pro
   brokers.sort((a, b) =>
     a.brokerName === b.brokerName ? a.brokerId - b.brokerId : a.brokerName < b.brokerName ? -1 : 1,
   );
-  return { brokers, lost: info?.gantryLostBrokers ?? [] };
+  return { brokers, lost: info?.gantryLostBrokers ?? [], stopped: info?.gantryStoppedBrokers ?? [] };
 }
 
 /** One broker of each name: the master, or without one the slave that consumers turn to. */
@@ -44,9 +47,9 @@ export function servingBrokers(brokers: readonly RoutedBroker[]): RoutedBroker[]
   return brokers.filter((broker, at) => broker.brokerName !== brokers[at - 1]?.brokerName);
 }
 
-/** The names of the broker groups that have only slaves, or whose members are all lost. */
-export function withoutMaster({ brokers, lost }: Routes): string[] {
-  const names = new Set([...brokers, ...lost].map(({ brokerName }) => brokerName));
+/** The names of the broker groups that have only slaves, or whose members are all lost or stopped. */
+export function withoutMaster({ brokers, lost, stopped }: Routes): string[] {
+  const names = new Set([...brokers, ...lost, ...stopped].map(({ brokerName }) => brokerName));
   for (const { brokerId, brokerName } of brokers) if (brokerId === MASTER_ID) names.delete(brokerName);
   return [...names];
 }

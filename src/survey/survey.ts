@@ -31,6 +31,8 @@ export interface MemberState extends BrokerPlace, Reported {
   readonly isMaster: boolean;
   /** Set if a slave has not, within `CATCH_UP_MS`, received what its master had. */
   readonly missingBytes?: number;
+  /** Set if a slave's log begins later than its master's: by so many bytes. */
+  readonly missingOldBytes?: number;
   /** Set if the address that the broker tells clients does not lead to it from here. */
   readonly deadAddress?: string;
 }
@@ -170,7 +172,7 @@ async function askMember(requests: AdminRequests, place: BrokerPlace): Promise<M
   }
 }
 
-function nameServersOf(member: MemberState): string[] {
+export function nameServersOf(member: MemberState): string[] {
   const own = member.report?.broker.network.nameServers.map(({ address }) => address);
   return (own ?? listed(member.settings.get('namesrvAddr'))).map((address) => seenFromHere(address, member.address));
 }
@@ -245,18 +247,21 @@ function replicasOf(controllers: readonly ControllerGroup[], members: readonly M
  * master had at one moment. A member that stops answering meanwhile is left to the next survey.
  */
 async function compareLogs(requests: AdminRequests, clock: Clock, group: MemberState[]): Promise<MemberState[]> {
-  const logEnd = async ({ address }: MemberState): Promise<number> => {
+  const logOf = async ({ address }: MemberState): Promise<{ begin: number; end: number }> => {
     type Info = { table: Record<string, string> };
     const info = await requests.json<Info>(address, 'GET_BROKER_RUNTIME_INFO').catch(() => undefined);
-    return Number(info?.table['commitLogMaxOffset']);
+    return { begin: Number(info?.table['commitLogMinOffset']), end: Number(info?.table['commitLogMaxOffset']) };
   };
   const masters = group.filter(({ isMaster }) => isMaster);
   if (masters.length !== 1 || group.length === 1) return group;
-  const target = await logEnd(masters[0]!);
+  const target = await logOf(masters[0]!);
   const follow = async (slave: MemberState): Promise<MemberState> => {
     for (let look = 0; ; look++) {
-      const missingBytes = target - (await logEnd(slave));
-      if (!(missingBytes > 0)) return slave;
+      const { begin, end } = await logOf(slave);
+      const missingBytes = target.end - end;
+      // A log without files begins at -1.
+      const missingOldBytes = target.begin < 0 ? 0 : begin - target.begin;
+      if (!(missingBytes > 0)) return missingOldBytes > 0 ? { ...slave, missingOldBytes } : slave;
       if (look === CATCH_UP_LOOKS) return { ...slave, missingBytes };
       await new Promise<void>((resolve) => clock.after(CATCH_UP_MS / CATCH_UP_LOOKS, resolve));
     }

@@ -77,11 +77,11 @@ export class Cluster extends AdminRequests {
   /** The chosen brokers, as the first name server that answers knows them. */
   async routes(): Promise<Routes> {
     const { addresses } = this.#client.nameServers;
-    const { brokers, lost } = await Promise.any(addresses.map((address) => routesAt(this, address))).catch(
+    const { brokers, lost, stopped } = await Promise.any(addresses.map((address) => routesAt(this, address))).catch(
       (failure: AggregateError) => Promise.reject(failure.errors[0]),
     );
     const isChosen = (place: BrokerPlace): boolean => this.#covers(place);
-    return { brokers: brokers.filter(isChosen), lost: lost.filter(isChosen) };
+    return { brokers: brokers.filter(isChosen), lost: lost.filter(isChosen), stopped: stopped.filter(isChosen) };
   }
 
   /** @throws CommandFailure if there is none. */

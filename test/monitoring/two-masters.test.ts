@@ -75,3 +75,9 @@ test('without a master, lag counts the slave, reset refuses, and doctor says why
     /^broker group broker-b: 1 problem\n +error +No member that answers is the master.*\nThe cluster has \d problems\.\n$/ms,
   );
 });
+
+test('a master that was stopped in good order is named by doctor', async (t) => {
+  const { b, gantry } = await twoMasters(t);
+  await b.stop();
+  assert.match(await gantry.run('doctor'), /broker-b was stopped in good order/);
+});
