@@ -71,8 +71,10 @@ export function* replicas({ log, replication: { needed, replicas } }: BrokerSnap
   }
 }
 
-export function* noMaster({ replication: { master } }: BrokerSnapshot): Iterable<Finding> {
+export function* noMaster({ replication: { master }, standing }: BrokerSnapshot): Iterable<Finding> {
   if (master === undefined || master.connected) return;
+  // That finding says why this slave copies nothing, and its master may well be running.
+  if (standing.some(({ id }) => id === 'replica-stopped')) return;
   const { address, error } = master;
   const reason = error ?? (address === undefined ? 'it knows no master' : `it is not connected to ${address}`);
   yield {
