@@ -2,7 +2,7 @@
 // pending. Each step compares all content with the previous step, and consumers must resume where they were.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Row } from '../child.ts';
 import { assertAcknowledged, assertContains, assertSame, type Drained, drained, ofTopic } from '../drained.ts';
@@ -268,7 +268,8 @@ function fifo(round: number): number[] {
 async function offsetsSaved(broker: RunningBroker): Promise<void> {
   await until('all offsets are saved', async () => {
     const { body } = await call(broker.brokerAddr, GET_ALL_CONSUMER_OFFSET);
-    const file = readFileSync(join(broker.storeDir, 'config/lmqConsumerOffset.json'), 'utf8');
+    // The file is missing for a moment during each save, between two renames.
+    const file = await readFile(join(broker.storeDir, 'config/lmqConsumerOffset.json'), 'utf8').catch(() => '');
     const saved = offsetsIn(file);
     return saved !== '' && saved === offsetsIn(body.toString('utf8'));
   });
