@@ -47,6 +47,10 @@ function cannotApply(name: string, note: string, runs: readonly Words[]): Comman
 
 const LIVE = '-g G-AdminLive';
 const BROKER = '-b {broker}';
+const SYSTEM_TOPIC = {
+  note: 'The refusal of a system topic also names the setting that causes it.',
+  ignored: / \(validateSystemTopicWhenUpdateTopic is true\)/g,
+};
 const NO_ROCKSDB = 'It reads a RocksDB folder on its own disk, and asks no broker.';
 
 /** What a monitor asks of a broker that has just been started. */
@@ -64,18 +68,22 @@ export const FRESH: readonly Command[] = [
 
 /** What makes the topics and groups that the consumers and producers use. */
 export const BEFORE: readonly Command[] = [
-  works('updateTopic', [
-    `${BROKER} -t AdminTopic -r 4 -w 4`,
-    '-c {cluster} -t AdminOrder -r 2 -w 2 -o true',
-    `${BROKER} -t AdminOrder -r 2 -w 2 -o true`,
-    `${BROKER} -t AdminFifo -r 2 -w 2 -a +message.type=FIFO`,
-    `${BROKER} -t AdminFifo -r 2 -w 2 -a +no.such=1`,
-    `${BROKER} -t AdminCompact -r 1 -w 1 -a +cleanup.policy=COMPACTION`,
-    `${BROKER} -t AdminLite -a +message.type=LITE,+lite.topic.expiration=60`,
-    `${BROKER} -t Admin!Topic`,
-    `${BROKER} -t TBW102`,
-    '-c NoSuchCluster -t AdminTopic',
-  ]),
+  works(
+    'updateTopic',
+    [
+      `${BROKER} -t AdminTopic -r 4 -w 4`,
+      '-c {cluster} -t AdminOrder -r 2 -w 2 -o true',
+      `${BROKER} -t AdminOrder -r 2 -w 2 -o true`,
+      `${BROKER} -t AdminFifo -r 2 -w 2 -a +message.type=FIFO`,
+      `${BROKER} -t AdminFifo -r 2 -w 2 -a +no.such=1`,
+      `${BROKER} -t AdminCompact -r 1 -w 1 -a +cleanup.policy=COMPACTION`,
+      `${BROKER} -t AdminLite -a +message.type=LITE,+lite.topic.expiration=60`,
+      `${BROKER} -t Admin!Topic`,
+      `${BROKER} -t TBW102`,
+      '-c NoSuchCluster -t AdminTopic',
+    ],
+    SYSTEM_TOPIC,
+  ),
   works('updateTopicList', [
     `${BROKER} -f {dir}/topics.json`,
     '-c {cluster} -f {dir}/topics.json',
@@ -228,7 +236,10 @@ export const COMMANDS: readonly Command[] = [
       '-c {cluster} -k maxMessageSize -v 4194304',
       `${BROKER} -k configBlackList -v x`,
     ],
-    { note: 'An unknown name or a wrong value is refused; Java takes it.' },
+    {
+      note: 'An unknown name or a wrong value is refused; Java takes it. A refusal by `configBlackList` names that setting.',
+      ignored: / \(configBlackList\)/g,
+    },
   ),
   works('cleanExpiredCQ', [BROKER, '-c {cluster}', '-c NoSuchCluster']),
   works('deleteExpiredCommitLog', [BROKER, '-c {cluster}']),
@@ -308,12 +319,16 @@ export const COMMANDS: readonly Command[] = [
     '-c {cluster} -g G-AdminCopy',
     `${BROKER} -g NoSuchGroup`,
   ]),
-  works('deleteTopic', [
-    '-c {cluster} -t AdminOrder',
-    '-c {cluster} -t NoSuchTopic',
-    '-c {cluster} -t TBW102',
-    '-c NoSuchCluster -t AdminTopic',
-  ]),
+  works(
+    'deleteTopic',
+    [
+      '-c {cluster} -t AdminOrder',
+      '-c {cluster} -t NoSuchTopic',
+      '-c {cluster} -t TBW102',
+      '-c NoSuchCluster -t AdminTopic',
+    ],
+    SYSTEM_TOPIC,
+  ),
   works('startMonitoring', ['']),
 ];
 
