@@ -47,7 +47,7 @@ test('what goes in and out is counted over a minute, an hour and a day, in Rocke
   assert.deepEqual(stats.view('TOPIC_PUT_SIZE', 'T')!.statsMinute, { sum: 12_000, tps: 200, avgpt: 200 });
   assert.equal(stats.puts.tps('T'), 2);
   assert.equal(stats.view('BROKER_PUT_NUMS', 'C')!.statsMinute.sum, 120);
-  assert.equal(stats.view('BROKER_GET_NUMS', 'C')!.statsMinute.sum, 0);
+  assert.equal(stats.view('BROKER_GET_NUMS', 'C'), undefined, 'nobody has read yet');
   assert.equal(stats.view('GROUP_GET_NUMS', 'T@G'), undefined);
   stats.gets.of('T@G').messages = 5;
   stats.sendBacks.of('T@G').messages = 3;

@@ -346,7 +346,9 @@ export class TrafficStats {
   /** The values for a statistic's name in RocketMQ and a key; undefined if there are none. */
   view(name: string, key: string): TrafficView | undefined {
     const entry = this.#byName.get(name);
-    return entry?.[0].view(key, entry[1]);
+    // As in RocketMQ, the broker's totals are there from its first message on.
+    const isTotal = entry?.[0] === this.#brokerPuts || entry?.[0] === this.#brokerGets;
+    return isTotal && entry[0].find(key)?.messages === 0 ? undefined : entry?.[0].view(key, entry[1]);
   }
 
   *#sample(span: number, now: number): Generator<undefined, void> {

@@ -61,8 +61,8 @@ function rateOf({ context }: Reading, statistic: string, key: string): number | 
 function addBroker(reading: Reading, add: Add): void {
   const { address, cluster, name: broker, replication } = reading.broker;
   const labels = { broker, brokerIP: address };
-  add('broker_tps', labels, rateOf(reading, 'BROKER_PUT_NUMS', cluster));
-  add('broker_qps', labels, rateOf(reading, 'BROKER_GET_NUMS', cluster));
+  add('broker_tps', labels, rateOf(reading, 'BROKER_PUT_NUMS', cluster) ?? 0);
+  add('broker_qps', labels, rateOf(reading, 'BROKER_GET_NUMS', cluster) ?? 0);
   for (const slave of replication.replicas)
     add('broker_commitlog_diff', { broker, brokerIP: slave.address }, slave.behindBytes);
   for (const [group, clients] of reading.context.producers.groups())
