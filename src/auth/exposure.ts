@@ -26,7 +26,7 @@ export function changeExposureWarning(host: string, server: string, requiresSign
 
 /**
  * Logs what other machines can do on a broker without a password. Returns the warning if that is everything. With access
- * control, an open port for replicas is a finding, because the operator means to keep strangers out.
+ * control, an open port for replicas is a finding, because the operator means to keep others out.
  */
 export function reportExposure(
   broker: { readonly host: string; readonly authenticates: boolean; readonly hasOpenReplicaPort: boolean },

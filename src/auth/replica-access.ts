@@ -25,7 +25,7 @@ export class ReplicaAccess implements RequestGuard {
   readonly tls: Tls | undefined;
   /** With these, this broker proves to others that it is a replica. */
   readonly credentials: Credentials | undefined;
-  /** Whether strangers are kept out, by address, certificate or login. */
+  /** Whether all but replicas are kept out, by address, certificate or login. */
   readonly isRestricted: boolean;
   readonly #serverTls: Tls;
   readonly #clock: Clock;

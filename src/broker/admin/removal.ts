@@ -48,12 +48,12 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
     logger.warn(remark);
     return remark;
   }
-  const doomed = [topic];
+  const unwanted = [topic];
   for (const group of config.clearRetryTopicWhenDeleteTopic ? offsets.groupsOf(topic) : []) {
     for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
       const queues = topics.select(retry)?.readQueueNums;
       if (queues === undefined) continue;
-      if (!isUsedByOthers(context, retry, group)) doomed.push(retry);
+      if (!isUsedByOthers(context, retry, group)) unwanted.push(retry);
       else {
         for (let queueId = 0; queueId < queues; queueId++)
           offsets.assignReset(group, retry, queueId, store.maxOffsetInQueue(retry, queueId));
@@ -62,7 +62,7 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
   }
   const isParent = isLiteTopic(topics.select(topic));
   if (isParent) await lite.lifecycle.deleteAll(topic);
-  await removeTopics(context, doomed);
+  await removeTopics(context, unwanted);
   // This deletes the lite topics that sends created while the parent was being deleted.
   if (isParent) await lite.lifecycle.deleteAll(topic);
   return undefined;
@@ -99,10 +99,10 @@ export async function removeGroup(
 
   const deadLetters = countMessages(context, dlqTopic(group));
   const isDeadTopicIdle = topics.has(dlqTopic(group)) && offsets.groupsOf(dlqTopic(group)).length === 0;
-  const doomed = retries.filter((retry) => !isUsedByOthers(context, retry, group));
-  if (deadLetters === 0 && isDeadTopicIdle) doomed.push(dlqTopic(group));
-  await removeTopics(context, doomed);
-  await Promise.all(doomed.map((topic) => unregister(context, topic)));
+  const unwanted = retries.filter((retry) => !isUsedByOthers(context, retry, group));
+  if (deadLetters === 0 && isDeadTopicIdle) unwanted.push(dlqTopic(group));
+  await removeTopics(context, unwanted);
+  await Promise.all(unwanted.map((topic) => unregister(context, topic)));
 
   const kept: string[] = [];
   if (offsets.topicsOf(group).length > 0) kept.push('its offsets are kept, because cleanOffset is not true');
@@ -113,10 +113,10 @@ export async function removeGroup(
   return remark;
 }
 
-async function removeTopics(context: TopicRemovalContext, doomed: readonly string[]): Promise<void> {
+async function removeTopics(context: TopicRemovalContext, unwanted: readonly string[]): Promise<void> {
   const { consumers, offsets, topics } = context;
-  await context.store.deleteTopics(doomed);
-  for (const name of doomed) {
+  await context.store.deleteTopics(unwanted);
+  for (const name of unwanted) {
     topics.delete(name);
     context.mappings.delete(name);
     context.timer.metrics.remove(name);
