@@ -7,7 +7,7 @@ const HOST = hostField('127.0.0.1', 10_911);
 /** Puts in one loop turn, as a server's turn has them. */
 const TURN = 256;
 /** Bytes that may wait for dispatch before no more are put. */
-const MOST_BEHIND = 8_000_000;
+const MAX_BEHIND = 8_000_000;
 
 /** Puts messages over all queues in turn, a turn's worth each loop turn, as fast as the store dispatches them. */
 export class Puts {
@@ -50,7 +50,7 @@ export class Puts {
       store.endTurn();
       const { wrote } = store.watermarks;
       await new Promise((resolve) => setImmediate(resolve));
-      while (wrote - store.watermarks.dispatched > MOST_BEHIND) await new Promise((resolve) => setImmediate(resolve));
+      while (wrote - store.watermarks.dispatched > MAX_BEHIND) await new Promise((resolve) => setImmediate(resolve));
     }
     const { wrote } = store.watermarks;
     while (store.watermarks.dispatched < wrote) await new Promise((resolve) => setImmediate(resolve));

@@ -9,7 +9,7 @@ import { type BuildOptions, build } from 'esbuild';
 import { inConstantScope } from './constant-scope.ts';
 
 const SRC = 'dist/src';
-const DOORS = ['client', 'testing', 'store', 'remoting', 'namesrv', 'broker', 'proxy'];
+const ENTRY_POINTS = ['index', 'client', 'testing', 'store', 'remoting', 'namesrv', 'broker', 'proxy'];
 const THREADS = [
   'io/sync-lane-worker',
   'store/index-file/scan-worker',
@@ -36,9 +36,8 @@ await build({
   splitting: true,
   chunkNames: 'part-[hash]',
   entryPoints: Object.fromEntries([
-    named('index'),
     named('bin/gantry'),
-    ...DOORS.map((door): [string, string] => [door, `${SRC}/${door}/index.js`]),
+    ...ENTRY_POINTS.map((name) => named(`entry/${name}`)),
     ...THREADS.map(named),
   ]),
 });
@@ -46,7 +45,7 @@ for (const name of readdirSync('dist/lib').filter((file) => file.startsWith('par
   writeFileSync(`dist/lib/${name}`, inConstantScope(readFileSync(`dist/lib/${name}`, 'utf8')));
 }
 
-const roots = { index: './index.js', client: './client/index.js', testing: './testing/index.js' };
+const roots = { index: './entry/index.js', client: './entry/client.js', testing: './entry/testing.js' };
 await build({
   ...shared,
   format: 'cjs',

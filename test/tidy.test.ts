@@ -30,12 +30,12 @@ const LAYERS = [
   'metrics',
   'dashboard',
   'testing',
-  'index.ts',
+  'entry',
   'tools',
   'bin',
 ];
 /** What a folder must not know although it lies below it. */
-const STRANGERS: Record<string, string[]> = {
+const UNKNOWN_TO: Record<string, string[]> = {
   remoting: ['store', 'filter', 'message', 'io'],
   client: ['store'],
   namesrv: ['store'],
@@ -64,9 +64,10 @@ test('imports point one way, and into another folder through its index.ts', () =
       const imported = normalize(join(dirname(path), target!));
       const [from, to] = [layerOf(path), layerOf(imported)];
       if (from === to) continue;
-      if (imported !== `src/${to}/index.ts`) wrong.push(`${path} imports ${imported}, not src/${to}/index.ts`);
+      if (from !== 'entry' && imported !== `src/${to}/index.ts`)
+        wrong.push(`${path} imports ${imported}, not src/${to}/index.ts`);
       if (LAYERS.indexOf(to) < 0 || LAYERS.indexOf(to) > LAYERS.indexOf(from)) wrong.push(`${path} imports from ${to}`);
-      if (STRANGERS[from]?.includes(to)) wrong.push(`${path} should know nothing of ${to}`);
+      if (UNKNOWN_TO[from]?.includes(to)) wrong.push(`${path} should know nothing of ${to}`);
     }
   }
   assert.deepEqual(wrong, []);
@@ -113,7 +114,7 @@ test('time, randomness and the console are handed in', () => {
 test('every folder has a door', () => {
   const folders = new Set(files.map(({ path }) => layerOf(path)));
   for (const folder of folders) {
-    if (folder === 'bin' || folder === 'index.ts') continue;
+    if (folder === 'bin' || folder === 'entry') continue;
     assert.ok(
       files.some(({ path }) => path === `src/${folder}/index.ts`),
       `src/${folder}/index.ts is missing`,

@@ -5,10 +5,10 @@ import type { Need } from './model.ts';
 
 /** Further refusals in the same second are only counted. Changes are always logged. */
 const REFUSALS_PER_SECOND = 50;
-const LONGEST_NAME = 300;
+const MAX_NAME_LENGTH = 300;
 
 /** Shortens a peer's text, and escapes what could forge a line or steer a terminal. */
-export function quoted(text: string, limit: number = LONGEST_NAME): string {
+export function quoted(text: string, limit: number = MAX_NAME_LENGTH): string {
   const short = text.length > limit ? `${text.slice(0, limit)}...` : text;
   return short.replace(/[\p{C}\u2028\u2029]/gu, (char) => `\\u{${char.codePointAt(0)!.toString(16)}}`);
 }

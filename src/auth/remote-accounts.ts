@@ -15,7 +15,7 @@ const REFRESH_MS = 20_000;
 /** An older account is not used, even if no broker answers. */
 const EXPIRY_MS = 60_000;
 /** Keeps made-up names from flooding the brokers. */
-const MOST_LOOKUPS = 256;
+const MAX_LOOKUPS = 256;
 
 export class RemoteAccounts implements Accounts {
   readonly #ask: AskBroker;
@@ -40,7 +40,7 @@ export class RemoteAccounts implements Accounts {
     const age = known === undefined ? EXPIRY_MS : this.#clock.monotonic() - known.fetchedAt;
     if (age < REFRESH_MS) return undefined;
     if (!this.#lookups.has(username)) {
-      if (known === undefined && this.#lookups.size >= MOST_LOOKUPS) {
+      if (known === undefined && this.#lookups.size >= MAX_LOOKUPS) {
         return Promise.reject(new GantryError('RESPONSE', 'too many users are being looked up; try again'));
       }
       const lookup = this.#fetch(username).finally(() => this.#lookups.delete(username));

@@ -13,7 +13,7 @@ import { ConsumerManager } from './client/consumer-manager.ts';
 import { ProducerManager } from './client/producer-manager.ts';
 import { RebalanceLockManager } from './client/rebalance-lock-manager.ts';
 import { ColdDataControl } from './colddata/cold-data-control.ts';
-import type { ConfigEnvironment } from './config-manager.ts';
+import type { ConfigDependencies } from './config-manager.ts';
 import { DoubleWriteCheck } from './doublewrite/double-write-check.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
 import { isBound } from './lite/lite-metadata.ts';
@@ -127,7 +127,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const { config, fs, clock, random, logger, store, storeHost, tables } = options;
   const { peerClock = clock, reach = NOBODY } = options;
   const { enableLmq } = store.config;
-  const environment: ConfigEnvironment = {
+  const environment: ConfigDependencies = {
     fs,
     clock,
     logger,

@@ -9,7 +9,7 @@ import { MemoryFileSystem, writeWhole } from '../io/index.ts';
 import { parseJson } from '../remoting/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
-import type { ConfigEnvironment, ConfigManager } from './config-manager.ts';
+import type { ConfigDependencies, ConfigManager } from './config-manager.ts';
 import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
 import { SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
 import { TopicConfigManager } from './topic/topic-config-manager.ts';
@@ -27,7 +27,7 @@ function javaFile(store: string, name: string): string {
   return readFileSync(`${root}/test/fixtures/broker-config/${store}/${name}`, 'utf8');
 }
 
-function environmentWith(name: string, text: string): ConfigEnvironment {
+function environmentWith(name: string, text: string): ConfigDependencies {
   const fs = new MemoryFileSystem({ directories: ['/config'] });
   writeWhole(fs, `/config/${name}`, text);
   return { fs, clock: new FakeClock(), logger: silentLogger, folder: '/config' };
@@ -46,7 +46,7 @@ function ordered(text: string): string {
   });
 }
 
-function makers(environment: ConfigEnvironment): Record<string, () => ConfigManager> {
+function makers(environment: ConfigDependencies): Record<string, () => ConfigManager> {
   return {
     'topics.json': () => new TopicConfigManager(environment, config, () => {}),
     'subscriptionGroup.json': () => new SubscriptionGroupManager(environment, config),

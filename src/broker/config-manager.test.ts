@@ -10,7 +10,7 @@ import {
   SeededRandom,
 } from '../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../io/index.ts';
-import { type ConfigEnvironment, ConfigManager, saveInTurn } from './config-manager.ts';
+import { type ConfigDependencies, ConfigManager, saveInTurn } from './config-manager.ts';
 import { readIntegerMap } from './json-fields.ts';
 
 const FOLDER = '/store/config';
@@ -23,7 +23,7 @@ class Table extends ConfigManager {
   /** If true, writing fails after the first line. */
   broken = false;
 
-  constructor(environment: ConfigEnvironment, fileName = 'table.json') {
+  constructor(environment: ConfigDependencies, fileName = 'table.json') {
     super(environment, fileName);
   }
 

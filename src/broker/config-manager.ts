@@ -32,7 +32,7 @@ import { type FileSystem, findSaved, loadSaved, saveDurably } from '../io/index.
 import type { OpenTable, OpenTables, TableName } from '../store/index.ts';
 import { asIoError, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
-export interface ConfigEnvironment {
+export interface ConfigDependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -57,7 +57,7 @@ export interface MovableTable {
 
 export abstract class ConfigManager {
   readonly path: string;
-  protected readonly environment: ConfigEnvironment;
+  protected readonly environment: ConfigDependencies;
   /** Increases with every change. A save covers all changes up to the value at its start. */
   #changes = 0;
   #saved = 0;
@@ -71,7 +71,7 @@ export abstract class ConfigManager {
   readonly #movable: MovableTable | undefined;
   readonly #inRocksDb: OpenTable | undefined;
 
-  constructor(environment: ConfigEnvironment, fileName: string, movable?: MovableTable) {
+  constructor(environment: ConfigDependencies, fileName: string, movable?: MovableTable) {
     this.environment = environment;
     this.#movable = movable;
     this.#inRocksDb = movable && environment.tables?.table(movable.name);

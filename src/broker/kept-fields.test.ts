@@ -8,7 +8,7 @@ import { MemoryFileSystem, readWhole, writeWhole } from '../io/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
 import { defaultBrokerConfig } from './broker-config.ts';
-import type { ConfigEnvironment, ConfigManager } from './config-manager.ts';
+import type { ConfigDependencies, ConfigManager } from './config-manager.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
 import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
 import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './pop/queue-level-consumer-manager.ts';
@@ -40,7 +40,7 @@ interface Case {
   readonly file: string;
   readonly document: object;
   /** Opens the table. The caller saves the change. */
-  readonly open: (environment: ConfigEnvironment) => { table: ConfigManager; change: () => unknown };
+  readonly open: (environment: ConfigDependencies) => { table: ConfigManager; change: () => unknown };
   /** Applies the same change to the expected document. */
   readonly changed: (document: never) => void;
 }

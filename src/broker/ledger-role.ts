@@ -6,9 +6,9 @@ import type { BrokerContext } from './broker-context.ts';
 import type { NameServerRegistration } from './register/name-server-registration.ts';
 import { MASTER_ID } from './role/role.ts';
 import { pause, Rounds } from './role/rounds.ts';
-import { type RouteWatchParts, watchRoute } from './role/route-watch.ts';
+import { type RouteWatchDependencies, watchRoute } from './role/route-watch.ts';
 
-type Parts = RouteWatchParts & Pick<BrokerContext, 'fs' | 'random' | 'store' | 'watch'>;
+type Dependencies = RouteWatchDependencies & Pick<BrokerContext, 'fs' | 'random' | 'store' | 'watch'>;
 
 const FIND_MASTER_MS = 1000;
 /** How long a stopping leader waits for its last entries to be committed, and how often it looks. */
@@ -16,7 +16,7 @@ const DRAIN_MS = 1000;
 const DRAIN_LOOK_MS = 10;
 
 export class LedgerRole {
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   readonly #server: LedgerServer;
   readonly #registration: NameServerRegistration;
   readonly #search: Rounds;
@@ -26,7 +26,11 @@ export class LedgerRole {
   /** Name servers may still name the old master when a new one is elected, so they are asked a few times. */
   #searchesLeft = 0;
 
-  constructor(parts: Parts, registration: NameServerRegistration, port: Pick<LedgerServerOptions, 'tls' | 'access'>) {
+  constructor(
+    parts: Dependencies,
+    registration: NameServerRegistration,
+    port: Pick<LedgerServerOptions, 'tls' | 'access'>,
+  ) {
     const { fs, peerClock: clock, logger, random, role, store } = parts;
     this.#parts = parts;
     this.#registration = registration;

@@ -29,7 +29,7 @@ export interface NameServers {
 /** RocketMQ: GET_TOPIC_ROUTE_TIMEOUT. */
 const ROUTE_TIMEOUT_MS = 3000;
 /** Most queues of one broker that are accepted from a route. */
-export const MOST_QUEUES = 65_536;
+export const MAX_QUEUES = 65_536;
 
 /**
  * The TopicRouteData of a topic; undefined if the first name server that answers has none. @throws GantryError as

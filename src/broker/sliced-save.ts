@@ -4,7 +4,7 @@ import { type Clock, errorText, GantryError } from '../common/index.ts';
 import type { FileHandle, FileSystem } from '../io/index.ts';
 import type { TableRows } from '../store/index.ts';
 
-interface Environment {
+interface Dependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly folder: string;
@@ -27,7 +27,7 @@ export type SliceDone = (error: GantryError | undefined, overtaken: boolean) => 
  * called exactly once.
  */
 export class SlicedSave {
-  readonly #environment: Environment;
+  readonly #environment: Dependencies;
   readonly #path: string;
   readonly #pieces: Iterator<string>;
   readonly #done: SliceDone;
@@ -35,7 +35,7 @@ export class SlicedSave {
   #position = 0;
   #cancelled = false;
 
-  constructor(environment: Environment, path: string, pieces: Iterator<string>, done: SliceDone) {
+  constructor(environment: Dependencies, path: string, pieces: Iterator<string>, done: SliceDone) {
     this.#environment = environment;
     this.#path = path;
     this.#pieces = pieces;

@@ -23,8 +23,8 @@ const SCHEDULE_CONSUMER = 'SCHEDULE_CONSUMER';
 /** Common key of all light queues (LMQ) and their groups while `enableLmqStats` is off. RocketMQ: MixAll.LMQ_PREFIX. */
 const LIGHT_QUEUES = '%LMQ%';
 /** RocketMQ: idle statistics are shown for at least half an hour. */
-const LEAST_IDLE_MINUTES = 10;
-const LEAST_IDLE_KEPT_MINUTES = 30;
+const MIN_IDLE_MINUTES = 10;
+const MIN_IDLE_KEPT_MINUTES = 30;
 
 /** Values over a period. RocketMQ: BrokerStatsItem. */
 export interface TrafficRate {
@@ -43,8 +43,8 @@ export interface TrafficView {
 }
 
 /** Most keys of dead letters, and the longest one in characters. */
-const MOST_DEAD_LETTERS = 10_000;
-const LONGEST_DEAD_LETTER = 1024;
+const MAX_DEAD_LETTERS = 10_000;
+const MAX_DEAD_LETTER_LENGTH = 1024;
 
 type Measure = 'messages' | 'bytes';
 
@@ -339,7 +339,7 @@ export class TrafficStats {
   deadLettered(owner: string | null, topic: string | null, group: string): void {
     const key = `${owner}@${topic}@${group}@SEND_BACK_TO_DLQ`;
     const isNew = !this.#deadLetters.has(key);
-    if (isNew && (this.#deadLetters.size >= MOST_DEAD_LETTERS || key.length > LONGEST_DEAD_LETTER)) return;
+    if (isNew && (this.#deadLetters.size >= MAX_DEAD_LETTERS || key.length > MAX_DEAD_LETTER_LENGTH)) return;
     this.#deadLetters.add(key);
   }
 
@@ -382,7 +382,7 @@ export class TrafficStats {
     }
     const minutes = config.maxStatsIdleTimeInMinutes;
     if (minutes < 0) return;
-    const idleMs = (minutes <= LEAST_IDLE_MINUTES ? LEAST_IDLE_KEPT_MINUTES : minutes) * MINUTE_MS;
+    const idleMs = (minutes <= MIN_IDLE_MINUTES ? MIN_IDLE_KEPT_MINUTES : minutes) * MINUTE_MS;
     for (const set of [this.puts, this.gets, this.sendBacks]) yield* set.hideIdle(now, idleMs);
   }
 }

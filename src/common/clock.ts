@@ -30,7 +30,7 @@ export function wallTimeOf(clock: Clock, monotonic: number): number {
 }
 
 /** Node's longest timer delay. With a longer one, a timer fires at once and an interval fires continuously. */
-const LONGEST_MS = 2 ** 31 - 1;
+const MAX_MS = 2 ** 31 - 1;
 
 /** A clock with the timers of `timers` and the wall time of `wall`. */
 export function withWallTime(timers: Clock, wall: Clock): Clock {
@@ -50,7 +50,7 @@ const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = n
 const realDate: DateConstructor = 'clock' in Date ? runInNewContext('Date') : Date;
 const dateNow = realDate.now;
 
-/** Node's timers, which take at most `LONGEST_MS`. */
+/** Node's timers, which take at most `MAX_MS`. */
 const nodeClock: Clock = {
   now: () => dateNow(),
   monotonic: performance.now.bind(performance),
@@ -74,14 +74,14 @@ export const systemClock: Clock = withLongTimers(nodeClock);
 /** Waits out in several steps what is too long for one timer of `clock`. */
 export function withLongTimers(clock: Clock): Clock {
   const after = (delayMs: number, fn: () => void): Timer => {
-    if (!(delayMs > LONGEST_MS)) return clock.after(delayMs, fn);
-    let timer = clock.after(LONGEST_MS, () => {
-      timer = after(delayMs - LONGEST_MS, fn);
+    if (!(delayMs > MAX_MS)) return clock.after(delayMs, fn);
+    let timer = clock.after(MAX_MS, () => {
+      timer = after(delayMs - MAX_MS, fn);
     });
     return { cancel: () => timer.cancel() };
   };
   const every = (intervalMs: number, fn: () => void): Timer => {
-    if (!(intervalMs > LONGEST_MS)) return clock.every(intervalMs, fn);
+    if (!(intervalMs > MAX_MS)) return clock.every(intervalMs, fn);
     const again = (): Timer =>
       after(intervalMs, () => {
         timer = again();

@@ -1,7 +1,7 @@
 // A FIFO queue. It avoids `shift`, which may move all remaining elements of a long array.
 
 /** Most consumed slots tolerated at the head of the array. */
-const MOST_TAKEN = 1024;
+const MAX_TAKEN = 1024;
 
 export class Fifo<T> {
   #items: Array<T | undefined> = [];
@@ -28,7 +28,7 @@ export class Fifo<T> {
     if (this.#head === this.#items.length) {
       this.#items = [];
       this.#head = 0;
-    } else if (this.#head > MOST_TAKEN && 2 * this.#head > this.#items.length) {
+    } else if (this.#head > MAX_TAKEN && 2 * this.#head > this.#items.length) {
       this.#items = this.#items.slice(this.#head);
       this.#head = 0;
     }

@@ -43,7 +43,7 @@ const WORDS = new Map<string, number>(
   (['NOT', 'AND', 'OR', 'BETWEEN', 'IN', 'TRUE', 'FALSE', 'NULL', 'IS'] as const).map((word) => [word, Kind[word]]),
 );
 for (const word of ['CONTAINS', 'STARTSWITH', 'ENDSWITH'] as const) WORDS.set(word, Kind[word]);
-const LONGEST_WORD = 10;
+const MAX_WORD_LENGTH = 10;
 const SIGNS = new Map<string, number>([
   ['=', Kind.EQ],
   ['<>', Kind.NE],
@@ -171,7 +171,7 @@ function endOfString(text: string, at: number): number {
 
 function kindOf(image: string): number {
   const of = CLASSES[image.charCodeAt(0)];
-  if (of === LETTER) return (image.length <= LONGEST_WORD ? WORDS.get(image.toUpperCase()) : undefined) ?? Kind.ID;
+  if (of === LETTER) return (image.length <= MAX_WORD_LENGTH ? WORDS.get(image.toUpperCase()) : undefined) ?? Kind.ID;
   if (of === QUOTE) return Kind.STRING;
   if (of === SIGN) return SIGNS.get(image)!;
   return /^\d+[lL]?$/.test(image) ? Kind.DECIMAL : Kind.FLOAT;

@@ -15,7 +15,7 @@ import type { HANetwork } from './network.ts';
 
 /** Pauses between connections double from the first value up to the second. */
 const FIRST_PAUSE_MS = 25;
-const LONGEST_PAUSE_MS = 1000;
+const MAX_PAUSE_MS = 1000;
 
 export interface Objection {
   /** What the master lacks. */
@@ -122,7 +122,7 @@ export class Follower {
       this.#endPause = resolve;
       this.#options.clock.after(this.#pauseMs, resolve);
     });
-    this.#pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * this.#pauseMs);
+    this.#pauseMs = Math.min(MAX_PAUSE_MS, 2 * this.#pauseMs);
   }
 
   /** One connection. It ends with an error, or with what the next one should do. */

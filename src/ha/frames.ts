@@ -7,7 +7,7 @@ import type { Epoch } from './epochs.ts';
 const HANDSHAKE = 1;
 const TRANSFER = 2;
 const EPOCH_BYTES = 12;
-const MOST_EPOCHS = 100_000;
+const MAX_EPOCHS = 100_000;
 
 export const HELLO_BYTES = 16;
 export const WELCOME_HEAD_BYTES = 20;
@@ -91,7 +91,7 @@ export function encodeWelcome(epochs: readonly Epoch[], end: number): Uint8Array
 /** `size` is the length of the list of epochs that follows. */
 export function decodeWelcomeHead(view: DataView): { size: number; end: number } {
   expectState(view, HANDSHAKE);
-  const size = inRange('length of the epoch list', view.getInt32(4), EPOCH_BYTES, MOST_EPOCHS * EPOCH_BYTES);
+  const size = inRange('length of the epoch list', view.getInt32(4), EPOCH_BYTES, MAX_EPOCHS * EPOCH_BYTES);
   return { size, end: inRange('end of the log', peekI64(view, 8), 0) };
 }
 

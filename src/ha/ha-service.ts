@@ -9,7 +9,7 @@ import type { HARuntimeInfo } from './runtime-info.ts';
 import { SlaveFeed } from './slave-feed.ts';
 
 const TICK_MS = 100;
-const MOST_CONNECTIONS = 64;
+const MAX_CONNECTIONS = 64;
 
 export interface HAOptions {
   /** The settings are read from its config. */
@@ -142,8 +142,8 @@ export abstract class HAService {
 
   #accept(socket: HASocket): SlaveFeed | undefined {
     if (!this.servesLog || this.#isClosed) return undefined;
-    if (this.#connections.size >= MOST_CONNECTIONS) {
-      this.#seldom.warn('many', `${socket.address} is refused: haListenPort takes ${MOST_CONNECTIONS} connections`);
+    if (this.#connections.size >= MAX_CONNECTIONS) {
+      this.#seldom.warn('many', `${socket.address} is refused: haListenPort takes ${MAX_CONNECTIONS} connections`);
       return undefined;
     }
     const feed = new SlaveFeed(

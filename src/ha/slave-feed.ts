@@ -24,7 +24,7 @@ import type { HAReceiver, HASocket } from './network.ts';
 const WRITE_BYTES = 1024 * 1024;
 const WRITE_FRAMES = 32;
 /** Limit of `#credit`. */
-const MOST_CREDIT = 64 * 1024 * 1024;
+const MAX_CREDIT = 64 * 1024 * 1024;
 
 export interface FeedOptions {
   store: MessageStore;
@@ -167,9 +167,9 @@ export class SlaveFeed implements HAReceiver {
     if (epochs !== undefined) length = Math.min(length, epochs.nextStart(this.next) - this.next);
     if (haFlowControlEnable) length = Math.min(length, maxHaTransferByteInSecond - this.flow.thisSecond);
     if (length <= 0) return;
-    this.#credit = Math.min(MOST_CREDIT, this.#credit + committed - this.#creditedTo);
+    this.#credit = Math.min(MAX_CREDIT, this.#credit + committed - this.#creditedTo);
     this.#creditedTo = committed;
-    const isPaced = this.#credit < length && committed - this.next > MOST_CREDIT;
+    const isPaced = this.#credit < length && committed - this.next > MAX_CREDIT;
     if (this.#credit >= length) this.#credit -= length;
     this.#isBusy = true;
     const target = this.#buffer.subarray(this.#headroom, this.#headroom + length);

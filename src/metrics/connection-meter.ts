@@ -20,7 +20,7 @@ const ZERO = 0x30;
 const COLON = 0x3a;
 
 const FIRST_SLOTS = 16;
-const MOST_SLOTS = 16_384;
+const MAX_SLOTS = 16_384;
 
 /** Requests of one code that came in the same millisecond share one of these. */
 interface Arrival {
@@ -122,9 +122,9 @@ export class ConnectionMeter implements ChannelMeter {
     const slot = opaque & (size - 1);
     if (this.#opaques[slot] === opaque) return false;
     // Requests that never get an answer must not pile up.
-    if (this.#others.size > 4 * MOST_SLOTS) this.#others.clear();
+    if (this.#others.size > 4 * MAX_SLOTS) this.#others.clear();
     this.#others.set(this.#opaques[slot]!, this.#slots[slot]!);
-    if (this.#others.size < size / 4 || size === MOST_SLOTS) return true;
+    if (this.#others.size < size / 4 || size === MAX_SLOTS) return true;
     for (const [i, arrival] of this.#slots.entries())
       if (arrival !== undefined) this.#others.set(this.#opaques[i]!, arrival);
     this.#slots = new Array(4 * size).fill(undefined);

@@ -10,7 +10,7 @@ const FINISH_BOUNDS_S = [5, 60, 600, 3600, 43_200, 86_400];
 const DELAY_BOUNDS_S = [60, 600, 3600, 43_200, 86_400, 259_200];
 const SCAN_BOUNDS_MS = [1, 10, 100, 1000, 2000, 3000];
 /** Clients choose some of the names. No real topic or group is this long. */
-const LONGEST_KEY = 1024;
+const MAX_KEY_LENGTH = 1024;
 
 type OfPop = Parameters<BrokerEvents['revived']>[0];
 
@@ -31,7 +31,7 @@ export class Tally<Value> {
 
   #add(topic: string, key: string): Value {
     const value = this.#make();
-    if (this.#room <= 0 || topic.length + key.length > LONGEST_KEY) return value;
+    if (this.#room <= 0 || topic.length + key.length > MAX_KEY_LENGTH) return value;
     this.#room--;
     this.#topics.set(topic, (this.#topics.get(topic) ?? new Map()).set(key, value));
     return value;

@@ -12,7 +12,7 @@ import { addressText } from '../remoting/index.ts';
 import type { MetricSource } from './family.ts';
 import type { MetricsConfig } from './metrics-config.ts';
 
-const MOST_CONNECTIONS = 256;
+const MAX_CONNECTIONS = 256;
 const IDLE_MS = 30_000;
 
 type Answer = readonly [status: number, text: string];
@@ -108,7 +108,7 @@ export class Monitoring {
     const server = createServer(
       (request, response) => void this.#serve(request, response, key === 'metricsPromExporterPort'),
     );
-    server.maxConnections = MOST_CONNECTIONS;
+    server.maxConnections = MAX_CONNECTIONS;
     server.timeout = IDLE_MS;
     try {
       await once(server.listen(this.#config[key], host), 'listening');

@@ -9,7 +9,7 @@ export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG';
 
 type KvTable = Map<string, Map<string, string>>;
 
-export interface KvConfigDeps {
+export interface KvConfigDependencies {
   readonly fs: FileSystem;
   readonly logger: Logger;
 }
@@ -30,7 +30,7 @@ export class KvConfig {
    * empty if there is neither.
    * @throws GantryError CONFIG_FILE when there are files but none can be read
    */
-  static open(path: string, { fs, logger }: KvConfigDeps): KvConfig {
+  static open(path: string, { fs, logger }: KvConfigDependencies): KvConfig {
     const config = new KvConfig(fs, path);
     const { kept } = loadSaved(fs, logger, path, (json) => {
       config.#table = decode(json);

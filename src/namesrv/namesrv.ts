@@ -18,7 +18,7 @@ import { type NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
 import { NamesrvProcessor } from './processor.ts';
 import { RouteInfo } from './route-info.ts';
 
-export interface NameServerDeps {
+export interface NameServerDependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -37,7 +37,7 @@ export interface NameServerOptions {
   readonly config?: Partial<NamesrvConfig>;
   /** Where the tls.* settings come from. Default: `settings`. */
   readonly tlsSettings?: Settings | undefined;
-  readonly deps: NameServerDeps;
+  readonly deps: NameServerDependencies;
 }
 
 const FIRST_SCAN_MS = 5_000;

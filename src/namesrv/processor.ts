@@ -38,7 +38,7 @@ const CONTROLLER_REQUESTS: ReadonlyMap<number, string> = new Map(
     .map(([name, code]) => [code, name]),
 );
 
-export interface ProcessorDeps {
+export interface ProcessorDependencies {
   readonly routes: RouteInfo;
   readonly kvConfig: KvConfig;
   readonly settings: NamesrvSettings;
@@ -49,7 +49,7 @@ export interface ProcessorDeps {
 }
 
 export class NamesrvProcessor {
-  readonly #deps: ProcessorDeps;
+  readonly #deps: ProcessorDependencies;
   readonly #routes: RouteInfo;
   readonly #config: NamesrvConfig;
   readonly #bodies = new RegisterBodies();
@@ -61,7 +61,7 @@ export class NamesrvProcessor {
   readonly #startedAt: number;
   #stopping = false;
 
-  constructor(deps: ProcessorDeps) {
+  constructor(deps: ProcessorDependencies) {
     this.#deps = deps;
     this.#routes = deps.routes;
     this.#config = deps.settings.config;

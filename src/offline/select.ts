@@ -7,7 +7,7 @@ import { type Range, SearchPlan } from './search-plan.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 
 const FIRST_TAIL_BYTES = 64 * 1024;
-const MOST_TAIL_BYTES = 16 * 1024 * 1024;
+const MAX_TAIL_BYTES = 16 * 1024 * 1024;
 
 /** A message must meet all conditions that are given. */
 export interface Selection {
@@ -82,7 +82,7 @@ export class MessageFinder {
     for (
       let step = 1;
       to > start && found.length < count;
-      step = Math.min(2 * step, MOST_TAIL_BYTES / FIRST_TAIL_BYTES)
+      step = Math.min(2 * step, MAX_TAIL_BYTES / FIRST_TAIL_BYTES)
     ) {
       const near = to - step * FIRST_TAIL_BYTES;
       const from =

@@ -17,7 +17,7 @@ export interface Outcome<T> {
   readonly messages: T[];
 }
 
-const MOST_BYTES = 256 * 1024 * 1024;
+const MAX_BYTES = 256 * 1024 * 1024;
 
 export class RawClient {
   readonly session: ClientHttp2Session;
@@ -74,7 +74,7 @@ export class RawClient {
   tell(settings: object): Promise<TelemetryCommand> {
     const codec = codecOf<TelemetryCommand>('TelemetryCommand');
     const stream = this.open('Telemetry');
-    const reader = new MessageReader(MOST_BYTES, undefined);
+    const reader = new MessageReader(MAX_BYTES, undefined);
     stream.write(framed(codec.encode({ settings } as TelemetryCommand)));
     return new Promise((resolve) => {
       stream.on('data', (chunk: Buffer) => reader.read(chunk, (message) => resolve(codec.decode(message))));
@@ -87,7 +87,7 @@ export class RawClient {
 }
 
 export function outcomeOf<T>(stream: ClientHttp2Stream, method: string): Promise<Outcome<T>> {
-  const reader = new MessageReader(MOST_BYTES, undefined);
+  const reader = new MessageReader(MAX_BYTES, undefined);
   const messages: T[] = [];
   let grpcStatus = -1;
   let grpcMessage = '';

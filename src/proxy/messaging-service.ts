@@ -19,36 +19,36 @@ import { SERVICE_NAME } from './protocol/definition.ts';
 import { readAckRequest, readSendRequest } from './protocol/hot-requests.ts';
 import type { Status, StatusResponse, TelemetryCommand } from './protocol/types.ts';
 import { WireReader } from './protocol/wire-reader.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { isUnexpected, ProxyError, statusOf } from './proxy-error.ts';
-import type { Caller, ProxyParts } from './proxy-parts.ts';
 import type { GrpcCall, MessageHandler } from './transport/grpc-call.ts';
 import { GrpcStatus } from './transport/grpc-status.ts';
 import { StreamFault } from './transport/message-reader.ts';
 
 /** Of requests other than sends and acks. Every two bytes can become an object, so the limit for bodies is too wide. */
-const MOST_REQUEST_BYTES = 4 * 1024 * 1024;
+const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
 
 export type CallHandler = (call: GrpcCall) => void;
 
 /** Gives one answer. What it throws becomes the answer's status. */
 type Unary<Request, Response extends StatusResponse> = (
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   caller: Caller,
   request: Request,
 ) => Promise<Response>;
 
 /** Ends the call itself, now or later. What it throws or rejects with becomes the answer's status. */
-type Handler<Request> = (parts: ProxyParts, caller: Caller, request: Request) => Promise<void> | undefined;
+type Handler<Request> = (parts: ProxyDependencies, caller: Caller, request: Request) => Promise<void> | undefined;
 
 /** @throws if `bytes[start, end)` is not such a request. */
 type Decoder<Request> = (bytes: Buffer, start: number, end: number) => Request;
 
 export class MessagingService {
-  readonly #parts: ProxyParts;
+  readonly #parts: ProxyDependencies;
   readonly #guard: GrpcGuard | undefined;
   readonly #handlers = new Map<string, CallHandler>();
 
-  constructor(parts: ProxyParts) {
+  constructor(parts: ProxyDependencies) {
     this.#parts = parts;
     this.#guard = parts.brokers.access.enabled ? new GrpcGuard(parts.brokers.access) : undefined;
     this.#unary('QueryRoute', queryRoute);
@@ -183,8 +183,8 @@ function endWithoutRequest(call: GrpcCall): void {
 function decoderOf<T>(type: string): Decoder<T> {
   const codec = codecOf<T>(type);
   return (bytes, start, end) => {
-    if (end - start <= MOST_REQUEST_BYTES) return codec.decode(bytes.subarray(start, end));
-    const text = `gRPC message exceeds maximum size ${MOST_REQUEST_BYTES}: ${end - start}`;
+    if (end - start <= MAX_REQUEST_BYTES) return codec.decode(bytes.subarray(start, end));
+    const text = `gRPC message exceeds maximum size ${MAX_REQUEST_BYTES}: ${end - start}`;
     throw new StreamFault(GrpcStatus.RESOURCE_EXHAUSTED, text);
   };
 }

@@ -33,7 +33,7 @@ export interface ProxyOptions {
 }
 
 /** First byte of the length of a remoting frame, which is below 32 MiB. HTTP/2 begins with a letter. */
-const MOST_FRAME_BYTE = 1;
+const MAX_FRAME_BYTE = 1;
 const STOP_GRACE_MS = 1_500;
 
 export class GrpcProxy {
@@ -145,7 +145,7 @@ export class GrpcProxy {
       const proxyHeader = Buffer.concat(chunks).subarray(0, -bytes.length);
       this.#decrypt(socket, bytes, (stream, first) => {
         silence.cancel();
-        const isRemoting = first[0]! <= MOST_FRAME_BYTE;
+        const isRemoting = first[0]! <= MAX_FRAME_BYTE;
         // A remoting server reads the PROXY header itself.
         stream.unshift(isRemoting ? Buffer.concat([proxyHeader, first]) : first);
         if (!isRemoting && !takesGrpc) socket.destroy();

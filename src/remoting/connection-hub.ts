@@ -54,7 +54,7 @@ const SWEEP_MS = 5_000;
 const HOLD_MS = 1_000;
 const SLAB_BYTES_KEPT = 16 * 1024 * 1024;
 /** A client's largest pooled frame buffer, and that pool's total size. A server uses the pool of its budget. */
-const LARGEST_FRAME_SLAB = 8 * 1024 * 1024;
+const MAX_FRAME_SLAB = 8 * 1024 * 1024;
 const FRAME_SLAB_BYTES_KEPT = 16 * 1024 * 1024;
 /** Most complaints about peers that are logged between two sweeps. The rest are only counted. */
 const COMPLAINTS = 20;
@@ -112,7 +112,7 @@ export class ConnectionHub {
 
   constructor(clock: Clock, logger: Logger, limits: Partial<ConnectionLimits>, budget?: MemoryBudget) {
     this.budget = budget;
-    this.frameSlabs = budget?.slabs ?? new SlabPool(FRAME_SLAB_BYTES_KEPT, LARGEST_FRAME_SLAB);
+    this.frameSlabs = budget?.slabs ?? new SlabPool(FRAME_SLAB_BYTES_KEPT, MAX_FRAME_SLAB);
     this.clock = clock;
     this.logger = logger;
     this.limits = { ...DEFAULT_LIMITS, ...limits };

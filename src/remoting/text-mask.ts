@@ -4,7 +4,7 @@ import { viewOf } from '../common/index.ts';
 
 const BACKSLASHES = 0x5c5c5c5c;
 /** Bytes below are control characters, the blank, the exclamation mark and the quote. */
-const LEAST_PLAIN = 0x23232323;
+const MIN_PLAIN = 0x23232323;
 const LOW_BITS = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
 const RUN_BYTES = 16;
@@ -65,5 +65,5 @@ export class TextMask {
 /** Sets the high bit of each byte that is too low or a backslash. A byte behind it may get one by mistake. */
 function notPlain(four: number): number {
   const b = four ^ BACKSLASHES;
-  return (((four - LEAST_PLAIN) & ~four) | ((b - LOW_BITS) & ~b)) & HIGH_BITS;
+  return (((four - MIN_PLAIN) & ~four) | ((b - LOW_BITS) & ~b)) & HIGH_BITS;
 }

@@ -7,7 +7,7 @@ import { Cursor } from './encoding.ts';
 
 const HEADER_BYTES = 12;
 /** The tag, and three varints. */
-const MOST_FRAMING_BYTES = 16;
+const MAX_FRAMING_BYTES = 16;
 
 /** Each change has one tag for the default family, and one that a family's id follows. */
 const BatchTag = {
@@ -63,7 +63,7 @@ export class WriteBatch {
   }
 
   #begin(family: Family, defaultTag: number, familyTag: number, bytes: number): void {
-    const needed = this.#end + MOST_FRAMING_BYTES + bytes;
+    const needed = this.#end + MAX_FRAMING_BYTES + bytes;
     if (needed > this.#bytes.length) this.#bytes = Buffer.concat([this.#bytes], 2 * needed);
     this.count++;
     this.#bytes[this.#end++] = family.id === 0 ? defaultTag : familyTag;

@@ -7,7 +7,7 @@ import { PropertyName, popRetryTopicV1, popRetryTopicV2 } from '../message/index
 
 const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX';
 /** Most loop turns to wait for dispatch, so a stuck store doesn't hang the test. */
-const MOST_TURNS = 10_000;
+const MAX_TURNS = 10_000;
 const MESSAGES = 256;
 const BYTES = 64 * 1024 * 1024;
 
@@ -25,7 +25,7 @@ export async function dispatched({ context }: Broker): Promise<void> {
   const { store } = context;
   const { wrote } = store.watermarks;
   await new Promise<void>((resolve) => store.whenDurable(wrote, false, () => resolve()));
-  for (let turn = 0; turn < MOST_TURNS && store.watermarks.dispatched < wrote; turn++) {
+  for (let turn = 0; turn < MAX_TURNS && store.watermarks.dispatched < wrote; turn++) {
     await new Promise<void>((resolve) => systemClock.soon(resolve));
   }
 }

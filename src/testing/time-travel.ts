@@ -5,30 +5,30 @@ import { systemClock } from '../common/index.ts';
 import type { MovableClock } from './test-clock.ts';
 
 /** Most steps for one advance, however long it is. */
-const MOST_STEPS = 10_000;
+const MAX_STEPS = 10_000;
 /** The broker counts as idle after this many loop turns without a change. */
 const QUIET_TURNS = 6;
 /** After this many steps without a change the broker is only polling, so short timers are no longer waited for. */
 const QUIET_STEPS = 10;
 const LOOK_MS = 5000;
-const LONGEST_STEP_MS = 60_000;
+const MAX_STEP_MS = 60_000;
 /** Most extra time to advance. Due messages arrive slightly late: at the end of a timer tick, or at the next poll. */
-const MOST_MORE_MS = 5000;
+const MAX_MORE_MS = 5000;
 const MORE_MS = 100;
 
 export async function travel(clock: MovableClock, ms: number, broker: Broker): Promise<void> {
-  const least = ms / MOST_STEPS;
+  const least = ms / MAX_STEPS;
   let steps = 0;
   for (let left = ms; left > 0; ) {
     const before = position(broker);
-    const next = steps < QUIET_STEPS ? clock.nextMs() : Math.min(LONGEST_STEP_MS, clock.nextMs(LOOK_MS));
+    const next = steps < QUIET_STEPS ? clock.nextMs() : Math.min(MAX_STEP_MS, clock.nextMs(LOOK_MS));
     const step = Math.min(left, Math.max(1, least, next));
     clock.advance(step);
     left -= step;
     await quiet(broker);
     steps = position(broker) === before ? steps + 1 : 0;
   }
-  for (let more = 0; more < MOST_MORE_MS && !isDone(broker); more += MORE_MS) {
+  for (let more = 0; more < MAX_MORE_MS && !isDone(broker); more += MORE_MS) {
     clock.advance(MORE_MS);
     await quiet(broker);
   }

@@ -15,7 +15,7 @@ const STDERR: SinkTarget = {
 };
 
 /** Characters that may wait for a slow reader. */
-const MOST_WAITING = 4_194_304;
+const MAX_WAITING = 4_194_304;
 const RETRY_MS = 50;
 /** How long the end of the process waits for a slow reader. */
 const LAST_TRIES = 20;
@@ -33,7 +33,7 @@ export class LogSink {
 
   /** Takes a line with its line break. */
   write(line: string): void {
-    if (this.#waitingLength > MOST_WAITING) {
+    if (this.#waitingLength > MAX_WAITING) {
       this.#lost++;
       return;
     }

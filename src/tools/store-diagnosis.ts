@@ -5,7 +5,7 @@ import { defaultSettings, type Inspection, inspectStore, type StoreSettings } fr
 import type { Remark } from './output/findings.ts';
 import { openStore, type StoreOptions } from './store/open.ts';
 
-const MOST_OF_A_KIND = 10;
+const MAX_OF_A_KIND = 10;
 const MANY_MESSAGES = 10_000;
 /** The files of a running broker are always a little behind its memory. */
 const FAR_BEHIND_BYTES = 256 * 1024 ** 2;
@@ -25,7 +25,7 @@ export async function diagnoseStore(directory: string, options: StoreOptions): P
 }
 
 export function damageOf({ problems }: Inspection): Remark[] {
-  return problems.slice(0, MOST_OF_A_KIND).map(({ file, reason }) => ({
+  return problems.slice(0, MAX_OF_A_KIND).map(({ file, reason }) => ({
     id: 'damaged-file',
     severity: 'error',
     text: `${file}: ${reason}.`,
@@ -78,7 +78,7 @@ function* backlogsOf({ groups, isClean, log, queues, watermarks }: Inspection): 
       advice: 'The next start takes longer to add them. "gantry store rebuild" does it beforehand.',
     };
   }
-  for (const { group, topic, lag } of groups.filter((one) => one.lag >= MANY_MESSAGES).slice(0, MOST_OF_A_KIND)) {
+  for (const { group, topic, lag } of groups.filter((one) => one.lag >= MANY_MESSAGES).slice(0, MAX_OF_A_KIND)) {
     yield {
       id: 'consumers-behind',
       severity: 'warning',

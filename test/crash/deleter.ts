@@ -6,7 +6,7 @@ import { RequestCode, type ResponseCallback, ResponseCode } from '../../src/remo
 import { CrashError } from './program.ts';
 
 const TOPIC = 'Crash-deleted';
-const MOST_MESSAGES = 40;
+const MAX_MESSAGES = 40;
 
 /** What must be there. */
 export interface DeleterState {
@@ -70,7 +70,7 @@ export class Deleter {
       if (response.ext['queueOffset'] !== String(n)) return this.#failed('place', n, response.ext['queueOffset']);
       this.state.acknowledged++;
       // The number of messages of a round differs from round to round.
-      if (this.state.acknowledged > (this.#round * 7) % MOST_MESSAGES) this.#delete();
+      if (this.state.acknowledged > (this.#round * 7) % MAX_MESSAGES) this.#delete();
       else this.#send();
     });
   }

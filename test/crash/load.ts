@@ -5,7 +5,7 @@ import { CollectingLogger, systemClock } from '../../src/common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode, SerializeType } from '../../src/remoting/index.ts';
 import { callerOf, Deleter, type DeleterState } from './deleter.ts';
 import { ManifestWriter } from './manifest.ts';
-import { type Draft, draftOf, GROUP, MOST_REQUESTS } from './messages.ts';
+import { type Draft, draftOf, GROUP, MAX_REQUESTS } from './messages.ts';
 import { placesOf, sendDraft } from './send.ts';
 
 /** When the broker is killed. */
@@ -106,7 +106,7 @@ class Load {
   #send(connection: number): void {
     const { seed, life, connections } = this.#options;
     const channel = this.#clients[connection]!.channel(this.#options.addr);
-    if (channel === undefined || this.#killed || this.#requests >= MOST_REQUESTS) return;
+    if (channel === undefined || this.#killed || this.#requests >= MAX_REQUESTS) return;
     // The number says which connection it is: what one connection sends to a queue must lie there in the order of its numbers.
     const n = this.#sent[connection]! * connections + connection;
     this.#sent[connection]!++;

@@ -8,9 +8,9 @@ import { SeededRandom } from '../../src/common/index.ts';
 export const GROUP = 'crash-readers';
 /** Queues of each topic. */
 export const QUEUES = 4;
-const MOST_TOPICS = 12;
+const MAX_TOPICS = 12;
 /** Requests that one life may send: ids stay unambiguous. */
-export const MOST_REQUESTS = 10_000_000;
+export const MAX_REQUESTS = 10_000_000;
 
 const TAGS = ['', '', 'TagA', 'TagB', 'größer'];
 const PATTERN = makePattern(128 * 1024);
@@ -35,13 +35,13 @@ export interface Draft {
 
 /** Names of all topics that a load may send to. */
 export function topicNames(): string[] {
-  return Array.from({ length: MOST_TOPICS }, (_, i) => `Crash-${i}`);
+  return Array.from({ length: MAX_TOPICS }, (_, i) => `Crash-${i}`);
 }
 
 /** The request with number `n` of a life. */
 export function draftOf(seed: number, life: number, n: number): Draft {
   const random = new SeededRandom(Math.imul(seed + life * 7919 + 1, 0x9e3779b1) ^ Math.imul(n + 1, 0x85ebca6b));
-  const topics = Math.min(MOST_TOPICS, 2 + Math.floor(Math.log2(n + 1)));
+  const topics = Math.min(MAX_TOPICS, 2 + Math.floor(Math.log2(n + 1)));
   const topic = `Crash-${random.int(topics)}`;
   const queueId = random.int(QUEUES);
   const batch = random.int(100) < 15;

@@ -8,7 +8,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type * as Gantry from '../../src/index.ts';
+import type * as Gantry from '../../src/entry/index.ts';
 import { changesBetween, loadLazyParts, takePicture } from './shared-state.ts';
 
 /** The files below a part of `exports` in package.json. */

@@ -20,7 +20,7 @@ const TOPICS: ReadonlyArray<readonly [topic: string, queues: number]> = [
   ['U', 1],
 ];
 const INVISIBLE_MS = [1500, 3000, 5000, 12_000];
-const LONGEST_MS = 12_000;
+const MAX_MS = 12_000;
 /** With asynchronous flush: what is older than this is on disk. */
 const FLUSHED_MS = 12_000;
 /** With enablePopBufferMerge: what is older than this is in the log (popCkStayBufferTime and a look). */
@@ -448,10 +448,10 @@ class History {
   async #drain(): Promise<void> {
     const world = this.#world;
     this.#trace('drain');
-    for (let quietSince = world.clock.now(); world.clock.now() - quietSince < 3 * LONGEST_MS; ) {
+    for (let quietSince = world.clock.now(); world.clock.now() - quietSince < 3 * MAX_MS; ) {
       for (const group of GROUPS) {
         for (const [topic] of TOPICS) {
-          for (const handle of await this.#pop(group, topic, LONGEST_MS, 32)) {
+          for (const handle of await this.#pop(group, topic, MAX_MS, 32)) {
             quietSince = world.clock.now();
             await this.#ack(group, handle);
           }

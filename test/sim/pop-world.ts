@@ -12,7 +12,7 @@ import { RequestCode } from '../../src/remoting/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';
 
 /** Loop turns that a request is waited for. */
-const MOST_TURNS = 60;
+const MAX_TURNS = 60;
 
 export class PopSimWorld extends PopWorld {
   readonly seed: number;
@@ -78,7 +78,7 @@ export class PopSimWorld extends PopWorld {
       },
       () => {},
     );
-    for (let turn = 0; turn < MOST_TURNS && done === undefined; turn++) {
+    for (let turn = 0; turn < MAX_TURNS && done === undefined; turn++) {
       await setImmediate();
       if (!this.fs.isDown) this.#turn();
     }

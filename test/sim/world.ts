@@ -10,7 +10,7 @@ export class PowerLost extends Error {}
 
 /** Steps after which something that should have happened is said never to happen. */
 /** Turns of the loop in which nothing ends on the disk, one after the other. */
-const MOST_TURNS = 500;
+const MAX_TURNS = 500;
 const MAX_STEPS = 20_000;
 
 export class World {
@@ -143,7 +143,7 @@ export class World {
         turns = 0;
         continue;
       }
-      if (++turns < MOST_TURNS && (await this.soon())) continue;
+      if (++turns < MAX_TURNS && (await this.soon())) continue;
       turns = 0;
       await this.advance(1 + this.random.int(100));
     }

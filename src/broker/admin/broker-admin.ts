@@ -19,7 +19,7 @@ type Context = SnapshotSource &
   Pick<BrokerContext, 'filters' | 'logger' | 'settings' | 'unread'>;
 
 /** Most queue units in one response. RocketMQ has no limit. */
-const MOST_UNITS = 1024;
+const MAX_UNITS = 1024;
 
 export function registerBrokerAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_BROKER_CONFIG, (request) => {
@@ -79,7 +79,7 @@ function queryConsumeQueue(context: Context, request: Request): void {
   const topic = header.required('topic');
   const queueId = header.intOr('queueId', 0);
   const index = header.longOr('index', 0);
-  const count = Math.min(MOST_UNITS, header.intOr('count', 0));
+  const count = Math.min(MAX_UNITS, header.intOr('count', 0));
   const group = header.get('consumerGroup');
   const { store } = context;
   const min = store.minOffsetInQueue(topic, queueId);

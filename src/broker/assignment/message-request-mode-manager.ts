@@ -2,7 +2,7 @@
 // MessageRequestModeManager.
 
 import type { JsonObject, PrettyDocument } from '../../common/index.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readInt32, readObject, readText } from '../json-fields.ts';
 
 export type MessageRequestMode = 'PULL' | 'POP';
@@ -20,7 +20,7 @@ export class MessageRequestModeManager extends ConfigManager {
   /** By topic and group. */
   readonly #modes = new Map<string, Map<string, RequestModeSetting>>();
 
-  constructor(environment: ConfigEnvironment) {
+  constructor(environment: ConfigDependencies) {
     super(environment, 'messageRequestMode.json');
   }
 

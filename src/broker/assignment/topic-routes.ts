@@ -6,14 +6,14 @@ import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '.
 import type { JsonObject } from '../../remoting/index.ts';
 import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
 import { readInteger, readList, readText } from '../json-fields.ts';
-import { MOST_QUEUES, type NameServers, topicRoute } from '../name-servers.ts';
+import { MAX_QUEUES, type NameServers, topicRoute } from '../name-servers.ts';
 import { isReadable } from '../topic/topic-config.ts';
 import { RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 
 /** After this many rounds without a request, a topic is no longer looked up. */
 const UNUSED_ROUNDS = 4;
 
-export interface TopicRoutesDeps extends NameServers {
+export interface TopicRoutesDependencies extends NameServers {
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -24,7 +24,7 @@ interface KnownTopic {
 }
 
 export class TopicRoutes {
-  readonly #deps: TopicRoutesDeps;
+  readonly #deps: TopicRoutesDependencies;
   readonly #intervalMs: number;
   readonly #warnings: SeldomWarning;
   readonly #known = new Map<string, KnownTopic>();
@@ -34,7 +34,7 @@ export class TopicRoutes {
   #stopped = false;
 
   /** @param intervalMs loadBalancePollNameServerInterval */
-  constructor(deps: TopicRoutesDeps, intervalMs: number) {
+  constructor(deps: TopicRoutesDependencies, intervalMs: number) {
     this.#deps = deps;
     this.#intervalMs = intervalMs;
     this.#warnings = new SeldomWarning(deps.clock, deps.logger);
@@ -112,7 +112,7 @@ function readableQueues(topic: string, route: JsonObject): MessageQueue[] {
   for (const queue of (readList(route, 'queueDatas') ?? []) as readonly JsonObject[]) {
     if (!isReadable(readInteger(queue, 'perm') ?? 0)) continue;
     const brokerName = readText(queue, 'brokerName') ?? '';
-    const count = Math.min(MOST_QUEUES, readInteger(queue, 'readQueueNums') ?? 0);
+    const count = Math.min(MAX_QUEUES, readInteger(queue, 'readQueueNums') ?? 0);
     for (let queueId = 0; queueId < count; queueId++) queues.push({ brokerName, queueId, topic });
   }
   return queues;

@@ -7,7 +7,7 @@ import type { Channel } from '../../remoting/index.ts';
 /** Ms between two checks for clients without a heartbeat. */
 export const CLIENT_SCAN_INTERVAL_MS = 10_000;
 /** RocketMQ: connections with fewer groups are never logged. */
-const LEAST_LOGGED_GROUPS = 5;
+const MIN_LOGGED_GROUPS = 5;
 
 export interface ChannelGroupSettings {
   readonly printChannelGroups: boolean;
@@ -70,7 +70,7 @@ export class ChannelGroups {
   /** Helps operators to find clients that use very many groups. */
   #logManyGroups(channel: Channel, groups: ReadonlySet<string>): void {
     const { printChannelGroups, printChannelGroupsMinNum } = this.#config;
-    if (!printChannelGroups || groups.size < Math.max(LEAST_LOGGED_GROUPS, printChannelGroupsMinNum)) return;
+    if (!printChannelGroups || groups.size < Math.max(MIN_LOGGED_GROUPS, printChannelGroupsMinNum)) return;
     this.#logger.warn(`a connection of ${groups.size} ${this.#kind} groups is closed: ${[...groups].join(', ')}`, {
       address: channel.remoteAddress,
     });

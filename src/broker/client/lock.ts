@@ -10,7 +10,7 @@ import { bodyObject } from './heartbeat-data.ts';
 import { readMessageQueues } from './message-queues.ts';
 import type { MessageQueue } from './rebalance-lock-manager.ts';
 
-type Parts = Pick<BrokerContext, 'config' | 'locks' | 'reach' | 'role'>;
+type Dependencies = Pick<BrokerContext, 'config' | 'locks' | 'reach' | 'role'>;
 
 interface LockWish {
   readonly group: string;
@@ -21,7 +21,7 @@ interface LockWish {
 
 const PEER_TIMEOUT_MS = 1000;
 
-export function registerLock(registry: HandlerRegistry, context: Parts): void {
+export function registerLock(registry: HandlerRegistry, context: Dependencies): void {
   const { config, locks } = context;
   const isShared = (wish: LockWish): boolean =>
     config.lockInStrictMode && config.totalReplicas > 1 && !wish.onlyThisBroker;
@@ -45,7 +45,7 @@ export function registerLock(registry: HandlerRegistry, context: Parts): void {
 }
 
 /** Passes a request on to the other brokers of the group. Returns the queues that each of them has locked. */
-function askOthers({ reach, role }: Parts, code: number, wish: LockWish): Promise<Array<Set<string>>> {
+function askOthers({ reach, role }: Dependencies, code: number, wish: LockWish): Promise<Array<Set<string>>> {
   const body = toJsonBytes({
     clientId: wish.clientId,
     consumerGroup: wish.group,

@@ -19,10 +19,10 @@ const WINDOW_MS = 5000;
 const RESIDE_MS = 60_000;
 /** RocketMQ: a waiting pull runs again after this time, at the next end of a window. */
 const HOLD_MS = 3000;
-const MOST_HELD = 10_000;
+const MAX_HELD = 10_000;
 /** RocketMQ's mark for automatically adapted thresholds. */
 const ADAPTIVE = '||adaptive';
-const MOST_DECELERATED = 3;
+const MAX_DECELERATED = 3;
 const PROMOTE = 1.5;
 const DECELERATE = 0.8;
 /** RocketMQ: a PID controller over the deviations of this many windows, with the weights of its three parts. */
@@ -95,7 +95,7 @@ export class ColdDataControl {
 
   /** Lets a pull wait. Returns false if too many are waiting. RocketMQ: drops such a pull, and its client gets a timeout. */
   hold(pull: ColdPull): boolean {
-    if (this.#held.length >= MOST_HELD) return false;
+    if (this.#held.length >= MAX_HELD) return false;
     this.#held.push({ pull, since: this.#clock.now() });
     return true;
   }
@@ -164,7 +164,7 @@ export class ColdDataControl {
   #decelerate(isOver: boolean): void {
     if (this.#config.usePIDColdCtrStrategy ? this.#factor() >= 0 : !isOver) return;
     const largest = [...this.#found].filter(([group]) => !this.#set.has(group)).sort((a, b) => b[1] - a[1]);
-    for (const [group, threshold] of largest.slice(0, MOST_DECELERATED)) {
+    for (const [group, threshold] of largest.slice(0, MAX_DECELERATED)) {
       this.#found.set(group, Math.max(this.#config.cgColdReadThreshold, Math.floor(threshold * DECELERATE)));
     }
   }

@@ -9,7 +9,7 @@ import { comparePair, type Pair } from './compare-pair.ts';
 export const CheckStatus = { OK: 0, NOT_OK: 1, IN_PROGRESS: 2, ERROR: 3 } as const;
 
 const SELF_CHECK_MS = 600_000;
-const MOST_NAMED = 20;
+const MAX_NAMED = 20;
 
 export interface CheckScope {
   readonly topic?: string | undefined;
@@ -114,7 +114,7 @@ export class DoubleWriteCheck {
     const canMend = difference.wrongSide === store.doubleWrite!.follower;
     const text = `${queueName(pair.default)}: ${difference.reason}`;
     this.#objection = `the last comparison found a difference (${text})`;
-    if (comparison.differentQueues++ < MOST_NAMED)
+    if (comparison.differentQueues++ < MAX_NAMED)
       comparison.differences.push(
         `${text}, so ${canMend ? 'it is copied again' : 'stop the broker and run gantry store repair'}`,
       );

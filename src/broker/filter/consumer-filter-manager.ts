@@ -21,7 +21,7 @@ import {
   type TagFilter,
 } from '../../filter/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readInteger, readList, readObject, readText, toInteger } from '../json-fields.ts';
 import { RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 import { compileExpression, ExpressionFilter, type Prepared, preparedKey, RetryFilter } from './expression-filter.ts';
@@ -63,7 +63,7 @@ export class ConsumerFilterManager extends ConfigManager {
   #prepared: Prepared = NONE_PREPARED;
 
   /** @throws GantryError CONFIG_VALUE if the settings don't allow a bloom filter. */
-  constructor(environment: ConfigEnvironment, config: Config) {
+  constructor(environment: ConfigDependencies, config: Config) {
     super(environment, 'consumerFilter.json');
     this.#config = config;
     this.#bloom = new BloomFilter(config.maxErrorRateOfBloomFilter, config.expectConsumerNumUseFilter);

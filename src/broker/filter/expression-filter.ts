@@ -13,14 +13,18 @@ const RETRY_TOPIC = 'RETRY_TOPIC';
 export const SQL92 = 'SQL92';
 
 /** Most characters of an expression. One of this length takes some ms to compile, and all other work waits meanwhile. */
-export const LONGEST_EXPRESSION = 32_768;
+export const MAX_EXPRESSION_LENGTH = 32_768;
 
 /**
  * Compiles an expression.
  * @throws GantryError SUBSCRIPTION (responseCode 23) for an unknown type, an invalid expression, or one longer than `longest`.
  * RocketMQ has no length limit.
  */
-export function compileExpression(type: string, expression: string, longest: number = LONGEST_EXPRESSION): Sql92Filter {
+export function compileExpression(
+  type: string,
+  expression: string,
+  longest: number = MAX_EXPRESSION_LENGTH,
+): Sql92Filter {
   if (type === SQL92) {
     if (expression.length <= longest) return new Sql92Filter(expression);
     const text = `the SQL92 expression has ${expression.length} characters, the limit is ${longest}`;

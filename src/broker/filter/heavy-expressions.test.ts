@@ -10,7 +10,7 @@ import { NotificationProcessor } from '../pop/notification.ts';
 import { PopMessageProcessor } from '../pop/pop-message.ts';
 import { PopWaits } from '../pop/pop-waits.ts';
 import { PullMessageProcessor } from '../pull/pull-message.ts';
-import { LONGEST_EXPRESSION } from './expression-filter.ts';
+import { MAX_EXPRESSION_LENGTH } from './expression-filter.ts';
 
 /** A connection that shows whether its input is held back. */
 class HeldChannel extends FakeChannel {
@@ -31,7 +31,7 @@ class HeldChannel extends FakeChannel {
 function heavy(name: string): string {
   const term = `${name} = 'x' OR `;
   const end = `${name} = 'y'`;
-  return term.repeat(Math.floor((LONGEST_EXPRESSION - end.length) / term.length)) + end;
+  return term.repeat(Math.floor((MAX_EXPRESSION_LENGTH - end.length) / term.length)) + end;
 }
 
 async function open(): Promise<BrokerFixture> {

@@ -14,7 +14,7 @@ import { bindTopicOf, boundGroups, isLiteTopic, isWildcardGroup, liteExpiration,
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'store' | 'topics'>;
 
 /** Most lite topics listed in one response. */
-const MOST_NAMED = 10_000;
+const MAX_NAMED = 10_000;
 const DEFAULT_NAMED = 1000;
 
 export function registerLiteAdmin(registry: HandlerRegistry, context: Context): void {
@@ -152,7 +152,7 @@ function getLiteClientInfo(context: Context, request: Request): void {
     lastAccessTime: lite.events.lastAccess(clientId),
     lastConsumeTime: 0,
     liteTopicCount: queues?.size ?? -1,
-    liteTopicSet: queues === undefined ? undefined : [...queues].slice(0, Math.min(maxCount, MOST_NAMED)),
+    liteTopicSet: queues === undefined ? undefined : [...queues].slice(0, Math.min(maxCount, MAX_NAMED)),
     parentTopic: parent.topicName,
   });
 }

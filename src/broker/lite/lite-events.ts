@@ -28,7 +28,7 @@ const ACTIVE_MS = 5000;
 const BLACKLIST_MS = 10_000;
 /** A full dispatch adds events only if the client has fewer than this share of its limit. */
 const LOW_WATER = 0.2;
-const SHORTEST_DELAY_MS = 50;
+const MIN_DELAY_MS = 50;
 /** Delay of the full dispatch when a wildcard group gets a new client. */
 const NEW_WILDCARD_MS = 5000;
 /** Queues that a full dispatch for a wildcard group checks in one event-loop turn. */
@@ -291,7 +291,7 @@ export class LiteEvents implements SubscriptionListener {
 
   #fullIn(key: string, delayMs: number, run: () => void): void {
     if (this.#stopped || this.#full.has(key)) return;
-    const timer = this.#options.clock.after(Math.max(SHORTEST_DELAY_MS, delayMs), () => {
+    const timer = this.#options.clock.after(Math.max(MIN_DELAY_MS, delayMs), () => {
       this.#full.delete(key);
       run();
     });

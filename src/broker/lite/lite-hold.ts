@@ -20,7 +20,7 @@ export interface HoldLimits {
 }
 
 /** Upper limit for a timer. */
-const LONGEST_MS = 3600 * 1000;
+const MAX_MS = 3600 * 1000;
 
 interface Waiting {
   readonly pop: HeldPop;
@@ -58,7 +58,7 @@ export class LiteHold {
     if (queue.length > this.#limits.popPollingSize) return Polling.FULL;
     const waiting: Waiting = {
       pop,
-      timer: this.#clock.after(Math.min(rest + 1, LONGEST_MS), () => this.#over(waiting)),
+      timer: this.#clock.after(Math.min(rest + 1, MAX_MS), () => this.#over(waiting)),
     };
     let at = queue.length;
     while (at > 0 && queue[at - 1]!.pop.deadline > pop.deadline) at--;

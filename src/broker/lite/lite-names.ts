@@ -11,7 +11,7 @@ import { lightQueueOf } from '../topic/topic-names.ts';
 const PREFIX = '%LMQ%$';
 const SEPARATOR = '$';
 /** Longest folder name, in bytes, that all file systems accept. */
-const MOST_BYTES = 255;
+const MAX_BYTES = 255;
 
 /** Whether a queue belongs to a lite topic. Checks only the beginning of the name. */
 export function isLiteQueue(name: string): boolean {
@@ -43,5 +43,5 @@ export function liteTopicFault(parent: string, lite: string): string | undefined
     }
   }
   const bytes = Buffer.byteLength(lightQueueOf(parent, lite));
-  return bytes > MOST_BYTES ? `the lite topic ${shown} is too long: its queue's name has ${bytes} bytes` : undefined;
+  return bytes > MAX_BYTES ? `the lite topic ${shown} is too long: its queue's name has ${bytes} bytes` : undefined;
 }

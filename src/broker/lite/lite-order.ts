@@ -14,7 +14,7 @@ export const Acked = { ILLEGAL: -1, STALE: -2 } as const;
 /** Ms after which old state is removed. The messages became visible again long before. */
 const FORGOTTEN_MS = 24 * 3600 * 1000;
 /** Upper limit for a timer, since clients may request longer times. */
-const LONGEST_MS = 3600 * 1000;
+const MAX_MS = 3600 * 1000;
 
 interface Popped {
   readonly attemptId: string | undefined;
@@ -179,7 +179,7 @@ export class LiteOrder {
     popped.bell = undefined;
     const delay = this.#freeAt(popped) - this.#clock.now();
     if (delay <= 0) return;
-    popped.bell = this.#clock.after(Math.min(delay, LONGEST_MS), () => {
+    popped.bell = this.#clock.after(Math.min(delay, MAX_MS), () => {
       if (this.#freeAt(popped) > this.#clock.now()) return this.#ring(popped, queue, group);
       popped.bell = undefined;
       this.#onFree(queue, group);

@@ -15,7 +15,7 @@ export type WriteQueues = (topic: string) => Promise<readonly string[] | undefin
 /** Ms for which a route is valid. RocketMQ asks equally often. */
 const FRESH_MS = 30_000;
 /** Most routes kept, since clients can name any topic. */
-const MOST_ROUTES = 4096;
+const MAX_ROUTES = 4096;
 
 interface Known {
   readonly at: number;
@@ -75,7 +75,7 @@ export class LiteSharding {
       brokers = this.#routes.get(parent)?.brokers;
       this.#warnings.warn('route', `the route of ${parent} is not to be had: ${errorText(error)}`);
     }
-    if (this.#routes.size >= MOST_ROUTES && !this.#routes.has(parent)) this.#routes.clear();
+    if (this.#routes.size >= MAX_ROUTES && !this.#routes.has(parent)) this.#routes.clear();
     this.#routes.set(parent, { at, brokers });
   }
 }

@@ -25,7 +25,7 @@ type Context = Pick<
   'clock' | 'config' | 'groups' | 'lite' | 'logger' | 'offsets' | 'peerClock' | 'stats' | 'store' | 'topics' | 'traffic'
 >;
 
-const MOST_MESSAGES = 32;
+const MAX_MESSAGES = 32;
 /** A request that arrives more than this many ms after its deadline is refused. */
 const TOO_LATE_MS = 500;
 /** Most bytes in one response. */
@@ -126,7 +126,7 @@ export class PopLiteProcessor {
         remark: byBrokerPermission(`${broker} pop message is forbidden`, config),
       };
     }
-    if (most > MOST_MESSAGES) {
+    if (most > MAX_MESSAGES) {
       return { code: ResponseCode.INVALID_PARAMETER, remark: `${broker} pop message's num is greater than 32` };
     }
     const parent = topics.select(topic);

@@ -3,7 +3,7 @@
 
 import type { JsonObject } from '../../remoting/index.ts';
 import { readInteger, readList, readObject, readText } from '../json-fields.ts';
-import { MOST_QUEUES, type NameServers, topicRoute } from '../name-servers.ts';
+import { MAX_QUEUES, type NameServers, topicRoute } from '../name-servers.ts';
 import { isWriteable } from '../topic/topic-config.ts';
 import type { WriteQueues } from './lite-sharding.ts';
 
@@ -20,7 +20,7 @@ export function brokersOfQueues(route: JsonObject): string[] {
   const order = readText(route, 'orderTopicConf') ?? '';
   const brokers: string[] = [];
   const add = (name: string, count: number): void => {
-    for (let i = 0; i < Math.min(MOST_QUEUES, count); i++) brokers.push(name);
+    for (let i = 0; i < Math.min(MAX_QUEUES, count); i++) brokers.push(name);
   };
   if (order !== '') {
     for (const part of order.split(';')) {

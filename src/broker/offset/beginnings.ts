@@ -19,7 +19,7 @@ export const BEGAN_MS_AGO = 'gantryBeganMsAgo';
 /** A client waits while the name server and then the other brokers are asked. Java's gives up after five seconds. */
 const MAX_ASK_MS = 1500;
 
-export interface BeginningParts {
+export interface BeginningDependencies {
   readonly config: BrokerConfig;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -33,12 +33,12 @@ export interface BeginningParts {
 }
 
 export class Beginnings {
-  readonly #parts: BeginningParts;
+  readonly #parts: BeginningDependencies;
   readonly #seldom: SeldomWarning;
   /** The questions to other brokers that are under way, by `topic@group`. */
   readonly #asking = new Map<string, Promise<number | undefined>>();
 
-  constructor(parts: BeginningParts) {
+  constructor(parts: BeginningDependencies) {
     this.#parts = parts;
     this.#seldom = new SeldomWarning(parts.clock, parts.logger);
   }

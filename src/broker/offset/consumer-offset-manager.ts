@@ -12,7 +12,7 @@
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
 import { BROADCAST_SUFFIX, groupAt, isLightQueue, type MessageStore, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type Adoption, type ConfigEnvironment, ConfigManager, type ConfigSource } from '../config-manager.ts';
+import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSource } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { mapPieces } from '../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../json-fields.ts';
@@ -65,7 +65,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   beforeSave: () => boolean = () => false;
 
   /** @param lightQueues the setting enableLmq */
-  constructor(environment: ConfigEnvironment, config: BrokerConfig, lightQueues = false) {
+  constructor(environment: ConfigDependencies, config: BrokerConfig, lightQueues = false) {
     super(environment, tableFileName('consumerOffsets', lightQueues), { name: 'consumerOffsets' });
     this.#config = config;
     this.#lightQueues = lightQueues;

@@ -3,7 +3,7 @@
 // stored since then. RocketMQ has no such table and ignores the file: there a group is new once for each queue.
 
 import { type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../common/index.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readInteger, readList, readTable, toInteger } from '../json-fields.ts';
 
 /** How long a deleted group, and the start of a group in a deleted topic, are remembered. */
@@ -29,7 +29,7 @@ export class GroupStarts extends ConfigManager {
   readonly #table = new Map<string, GroupStart>();
   #saveWaits = false;
 
-  constructor(environment: ConfigEnvironment) {
+  constructor(environment: ConfigDependencies) {
     super(environment, 'gantryGroupStarts.json');
   }
 

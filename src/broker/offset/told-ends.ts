@@ -8,9 +8,9 @@ import type { Channel } from '../../remoting/index.ts';
 /** Ms after which a client no longer sends the second request. */
 const VALID_MS = 5000;
 /** Most queues remembered for a connection; then the oldest is dropped. */
-const MOST_QUEUES = 4096;
+const MAX_QUEUES = 4096;
 /** Topics with longer names can't have messages, so they are not remembered. */
-const LONGEST_TOPIC = 255;
+const MAX_TOPIC_LENGTH = 255;
 
 /** Which connections got "not found" for which queues, and the end that each is to be told. */
 export class ToldEnds {
@@ -23,13 +23,13 @@ export class ToldEnds {
 
   /** Records that a connection got "not found" for a queue. */
   note(channel: Channel, topic: string, queueId: number, end: number): void {
-    if (topic.length > LONGEST_TOPIC) return;
+    if (topic.length > MAX_TOPIC_LENGTH) return;
     const queues = this.#told.get(channel) ?? new Map();
     this.#told.set(channel, queues);
     const key = keyOf(topic, queueId);
     queues.delete(key);
     queues.set(key, { end, notedMs: this.#clock.monotonic() });
-    if (queues.size > MOST_QUEUES) queues.delete(queues.keys().next().value!);
+    if (queues.size > MAX_QUEUES) queues.delete(queues.keys().next().value!);
   }
 
   /** The end to tell, if this is the second request of such a connection. It is told only once. */

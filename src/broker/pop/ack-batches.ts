@@ -12,7 +12,7 @@ import type { TurnAnswers } from '../requests/turn-answers.ts';
 type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
 
 /** Most acknowledgements in one record. A check point has at most 32 messages, but a client may repeat itself. */
-const MOST_OFFSETS = 64;
+const MAX_OFFSETS = 64;
 const KEPT = 64;
 /** The words of a receipt handle that identify the check point. Queue id and offset of the message follow. */
 const NAMING_WORDS = /^(?:[^ ]* ){6}/;
@@ -48,7 +48,7 @@ export class AckBatches {
   /** The entry that a request belongs to: the last one, if it matches and has room. */
   match(header: HeaderView): PendingAck | undefined {
     const last = this.#pending.at(-1);
-    if (last?.handleStart === undefined || last.offsets.length >= MOST_OFFSETS) return undefined;
+    if (last?.handleStart === undefined || last.offsets.length >= MAX_OFFSETS) return undefined;
     if (!startsWith(header, 'extraInfo', last.handleStart)) return undefined;
     if (header.get('consumerGroup') !== last.group || header.get('topic') !== last.topic) return undefined;
     // Acknowledgements of lite topics are handled by lite/ack-lite.ts.

@@ -28,7 +28,7 @@ type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'po
 /** Far more than a client needs to acknowledge its pops. */
 const BATCH_BODY_BYTES = 1024 * 1024;
 /** Most messages in one record. Readers reject records above 64 KiB. */
-const MOST_OFFSETS = 1024;
+const MAX_OFFSETS = 1024;
 
 export class AckMessageProcessor {
   readonly #context: Context;
@@ -192,8 +192,8 @@ export class AckMessageProcessor {
     const record = { ackOffset: -1, ackOffsets, startOffset, group, topic, queueId, popTime, brokerName };
     const reviveTime = popTime + ack.invisibleTimeMs;
     if (!pop.ackInMemory(record, ackOffsets)) {
-      for (let at = 0; at < ackOffsets.length; at += MOST_OFFSETS) {
-        record.ackOffsets = ackOffsets.slice(at, at + MOST_OFFSETS);
+      for (let at = 0; at < ackOffsets.length; at += MAX_OFFSETS) {
+        record.ackOffsets = ackOffsets.slice(at, at + MAX_OFFSETS);
         if (!pop.revive.batchAck(record, reviveQueueId, reviveTime)) return false;
       }
     }

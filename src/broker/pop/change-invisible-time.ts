@@ -12,7 +12,7 @@ import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registr
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { noReviveQueue } from './ack-message.ts';
 import { illegalQueue } from './pop-checks.ts';
-import { MOST_AHEAD_MS } from './revive-put.ts';
+import { MAX_AHEAD_MS } from './revive-put.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -114,7 +114,7 @@ export class ChangeInvisibleTimeProcessor {
     const now = clock.now();
     // The new check point needs another pop time than the old one, or one acknowledgement would end both.
     const aheadMs = handle.popTime - now;
-    let popTime = aheadMs >= 0 && aheadMs < MOST_AHEAD_MS ? handle.popTime + 1 : now;
+    let popTime = aheadMs >= 0 && aheadMs < MAX_AHEAD_MS ? handle.popTime + 1 : now;
     // In kvStore the same holds for the deadline, which is part of a row's key. RocketMQ: loses the message then.
     if (config.popConsumerKVServiceEnable && popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs)
       popTime++;

@@ -23,7 +23,7 @@ import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 import type { RevivePut } from './revive-put.ts';
 
-export interface PopBufferMergeParts {
+export interface PopBufferMergeDependencies {
   readonly config: BrokerConfig;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -51,14 +51,14 @@ interface Entry {
 }
 
 export class PopBufferMerge {
-  readonly #parts: PopBufferMergeParts;
+  readonly #parts: PopBufferMergeDependencies;
   readonly #entries = new Map<string, Entry>();
   /** Entries by the tick in which they must be stored, if they are still here. */
   readonly #ticks = new Map<number, Entry[]>();
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(parts: PopBufferMergeParts) {
+  constructor(parts: PopBufferMergeDependencies) {
     this.#parts = parts;
   }
 

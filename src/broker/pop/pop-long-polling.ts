@@ -33,8 +33,8 @@ export interface PopLongPollingOptions {
 }
 
 /** Limits for the time between two checks for expired pops and closed connections. */
-const LEAST_SWEEP_MS = 20;
-const MOST_SWEEP_MS = 1000;
+const MIN_SWEEP_MS = 20;
+const MAX_SWEEP_MS = 1000;
 const ANY_QUEUE = -1;
 
 interface Held {
@@ -262,7 +262,7 @@ export class PopLongPolling implements PopWaiting, ArrivalWaiter {
     this.#timer = undefined;
     const now = this.#clock.monotonic();
     const cleans = now >= this.#cleanAt;
-    if (cleans) this.#cleanAt = now + MOST_SWEEP_MS;
+    if (cleans) this.#cleanAt = now + MAX_SWEEP_MS;
     const released: WaitingPop[] = [];
     let next = this.#cleanAt;
     for (const { groups } of this.#topics.values()) {
@@ -289,7 +289,7 @@ export class PopLongPolling implements PopWaiting, ArrivalWaiter {
 
   /** Makes sure that the next check happens at `at` or earlier. */
   #arm(at: number, now: number): void {
-    const wanted = Math.min(Math.max(at, now + LEAST_SWEEP_MS), now + MOST_SWEEP_MS);
+    const wanted = Math.min(Math.max(at, now + MIN_SWEEP_MS), now + MAX_SWEEP_MS);
     if (this.#timer !== undefined && this.#timerAt <= wanted) return;
     this.#timer?.cancel();
     this.#timerAt = wanted;

@@ -20,7 +20,7 @@ import type { TopicConfig } from '../topic/topic-config.ts';
 import { Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopChecks } from './pop-checks.ts';
 import { PopFilters } from './pop-filters.ts';
-import { QueueVisit, type VisitParts } from './queue-visit.ts';
+import { QueueVisit, type VisitDependencies } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
 
@@ -45,22 +45,22 @@ type Context = Pick<
 const SPARE_RESULTS = 32;
 /** Number and maximum size of the body buffers kept for reuse. */
 const SPARE_BODIES = 8;
-const LONGEST_SPARE = 1024 * 1024;
+const MAX_SPARE_BYTES = 1024 * 1024;
 const HUNDRED = 100;
 /** A queue gives way to another if it is ahead in the log by so many bytes. Further apart, they share no reads anyway. */
-const LEAST_LEAD = 256 * 1024;
-const MOST_LEAD = 64 * 1024 * 1024;
+const MIN_LEAD = 256 * 1024;
+const MAX_LEAD = 64 * 1024 * 1024;
 /** Describes the outcome of a pop that found nothing, indexed by Polling. */
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
 /** A pop that waited for the disk and found nothing retries this often before it waits for a message. */
-const MOST_EMPTY_RUNS = 3;
+const MAX_EMPTY_RUNS = 3;
 /** Enough for a response header, not counting its strings. */
 const HEADER_ROOM = 1024;
 
 /** RocketMQ: the primitive fields of PopMessageResponseHeader are present even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
 
-export class PopMessageProcessor implements PopRunner, VisitParts {
+export class PopMessageProcessor implements PopRunner, VisitDependencies {
   readonly context: Context;
   readonly retries: RetryRecords = new RetryRecords();
   readonly #checks: PopChecks;
@@ -156,7 +156,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
       queues.of(pop.topic, pop.group, this.#queueAt(0, turn, topic.readQueueNums)).lastPosition;
     const other = this.#pops % HUNDRED;
     const lead = positionOf(chance) - positionOf(other);
-    return lead > LEAST_LEAD && lead < MOST_LEAD ? other : chance;
+    return lead > MIN_LEAD && lead < MAX_LEAD ? other : chance;
   }
 
   /** As RocketMQ, a pop reads one kind of retry topic. Unlike RocketMQ, it also reads the other kind if it finds nothing else. */
@@ -282,7 +282,7 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
       if (pop.rest > 0) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
       return;
     }
-    if (pop.hasWaited && ++pop.emptyRuns < MOST_EMPTY_RUNS) {
+    if (pop.hasWaited && ++pop.emptyRuns < MAX_EMPTY_RUNS) {
       this.resume(pop);
       return;
     }
@@ -329,7 +329,8 @@ export class PopMessageProcessor implements PopRunner, VisitParts {
   #giveBody(pop: Pop): void {
     const { body } = pop;
     pop.body = NO_BODY;
-    if (body.length > 0 && body.length <= LONGEST_SPARE && this.#bodies.length < SPARE_BODIES) this.#bodies.push(body);
+    if (body.length > 0 && body.length <= MAX_SPARE_BYTES && this.#bodies.length < SPARE_BODIES)
+      this.#bodies.push(body);
   }
 }
 

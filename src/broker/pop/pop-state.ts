@@ -10,10 +10,10 @@ import { type KvPut, openKvStore } from './kv/kv-put.ts';
 import { PopBufferMerge } from './pop-buffer-merge.ts';
 import { NO_ORDER, NO_WAITING, type PopOrder, type PopWaiting } from './pop-parts.ts';
 import { PopQueues } from './pop-queues.ts';
-import { RevivePut, type RevivePutParts } from './revive-put.ts';
+import { RevivePut, type RevivePutDependencies } from './revive-put.ts';
 import { UnstoredPops } from './unstored-pops.ts';
 
-export interface PopStateParts extends RevivePutParts {
+export interface PopStateDependencies extends RevivePutDependencies {
   readonly fs: FileSystem;
   readonly logger: Logger;
   readonly offsets: ConsumerOffsetManager;
@@ -32,10 +32,10 @@ export class PopState {
   /** Wakes waiting pops of a queue that is no longer blocked, if it has messages. */
   wakeIfAny: (topic: string, group: string, queueId: number) => void = () => {};
 
-  readonly #parts: PopStateParts;
+  readonly #parts: PopStateDependencies;
   readonly #kv: KvPut | undefined;
 
-  constructor(parts: PopStateParts) {
+  constructor(parts: PopStateDependencies) {
     this.#parts = parts;
     const { clock, groups, offsets, store, topics } = parts;
     this.#kv = openKvStore(parts);

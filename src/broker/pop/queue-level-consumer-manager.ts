@@ -7,7 +7,7 @@
 
 import { type JsonObject, type PrettyDocument, PrettyTable, type Timer } from '../../common/index.ts';
 import { addItem, offsetOrderCountItem, queueOrderCountItem } from '../../message/index.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readObject, toInteger } from '../json-fields.ts';
 import { Acknowledged, OrderInfo } from './order-info.ts';
 import type { PopOrder } from './pop-parts.ts';
@@ -56,7 +56,7 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
   #free: QueueFree = () => {};
   #running = false;
 
-  constructor(environment: ConfigEnvironment, tables: OrderTables) {
+  constructor(environment: ConfigDependencies, tables: OrderTables) {
     super(environment, 'consumerOrderInfo.json');
     this.#tables = tables;
   }

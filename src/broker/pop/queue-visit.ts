@@ -36,7 +36,7 @@ const MAX_BYTES = 128 * 1024 * 1024;
 const RETRY_PREFIX = '%RETRY%';
 
 /** What a visit needs from the pop processor. */
-export interface VisitParts {
+export interface VisitDependencies {
   readonly context: Context;
   readonly retries: RetryRecords;
   takeResult(): GetResult;
@@ -46,7 +46,7 @@ export interface VisitParts {
 }
 
 export class QueueVisit {
-  readonly #parts: VisitParts;
+  readonly #parts: VisitDependencies;
   readonly #pop: Pop;
   readonly #stage: PopStage;
   readonly #queue: PopQueue;
@@ -61,7 +61,7 @@ export class QueueVisit {
   /** `queue.life` when the visit started to read. */
   #life: number | undefined;
 
-  constructor(parts: VisitParts, pop: Pop, stage: PopStage, queue: PopQueue) {
+  constructor(parts: VisitDependencies, pop: Pop, stage: PopStage, queue: PopQueue) {
     this.#parts = parts;
     this.#pop = pop;
     this.#stage = stage;

@@ -32,7 +32,7 @@ import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import type { PopWants } from './pop.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 
-export interface RevivePutParts {
+export interface RevivePutDependencies {
   readonly config: BrokerConfig;
   readonly clock: Clock;
   readonly random: Random;
@@ -45,7 +45,7 @@ export interface RevivePutParts {
 export type PopOrigin = Pick<PopWants, 'topic' | 'attemptId'>;
 
 /** Rapid changes may push the pop time this far ahead of the clock. A larger lead means the clock was set back. */
-export const MOST_AHEAD_MS = 1000;
+export const MAX_AHEAD_MS = 1000;
 
 /** Separators between properties. */
 const NAME_END = '\u0001';
@@ -59,13 +59,13 @@ export class RevivePut {
   readonly log: OwnLog;
   /** Result of the last put. */
   readonly result: PutResult = new PutResult();
-  readonly #parts: RevivePutParts;
+  readonly #parts: RevivePutDependencies;
   readonly #request = new PutRequest();
   readonly #topicBytes: Uint8Array;
   readonly #timerTopicBytes: Uint8Array = Buffer.from(TIMER_TOPIC);
   #scratch: Buffer = Buffer.alloc(16 * 1024);
 
-  constructor(parts: RevivePutParts, log: OwnLog = new OwnLog(parts.store)) {
+  constructor(parts: RevivePutDependencies, log: OwnLog = new OwnLog(parts.store)) {
     this.#parts = parts;
     this.log = log;
     this.topic = reviveTopic(parts.config.brokerClusterName);

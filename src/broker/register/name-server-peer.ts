@@ -48,13 +48,13 @@ export interface PeerOptions {
 type Whole = 'no' | 'if changed' | 'yes';
 
 const FIRST_RETRY_MS = 1_000;
-const LONGEST_RETRY_MS = 5_000;
+const MAX_RETRY_MS = 5_000;
 /** On a stop: ms to wait for the request in progress, and then for the response to the unregistration. */
 const UNDER_WAY_MS = 1_000;
 const UNREGISTER_TIMEOUT_MS = 2_000;
 
 /** With more changed topics than this, all topics are sent. */
-const MOST_NAMES = 500;
+const MAX_NAMES = 500;
 
 export class NameServerPeer {
   readonly address: string;
@@ -214,11 +214,7 @@ export class NameServerPeer {
     this.#owed.clear();
     try {
       // A request with all topics is built between other work. A list of changed topics is not, so it must be short.
-      if (
-        whole === 'yes' ||
-        names.length > MOST_NAMES ||
-        (whole === 'if changed' && (await this.#isChanged(channel)))
-      ) {
+      if (whole === 'yes' || names.length > MAX_NAMES || (whole === 'if changed' && (await this.#isChanged(channel)))) {
         const response = await this.#register(channel, await this.#options.bodies.whole());
         if (response.code !== ResponseCode.SUCCESS) throw refused(response);
         return this.#options.registered(this, response);
@@ -294,7 +290,7 @@ export class NameServerPeer {
       this.#options.logger.warn(`cannot register with the name server ${this.address}: ${text}; trying again`);
     }
     this.#error = text;
-    const pause = Math.min(LONGEST_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(this.#failures, 10));
+    const pause = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(this.#failures, 10));
     this.#failures++;
     // A try to connect costs little, and a name server that is back knows no route until it succeeds.
     this.#retryAfter(this.#channel === undefined ? FIRST_RETRY_MS : pause);

@@ -14,7 +14,7 @@ import { type MappingTable, RegistrationBodies, type TopicTable } from './regist
 export type { BrokerIdentity } from './name-server-peer.ts';
 export type { TopicTable } from './registration-body.ts';
 
-export interface RegistrationDeps {
+export interface RegistrationDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Opens a connection to `host:port`. Rejects with GantryError REMOTING_CONNECT. */
@@ -70,7 +70,7 @@ export class NameServerRegistration {
   /** The last DLedger term in which this broker was master. Of two masters, a name server believes the later one. */
   term: number | undefined;
   readonly #options: RegistrationOptions;
-  readonly #deps: RegistrationDeps;
+  readonly #deps: RegistrationDependencies;
   readonly #peerOptions: PeerOptions;
   #peers: NameServerPeer[] = [];
   #timers: Timer[] = [];
@@ -79,7 +79,7 @@ export class NameServerRegistration {
   #periodsFrom = 0;
   #stopped = false;
 
-  constructor(options: RegistrationOptions, deps: RegistrationDeps) {
+  constructor(options: RegistrationOptions, deps: RegistrationDependencies) {
     this.#options = options;
     this.#deps = deps;
     this.#peerOptions = {

@@ -8,9 +8,9 @@ import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from
 import { type Invoke, refused } from '../name-servers.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../topic/topic-names.ts';
-import { MOST_WAITING, TwoTries } from './two-tries.ts';
+import { MAX_WAITING, TwoTries } from './two-tries.ts';
 
-export interface SpreadDeps {
+export interface SpreadDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly invoke: Invoke;
@@ -26,12 +26,12 @@ export class SpreadPeer {
   address = '';
   readonly #name: string;
   readonly #select: TopicNow;
-  readonly #deps: SpreadDeps;
+  readonly #deps: SpreadDependencies;
   readonly #warnings: SeldomWarning;
   readonly #waiting: TwoTries;
   #stopped = false;
 
-  constructor(name: string, select: TopicNow, deps: SpreadDeps, warnings: SeldomWarning) {
+  constructor(name: string, select: TopicNow, deps: SpreadDependencies, warnings: SeldomWarning) {
     this.#name = name;
     this.#select = select;
     this.#deps = deps;
@@ -46,7 +46,7 @@ export class SpreadPeer {
   add(topics: readonly TopicConfig[]): void {
     for (const topic of topics) {
       if (this.#waiting.add(topic)) continue;
-      this.#warn(`${MOST_WAITING} of them wait already, and ${topic.topicName} came after them`);
+      this.#warn(`${MAX_WAITING} of them wait already, and ${topic.topicName} came after them`);
       return;
     }
   }

@@ -5,7 +5,7 @@ import { CollectingLogger, FakeClock, GantryError } from '../../common/index.ts'
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
 import { TopicSpread } from './topic-spread.ts';
-import { MOST_WAITING, SECOND_TRY_MS } from './two-tries.ts';
+import { MAX_WAITING, SECOND_TRY_MS } from './two-tries.ts';
 
 const NAME_SERVER = 'n:1';
 const CODES: Record<number, string> = {
@@ -206,19 +206,19 @@ test('a burst is one round: one look at the route and the settings, one request 
 
 test('however many topics a peer makes, a bounded number waits, and one line says that the rest does not spread', async () => {
   const world = new World({ b: {} });
-  for (let i = 0; i < 3 * MOST_WAITING; i++) world.create(`T${i}`);
+  for (let i = 0; i < 3 * MAX_WAITING; i++) world.create(`T${i}`);
   await world.settle();
-  assert.equal(world.created.length, MOST_WAITING);
+  assert.equal(world.created.length, MAX_WAITING);
   assert.deepEqual(world.logger.texts('warn'), ['1000 new topics wait to spread: T1000 stays here alone']);
   // The limit also holds for a broker that doesn't answer.
   world.hold = true;
   for (let round = 0; round < 5; round++) {
-    for (let i = 0; i < MOST_WAITING; i++) world.create(`U${round}-${i}`);
+    for (let i = 0; i < MAX_WAITING; i++) world.create(`U${round}-${i}`);
     await world.settle();
   }
   world.release();
   await world.settle();
-  assert.equal(world.created.length, 3 * MOST_WAITING, 'one round under way, one that waits');
+  assert.equal(world.created.length, 3 * MAX_WAITING, 'one round under way, one that waits');
 });
 
 test('a broker that does not answer holds up no other', async () => {

@@ -14,8 +14,8 @@ import { readInteger, readList, readObject, readText } from '../json-fields.ts';
 import { topicRoute } from '../name-servers.ts';
 import { isWriteable, type TopicConfig } from '../topic/topic-config.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../topic/topic-names.ts';
-import { type SpreadDeps, SpreadPeer, type TopicNow } from './spread-peer.ts';
-import { MOST_WAITING, TwoTries } from './two-tries.ts';
+import { type SpreadDependencies, SpreadPeer, type TopicNow } from './spread-peer.ts';
+import { MAX_WAITING, TwoTries } from './two-tries.ts';
 
 export interface SpreadOptions {
   readonly clusterName: string;
@@ -29,12 +29,12 @@ export interface SpreadOptions {
 
 export class TopicSpread {
   readonly #options: SpreadOptions;
-  readonly #deps: SpreadDeps;
+  readonly #deps: SpreadDependencies;
   readonly #warnings: SeldomWarning;
   readonly #waiting: TwoTries;
   readonly #peers = new Map<string, SpreadPeer>();
 
-  constructor(options: SpreadOptions, deps: SpreadDeps) {
+  constructor(options: SpreadOptions, deps: SpreadDependencies) {
     this.#options = options;
     this.#deps = deps;
     this.#warnings = new SeldomWarning(deps.clock, deps.logger);
@@ -44,7 +44,7 @@ export class TopicSpread {
   /** Adds a topic that a send has just created. Never throws, and sends nothing before the end of this event-loop turn. */
   add(topic: TopicConfig): void {
     if (this.#waiting.add(topic)) return;
-    this.#warnings.warn('waiting', `${MOST_WAITING} new topics wait to spread: ${topic.topicName} stays here alone`);
+    this.#warnings.warn('waiting', `${MAX_WAITING} new topics wait to spread: ${topic.topicName} stays here alone`);
   }
 
   /** Stops all work in progress. */

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../common/index.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 
 /** Most waiting topics; further ones are refused. */
-export const MOST_WAITING = 1_000;
+export const MAX_WAITING = 1_000;
 /** Ms until the second try. */
 export const SECOND_TRY_MS = 5_000;
 
@@ -33,7 +33,7 @@ export class TwoTries {
   /** Adds a topic. Returns false if too many are waiting. The next round starts after this event-loop turn. */
   add(topic: TopicConfig): boolean {
     if (this.#stopped) return true;
-    if (this.#waiting.size + this.#failed.length >= MOST_WAITING) return false;
+    if (this.#waiting.size + this.#failed.length >= MAX_WAITING) return false;
     this.#waiting.set(topic, false);
     this.#start();
     return true;

@@ -9,7 +9,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { refused } from '../name-servers.ts';
 import type { ControllerClient } from './controller-client.ts';
 
-type Parts = Pick<BrokerContext, 'config' | 'fs' | 'peerClock' | 'store' | 'brokerAddress'>;
+type Dependencies = Pick<BrokerContext, 'config' | 'fs' | 'peerClock' | 'store' | 'brokerAddress'>;
 
 interface Claim {
   readonly id: number;
@@ -17,14 +17,14 @@ interface Claim {
 }
 
 export class BrokerIdentityFile {
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   readonly #path: string;
   readonly #wishPath: string;
   #id: number | undefined;
   #wish: Claim | undefined;
 
   /** @throws GantryError CONFIG_FILE if a file is damaged or names another group. */
-  constructor(parts: Parts) {
+  constructor(parts: Dependencies) {
     this.#parts = parts;
     this.#path = parts.config.storePathBrokerIdentity || `${parts.store.config.storePathRootDir}/brokerIdentity`;
     this.#wishPath = `${this.#path}-temp`;

@@ -13,7 +13,10 @@ import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { GET_LOG_TAIL, GET_PROGRESS_CHANGES } from './peer-broker.ts';
 
-type Parts = Pick<BrokerContext, 'clock' | 'groups' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'>;
+type Dependencies = Pick<
+  BrokerContext,
+  'clock' | 'groups' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'
+>;
 
 /** An answer takes no more entries of a table once it has this many characters of them. */
 const MAX_TABLE_CHARS = 256 * 1024;
@@ -30,12 +33,12 @@ interface Reader {
 }
 
 export class ChangeFeed {
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   /** In the order of their last requests. */
   readonly #readers = new Map<Channel, Reader>();
   readonly #watched = new WeakSet<Channel>();
 
-  constructor(parts: Parts) {
+  constructor(parts: Dependencies) {
     const { offsets, orders } = parts;
     const readers = this.#readers;
     this.#parts = parts;
@@ -117,7 +120,7 @@ export class ChangeFeed {
 }
 
 /** The bytes of the log before `end`, by which two brokers see whether their logs are the same up to there. */
-export function logTail(store: Parts['store'], end: number): Promise<Buffer> {
+export function logTail(store: Dependencies['store'], end: number): Promise<Buffer> {
   const start = Math.max(end - TAIL_BYTES, end - 1 - ((end - 1) % store.config.mappedFileSizeCommitLog), 0);
   const bytes = Buffer.alloc(end - start);
   return new Promise((resolve, reject) => {

@@ -13,19 +13,19 @@ import {
 import type { BrokerContext } from '../broker-context.ts';
 import { refused } from '../name-servers.ts';
 
-type Parts = Pick<BrokerContext, 'config' | 'peerClock'>;
+type Dependencies = Pick<BrokerContext, 'config' | 'peerClock'>;
 
 const TIMEOUT_MS = 3000;
 
 export class ControllerClient {
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   readonly #client: RemotingClient;
   #addresses: readonly string[] = [];
   #leader: string | undefined;
   #leaderUntil = 0;
   #closed = false;
 
-  constructor(parts: Parts, client: RemotingClient) {
+  constructor(parts: Dependencies, client: RemotingClient) {
     this.#parts = parts;
     this.#client = client;
   }

@@ -14,7 +14,7 @@ import { GROUPS, PeerBroker, TOPICS } from './peer-broker.ts';
 import { registeredMembers } from './registered-members.ts';
 import { pause, Rounds } from './rounds.ts';
 
-export type CopyBackParts = Pick<
+export type CopyBackDependencies = Pick<
   BrokerContext,
   | 'brokerAddress'
   | 'config'
@@ -45,7 +45,7 @@ const RETRY_MS = 1000;
 const FINDING = 'master-behind-slave';
 
 export class CopyBack {
-  readonly #parts: CopyBackParts;
+  readonly #parts: CopyBackDependencies;
   readonly #ha: DefaultHAService;
   readonly #registration: NameServerRegistration;
   readonly #invoke: Invoke;
@@ -57,7 +57,7 @@ export class CopyBack {
   /** The end of the longest log that a slave has been seen with. */
   #goal = 0;
 
-  constructor(parts: CopyBackParts, ha: DefaultHAService, registration: NameServerRegistration) {
+  constructor(parts: CopyBackDependencies, ha: DefaultHAService, registration: NameServerRegistration) {
     this.#parts = parts;
     this.#ha = ha;
     this.#ownEnd = parts.store.watermarks.wrote;

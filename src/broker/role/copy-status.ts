@@ -4,7 +4,7 @@
 import { clearFinding, errorText, raiseFinding, type Timer } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 
-type Parts = Pick<BrokerContext, 'config' | 'logger' | 'peerClock'>;
+type Dependencies = Pick<BrokerContext, 'config' | 'logger' | 'peerClock'>;
 
 const TABLES = ['topics', 'groups', 'request modes', 'consumer offsets', 'delay offsets', 'timer'] as const;
 /** The consumer offsets include the state of ordered pops, and where groups have begun. */
@@ -16,13 +16,13 @@ const MAX_LATE_MS = 15_000;
 const CHECK_MS = 1000;
 
 export class CopyStatus {
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   readonly #masterAddr: string;
   readonly #tables: ReadonlyMap<CopiedTable, { currentAtMs: number; failure: string | undefined }>;
   readonly #timer: Timer;
   #stopped = false;
 
-  constructor(parts: Parts, masterAddr: string) {
+  constructor(parts: Dependencies, masterAddr: string) {
     const currentAtMs = parts.peerClock.monotonic();
     this.#parts = parts;
     this.#masterAddr = masterAddr;

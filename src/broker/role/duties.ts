@@ -6,23 +6,23 @@ import type { BrokerContext } from '../broker-context.ts';
 import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import type { Escape } from './escape.ts';
 import { escapeHalves } from './escape-halves.ts';
-import { type EscapeParts, EscapeSender } from './escape-sender.ts';
+import { type EscapeDependencies, EscapeSender } from './escape-sender.ts';
 import { escapeServices } from './escape-services.ts';
 import type { Rounds } from './rounds.ts';
 
 /** `acting`: a master's duties, with their messages sent to other brokers. `slave`: only the timer, which follows. */
 export type DutySet = 'master' | 'acting' | 'slave';
 
-export type DutyParts = EscapeParts &
+export type DutyDependencies = EscapeDependencies &
   Pick<BrokerContext, 'logger' | 'store' | 'offsets' | 'schedule' | 'transactions' | 'timer' | 'pop' | 'revive'>;
 
 export class Duties {
-  readonly #parts: DutyParts;
+  readonly #parts: DutyDependencies;
   #set: DutySet | undefined;
   #escapes: Escape[] = [];
   #halves: Rounds | undefined;
 
-  constructor(parts: DutyParts) {
+  constructor(parts: DutyDependencies) {
     this.#parts = parts;
   }
 

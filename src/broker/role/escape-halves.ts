@@ -10,7 +10,7 @@ import { offsetsIn } from '../transaction/op-batches.ts';
 import type { EscapeSender } from './escape-sender.ts';
 import { Rounds } from './rounds.ts';
 
-type Parts = Pick<BrokerContext, 'peerClock' | 'logger' | 'store' | 'offsets'>;
+type Dependencies = Pick<BrokerContext, 'peerClock' | 'logger' | 'store' | 'offsets'>;
 
 /** Brokers store all half messages in this queue. */
 const QUEUE_ID = 0;
@@ -19,7 +19,7 @@ const RUN_BYTES = 1024 * 1024;
 const RETRY_MS = 3000;
 
 /** Works until all are handed over, or the result is stopped. */
-export function escapeHalves(parts: Parts, sender: EscapeSender): Rounds {
+export function escapeHalves(parts: Dependencies, sender: EscapeSender): Rounds {
   const { logger, offsets, peerClock: clock } = parts;
   /** Queue offsets of the half messages that are ended or handed over. */
   const ended = new Set<number>();
@@ -51,7 +51,7 @@ export function escapeHalves(parts: Parts, sender: EscapeSender): Rounds {
   return rounds;
 }
 
-async function* unread({ offsets, peerClock, store }: Parts, topic: string): AsyncGenerator<StoredMessage> {
+async function* unread({ offsets, peerClock, store }: Dependencies, topic: string): AsyncGenerator<StoredMessage> {
   for (let offset = Math.max(0, offsets.query(TRANS_GROUP, topic, QUEUE_ID)); ; ) {
     const result = await selectLater(store, topic, QUEUE_ID, offset, RUN_MESSAGES, RUN_BYTES);
     yield* await messagesOf(store, result);

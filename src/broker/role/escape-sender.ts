@@ -11,7 +11,7 @@ import { timerPrecision } from '../timer/timer-put.ts';
 import { isWriteable } from '../topic/topic-config.ts';
 import * as names from '../topic/topic-names.ts';
 
-export type EscapeParts = Pick<BrokerContext, 'config' | 'peerClock' | 'reach'>;
+export type EscapeDependencies = Pick<BrokerContext, 'config' | 'peerClock' | 'reach'>;
 
 export type EscapedMessage = Pick<
   InternalMessage,
@@ -34,12 +34,12 @@ const STORED: readonly number[] = [
 ];
 
 export class EscapeSender {
-  readonly #parts: EscapeParts;
+  readonly #parts: EscapeDependencies;
   readonly #routes = new Map<string, Promise<Target[]>>();
   #routesUntil = 0;
   #turn = 0;
 
-  constructor(parts: EscapeParts) {
+  constructor(parts: EscapeDependencies) {
     this.#parts = parts;
   }
 

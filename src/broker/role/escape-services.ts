@@ -5,12 +5,12 @@ import type { BrokerContext } from '../broker-context.ts';
 import type { OwnLog } from '../own-log.ts';
 import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { Escape, type EscapeOptions } from './escape.ts';
-import type { EscapeParts, EscapeSender } from './escape-sender.ts';
+import type { EscapeDependencies, EscapeSender } from './escape-sender.ts';
 
-type Parts = EscapeParts & Pick<BrokerContext, 'logger' | 'schedule' | 'timer' | 'pop'>;
+type Dependencies = EscapeDependencies & Pick<BrokerContext, 'logger' | 'schedule' | 'timer' | 'pop'>;
 
 /** Each service gets an Escape of its own, so that a message that no master takes holds back only that service's progress. */
-export function escapeServices(parts: Parts, sender: EscapeSender): Escape[] {
+export function escapeServices(parts: Dependencies, sender: EscapeSender): Escape[] {
   const { config, logger, peerClock: clock, pop, schedule, timer } = parts;
   const connect = (log: OwnLog, options: Pick<EscapeOptions, 'name' | 'pops'>): Escape => {
     const sink = new Escape({ clock, logger, send: (message) => sender.send(message), ...options });

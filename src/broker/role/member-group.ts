@@ -14,7 +14,7 @@ import { registeredMembers } from './registered-members.ts';
 import { MASTER_ID } from './role.ts';
 import { pause, Rounds } from './rounds.ts';
 
-type Parts = Pick<
+type Dependencies = Pick<
   BrokerContext,
   'config' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'offsets' | 'schedule' | 'timer' | 'brokerAddress'
 >;
@@ -34,14 +34,14 @@ const LOOK_MS = 50;
 const RETURN_MS = 20_000;
 
 export class MemberGroup {
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   readonly #registration: NameServerRegistration;
   readonly #streams: Streams;
   readonly #rounds: Rounds;
   #heartbeats: Timer | undefined;
   #expectedUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: Parts, registration: NameServerRegistration, streams: Streams) {
+  constructor(parts: Dependencies, registration: NameServerRegistration, streams: Streams) {
     const { config, logger, peerClock: clock, role } = parts;
     this.#parts = parts;
     this.#registration = registration;

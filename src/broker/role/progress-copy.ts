@@ -17,7 +17,7 @@ import type { CopiedTable, CopyStatus } from './copy-status.ts';
 import type { Changes, PeerBroker } from './peer-broker.ts';
 import { Rounds } from './rounds.ts';
 
-export type ProgressParts = Pick<
+export type ProgressDependencies = Pick<
   BrokerContext,
   'config' | 'peerClock' | 'logger' | 'store' | 'offsets' | 'orders' | 'schedule' | 'timer'
 >;
@@ -50,7 +50,7 @@ const LOOK_MS = 20;
 const MAX_PAGES = 16;
 
 export class ProgressCopy {
-  readonly #parts: ProgressParts;
+  readonly #parts: ProgressDependencies;
   readonly #master: PeerBroker;
   readonly #status: CopyStatus;
   readonly #isFollowing: () => boolean;
@@ -70,7 +70,7 @@ export class ProgressCopy {
 
   /** `copyGroups` brings the table of groups up to date, and never rejects. */
   constructor(
-    parts: ProgressParts,
+    parts: ProgressDependencies,
     master: PeerBroker,
     status: CopyStatus,
     isFollowing: () => boolean,
@@ -233,7 +233,7 @@ export function refuseShorterLog(masterEnd: number, ownEnd: number): void {
   if (masterEnd < ownEnd) throw new GantryError('RESPONSE', 'its log ends before the log of this slave');
 }
 
-function keyedTables({ offsets, orders, store }: ProgressParts): Record<keyof Changes['entries'], KeyedTable> {
+function keyedTables({ offsets, orders, store }: ProgressDependencies): Record<keyof Changes['entries'], KeyedTable> {
   const byEntry = (table: typeof orders | typeof offsets.starts): KeyedTable => ({
     keys: () => table.keys(),
     adopt: (key, entries) => table.adoptEntry(key, readObject(entries, key)),

@@ -23,7 +23,7 @@ import { PeerBroker } from './peer-broker.ts';
 import { MASTER_ID } from './role.ts';
 import { Rounds } from './rounds.ts';
 
-type Parts = Pick<
+type Dependencies = Pick<
   BrokerContext,
   'config' | 'fs' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'brokerAddress'
 >;
@@ -55,7 +55,7 @@ const CONTROLLER_FORGOT = {
 
 export class ReplicasManager {
   readonly ha: AutoSwitchHAService;
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   readonly #controller: ControllerClient;
   readonly #identity: BrokerIdentityFile;
   readonly #polls: Rounds;
@@ -67,7 +67,7 @@ export class ReplicasManager {
   #election: Election | undefined;
   #changes: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: Parts, client: RemotingClient, network: HANetwork) {
+  constructor(parts: Dependencies, client: RemotingClient, network: HANetwork) {
     const { config, fs, logger, peerClock: clock, role, store } = parts;
     this.#parts = parts;
     this.#controller = new ControllerClient(parts, client);

@@ -17,14 +17,14 @@ import type { BrokerContext } from '../broker-context.ts';
 import { readList, toInteger } from '../json-fields.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
-import { CopyBack, type CopyBackParts } from './copy-back.ts';
+import { CopyBack, type CopyBackDependencies } from './copy-back.ts';
 import { MemberGroup } from './member-group.ts';
 import { PeerBroker } from './peer-broker.ts';
 import { ReplicasManager } from './replicas-manager.ts';
 import { pause, Rounds } from './rounds.ts';
 import { watchRoute } from './route-watch.ts';
 
-export type ReplicationParts = CopyBackParts & Pick<BrokerContext, 'fs'>;
+export type ReplicationDependencies = CopyBackDependencies & Pick<BrokerContext, 'fs'>;
 
 /** Pause between registrations with the name servers while a slave has no master. Each topic adds 1 ms. */
 const FIND_MASTER_MS = 1000;
@@ -36,7 +36,7 @@ export class Replication {
   readonly ha: DefaultHAService | AutoSwitchHAService;
   /** `ip:port` that slaves connect to; undefined if the port could not be opened. */
   haAddress: string | undefined;
-  readonly #parts: ReplicationParts;
+  readonly #parts: ReplicationDependencies;
   readonly #registration: NameServerRegistration;
   readonly #replicas: ReplicasManager | undefined;
   readonly #group: MemberGroup | undefined;
@@ -47,7 +47,7 @@ export class Replication {
 
   /** @throws GantryError CONFIG_FILE if the store belongs to another group. */
   constructor(
-    parts: ReplicationParts,
+    parts: ReplicationDependencies,
     registration: NameServerRegistration,
     client: RemotingClient,
     access: ReplicaAccess,

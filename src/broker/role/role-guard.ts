@@ -6,12 +6,12 @@ import type { BrokerContext } from '../broker-context.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import type { Refusal } from '../send/send-outcome.ts';
 
-type Parts = Pick<BrokerContext, 'config' | 'role' | 'store'>;
-type Rule = (parts: Parts) => Refusal | undefined;
+type Dependencies = Pick<BrokerContext, 'config' | 'role' | 'store'>;
+type Rule = (parts: Dependencies) => Refusal | undefined;
 
 const BUSY = '[REJECTREQUEST]system busy, start flow control for a while';
 
-function why({ role }: Parts): string {
+function why({ role }: Dependencies): string {
   if (!role.isOnline) return 'this broker has not joined its group yet';
   return `this broker is a slave${role.masterAddr === undefined ? '' : ` of ${role.masterAddr}`}`;
 }
@@ -63,7 +63,7 @@ const RULES: ReadonlyMap<number, Rule> = new Map([
 ]);
 
 /** A broker that starts as an online master stays one, so its handlers need no guard. */
-export function withRoleGuard(registry: HandlerRegistry, parts: Parts): HandlerRegistry {
+export function withRoleGuard(registry: HandlerRegistry, parts: Dependencies): HandlerRegistry {
   const { role } = parts;
   if (role.isOnline && !role.isSlave) return registry;
   return {

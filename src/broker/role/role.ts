@@ -5,8 +5,8 @@
 
 import { errorText } from '../../common/index.ts';
 import type { BrokerRole } from '../../store/index.ts';
-import { Duties, type DutyParts, type DutySet } from './duties.ts';
-import { SlaveSynchronize, type SynchronizeParts } from './slave-synchronize.ts';
+import { Duties, type DutyDependencies, type DutySet } from './duties.ts';
+import { SlaveSynchronize, type SynchronizeDependencies } from './slave-synchronize.ts';
 
 export const MASTER_ID = 0;
 
@@ -29,7 +29,7 @@ export class Role {
   /** The group's other brokers by id. Known only with enableSlaveActingMaster or lockInStrictMode. */
   members: ReadonlyMap<number, string> = new Map();
 
-  readonly #parts: DutyParts & SynchronizeParts;
+  readonly #parts: DutyDependencies & SynchronizeDependencies;
   readonly #duties: Duties;
   #synchronize: SlaveSynchronize | undefined;
   /** The last one that has copied topics. It knows which topics its master never reported. */
@@ -39,7 +39,7 @@ export class Role {
   #isActing = false;
   #stopped = false;
 
-  constructor(parts: DutyParts & SynchronizeParts) {
+  constructor(parts: DutyDependencies & SynchronizeDependencies) {
     this.#parts = parts;
     this.#duties = new Duties(parts);
     parts.store.watchLog({ cut: (offset) => this.#logCut(offset) });

@@ -8,7 +8,7 @@ import type { NameServerRegistration } from '../register/name-server-registratio
 import { registeredMembers } from './registered-members.ts';
 import { MASTER_ID } from './role.ts';
 
-export type RouteWatchParts = Pick<
+export type RouteWatchDependencies = Pick<
   BrokerContext,
   'config' | 'peerClock' | 'logger' | 'role' | 'reach' | 'brokerAddress'
 >;
@@ -21,7 +21,7 @@ const FINDING = 'master-not-routed';
 
 /** Returns the function that ends the watch. `isElected`: this master has a better claim than any other broker. */
 export function watchRoute(
-  parts: RouteWatchParts,
+  parts: RouteWatchDependencies,
   registration: NameServerRegistration,
   isElected: boolean,
 ): () => void {

@@ -9,17 +9,17 @@ import { saveInTurn } from '../config-manager.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
 import { type CopiedTable, CopyStatus } from './copy-status.ts';
 import { GROUPS, type PagedTable, PeerBroker, TOPICS } from './peer-broker.ts';
-import { ProgressCopy, type ProgressParts, refuseShorterLog } from './progress-copy.ts';
+import { ProgressCopy, type ProgressDependencies, refuseShorterLog } from './progress-copy.ts';
 import { Rounds } from './rounds.ts';
 
-export type SynchronizeParts = ProgressParts &
+export type SynchronizeDependencies = ProgressDependencies &
   Pick<BrokerContext, 'reach' | 'topics' | 'mappings' | 'groups' | 'requestModes'>;
 
 export class SlaveSynchronize {
   readonly masterAddr: string;
   /** Whether the master has answered in the last round. */
   isReachable = false;
-  readonly #parts: SynchronizeParts;
+  readonly #parts: SynchronizeDependencies;
   readonly #master: PeerBroker;
   readonly #isFollowing: () => boolean;
   readonly #fetching: Rounds;
@@ -31,7 +31,7 @@ export class SlaveSynchronize {
   /** Topics with messages here that the master's table has left out; true until the master was asked about them. */
   #strays = new Map<string, boolean>();
 
-  constructor(parts: SynchronizeParts, masterAddr: string, isFollowing: () => boolean) {
+  constructor(parts: SynchronizeDependencies, masterAddr: string, isFollowing: () => boolean) {
     const { config, logger, peerClock: clock, reach } = parts;
     this.masterAddr = masterAddr;
     this.#parts = parts;

@@ -11,7 +11,7 @@ import { logTail } from './change-feed.ts';
 import { PeerBroker } from './peer-broker.ts';
 import { registeredMembers } from './registered-members.ts';
 
-type Parts = Pick<
+type Dependencies = Pick<
   BrokerContext,
   'brokerAddress' | 'config' | 'logger' | 'offsets' | 'orders' | 'reach' | 'role' | 'schedule' | 'store'
 >;
@@ -20,7 +20,7 @@ type Parts = Pick<
 const MAX_WAIT_MS = 2000;
 
 /** To be called before the services start. It never rejects: without a slave's progress, more is repeated. */
-export async function takeBackProgress(parts: Parts, registration: NameServerRegistration): Promise<void> {
+export async function takeBackProgress(parts: Dependencies, registration: NameServerRegistration): Promise<void> {
   const { brokerAddress, config, logger, reach, role, store } = parts;
   if (store.recovery.clean || role.isSlave || !role.isOnline || config.skipPreOnline) return;
   const invoke: Invoke = (address, code, ext, body) => reach.invoke(address, code, ext, body, MAX_WAIT_MS);
@@ -37,7 +37,7 @@ export async function takeBackProgress(parts: Parts, registration: NameServerReg
   }
 }
 
-async function takeFrom({ offsets, orders, schedule, store }: Parts, slave: PeerBroker): Promise<void> {
+async function takeFrom({ offsets, orders, schedule, store }: Dependencies, slave: PeerBroker): Promise<void> {
   const theirs = await slave.logTail();
   // Progress that describes messages which this log has lost would make consumers skip the ones that take their place.
   if (theirs.logEnd > store.watermarks.wrote || !(await logTail(store, theirs.logEnd)).equals(theirs.bytes)) {

@@ -4,7 +4,7 @@
 import type { JsonObject, PrettyDocument } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type Adoption, type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type Adoption, type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readIntegerMap } from '../json-fields.ts';
 import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
@@ -23,7 +23,7 @@ export class DelayOffsets extends ConfigManager {
   /** When adopted offsets were last saved, on the monotonic clock. */
   #adoptedSaveMs = Number.NEGATIVE_INFINITY;
 
-  constructor(environment: ConfigEnvironment, { config, store }: { config: BrokerConfig; store: MessageStore }) {
+  constructor(environment: ConfigDependencies, { config, store }: { config: BrokerConfig; store: MessageStore }) {
     super(environment, 'delayOffset.json');
     this.#config = config;
     this.#store = store;

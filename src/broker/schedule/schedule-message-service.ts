@@ -43,7 +43,7 @@ import {
 } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { BrokerStats } from '../broker-stats.ts';
-import type { ConfigEnvironment } from '../config-manager.ts';
+import type { ConfigDependencies } from '../config-manager.ts';
 import { copyOf, parseJavaInt, toPutRequest } from '../internal-put.ts';
 import { OwnLog } from '../own-log.ts';
 import { isHalfTopic, RETRY_GROUP_TOPIC_PREFIX, SCHEDULE_TOPIC, topicNameFault } from '../topic/topic-names.ts';
@@ -59,17 +59,17 @@ const MAX_TOLD = 1000;
 /** Most messages delivered in one event-loop turn. */
 const TURN_MESSAGES = 256;
 /** Most deliveries of a level that may wait for the disk, unless they are asynchronous. */
-const MOST_PENDING = 1024;
+const MAX_PENDING = 1024;
 /** Ms between two checks for new messages in idle levels. */
 const LOOK_MS = 500;
 /** Longest timer; the runtime's timers are limited to 31 bits. */
-const MOST_WAIT_MS = 86_400_000;
+const MAX_WAIT_MS = 86_400_000;
 /** Limits for one run. */
 const RUN_MESSAGES = 32;
 const RUN_BYTES = 1024 * 1024;
 
 /** The parts of the broker that this service uses. */
-export interface ScheduleParts {
+export interface ScheduleDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   /** Address of this broker, as records store it. */
@@ -115,8 +115,8 @@ export class ScheduleMessageService implements RetentionFloor {
   readonly name = 'the delay levels';
   readonly offsets: DelayOffsets;
   readonly log: OwnLog;
-  readonly #environment: ConfigEnvironment;
-  readonly #parts: ScheduleParts;
+  readonly #environment: ConfigDependencies;
+  readonly #parts: ScheduleDependencies;
   readonly #delays: readonly number[];
   readonly #levels: Level[] = [];
   #timers: Timer[] = [];
@@ -130,7 +130,7 @@ export class ScheduleMessageService implements RetentionFloor {
   readonly #seldom: SeldomWarning;
   readonly #units = new QueueUnits();
 
-  constructor(environment: ConfigEnvironment, parts: ScheduleParts) {
+  constructor(environment: ConfigDependencies, parts: ScheduleDependencies) {
     this.offsets = new DelayOffsets(environment, parts);
     this.#environment = environment;
     this.#parts = parts;
@@ -282,7 +282,7 @@ export class ScheduleMessageService implements RetentionFloor {
       return;
     }
     level.wakeMs = atMs;
-    level.timer = clock.after(Math.min(waitMs, MOST_WAIT_MS), () => {
+    level.timer = clock.after(Math.min(waitMs, MAX_WAIT_MS), () => {
       level.timer = undefined;
       this.#run(level);
     });
@@ -481,7 +481,7 @@ export class ScheduleMessageService implements RetentionFloor {
 
   get #mostPending(): number {
     const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxPendingLimit } = this.#parts.config;
-    return enableScheduleAsyncDeliver ? scheduleAsyncDeliverMaxPendingLimit : MOST_PENDING;
+    return enableScheduleAsyncDeliver ? scheduleAsyncDeliverMaxPendingLimit : MAX_PENDING;
   }
 
   #whenDurable(level: Level, flight: Flight): void {

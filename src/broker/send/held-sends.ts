@@ -9,7 +9,7 @@ import { refuse } from './send-outcome.ts';
 type Context = Pick<BrokerContext, 'config' | 'stats' | 'store' | 'topics'>;
 
 /** Limit for held requests. A connection that exceeds it is paused until its request is done. */
-const MOST_BYTES = 16 * 1024 * 1024;
+const MAX_BYTES = 16 * 1024 * 1024;
 
 export class HeldSends {
   readonly #context: Context;
@@ -26,7 +26,7 @@ export class HeldSends {
     const { bytes, channel } = held;
     this.#bytes += bytes;
     // A long batch is appended several turns after it is handled. The connection's later requests must wait for it.
-    const isAlone = this.#bytes > MOST_BYTES || bytes > LONG_BATCH_BYTES;
+    const isAlone = this.#bytes > MAX_BYTES || bytes > LONG_BATCH_BYTES;
     if (isAlone) channel.holdInput();
     context.topics.afterSave(topic, (failure) => {
       this.#bytes -= bytes;

@@ -25,7 +25,7 @@ type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 
 const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
 /** Most records to read for one key: the message, its rolled copies, and delete orders. */
-const MOST_RECORDS = 32;
+const MAX_RECORDS = 32;
 /** The index does not move while replicas confirm nothing. */
 const MAX_INDEX_WAIT_MS = 3000;
 
@@ -145,7 +145,7 @@ async function fateOf(
   const { records } = await store.queryMessage(
     TIMER_TOPIC,
     handle.messageId,
-    MOST_RECORDS,
+    MAX_RECORDS,
     0,
     Number.MAX_SAFE_INTEGER,
     'U',

@@ -27,7 +27,7 @@ type Context = Pick<
 /** Ms that a client has to take its reply. */
 const CLIENT_ANSWER_MS = 10_000;
 /** A client that leaves more than this unread gets no replies: they would fill the memory. */
-const MOST_UNSENT_BYTES = 8 * 1024 * 1024;
+const MAX_UNSENT_BYTES = 8 * 1024 * 1024;
 
 export class ReplyMessageProcessor {
   readonly #context: Context;
@@ -115,7 +115,7 @@ export class ReplyMessageProcessor {
     if (clientId === undefined) return `reply message properties[${PropertyName.REPLY_TO_CLIENT}] is null`;
     const channel = producers.findChannel(clientId);
     if (channel === undefined) return `push reply message fail, channel of <${clientId}> not found.`;
-    if (channel.unsentBytes > MOST_UNSENT_BYTES) {
+    if (channel.unsentBytes > MAX_UNSENT_BYTES) {
       return `push reply message to ${clientId} fail. (it has left ${channel.unsentBytes} bytes unread)`;
     }
     // Only the client's copy gets the time. The message is stored as it arrived.

@@ -19,7 +19,7 @@ const ENTRY_BYTES = 44;
 const HEAD_BYTES = 4;
 /** The key starts with the topic's number. */
 const TOPIC_BYTES = 4;
-const LEAST_HEADS = 4096;
+const MIN_HEADS = 4096;
 /** Longer keys are replaced by their SHA-256. */
 const LONG_KEY_BYTES = 256;
 
@@ -62,7 +62,7 @@ export class SendWindow {
   readonly #maxBytes: number;
   readonly #seed: number;
   readonly #chunks: Chunk[] = [];
-  #heads = new Int32Array(LEAST_HEADS).fill(-1);
+  #heads = new Int32Array(MIN_HEADS).fill(-1);
   /** Numbers of the next entry and of the oldest remaining one. */
   #next = 0;
   #oldest = 0;

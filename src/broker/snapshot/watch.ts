@@ -9,7 +9,7 @@ import type { Follower, NetworkState, ReplicationState, Totals } from './types.t
 const SAMPLE_MS = 1000;
 const MINUTE_SAMPLES = 60;
 const RATE_SAMPLES = 10;
-const MOST_STORE_TIMES = 50_000;
+const MAX_STORE_TIMES = 50_000;
 
 /** Measures how long a position takes to get where its leader once was. */
 class Pursuit {
@@ -97,7 +97,7 @@ export class Watch {
     if (known !== undefined) return known;
     const time = await this.#store.messageStoreTimestamp(topic, queueId, offset).catch(() => -1);
     if (time < 0) return undefined;
-    if (this.#storeTimes.size >= MOST_STORE_TIMES) this.#storeTimes.clear();
+    if (this.#storeTimes.size >= MAX_STORE_TIMES) this.#storeTimes.clear();
     this.#storeTimes.set(key, time);
     return time;
   }

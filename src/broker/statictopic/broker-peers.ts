@@ -13,7 +13,7 @@ import {
 import { readObject, readText } from '../json-fields.ts';
 import { askNameServers, type NameServers, topicRoute } from '../name-servers.ts';
 
-export interface BrokerPeersDeps extends NameServers {
+export interface BrokerPeersDependencies extends NameServers {
   readonly clock: Clock;
 }
 
@@ -23,13 +23,13 @@ const MASTER = '0';
 const ASK_AGAIN_MS = 1_000;
 
 export class BrokerPeers {
-  readonly #deps: BrokerPeersDeps;
+  readonly #deps: BrokerPeersDependencies;
   #addresses = new Map<string, string>();
   #askedAt = Number.NEGATIVE_INFINITY;
   /** The query in progress. */
   #asking: Promise<void> | undefined;
 
-  constructor(deps: BrokerPeersDeps) {
+  constructor(deps: BrokerPeersDependencies) {
     this.#deps = deps;
   }
 

@@ -26,7 +26,7 @@ import type { TopicQueueMappingManager } from './topic-queue-mapping-manager.ts'
 
 const PERIOD_MS = 5 * 60_000;
 
-export interface MappingCleanDeps {
+export interface MappingCleanDependencies {
   readonly config: BrokerConfig;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -39,11 +39,11 @@ export interface MappingCleanDeps {
 type Places = Map<number, readonly LogicQueueMappingItem[] | undefined>;
 
 export class MappingCleanService {
-  readonly #deps: MappingCleanDeps;
+  readonly #deps: MappingCleanDependencies;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
 
-  constructor(deps: MappingCleanDeps) {
+  constructor(deps: MappingCleanDependencies) {
     this.#deps = deps;
   }
 

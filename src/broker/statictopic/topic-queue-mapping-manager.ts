@@ -3,7 +3,7 @@
 // TopicQueueMappingManager.
 
 import { GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readObject } from '../json-fields.ts';
 import {
@@ -22,7 +22,7 @@ export class TopicQueueMappingManager extends ConfigManager {
   #table = new Map<string, TopicQueueMappingDetail>();
 
   /** @param changed called after every change, so that cached lookups are repeated */
-  constructor(environment: ConfigEnvironment, brokerName: string, changed: () => void = () => {}) {
+  constructor(environment: ConfigDependencies, brokerName: string, changed: () => void = () => {}) {
     super(environment, 'topicQueueMapping.json');
     this.#brokerName = brokerName;
     this.#changed = changed;

@@ -16,7 +16,7 @@ const FIRST_POP_TIME = nameBytes('1ST_POP_TIME');
 const FINDING_MS = 3_600_000;
 const properties = new PropertyTable();
 
-interface Parts {
+interface Dependencies {
   readonly groups: SubscriptionGroupManager;
   readonly logger: Logger;
 }
@@ -28,7 +28,7 @@ export function mayBeRetryTopicOf(topic: string, group: string): boolean {
 }
 
 /** Narrows the filter of a pull or pop to the group's own records. Other topics, and readers such as tools, keep their filter. */
-export function ownRetries(parts: Parts, topic: string, group: string, filter: TagFilter): TagFilter {
+export function ownRetries(parts: Dependencies, topic: string, group: string, filter: TagFilter): TagFilter {
   const isAmbiguous = topic.startsWith(RETRY_GROUP_TOPIC_PREFIX) && topic.includes('_');
   return isAmbiguous && mayBeRetryTopicOf(topic, group) ? new OwnRetries(parts, topic, group, filter) : filter;
 }
@@ -37,13 +37,13 @@ class OwnRetries implements TagFilter, RecordFilter {
   readonly all: boolean;
   readonly codes: ReadonlySet<number>;
   readonly record: RecordFilter = this;
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   readonly #topic: string;
   readonly #group: string;
   readonly #wanted: RecordFilter | undefined;
   #hasTold = false;
 
-  constructor(parts: Parts, topic: string, group: string, { all, codes, record }: TagFilter) {
+  constructor(parts: Dependencies, topic: string, group: string, { all, codes, record }: TagFilter) {
     this.all = all;
     this.codes = codes;
     this.#parts = parts;

@@ -9,7 +9,7 @@ import { ANY_NAME, holdsAnyName, type NameRules, nameFault } from '../../io/inde
 import { ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readInteger, readObject, readTable } from '../json-fields.ts';
 import { alterAttributes, GROUP_ATTRIBUTES } from '../topic/attributes.ts';
@@ -50,7 +50,7 @@ export class SubscriptionGroupManager extends ConfigManager {
   readonly #forbidden = new Map<string, Map<string, number>>();
   #saveWaits = false;
 
-  constructor(environment: ConfigEnvironment, config: BrokerConfig) {
+  constructor(environment: ConfigDependencies, config: BrokerConfig) {
     super(environment, tableFileName('subscriptionGroups'), { name: 'subscriptionGroups', check: readGroups });
     this.#config = config;
     this.dataVersion = new DataVersion(environment.clock.now());

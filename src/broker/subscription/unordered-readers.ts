@@ -13,7 +13,7 @@ const FINDING_MS = 300_000;
 const RENEW_MS = 30_000;
 const MAX_READERS = 1000;
 
-interface Parts {
+interface Dependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly consumers: ConsumerManager;
@@ -21,11 +21,11 @@ interface Parts {
 }
 
 export class UnorderedReaders {
-  readonly #parts: Parts;
+  readonly #parts: Dependencies;
   /** When each `topic@group` was last noted, on the monotonic clock. */
   readonly #notedMs = new Map<string, number>();
 
-  constructor(parts: Parts) {
+  constructor(parts: Dependencies) {
     this.#parts = parts;
   }
 

@@ -8,8 +8,8 @@ import type { TimerRecord } from './timer-record.ts';
 
 /** Limits for one read. */
 const MOST = 128;
-const MOST_BYTES = 1024 * 1024;
-const KEPT_BYTES = 4 * MOST_BYTES;
+const MAX_BYTES = 1024 * 1024;
+const KEPT_BYTES = 4 * MAX_BYTES;
 const NO_BYTES = new Uint8Array(0);
 
 /** Why a unit has no message. `isLater`: the disk can't be read now; otherwise the message will never be found there. */
@@ -72,7 +72,7 @@ export class Fetched {
 export class RecordFetch {
   readonly #store: MessageStore;
   readonly #result = new GetResult();
-  #bytes: Uint8Array = new Uint8Array(MOST_BYTES);
+  #bytes: Uint8Array = new Uint8Array(MAX_BYTES);
 
   constructor(store: MessageStore) {
     this.#store = store;
@@ -87,7 +87,7 @@ export class RecordFetch {
     for (let i = from; i < due.count && fetched.length < Math.min(most, MOST); i++) {
       const offset = due.offsets[i]!;
       const size = due.sizes[i]!;
-      if (wanted.length > 0 && bytes + size > MOST_BYTES) break;
+      if (wanted.length > 0 && bytes + size > MAX_BYTES) break;
       if (offset < minimum) fetched.push(gone('the CommitLog begins behind it'));
       else if (offset + size > committed) fetched.push(gone('the CommitLog ends before it'));
       else {
@@ -98,7 +98,7 @@ export class RecordFetch {
     }
     if (wanted.length === 0) return fetched;
     if (this.#bytes.length < bytes || this.#bytes.length > KEPT_BYTES) {
-      this.#bytes = new Uint8Array(Math.max(bytes, MOST_BYTES));
+      this.#bytes = new Uint8Array(Math.max(bytes, MAX_BYTES));
     }
     const failure = await this.#fetch(due, wanted, fetched, from, this.#bytes, bytes);
     if (failure === undefined) return fetched;

@@ -19,7 +19,7 @@ const STOP_MS = 1500;
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const REAL_QID = nameBytes(PropertyName.REAL_QID);
 
-export interface SlotParts {
+export interface SlotDependencies {
   readonly state: TimerState;
   readonly slots: TimerSlots;
   readonly queue: TimerQueue;
@@ -29,7 +29,7 @@ export interface SlotParts {
 }
 
 export class SlotDelivery {
-  readonly #parts: SlotParts;
+  readonly #parts: SlotDependencies;
   readonly #record = new TimerRecord();
   /** A slot that was interrupted by a stop, and where its rest begins. */
   #partial: { slotMs: number; due: DueUnits; done: number } | undefined;
@@ -37,7 +37,7 @@ export class SlotDelivery {
   /** The messages of the rows of a slot that also has units in the wheel. */
   readonly #ofRows = new Set<string>();
 
-  constructor(parts: SlotParts) {
+  constructor(parts: SlotDependencies) {
     this.#parts = parts;
     this.#pace = new Pace(parts.state, parts.state.store.config.timerRocksDBTimeExpiredMaxTps);
   }

@@ -16,7 +16,7 @@ const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
 const TIMER_ROLL_LABEL = nameBytes(PropertyName.TIMER_ROLL_LABEL);
 /** With so many unwritten rows, the reader of the queue waits for the database. */
-const MOST_UNWRITTEN = 8192;
+const MAX_UNWRITTEN = 8192;
 
 export class Timeline {
   readonly rows: MessageRows;
@@ -89,7 +89,7 @@ export class Timeline {
   }
 
   get isFull(): boolean {
-    return this.rows.timer.unwritten >= MOST_UNWRITTEN;
+    return this.rows.timer.unwritten >= MAX_UNWRITTEN;
   }
 
   /** The first slot with rows that wait, or Infinity. It may lie before the timer's time. */

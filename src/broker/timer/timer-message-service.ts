@@ -18,7 +18,7 @@
 import { errorText, GantryError, type JsonObject, SeldomWarning, type Timer } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../store/index.ts';
-import type { Adoption, ConfigEnvironment } from '../config-manager.ts';
+import type { Adoption, ConfigDependencies } from '../config-manager.ts';
 import { OwnLog } from '../own-log.ts';
 import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { MetricsRevision } from './metrics-revision.ts';
@@ -26,7 +26,7 @@ import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progr
 import { RecallOrders } from './recall-orders.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { RowRolling } from './row-rolling.ts';
-import { SlotDelivery, type SlotParts } from './slot-delivery.ts';
+import { SlotDelivery, type SlotDependencies } from './slot-delivery.ts';
 import { Timeline } from './timeline.ts';
 import { TimerDelivery } from './timer-delivery.ts';
 import { TimerFigures } from './timer-figures.ts';
@@ -36,13 +36,13 @@ import { TimerQueue } from './timer-queue.ts';
 import { TimerRetention } from './timer-retention.ts';
 import { TimerSaving } from './timer-saving.ts';
 import { TimerSlots } from './timer-slots.ts';
-import { RETRY_MS, type TimerParts, TimerState } from './timer-state.ts';
+import { RETRY_MS, type TimerDependencies, TimerState } from './timer-state.ts';
 
 /** Number of ticks searched for the next slot with messages. */
 const HORIZON_TICKS = 4096;
 
 /** The parts of a running timer. */
-interface Work extends SlotParts {
+interface Work extends SlotDependencies {
   readonly slotDelivery: SlotDelivery;
   readonly saving: TimerSaving;
   readonly revision: MetricsRevision;
@@ -72,8 +72,8 @@ export class TimerMessageService implements RetentionFloor {
   readonly log: OwnLog;
   readonly figures: TimerFigures = new TimerFigures();
   readonly precisionMs: number;
-  readonly #environment: ConfigEnvironment;
-  readonly #parts: TimerParts;
+  readonly #environment: ConfigDependencies;
+  readonly #parts: TimerDependencies;
   #work: Work | undefined;
   #retention: TimerRetention | undefined;
   #slotDone: Promise<void> = Promise.resolve();
@@ -88,7 +88,7 @@ export class TimerMessageService implements RetentionFloor {
   /** Time of the last progress line in the log. */
   #toldMs = 0;
 
-  constructor(environment: ConfigEnvironment, parts: TimerParts) {
+  constructor(environment: ConfigDependencies, parts: TimerDependencies) {
     this.#environment = environment;
     this.#parts = parts;
     this.log = new OwnLog(parts.store);

@@ -2,7 +2,7 @@
 // doesn't depend on them. RocketMQ: TimerMetrics.
 
 import { type JsonObject, javaStringHash, type PrettyDocument, toJson } from '../../common/index.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion } from '../json-fields.ts';
 
@@ -18,7 +18,7 @@ export class TimerMetrics extends ConfigManager {
   readonly dataVersion: DataVersion;
   readonly #counts = new Map<string, Metric>();
 
-  constructor(environment: ConfigEnvironment) {
+  constructor(environment: ConfigDependencies) {
     super(environment, 'timermetrics');
     this.dataVersion = new DataVersion(environment.clock.now());
   }

@@ -10,10 +10,10 @@ import { TIMER_TOPIC } from '../topic/topic-names.ts';
 
 const { TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS, TIMER_DEL_UNIQKEY, TIMER_OUT_MS } = PropertyName;
 const PRECISIONS = [1000, 500, 200];
-const LEAST_PRECISION = 100;
+const MIN_PRECISION = 100;
 
 /** The parts of the broker that are needed for this. */
-export interface TimerPutParts {
+export interface TimerPutDependencies {
   readonly config: BrokerConfig;
   readonly clock: Clock;
   readonly random: Random;
@@ -28,14 +28,14 @@ export interface TimerRefusal {
 
 /** Length of a tick in ms. RocketMQ: setTimerPrecisionMs rounds down to 100, 200, 500 or 1000. */
 export function timerPrecision(config: BrokerConfig): number {
-  return PRECISIONS.find((precision) => config.timerPrecisionMs >= precision) ?? LEAST_PRECISION;
+  return PRECISIONS.find((precision) => config.timerPrecisionMs >= precision) ?? MIN_PRECISION;
 }
 
 /**
  * Redirects a message with a timer property. Leaves other messages unchanged, as well as those that are already due. A delay
  * level takes precedence (`applyDelayLevel`). After the put, `TimerMessageService.noted` must be called.
  */
-export function applyTimer(parts: TimerPutParts, message: Destination): TimerRefusal | undefined {
+export function applyTimer(parts: TimerPutDependencies, message: Destination): TimerRefusal | undefined {
   const { properties } = message;
   if (!isCounted(message.sysFlag) || message.topic === TIMER_TOPIC) return undefined;
   if (delayLevelOf(properties) > 0 || properties.has(TIMER_OUT_MS)) return undefined;
@@ -58,7 +58,7 @@ export function applyTimer(parts: TimerPutParts, message: Destination): TimerRef
 }
 
 /** Returns the slot for a message that is due at `deliver`, which must be later than `now`, or the reason for a refusal. */
-export function timerSlotOf(parts: TimerPutParts, deliver: number, now: number): number | TimerRefusal {
+export function timerSlotOf(parts: TimerPutDependencies, deliver: number, now: number): number | TimerRefusal {
   const { config, timer } = parts;
   if (!config.timerWheelEnable) return notEnabled(TIMER_DELIVER_MS);
   const mostMs = config.timerMaxDelaySec * 1000;
@@ -88,7 +88,7 @@ export function deleteKey(config: BrokerConfig, topic: string, uniqKey: string):
  * Refuses some messages when a slot has more than the limit, and all from twice the limit on. RocketMQ: isReject, whose formula
  * refuses fewer as the slot fills.
  */
-function congested({ config, random }: TimerPutParts, pending: number): TimerRefusal | undefined {
+function congested({ config, random }: TimerPutDependencies, pending: number): TimerRefusal | undefined {
   const limit = config.timerCongestNumEachSlot;
   if (pending <= limit) return undefined;
   const refused = pending >= limit * 2 || random.int(1000) > (1000 * (pending - limit)) / (limit + 0.1);

@@ -16,7 +16,7 @@ import {
 import { isNotAllowedSendTopic, TIMER_TOPIC, topicNameFault } from '../topic/topic-names.ts';
 
 /** Most digits of a time. */
-const MOST_DIGITS = 15;
+const MAX_DIGITS = 15;
 const MINUS = 0x2d;
 const ZERO = 0x30;
 const NO_BYTES = new Uint8Array(0);
@@ -114,7 +114,7 @@ export class TimerRecord implements SlotMessage {
     const start = this.properties.valueStart(index);
     const isNegative = source[start] === MINUS;
     let at = isNegative ? start + 1 : start;
-    if (at === end || end - at > MOST_DIGITS) return Number.NaN;
+    if (at === end || end - at > MAX_DIGITS) return Number.NaN;
     let value = 0;
     for (; at < end; at++) {
       const digit = source[at]! - ZERO;

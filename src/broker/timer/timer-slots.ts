@@ -7,7 +7,7 @@ import type { SlotMessage } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
 /** Messages that are later than this share one slot. */
-const MOST_LATE_MS = 604_800_000;
+const MAX_LATE_MS = 604_800_000;
 /** Number of ticks until an unreadable message is tried again. */
 const POSTPONE_TICKS = 10;
 
@@ -48,7 +48,7 @@ export class TimerSlots {
     // A slave drops each slot that its master has passed. So its own slot must not come before the master's.
     if (this.#rolls && this.#state.follows) return writeMs + this.windowMs;
     // The limit matters after a long downtime, since a unit stores its delay in 32 bits.
-    return this.#rolls ? onTheWay : Math.max(dueMs, writeMs - MOST_LATE_MS);
+    return this.#rolls ? onTheWay : Math.max(dueMs, writeMs - MAX_LATE_MS);
   }
 
   /** Whether the slot for a due time still holds undelivered messages of an earlier round. */

@@ -4,7 +4,7 @@ import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import type { ConfigEnvironment } from '../config-manager.ts';
+import type { ConfigDependencies } from '../config-manager.ts';
 import type { OwnLog } from '../own-log.ts';
 import type { Timeline } from './timeline.ts';
 import type { TimerFigures } from './timer-figures.ts';
@@ -13,7 +13,7 @@ import type { TimerMetrics } from './timer-metrics.ts';
 /** Ms until a failed step is repeated. */
 export const RETRY_MS = 500;
 
-export interface TimerParts {
+export interface TimerDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
@@ -58,8 +58,8 @@ export class TimerState {
   writeMs: number;
 
   constructor(
-    { clock, logger }: ConfigEnvironment,
-    { config, store, storeHost }: TimerParts,
+    { clock, logger }: ConfigDependencies,
+    { config, store, storeHost }: TimerDependencies,
     { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
     recovered: RecoveredTimer,
     queueMax: number,

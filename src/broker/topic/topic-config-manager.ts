@@ -11,7 +11,7 @@ import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable } f
 import { ANY_NAME, type NameRules, nameFault } from '../../io/index.ts';
 import { isLightQueue, tableFileName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type ConfigEnvironment, ConfigManager } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readTable } from '../json-fields.ts';
 import { asIoError } from '../sliced-save.ts';
@@ -57,7 +57,7 @@ export class TopicConfigManager extends ConfigManager {
   readonly #waiting = new Map<string, TopicSaved[]>();
   #saving = false;
 
-  constructor(environment: ConfigEnvironment, config: BrokerConfig, changed: TopicsChanged, created?: TopicCreated) {
+  constructor(environment: ConfigDependencies, config: BrokerConfig, changed: TopicsChanged, created?: TopicCreated) {
     super(environment, tableFileName('topics'), { name: 'topics', check: readTopics });
     this.#config = config;
     this.#changed = changed;

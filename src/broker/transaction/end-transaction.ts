@@ -58,7 +58,7 @@ const SLOW = [
 const LETTER_F = 0x66;
 const ZERO = 0x30;
 /** Most digits of a queue id. */
-const MOST_DIGITS = 9;
+const MAX_DIGITS = 9;
 
 export class EndTransactionProcessor {
   readonly #context: Context;
@@ -178,7 +178,7 @@ export class EndTransactionProcessor {
     const source = table.sourceOf(index);
     const start = table.valueStart(index);
     const end = table.valueEnd(index);
-    if (end - start > MOST_DIGITS) return -1;
+    if (end - start > MAX_DIGITS) return -1;
     let value = 0;
     for (let at = start; at < end; at++) {
       const digit = source[at]! - ZERO;

@@ -21,7 +21,7 @@ export interface Kept {
 }
 
 /** How many ended messages with several copies are remembered, so that a second commit doesn't store the message twice. */
-const MOST_SETTLED = 20_000;
+const MAX_SETTLED = 20_000;
 
 export class HalfQueue {
   readonly queueId: number;
@@ -156,7 +156,7 @@ export class HalfQueue {
   }
 
   #settle(offset: number): void {
-    if (this.#settled.size >= MOST_SETTLED) this.#settled.delete(this.#settled.values().next().value!);
+    if (this.#settled.size >= MAX_SETTLED) this.#settled.delete(this.#settled.values().next().value!);
     this.#settled.add(offset);
   }
 

@@ -15,7 +15,7 @@ import { TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
 export const REMOVE_TAG = 'd';
 const SEPARATOR = ',';
 /** Most ends collected while the store accepts nothing. */
-const MOST_GATHERED = 20_000;
+const MAX_GATHERED = 20_000;
 /** Ms until a failed write is repeated. */
 const RETRY_MS = 1000;
 
@@ -27,7 +27,7 @@ interface Gathered {
   lastWriteMs: number;
 }
 
-export interface OpParts {
+export interface OpDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   readonly clock: Clock;
@@ -36,7 +36,7 @@ export interface OpParts {
 }
 
 export class OpBatches {
-  readonly #parts: OpParts;
+  readonly #parts: OpDependencies;
   readonly #queues = new Map<number, Gathered>();
   readonly #properties: Uint8Array;
   readonly #result = new PutResult();
@@ -48,7 +48,7 @@ export class OpBatches {
   /** Queue offset after the last written record, by queue id. */
   readonly ends: Map<number, number> = new Map();
 
-  constructor(parts: OpParts) {
+  constructor(parts: OpDependencies) {
     this.#parts = parts;
     const properties = new Map<string, string>([
       [PropertyName.TAGS, REMOVE_TAG],
@@ -65,7 +65,7 @@ export class OpBatches {
 
   /** Returns false if too many ends wait, because the store accepts nothing. */
   hasRoom(queueId: number): boolean {
-    return (this.#queues.get(queueId)?.offsets.length ?? 0) < MOST_GATHERED;
+    return (this.#queues.get(queueId)?.offsets.length ?? 0) < MAX_GATHERED;
   }
 
   /** Adds the end of the half message at a queue offset. */
@@ -154,7 +154,7 @@ export class OpBatches {
 
 /** A record of ends, still without properties. */
 export function opMessage(
-  { clock, storeHost }: OpParts,
+  { clock, storeHost }: OpDependencies,
   topic: string,
   queueId: number,
   body: Uint8Array,
@@ -182,7 +182,7 @@ function digitsOf(value: number): number {
 
 const COMMA = 0x2c;
 const ZERO = 0x30;
-const MOST_DIGITS = 15;
+const MAX_DIGITS = 15;
 
 /** The half offsets in the body of a record. Invalid numbers are left out; undefined if there is no valid one. */
 export function offsetsIn(body: Uint8Array): number[] | undefined {
@@ -193,10 +193,10 @@ export function offsetsIn(body: Uint8Array): number[] | undefined {
     const byte = at === body.length ? COMMA : body[at]!;
     const digit = byte - ZERO;
     if (byte === COMMA) {
-      if (digits > 0 && digits <= MOST_DIGITS) offsets.push(value);
+      if (digits > 0 && digits <= MAX_DIGITS) offsets.push(value);
       value = 0;
       digits = 0;
-    } else if (digit < 0 || digit > 9) digits = MOST_DIGITS + 1;
+    } else if (digit < 0 || digit > 9) digits = MAX_DIGITS + 1;
     else {
       value = value * 10 + digit;
       digits++;

@@ -20,7 +20,7 @@ export interface EndedTransactions {
   reopen(queueId: number, newest: number): void;
 }
 
-export interface PendingParts {
+export interface PendingDependencies {
   readonly store: MessageStore;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -45,14 +45,14 @@ class Group implements AckTarget {
 }
 
 export class PendingEnds {
-  readonly #parts: PendingParts;
+  readonly #parts: PendingDependencies;
   readonly #free: Group[] = [];
   /** Groups whose messages are written and can be recorded. */
   readonly #stored: Group[] = [];
   #group: Group | undefined;
   #end = 0;
 
-  constructor(parts: PendingParts) {
+  constructor(parts: PendingDependencies) {
     this.#parts = parts;
     parts.store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
   }

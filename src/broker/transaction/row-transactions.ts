@@ -8,18 +8,18 @@ import { PutMessageStatus, PutResult, type TransRows } from '../../store/index.t
 import { copyOf, toPutRequest } from '../internal-put.ts';
 import { messageAt } from '../store-reads.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
-import { type OpParts, opMessage, REMOVE_TAG } from './op-batches.ts';
+import { type OpDependencies, opMessage, REMOVE_TAG } from './op-batches.ts';
 import type { TransactionCheck } from './transaction-check.ts';
 
 const OP_BODY = Uint8Array.of(0);
 const HALVES_PER_TURN = 32;
-const MOST_LISTED_BYTES = 4 * 1024 * 1024;
+const MAX_LISTED_BYTES = 4 * 1024 * 1024;
 
 export class RowTransactions {
   /** No half message before this queue offset is open. */
   position = 0;
   isChecking = false;
-  readonly #parts: OpParts;
+  readonly #parts: OpDependencies;
   readonly #rows: TransRows;
   readonly #check: TransactionCheck;
   readonly #ids: UniqueIds;
@@ -31,7 +31,7 @@ export class RowTransactions {
   /** The end of the log when this broker became master. Ends before it are known only through the rows. */
   #since = 0;
 
-  constructor(parts: OpParts, rows: TransRows, check: TransactionCheck) {
+  constructor(parts: OpDependencies, rows: TransRows, check: TransactionCheck) {
     this.#parts = parts;
     this.#rows = rows;
     this.#check = check;
@@ -65,7 +65,7 @@ export class RowTransactions {
       const half = await messageAt(store, offset).catch(() => undefined);
       if (half !== undefined) halves.push(withChecks(half, checks));
       bytes += size;
-      if (bytes >= MOST_LISTED_BYTES) break;
+      if (bytes >= MAX_LISTED_BYTES) break;
     }
     return { count: open.length, halves };
   }

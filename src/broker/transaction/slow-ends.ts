@@ -20,9 +20,9 @@ type Context = Pick<
 >;
 
 /** Most commits remembered in `#known`. */
-const MOST_KNOWN = 20_000;
+const MAX_KNOWN = 20_000;
 /** Most records compared when looking for a message that may already be stored. */
-const MOST_CANDIDATES = 32;
+const MAX_CANDIDATES = 32;
 const NOT_FOUND = 'Find prepared transaction message failed';
 
 /** The fields of the request, read before the first wait. */
@@ -91,7 +91,7 @@ export class SlowEnds {
     const { records } = await store.queryMessage(
       topic,
       half.messageId,
-      MOST_CANDIDATES,
+      MAX_CANDIDATES,
       0,
       Number.MAX_SAFE_INTEGER,
       'U',
@@ -104,7 +104,7 @@ export class SlowEnds {
   }
 
   #know(half: StoredMessage): void {
-    if (this.#known.size >= MOST_KNOWN) this.#known.delete(this.#known.values().next().value!);
+    if (this.#known.size >= MAX_KNOWN) this.#known.delete(this.#known.values().next().value!);
     this.#known.add(identityOf(half));
   }
 

@@ -24,7 +24,7 @@ import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } fro
 import { checkBody } from './check-body.ts';
 import { checkTimesOf, immunityOf, nameOf, originOf, parked, renewed } from './half-message.ts';
 import type { HalfQueue } from './half-queue.ts';
-import { type OpBatches, type OpParts, offsetsIn, REMOVE_TAG } from './op-batches.ts';
+import { type OpBatches, type OpDependencies, offsetsIn, REMOVE_TAG } from './op-batches.ts';
 import type { TransactionMetrics } from './transaction-metrics.ts';
 
 const RUN_MESSAGES = 32;
@@ -34,10 +34,10 @@ const RUN_PASSED = 4096;
 /** A kept half message is copied to the end of the queue when the scan is this many messages ahead. */
 const KEPT_SPAN = 10_000;
 /** Producers with more unsent bytes on their connection are not asked. */
-const MOST_UNSENT_BYTES = 4 * 1024 * 1024;
+const MAX_UNSENT_BYTES = 4 * 1024 * 1024;
 const HOUR_MS = 3_600_000;
 
-export interface CheckParts extends OpParts {
+export interface CheckDependencies extends OpDependencies {
   readonly producers: ProducerManager;
   readonly metrics: TransactionMetrics;
   readonly ops: OpBatches;
@@ -67,10 +67,10 @@ export type Verdict =
 class NotNow extends Error {}
 
 export class TransactionCheck {
-  readonly #parts: CheckParts;
+  readonly #parts: CheckDependencies;
   readonly counts: CheckCounts = { rounds: 0, checks: 0, renewed: 0, parked: 0, setAside: 0 };
 
-  constructor(parts: CheckParts) {
+  constructor(parts: CheckDependencies) {
     this.#parts = parts;
   }
 
@@ -316,7 +316,7 @@ export class TransactionCheck {
 
   #channelOf(group: string): ReturnType<ProducerManager['availableChannel']> {
     const channel = this.#parts.producers.availableChannel(group);
-    return channel !== undefined && channel.unsentBytes <= MOST_UNSENT_BYTES ? channel : undefined;
+    return channel !== undefined && channel.unsentBytes <= MAX_UNSENT_BYTES ? channel : undefined;
   }
 }
 

@@ -4,7 +4,7 @@
 
 import { errorText, type JsonObject, type PrettyDocument, type Timer, toJson } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type ConfigEnvironment, ConfigManager, type ConfigSource } from '../config-manager.ts';
+import { type ConfigDependencies, ConfigManager, type ConfigSource } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readInteger, readObject } from '../json-fields.ts';
 
@@ -21,7 +21,7 @@ export class TransactionMetrics extends ConfigManager {
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(environment: ConfigEnvironment, config: BrokerConfig) {
+  constructor(environment: ConfigDependencies, config: BrokerConfig) {
     super(environment, 'transactionMetrics');
     this.#config = config;
     this.dataVersion = new DataVersion(environment.clock.now());

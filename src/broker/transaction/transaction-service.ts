@@ -10,7 +10,7 @@ import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { type MessageStore, PutMessageStatus, type Removal, type RetentionFloor } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ProducerManager } from '../client/producer-manager.ts';
-import type { ConfigEnvironment } from '../config-manager.ts';
+import type { ConfigDependencies } from '../config-manager.ts';
 import { putInternal } from '../internal-put.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { OwnLog } from '../own-log.ts';
@@ -33,9 +33,9 @@ import { TransactionMetrics } from './transaction-metrics.ts';
 /** Ms between two checks whether the records of a round are on disk. */
 const SAVE_LOOK_MS = 500;
 /** Most event-loop turns that a round waits for its records to be dispatched. */
-const MOST_TURNS = 1000;
+const MAX_TURNS = 1000;
 
-export interface TransactionParts {
+export interface TransactionDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   readonly offsets: ConsumerOffsetManager;
@@ -60,8 +60,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   readonly rows: RowTransactions | undefined;
   /** Where the log ended when this broker became master. Half messages before it may have ends that nobody noted. */
   masterSince: number;
-  readonly #environment: ConfigEnvironment;
-  readonly #parts: TransactionParts;
+  readonly #environment: ConfigDependencies;
+  readonly #parts: TransactionDependencies;
   readonly #log: OwnLog;
   readonly #check: TransactionCheck;
   readonly #queues = new Map<number, HalfQueue>();
@@ -72,7 +72,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   /** Positions to commit when the log is flushed up to `end`. */
   #pending: { positions: readonly Positions[]; end: number } | undefined;
 
-  constructor(environment: ConfigEnvironment, parts: TransactionParts) {
+  constructor(environment: ConfigDependencies, parts: TransactionDependencies) {
     const { clock, logger } = environment;
     const { config, store, storeHost, producers, topics } = parts;
     this.#environment = environment;
@@ -230,7 +230,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     const { store } = this.#parts;
     await new Promise<void>((resolve) => store.whenDurable(store.watermarks.wrote, false, () => resolve()));
     for (const [queueId, end] of this.ops.ends) {
-      for (let turn = 0; turn < MOST_TURNS && store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queueId) < end; turn++) {
+      for (let turn = 0; turn < MAX_TURNS && store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queueId) < end; turn++) {
         await new Promise<void>((resolve) => this.#environment.clock.soon(resolve));
       }
     }

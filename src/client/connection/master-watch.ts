@@ -20,7 +20,7 @@ const FAILING_MS = 2000;
 /** Requests that wait for a new master. Further ones fail at once, so that an outage fills no memory. */
 const MAX_WAITING = 1000;
 
-export interface MasterWatchParts {
+export interface MasterWatchDependencies {
   readonly routes: RouteTable;
   readonly nameServers: NameServers;
   readonly connections: Connections;
@@ -31,7 +31,7 @@ export interface MasterWatchParts {
 }
 
 export class MasterWatch {
-  readonly #parts: MasterWatchParts;
+  readonly #parts: MasterWatchDependencies;
   readonly #timer: Timer;
   readonly #waiter: Waiter;
   /** The time of the last failure, by broker name. */
@@ -41,7 +41,7 @@ export class MasterWatch {
   #ticks = 0;
   #stopped = false;
 
-  constructor(parts: MasterWatchParts) {
+  constructor(parts: MasterWatchDependencies) {
     this.#parts = parts;
     this.#waiter = new Waiter(parts.clock);
     this.#timer = parts.clock.every(TICK_MS, () => this.#tick());

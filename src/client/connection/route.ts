@@ -94,7 +94,7 @@ export function parseTopicRoute(json: unknown): TopicRoute {
 const LOGIC_BROKER_PREFIX = '__syslo__';
 const GLOBAL_SCOPE = '__global__';
 /** RocketMQ has no limit. Every client holds all queues in memory. */
-const MOST_LOGIC_QUEUES = 65_536;
+const MAX_LOGIC_QUEUES = 65_536;
 
 export function isLogicBroker(brokerName: string): boolean {
   return brokerName.startsWith(LOGIC_BROKER_PREFIX);
@@ -108,7 +108,7 @@ function parseLogicQueues(mappings: unknown): LogicQueue[] {
       scope: String(info['scope'] ?? GLOBAL_SCOPE),
       bname: String(info['bname'] ?? ''),
       epoch: Number(info['epoch'] ?? 0),
-      totalQueues: Math.min(count(info['totalQueues']), MOST_LOGIC_QUEUES),
+      totalQueues: Math.min(count(info['totalQueues']), MAX_LOGIC_QUEUES),
       ids: Object.keys(record(info['currIdMap'] ?? {}, 'currIdMap')).map(Number),
     };
   });

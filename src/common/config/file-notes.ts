@@ -16,7 +16,7 @@ const KINDS = {
 } as const;
 
 /** More than this of one kind are counted and not listed, as when the file belongs to another product. */
-const MOST_LISTED = 20;
+const MAX_LISTED = 20;
 
 export class FileNotes {
   readonly #items = new Map<keyof typeof KINDS, string[]>();
@@ -31,8 +31,8 @@ export class FileNotes {
   list(kind: keyof typeof KINDS): string | undefined {
     const items = this.#items.get(kind);
     if (items === undefined) return undefined;
-    const more = items.length > MOST_LISTED ? ` and ${items.length - MOST_LISTED} more` : '';
-    return items.slice(0, MOST_LISTED).join(', ') + more;
+    const more = items.length > MAX_LISTED ? ` and ${items.length - MAX_LISTED} more` : '';
+    return items.slice(0, MAX_LISTED).join(', ') + more;
   }
 
   warnings(path: string): string[] {

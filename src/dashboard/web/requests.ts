@@ -5,7 +5,7 @@ import { type Values, withQuery } from './route.ts';
 import { saved } from './saved.ts';
 
 const TIMEOUT_MS = 15_000;
-const LONGEST_INTERVAL_MS = 10_000;
+const MAX_INTERVAL_MS = 10_000;
 const CHANGED = 'gantry-changed';
 export const NO_ANSWER = 'The broker does not answer.';
 
@@ -55,8 +55,8 @@ export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, inter
       last.current = next.data;
       setState(next);
       // A slow answer may have cost the broker much, so the next question waits longer.
-      const restMs = Math.min(LONGEST_INTERVAL_MS, Math.max(intervalMs, 10 * (performance.now() - start)));
-      if (intervalMs > 0) timer = setTimeout(poll, document.hidden ? LONGEST_INTERVAL_MS : restMs);
+      const restMs = Math.min(MAX_INTERVAL_MS, Math.max(intervalMs, 10 * (performance.now() - start)));
+      if (intervalMs > 0) timer = setTimeout(poll, document.hidden ? MAX_INTERVAL_MS : restMs);
     };
     void poll();
     const events = intervalMs > 0 ? [CHANGED, 'visibilitychange'] : [CHANGED];

@@ -20,7 +20,7 @@ import { type OwnBroker, OwnLink } from './own-broker.ts';
 import type { Topics } from './topics.ts';
 
 /** What the links of all clients share. At least one of `own` and `cluster` is there. */
-export interface LinkParts {
+export interface LinkDependencies {
   readonly own: OwnBroker | undefined;
   readonly cluster: Cluster | undefined;
   readonly topics: Topics;
@@ -35,7 +35,7 @@ const HEARTBEAT_TIMEOUT_MS = 3_000;
 const TRANSACTIONAL: ReadonlySet<string> = new Set(['TRANSACTION', 'MIXED']);
 
 export class ClientLink implements BrokerLink {
-  readonly #parts: LinkParts;
+  readonly #parts: LinkDependencies;
   readonly #client: ClientIdentity;
   readonly #own: OwnLink | undefined;
   #connections: ClientConnections | undefined;
@@ -47,7 +47,7 @@ export class ClientLink implements BrokerLink {
   /** Changes when the client leaves, so that a registration under way does not bring it back. */
   #stay = 0;
 
-  constructor(parts: LinkParts, client: ClientIdentity) {
+  constructor(parts: LinkDependencies, client: ClientIdentity) {
     this.#parts = parts;
     this.#client = client;
     this.#own = parts.own && new OwnLink(parts.own, client, parts.cluster);

@@ -23,7 +23,7 @@ import type {
   RemotingDoor,
   TopicInfo,
 } from './brokers.ts';
-import { ClientLink, type LinkParts } from './client-link.ts';
+import { ClientLink, type LinkDependencies } from './client-link.ts';
 import { Cluster, type ClusterReach } from './cluster.ts';
 import { ClusterTables } from './cluster-tables.ts';
 import { heartbeatBody } from './heartbeat.ts';
@@ -45,7 +45,7 @@ export class ProxyBrokers implements Brokers {
   readonly access: AccessControl;
   readonly budget: MemoryBudget;
   readonly #tables: ClusterTables | undefined;
-  readonly #parts: LinkParts;
+  readonly #parts: LinkDependencies;
   readonly #logger: Logger;
   readonly #groups: Remembered<GroupInfo> | undefined;
   readonly #hasCredentials: boolean;

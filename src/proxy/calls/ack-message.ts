@@ -8,15 +8,15 @@ import { Code } from '../protocol/codes.ts';
 import type { AckEntry, AckRequest } from '../protocol/hot-requests.ts';
 import type { Status } from '../protocol/types.ts';
 import type { WireWriter } from '../protocol/wire-writer.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { OK, ProxyError, status, statusOf } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { EntriesAnswer, type ResultEntry, writeStatus } from './answers.ts';
 import { BatchAcks } from './batch-acks.ts';
 import { ackMessage as ackHeld, ackRequest } from './held-messages.ts';
 
 const ACK_FAILED = status(Code.INTERNAL_SERVER_ERROR, 'ack failed: status is abnormal');
 
-export function ackMessage(parts: ProxyParts, { call, session }: Caller, request: AckRequest): undefined {
+export function ackMessage(parts: ProxyDependencies, { call, session }: Caller, request: AckRequest): undefined {
   const topic = topicName(request.topic);
   const group = groupName(request.group);
   const { entries } = request;

@@ -7,8 +7,8 @@ import type { BrokerLink } from '../brokers/brokers.ts';
 import { type Held, TIMEOUT_MS } from './held-messages.ts';
 
 /** Limits for the messages of a request, and for the bits of a check point. They keep a body below 1 MiB. */
-const MOST_MESSAGES = 1000;
-const MOST_BITS = 2048;
+const MAX_MESSAGES = 1000;
+const MAX_BITS = 2048;
 
 interface Batch {
   readonly brokerName: string;
@@ -30,7 +30,7 @@ export class BatchAcks {
   add({ group, handle, liteTopic, topic }: Held, listener: AnswerListener): boolean {
     const { brokerName, invisibleTimeMs, popTime, queueId, retryFlag, reviveQueueId, startOffset } = handle;
     const bit = handle.queueOffset - startOffset;
-    if (liteTopic || bit < 0 || bit >= MOST_BITS) return false;
+    if (liteTopic || bit < 0 || bit >= MAX_BITS) return false;
     const batch: Batch = this.#batches.get(brokerName) ?? { brokerName, topic, checkPoints: new Map(), listeners: [] };
     this.#batches.set(brokerName, batch);
     const key = `${retryFlag} ${queueId} ${startOffset} ${popTime} ${invisibleTimeMs} ${reviveQueueId}`;
@@ -39,7 +39,7 @@ export class BatchAcks {
       batch.checkPoints.set(key, ack);
     }
     batch.checkPoints.get(key)!.bits.push(bit);
-    if (batch.listeners.push(listener) === MOST_MESSAGES) this.#send(batch);
+    if (batch.listeners.push(listener) === MAX_MESSAGES) this.#send(batch);
     return true;
   }
 

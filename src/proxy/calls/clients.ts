@@ -15,8 +15,8 @@ import type {
   Subscription,
   TelemetryCommand,
 } from '../protocol/types.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { OK, ProxyError, status } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { dropLiteSubscriptions } from './lite.ts';
 
 const CONSUMERS: ReadonlySet<number> = new Set([
@@ -29,7 +29,11 @@ const CONSUMERS: ReadonlySet<number> = new Set([
  * RocketMQ: refuses a client that has sent no settings. Go and Python clients send none for minutes after a restart, so
  * we use the heartbeat's own data.
  */
-export async function heartbeat(parts: ProxyParts, caller: Caller, request: HeartbeatRequest): Promise<StatusResponse> {
+export async function heartbeat(
+  parts: ProxyDependencies,
+  caller: Caller,
+  request: HeartbeatRequest,
+): Promise<StatusResponse> {
   const { session } = caller;
   const { settings } = session;
   checkNamespace(parts, caller, settings);
@@ -49,7 +53,7 @@ export async function heartbeat(parts: ProxyParts, caller: Caller, request: Hear
 }
 
 export async function notifyClientTermination(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   { session }: Caller,
   _request: NotifyClientTerminationRequest,
 ): Promise<StatusResponse> {
@@ -61,7 +65,7 @@ export async function notifyClientTermination(
 
 /** Handles one command from a client; `reply` sends to it. @throws ProxyError if the client is refused */
 export async function telemetry(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   caller: Caller,
   command: TelemetryCommand,
   reply: (command: TelemetryCommand) => void,
@@ -96,14 +100,14 @@ function mayMissSettings({ publishing, subscription, userAgent }: Settings): boo
 }
 
 /** Clients name their namespace in a header, in their settings, or in both. */
-function checkNamespace({ brokers }: ProxyParts, { call }: Caller, settings: Settings | undefined): void {
+function checkNamespace({ brokers }: ProxyDependencies, { call }: Caller, settings: Settings | undefined): void {
   const resource = settings?.subscription?.group ?? settings?.publishing?.topics[0];
   const namespace = call.headers['x-mq-namespace'] || resource?.resourceNamespace;
   if (namespace) reportNamespace(brokers, String(namespace));
 }
 
 /** Registers the client from its settings. Returns the settings that it must use. */
-async function accept(parts: ProxyParts, session: ClientSession, settings: Settings): Promise<Settings> {
+async function accept(parts: ProxyDependencies, session: ClientSession, settings: Settings): Promise<Settings> {
   const { publishing, subscription } = settings;
   if (publishing) {
     const producers = publishing.topics.map(topicName);

@@ -8,8 +8,8 @@ import type { ClientSession } from '../clients/client-session.ts';
 import { checkNotExpired, type ProxyHandle, proxyHandleText } from '../messages/receipt-handles.ts';
 import { Code } from '../protocol/codes.ts';
 import type { Text } from '../protocol/text.ts';
+import type { ProxyDependencies } from '../proxy-dependencies.ts';
 import { expectSuccess, ProxyError } from '../proxy-error.ts';
-import type { ProxyParts } from '../proxy-parts.ts';
 
 export const TIMEOUT_MS = 2_000;
 
@@ -24,7 +24,7 @@ export interface Held {
   readonly liteTopic: string | null;
 }
 
-type Clocked = Pick<ProxyParts, 'clock'>;
+type Clocked = Pick<ProxyDependencies, 'clock'>;
 
 function fieldsOf({ group, handle, liteTopic, topic }: Held): ExtFields {
   return {

@@ -6,8 +6,8 @@ import { liteQuotaOf } from '../clients/client-settings.ts';
 import { checkLiteTopic, groupName, topicName } from '../messages/names.ts';
 import { Code } from '../protocol/codes.ts';
 import type { OffsetOption, StatusResponse, SyncLiteSubscriptionRequest } from '../protocol/types.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { expectSuccess, OK, ProxyError } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { checkBoundTopic } from './clients.ts';
 import { readable } from './queue-choice.ts';
 import { topicOf } from './routes.ts';
@@ -19,7 +19,7 @@ const PARTIAL_ADD = 0;
 const QUOTA_BUFFER = 300;
 
 export async function syncLiteSubscription(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   { session }: Caller,
   request: SyncLiteSubscriptionRequest,
 ): Promise<StatusResponse> {
@@ -55,13 +55,18 @@ export async function syncLiteSubscription(
 }
 
 /** Without this, brokers would hold messages of shared lite topics for a client that has gone. */
-export async function dropLiteSubscriptions(parts: ProxyParts, session: ClientSession): Promise<void> {
+export async function dropLiteSubscriptions(parts: ProxyDependencies, session: ClientSession): Promise<void> {
   const { clientId, lite } = session;
   if (lite === undefined) return;
   await tellBrokers(parts, session, lite.topic, { action: 'COMPLETE_REMOVE', clientId, ...lite, liteTopicSet: [] });
 }
 
-async function tellBrokers(parts: ProxyParts, session: ClientSession, topic: string, wish: JsonObject): Promise<void> {
+async function tellBrokers(
+  parts: ProxyDependencies,
+  session: ClientSession,
+  topic: string,
+  wish: JsonObject,
+): Promise<void> {
   const body = toJsonBytes({ subscriptionSet: [wish] });
   const { queues } = await topicOf(parts, topic);
   // A lite topic may lie at any broker.

@@ -18,8 +18,8 @@ import type {
   StatusResponse,
   UpdateOffsetRequest,
 } from '../protocol/types.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { expectSuccess, OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { beginWithStatus, endAnswer } from './answers.ts';
 
 const TIMEOUT_MS = 3_000;
@@ -27,7 +27,11 @@ const TIMEOUT_MS = 3_000;
 const SUSPEND = 2;
 const WITH_SUBSCRIPTION = 4;
 
-export async function pullMessage(parts: ProxyParts, caller: Caller, request: PullMessageRequest): Promise<void> {
+export async function pullMessage(
+  parts: ProxyDependencies,
+  caller: Caller,
+  request: PullMessageRequest,
+): Promise<void> {
   let pulled: RemotingResponse | undefined;
   let outcome = await pull(caller, request).then((response) => {
     if (caller.call.isBackedUp) return status(Code.TOO_MANY_REQUESTS, 'the client does not read its answers');
@@ -99,7 +103,7 @@ function statusOfPull(response: RemotingResponse): Status {
 }
 
 export async function updateOffset(
-  _parts: ProxyParts,
+  _parts: ProxyDependencies,
   caller: Caller,
   request: UpdateOffsetRequest,
 ): Promise<StatusResponse> {
@@ -109,7 +113,7 @@ export async function updateOffset(
 }
 
 export async function getOffset(
-  _parts: ProxyParts,
+  _parts: ProxyDependencies,
   caller: Caller,
   request: GetOffsetRequest,
 ): Promise<OffsetResponse> {
@@ -122,7 +126,7 @@ export async function getOffset(
 }
 
 export async function queryOffset(
-  _parts: ProxyParts,
+  _parts: ProxyDependencies,
   caller: Caller,
   request: QueryOffsetRequest,
 ): Promise<OffsetResponse> {

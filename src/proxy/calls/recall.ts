@@ -5,14 +5,14 @@ import { RequestCode } from '../../remoting/index.ts';
 import { topicName } from '../messages/names.ts';
 import { Code } from '../protocol/codes.ts';
 import type { RecallMessageRequest, RecallMessageResponse } from '../protocol/types.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { expectSuccess, OK, ProxyError } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { checkType } from './send-message.ts';
 
 const TIMEOUT_MS = 2_000;
 
 export async function recallMessage(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   { session }: Caller,
   { recallHandle, topic: resource }: RecallMessageRequest,
 ): Promise<RecallMessageResponse> {

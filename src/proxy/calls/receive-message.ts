@@ -18,8 +18,8 @@ import { msOf } from '../messages/times.ts';
 import { Code, FilterType } from '../protocol/codes.ts';
 import type { FilterExpression, ReceiveMessageRequest, Status } from '../protocol/types.ts';
 import type { WireWriter } from '../protocol/wire-writer.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { beginWithStatus, endAnswer } from './answers.ts';
 import { ackMessage, changeInvisibleTime, forwardToDeadLetters, type Held } from './held-messages.ts';
 import { brokerToRead } from './queue-choice.ts';
@@ -34,12 +34,16 @@ const ANSWER_MS = 10_000;
 
 const TAKES_NOTHING = status(Code.TOO_MANY_REQUESTS, 'the client does not take its messages');
 
-export async function receiveMessage(parts: ProxyParts, caller: Caller, request: ReceiveMessageRequest): Promise<void> {
+export async function receiveMessage(
+  parts: ProxyDependencies,
+  caller: Caller,
+  request: ReceiveMessageRequest,
+): Promise<void> {
   const nothing = await receive(parts, caller, request).catch(statusOf);
   if (nothing !== undefined) endStream(parts, caller, beginWithStatus(nothing));
 }
 
-function endStream({ clock }: ProxyParts, { call }: Caller, out: WireWriter): void {
+function endStream({ clock }: ProxyDependencies, { call }: Caller, out: WireWriter): void {
   const response = out.beginMessage();
   writeTime(out, 3, clock.now());
   out.endMessage(response);
@@ -62,7 +66,7 @@ interface Wish {
 }
 
 /** @throws ProxyError if the request is invalid */
-async function wishOf(parts: ProxyParts, caller: Caller, request: ReceiveMessageRequest): Promise<Wish> {
+async function wishOf(parts: ProxyDependencies, caller: Caller, request: ReceiveMessageRequest): Promise<Wish> {
   const { brokers, config, random } = parts;
   const topic = topicName(request.messageQueue?.topic);
   const group = groupName(request.group);
@@ -86,7 +90,7 @@ async function wishOf(parts: ProxyParts, caller: Caller, request: ReceiveMessage
 }
 
 function popOf(
-  { clock }: ProxyParts,
+  { clock }: ProxyDependencies,
   { call, session }: Caller,
   request: ReceiveMessageRequest,
   wish: Wish,
@@ -119,7 +123,7 @@ function popOf(
 }
 
 /** @throws ProxyError FORBIDDEN */
-function checkHeldLites({ config, renewal }: ProxyParts, { session }: Caller, group: string): void {
+function checkHeldLites({ config, renewal }: ProxyDependencies, { session }: Caller, group: string): void {
   const count = renewal.countOf(session, group);
   if (count <= config.maxLiteRenewNumPerChannel) return;
   const text = `The client [${session.clientId}] has too many unacked messages. Unacked count: ${count}`;
@@ -127,7 +131,11 @@ function checkHeldLites({ config, renewal }: ProxyParts, { session }: Caller, gr
 }
 
 /** Sends the messages, or returns the reason why there are none. */
-async function receive(parts: ProxyParts, caller: Caller, request: ReceiveMessageRequest): Promise<Status | undefined> {
+async function receive(
+  parts: ProxyDependencies,
+  caller: Caller,
+  request: ReceiveMessageRequest,
+): Promise<Status | undefined> {
   const { call, session } = caller;
   const wish = await wishOf(parts, caller, request);
   if (wish.isLite) checkHeldLites(parts, caller, wish.group);
@@ -159,7 +167,11 @@ function heldBy({ group, topic }: Wish, { handles, message, queueOffset }: Poppe
 }
 
 /** Ms that the broker may wait. @throws ProxyError if the client's deadline is too short */
-function pollTimeMs({ clock, config }: ProxyParts, { call, session }: Caller, request: ReceiveMessageRequest): number {
+function pollTimeMs(
+  { clock, config }: ProxyDependencies,
+  { call, session }: Caller,
+  request: ReceiveMessageRequest,
+): number {
   const least = config.grpcClientConsumerMinLongPollingTimeoutMillis;
   const left = call.deadline - clock.monotonic();
   const asked = request.longPollingTimeout
@@ -175,7 +187,7 @@ function pollTimeMs({ clock, config }: ProxyParts, { call, session }: Caller, re
 }
 
 /** @throws ProxyError ILLEGAL_INVISIBLE_TIME */
-export function checkInvisibleTime({ config }: ProxyParts, ms: number, least: number): void {
+export function checkInvisibleTime({ config }: ProxyDependencies, ms: number, least: number): void {
   const most = config.maxInvisibleTimeMills;
   if (ms < least) throw new ProxyError(Code.ILLEGAL_INVISIBLE_TIME, `the invisibleTime is too small. min is ${least}`);
   if (most > 0 && ms > most) {
@@ -215,7 +227,7 @@ function nothingIn(response: RemotingResponse): Status | undefined {
  * can't be decoded, becomes a dead letter. One that is a dead letter already is not copied again: it comes back until it is
  * acknowledged, or is passed over if it can't be decoded.
  */
-function isWanted(parts: ProxyParts, caller: Caller, popped: PoppedMessage, wish: Wish): boolean {
+function isWanted(parts: ProxyDependencies, caller: Caller, popped: PoppedMessage, wish: Wish): boolean {
   const { message } = popped;
   const { tagsSet } = wish.subscription;
   const tag = message.system[Slot.TAGS];
@@ -235,6 +247,6 @@ function isWanted(parts: ProxyParts, caller: Caller, popped: PoppedMessage, wish
   return false;
 }
 
-function give(parts: ProxyParts, { session }: Caller, held: Held): void {
+function give(parts: ProxyDependencies, { session }: Caller, held: Held): void {
   changeInvisibleTime(parts, session, held, parts.config.invisibleTimeMillisWhenClear, true).catch(() => {});
 }

@@ -14,8 +14,8 @@ import type {
   ForwardMessageToDeadLetterQueueRequest,
   StatusResponse,
 } from '../protocol/types.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { OK } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import * as heldMessages from './held-messages.ts';
 import { checkInvisibleTime } from './receive-message.ts';
 
@@ -25,7 +25,7 @@ const MIN_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 86_400_000;
 
 export async function changeInvisibleDuration(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   caller: Caller,
   request: ChangeInvisibleDurationRequest,
 ): Promise<ChangeInvisibleDurationResponse> {
@@ -42,7 +42,12 @@ export async function changeInvisibleDuration(
 }
 
 /** Unlike RocketMQ, the proxy keeps the group's policy itself, because the Node client returns a failed message at once. */
-async function leastPauseMs(parts: ProxyParts, group: string, failures: number, suspend: boolean): Promise<number> {
+async function leastPauseMs(
+  parts: ProxyDependencies,
+  group: string,
+  failures: number,
+  suspend: boolean,
+): Promise<number> {
   // A suspended message has not failed.
   if (suspend) return MIN_RETRY_MS;
   const info = (await parts.brokers.group(group).catch(() => undefined)) ?? UNKNOWN_GROUP;
@@ -50,7 +55,7 @@ async function leastPauseMs(parts: ProxyParts, group: string, failures: number, 
 }
 
 export async function forwardMessageToDeadLetterQueue(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   caller: Caller,
   request: ForwardMessageToDeadLetterQueueRequest,
 ): Promise<StatusResponse> {
@@ -63,7 +68,7 @@ export async function forwardMessageToDeadLetterQueue(
 
 /** Stops renewing a held message, and returns it with its newest handle. */
 function newest(
-  { renewal }: ProxyParts,
+  { renewal }: ProxyDependencies,
   { session }: Caller,
   group: string,
   topic: string,

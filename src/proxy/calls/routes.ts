@@ -13,20 +13,20 @@ import type {
   QueryRouteResponse,
   Resource,
 } from '../protocol/types.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { OK, ProxyError } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { readable, WRITE, writable } from './queue-choice.ts';
 
 /** RocketMQ: any queue of a broker. */
 export const ANY_QUEUE = -1;
 
 /** The topic from the cache, if it is there. @throws as `lookUpTopic` */
-export async function topicOf(parts: ProxyParts, name: string): Promise<TopicInfo> {
+export async function topicOf(parts: ProxyDependencies, name: string): Promise<TopicInfo> {
   return parts.brokers.knownTopic(name) ?? (await lookUpTopic(parts, name));
 }
 
 /** @throws ProxyError TOPIC_NOT_FOUND, in the words of a name server; GantryError if nobody can tell */
-export async function lookUpTopic({ brokers }: ProxyParts, name: string): Promise<TopicInfo> {
+export async function lookUpTopic({ brokers }: ProxyDependencies, name: string): Promise<TopicInfo> {
   const topic = await brokers.topic(name);
   if (topic !== undefined) return topic;
   const text = `CODE: 17  DESC: No topic route info in name server for the topic: ${name}`;
@@ -34,7 +34,7 @@ export async function lookUpTopic({ brokers }: ProxyParts, name: string): Promis
 }
 
 export async function queryRoute(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   caller: Caller,
   request: QueryRouteRequest,
 ): Promise<QueryRouteResponse> {
@@ -70,7 +70,7 @@ function queuesOf(
 }
 
 export async function queryAssignment(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   caller: Caller,
   request: QueryAssignmentRequest,
 ): Promise<QueryAssignmentResponse> {

@@ -11,8 +11,8 @@ import { Code, MessageType } from '../protocol/codes.ts';
 import type { SendRequest, SentMessage } from '../protocol/hot-requests.ts';
 import type { Status } from '../protocol/types.ts';
 import { WireWriter } from '../protocol/wire-writer.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 import { beginWithStatus, EntriesAnswer, endAnswer, type ResultEntry, writeStatus } from './answers.ts';
 import { offsetIn } from './offset-ids.ts';
 import { queueToWrite } from './queue-choice.ts';
@@ -36,7 +36,7 @@ const PROPERTIES = new WireWriter();
 
 /** Returns a promise only if the topic has to be looked up first. `found` is the result of that. */
 export function sendMessage(
-  parts: ProxyParts,
+  parts: ProxyDependencies,
   caller: Caller,
   request: SendRequest,
   found?: TopicInfo,
@@ -68,11 +68,11 @@ function noQueue(topic: string, { awaitsMaster }: TopicInfo): ProxyError {
 }
 
 /** @throws ProxyError MESSAGE_PROPERTY_CONFLICT_WITH_TYPE */
-export async function checkType(parts: ProxyParts, topic: string, type: MessageTypeName): Promise<void> {
+export async function checkType(parts: ProxyDependencies, topic: string, type: MessageTypeName): Promise<void> {
   if (isChecked(parts, topic)) expectType((await topicOf(parts, topic)).messageType, type);
 }
 
-function isChecked({ config }: ProxyParts, topic: string): boolean {
+function isChecked({ config }: ProxyDependencies, topic: string): boolean {
   return config.enableTopicMessageTypeCheck && isTyped(topic);
 }
 
@@ -91,7 +91,7 @@ class Send implements AnswerListener, ResultEntry {
 
   /** @throws ProxyError if the message is invalid */
   constructor(
-    { clock, config }: ProxyParts,
+    { clock, config }: ProxyDependencies,
     answer: EntriesAnswer,
     index: number,
     message: SentMessage,

@@ -6,8 +6,8 @@ import { topicName } from '../messages/names.ts';
 import { decodeTransactionId } from '../messages/transaction-id.ts';
 import { Code, TransactionResolution, TransactionSource } from '../protocol/codes.ts';
 import type { EndTransactionRequest, StatusResponse } from '../protocol/types.ts';
+import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
 import { expectSuccess, OK, ProxyError } from '../proxy-error.ts';
-import type { Caller, ProxyParts } from '../proxy-parts.ts';
 
 const TIMEOUT_MS = 3_000;
 const RESOLUTIONS: ReadonlyMap<number, number> = new Map([
@@ -16,7 +16,7 @@ const RESOLUTIONS: ReadonlyMap<number, number> = new Map([
 ]);
 
 export async function endTransaction(
-  _parts: ProxyParts,
+  _parts: ProxyDependencies,
   { session }: Caller,
   request: EndTransactionRequest,
 ): Promise<StatusResponse> {

@@ -13,7 +13,7 @@ const SWEEP_MS = 5_000;
 /** A client without a connection stays in its groups for this long. Clients send a heartbeat every ten seconds. */
 const CUT_OFF_MS = 15_000;
 /** Anybody can make up client ids. */
-const MOST_SESSIONS = 100_000;
+const MAX_SESSIONS = 100_000;
 
 export class ClientSessions {
   readonly #brokers: Brokers;
@@ -38,7 +38,7 @@ export class ClientSessions {
     const clientId = clientIdOf(call);
     let session = this.#sessions.get(clientId);
     if (session === undefined) {
-      if (this.#sessions.size >= MOST_SESSIONS) throw new ProxyError(Code.TOO_MANY_REQUESTS, 'too many clients');
+      if (this.#sessions.size >= MAX_SESSIONS) throw new ProxyError(Code.TOO_MANY_REQUESTS, 'too many clients');
       const answerMs = this.#config.grpcProxyRelayRequestTimeoutInSeconds * 1000;
       session = new ClientSession(clientId, callerOf(call), this.#brokers, this.#clock, answerMs);
       this.#sessions.set(clientId, session);

@@ -7,8 +7,8 @@ import { ProxyError } from '../proxy-error.ts';
 const NAME = /^[%|a-zA-Z0-9_-]+$/;
 const PATTERN = '^[%|a-zA-Z0-9_-]+$';
 const LITE_NAME = /^[a-zA-Z0-9_-]+$/;
-const LONGEST_TOPIC = 127;
-const LONGEST_GROUP = 120;
+const MAX_TOPIC_LENGTH = 127;
+const MAX_GROUP_LENGTH = 120;
 const SYSTEM_TOPICS: ReadonlySet<string> = new Set([
   'TBW102',
   'SCHEDULE_TOPIC_XXXX',
@@ -41,7 +41,7 @@ export function topicName(topic: Resource | null | undefined): string {
 
 function topicFault(name: string): string | undefined {
   if (name.trim() === '') return 'The specified topic is blank';
-  if (name.length > LONGEST_TOPIC) return `The specified topic is longer than topic max length ${LONGEST_TOPIC}.`;
+  if (name.length > MAX_TOPIC_LENGTH) return `The specified topic is longer than topic max length ${MAX_TOPIC_LENGTH}.`;
   if (!NAME.test(name)) {
     return `The specified topic[${name}] contains illegal characters, allowing only ${PATTERN}`;
   }
@@ -60,8 +60,8 @@ export function groupName(group: Resource | null | undefined): string {
 
 function groupFault(name: string): string | undefined {
   if (name.trim() === '') return 'the specified group is blank';
-  if (name.length > LONGEST_GROUP) {
-    return `the specified group[${name}] is longer than group max length: ${LONGEST_GROUP}.`;
+  if (name.length > MAX_GROUP_LENGTH) {
+    return `the specified group[${name}] is longer than group max length: ${MAX_GROUP_LENGTH}.`;
   }
   if (!NAME.test(name)) return `the specified group[${name}] contains illegal characters, allowing only ${PATTERN}`;
   return name.startsWith('CID_RMQ_SYS_') ? 'cannot use system consumer group' : undefined;

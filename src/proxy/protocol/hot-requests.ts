@@ -8,7 +8,7 @@ import type { Duration, Resource, Timestamp } from './types.ts';
 import type { WireReader } from './wire-reader.ts';
 
 /** Messages, keys, properties and entries of one request. Each is an object here, and can be two bytes on the wire. */
-const MOST_PARTS = 200_000;
+const MAX_PARTS = 200_000;
 
 /** A Message together with its SystemProperties. */
 export class SentMessage {
@@ -62,8 +62,8 @@ export function readSendRequest(reader: WireReader): SendRequest {
 }
 
 function checkParts(count: number): void {
-  if (count <= MOST_PARTS) return;
-  const text = `a request may have at most ${MOST_PARTS} messages, keys, properties and entries`;
+  if (count <= MAX_PARTS) return;
+  const text = `a request may have at most ${MAX_PARTS} messages, keys, properties and entries`;
   throw new StreamFault(GrpcStatus.RESOURCE_EXHAUSTED, text);
 }
 

@@ -35,7 +35,7 @@ export class Text {
 export const NO_TEXT: Text = new Text(Buffer.alloc(0), 0, 0, true);
 
 const SLOT_BITS = 10;
-const LONGEST_KEPT = 128;
+const MAX_KEPT_LENGTH = 128;
 
 /** Remembers what was made of short byte strings that come again and again: names and hosts. Its size is fixed. */
 export class Repeated<T> {
@@ -58,7 +58,7 @@ export class Repeated<T> {
 
   #add(slot: number, bytes: Buffer): T {
     const value = this.#make(bytes);
-    if (bytes.length <= LONGEST_KEPT) this.#slots[slot] = { bytes: new Uint8Array(bytes), value };
+    if (bytes.length <= MAX_KEPT_LENGTH) this.#slots[slot] = { bytes: new Uint8Array(bytes), value };
     return value;
   }
 }

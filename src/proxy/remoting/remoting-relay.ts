@@ -23,7 +23,7 @@ import {
 } from '../../remoting/index.ts';
 import { briefly } from '../brokers/briefly.ts';
 import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
-import type { LinkParts } from '../brokers/client-link.ts';
+import type { LinkDependencies } from '../brokers/client-link.ts';
 import { OwnLink } from '../brokers/own-broker.ts';
 import { expectType, isTyped, typeOf } from '../messages/message-type.ts';
 import { Code } from '../protocol/codes.ts';
@@ -31,7 +31,7 @@ import type { ProxyConfig } from '../proxy-config.ts';
 import { ProxyError } from '../proxy-error.ts';
 import { noRouteText, proxyAddress, routeThrough } from './routes.ts';
 
-export interface RelayParts extends LinkParts {
+export interface RelayDependencies extends LinkDependencies {
   readonly access: AccessControl;
   readonly budget: MemoryBudget;
   readonly config: ProxyConfig;
@@ -84,12 +84,12 @@ const SENDS: ReadonlySet<number> = new Set([
 const SHORT_HEADERS: ReadonlySet<number> = new Set([RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_BATCH_MESSAGE]);
 
 export class RemotingRelay {
-  readonly #parts: RelayParts;
+  readonly #parts: RelayDependencies;
   readonly #server: RemotingServer;
   /** Brokers that any client has used or got in a route. Every client is announced to all of them. */
   readonly #brokerNames = new Set<string>();
 
-  constructor(parts: RelayParts) {
+  constructor(parts: RelayDependencies) {
     const { access, cluster, own } = parts;
     this.#parts = parts;
     this.#server = own?.broker.server ?? new RemotingServer(parts);

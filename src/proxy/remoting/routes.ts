@@ -9,7 +9,7 @@ import {
   splitAddress,
 } from '../../remoting/index.ts';
 import type { TopicInfo } from '../brokers/brokers.ts';
-import type { LinkParts } from '../brokers/client-link.ts';
+import type { LinkDependencies } from '../brokers/client-link.ts';
 import { expectSuccess } from '../proxy-error.ts';
 
 const FAQ = 'See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.';
@@ -27,7 +27,7 @@ export function noRouteText(topic: string): string {
 
 /** A TopicRouteData in which every broker has the proxy's address. */
 export async function routeThrough(
-  { cluster, own }: Pick<LinkParts, 'cluster' | 'own'>,
+  { cluster, own }: Pick<LinkDependencies, 'cluster' | 'own'>,
   topic: string,
   { queues }: TopicInfo,
   address: string,

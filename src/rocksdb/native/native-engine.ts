@@ -14,7 +14,7 @@ import { databaseSettings, familySettings, type WalRecovery } from './options.ts
 
 /** A flush that RocksDB did not wait for gets 20 s. */
 const LOOK_MICROSECONDS = 5000;
-const MOST_LOOKS = 4000;
+const MAX_LOOKS = 4000;
 
 export class NativeEngine implements Engine {
   readonly families: readonly Family[];
@@ -132,7 +132,7 @@ export class NativeEngine implements Engine {
     for (let looks = 0; ; looks++) {
       unflushed = unflushed.filter((handle) => this.#property(handle, 'num-immutable-mem-table') > 0);
       if (unflushed.length === 0) return;
-      if (looks === MOST_LOOKS || errors() > errorsBefore)
+      if (looks === MAX_LOOKS || errors() > errorsBefore)
         throw databaseError('IO', this.#path, 'a flush did not end; its file LOG may tell why');
       yield { fn: library.usleep, args: [LOOK_MICROSECONDS], check() {} };
     }

@@ -14,7 +14,7 @@ import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 /** Bytes per unit. */
 export const UNIT_BYTES = 46;
 /** A log file is at least as long as this many queue files. */
-const LEAST_QUEUE_FILES = 5;
+const MIN_QUEUE_FILES = 5;
 
 /** More unsynced bytes than this are synced at the next check, which runs every second. */
 export const UNSYNCED_BYTES: number = 4 * 1024 * 1024;
@@ -35,7 +35,7 @@ export interface CompactionSizes {
 export function compactionSizes(compactionMappedFileSize: number, compactionCqMappedFileSize: number): CompactionSizes {
   const queue = Math.max(1, Math.floor(compactionCqMappedFileSize / UNIT_BYTES)) * UNIT_BYTES;
   const whole = Math.floor(compactionMappedFileSize / queue);
-  if (whole < LEAST_QUEUE_FILES) return { log: queue * LEAST_QUEUE_FILES, queue };
+  if (whole < MIN_QUEUE_FILES) return { log: queue * MIN_QUEUE_FILES, queue };
   const rest = compactionMappedFileSize % queue;
   return { log: rest > 0 && rest < queue >> 1 ? whole * queue : (whole + 1) * queue, queue };
 }

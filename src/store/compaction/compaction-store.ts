@@ -37,7 +37,7 @@ const CLOSE_MS = 2000;
 /** RocketMQ: scanInterval. */
 const SCAN_MS = 30_000;
 /** RocketMQ: a log's interval is at least this much longer than the setting. */
-const LEAST_DELAY_MS = 1000;
+const MIN_DELAY_MS = 1000;
 /** Longest interval that a Node.js timer supports. */
 const MAX_PERIOD_MS = 2 ** 31 - 1;
 /** Number of queues checked before the event loop continues. */
@@ -314,7 +314,7 @@ export class CompactionStore implements RetentionFloor {
     log.onDamage = (pair, position) => void this.#mend(log, pair, position);
     // RocketMQ: each log has its own random interval, fixed when it is opened.
     const interval = config.compactionScheduleInternal;
-    const period = Math.min(MAX_PERIOD_MS, interval + LEAST_DELAY_MS + random.int(Math.max(1, interval)));
+    const period = Math.min(MAX_PERIOD_MS, interval + MIN_DELAY_MS + random.int(Math.max(1, interval)));
     entry.timer = clock.every(period, () => void this.#compact(entry));
   }
 

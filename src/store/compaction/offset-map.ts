@@ -9,10 +9,10 @@ import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 const ENTRY_BYTES = 24;
 const HASH_BYTES = 16;
 /** RocketMQ: a map has room for at least this many entries. */
-const LEAST_ENTRIES = 100;
+const MIN_ENTRIES = 100;
 /** Number of keys that fit into a map of this size. */
 export function mapEntries(bytes: number): number {
-  return Math.max(Math.floor(bytes / ENTRY_BYTES), LEAST_ENTRIES);
+  return Math.max(Math.floor(bytes / ENTRY_BYTES), MIN_ENTRIES);
 }
 
 export class OffsetMap {

@@ -13,7 +13,7 @@ import { StoreTimes } from './store-times.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from './unit.ts';
 
 /** Units that are read ahead: for one queue, and for all together. */
-const MOST_READ_UNITS = 2048;
+const MAX_READ_UNITS = 2048;
 const ALL_READ_UNITS = 1024 * 1024;
 /** Other work gets a turn after this time. */
 const SLICE_MS = 5;
@@ -27,7 +27,7 @@ export interface FillProgress {
   isComplete: boolean;
 }
 
-export interface FillSurroundings {
+export interface FillDependencies {
   clock: Clock;
   logger: Logger;
   log: CommitLog;
@@ -53,7 +53,7 @@ export class BackFill {
   /** Grows whenever a twin falls behind. */
   #setbacks = 0;
   /** undefined before the start and after the stop. */
-  #around: FillSurroundings | undefined;
+  #around: FillDependencies | undefined;
   #isRunning = false;
 
   constructor(leading: QueueStore, following: QueueStore, needsTimes: boolean) {
@@ -113,7 +113,7 @@ export class BackFill {
     });
   }
 
-  start(around: FillSurroundings): void {
+  start(around: FillDependencies): void {
     this.#around = around;
     if (!this.#isRunning) void this.#run(around);
   }
@@ -122,7 +122,7 @@ export class BackFill {
     this.#around = undefined;
   }
 
-  async #run({ clock, logger, log, askFlush }: FillSurroundings): Promise<void> {
+  async #run({ clock, logger, log, askFlush }: FillDependencies): Promise<void> {
     this.#isRunning = true;
     const seldom = new SeldomWarning(clock, logger);
     const times = this.#needsTimes ? new StoreTimes(log) : undefined;
@@ -203,7 +203,7 @@ export class BackFill {
   #readAhead(queue: ConsumeQueue, from: number): ReadAhead {
     const known = this.#behind.get(queue);
     if (known !== undefined && from < known.end) return known;
-    const count = Math.min(queue.maxOffset - from, MOST_READ_UNITS, Math.ceil(ALL_READ_UNITS / this.#behind.size));
+    const count = Math.min(queue.maxOffset - from, MAX_READ_UNITS, Math.ceil(ALL_READ_UNITS / this.#behind.size));
     const bytes = new Uint8Array(count * CQ_UNIT_BYTES);
     // Two reads, where the units on disk end and those of the tail begin.
     for (let got = 0; got < count; ) {

@@ -32,8 +32,8 @@ const CREATES_PER_SWEEP = 8;
  * A write to a queue whose file is not open takes some 40 microseconds. The first one also creates folders and a file, and takes
  * 200.
  */
-const LEAST_BUDGET_UNITS = (64 * 1024 * 1024) / CQ_UNIT_BYTES;
-const MOST_BUDGET_UNITS = (96 * 1024 * 1024) / CQ_UNIT_BYTES;
+const MIN_BUDGET_UNITS = (64 * 1024 * 1024) / CQ_UNIT_BYTES;
+const MAX_BUDGET_UNITS = (96 * 1024 * 1024) / CQ_UNIT_BYTES;
 const BUDGET_UNITS_PER_QUEUE = 48;
 /** Number of files that stay open. */
 const MAX_OPEN = 256;
@@ -131,7 +131,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
       full.shift();
     }
     const waiting = this.#waiting;
-    const budget = Math.max(LEAST_BUDGET_UNITS, Math.min(MOST_BUDGET_UNITS, waiting.length * BUDGET_UNITS_PER_QUEUE));
+    const budget = Math.max(MIN_BUDGET_UNITS, Math.min(MAX_BUDGET_UNITS, waiting.length * BUDGET_UNITS_PER_QUEUE));
     while (this.#waitingUnits > budget && waiting.length > 0 && writes > 0 && this.#created < CREATES_PER_SWEEP) {
       const queue = waiting.peek()!;
       if (queue.waiting > 0) {

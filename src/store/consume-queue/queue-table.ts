@@ -9,12 +9,12 @@ import { TailBlocks } from './tail-blocks.ts';
 const KEEP_UNITS = 128;
 const KEEP_BYTES = 8 * 1024 * 1024;
 /** Longest file name that every file system takes, in bytes, and a number of characters that certainly fits into it. */
-const MOST_NAME_BYTES = 255;
+const MAX_NAME_BYTES = 255;
 const SHORT_NAME = 85;
 
 /** Whether a topic's name can name a folder. Torn records may hold names that cannot. */
 export function canBeFolder(topic: string): boolean {
-  if (topic.length > SHORT_NAME && Buffer.byteLength(topic) > MOST_NAME_BYTES) return false;
+  if (topic.length > SHORT_NAME && Buffer.byteLength(topic) > MAX_NAME_BYTES) return false;
   return topic !== '' && topic !== '.' && topic !== '..' && !topic.includes('/') && !topic.includes('\0');
 }
 

@@ -9,7 +9,7 @@ import { ordinalOfKey, ROW_UNIT_BYTES, UNIT_FAMILY, unitRange } from './queue-ro
 import { CQ_UNIT_BYTES } from './unit.ts';
 
 const BLOCK_UNITS = 256;
-const LEAST_BLOCKS = 16;
+const MIN_BLOCKS = 16;
 
 interface Block {
   readonly from: number;
@@ -34,7 +34,7 @@ export class RowReader {
     this.#database = database;
     this.#family = database.family(UNIT_FAMILY);
     this.#onError = onError;
-    this.#mostBlocks = Math.max(LEAST_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
+    this.#mostBlocks = Math.max(MIN_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
   }
 
   /** Call this when a queue is cut. */

@@ -21,9 +21,9 @@ import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
 /** Building a batch of so many rows takes about a millisecond. */
 const BATCH_ROWS = 8192;
-/** Writing begins when the waiting queues have so many units on average, or all together MOST_WAITING_UNITS (56 MiB). */
+/** Writing begins when the waiting queues have so many units on average, or all together MAX_WAITING_UNITS (56 MiB). */
 const RUN_UNITS = 64;
-const MOST_WAITING_UNITS = 2 * 1024 * 1024;
+const MAX_WAITING_UNITS = 2 * 1024 * 1024;
 /** Recovery, rebuilds and the back-fill pause if writing is behind by so many units. */
 const BACKLOG_UNITS = 512 * 1024;
 
@@ -65,7 +65,7 @@ export class RowWriter {
   }
 
   get #excess(): number {
-    return this.waitingUnits - Math.min(MOST_WAITING_UNITS, BATCH_ROWS + this.#waiting.length * RUN_UNITS);
+    return this.waitingUnits - Math.min(MAX_WAITING_UNITS, BATCH_ROWS + this.#waiting.length * RUN_UNITS);
   }
 
   get isDue(): boolean {

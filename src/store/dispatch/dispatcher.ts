@@ -82,8 +82,8 @@ const SET_ASIDE_FINDING_MS = 3_600_000;
 /** A gap in a queue up to this many units is filled without a check. */
 const SMALL_GAP = 2 ** 20;
 /** No record is shorter, and no queue is longer. */
-const LEAST_RECORD_BYTES = 91;
-const MOST_UNITS = 2 ** 48;
+const MIN_RECORD_BYTES = 91;
+const MAX_UNITS = 2 ** 48;
 
 interface DispatchTopic {
   readonly name: string;
@@ -287,7 +287,7 @@ export class LogDispatcher {
 
   /** No CRC covers a queue offset. Filling the gap up to a damaged one could take all memory, at every start. */
   #isImpossible(queue: ConsumeQueue, ordinal: number, physicalOffset: number): boolean {
-    const mostMissing = queue.isFresh ? MOST_UNITS : (physicalOffset - queue.maxPhysicalEnd) / LEAST_RECORD_BYTES;
+    const mostMissing = queue.isFresh ? MAX_UNITS : (physicalOffset - queue.maxPhysicalEnd) / MIN_RECORD_BYTES;
     if (ordinal - queue.maxOffset <= mostMissing) return false;
     this.#leaveOut(
       physicalOffset,

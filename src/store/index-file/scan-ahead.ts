@@ -7,7 +7,7 @@ import { firstDoubtful, type IndexOptions } from './index-load.ts';
 import type { UnitScan } from './index-scan.ts';
 
 /** With fewer units, scanning is faster than starting a thread. */
-const LEAST_UNITS = 1_000_000;
+const MIN_UNITS = 1_000_000;
 
 /** What the thread is told. */
 export interface ScanTask {
@@ -26,7 +26,7 @@ export interface ScannedAhead {
 }
 
 /** Starts the scan if there are many units and the disk is real. @throws GantryError IO, STORE_FILE_SIZE. */
-export function scanAhead(options: IndexOptions, leastUnits: number = LEAST_UNITS): ScanAhead | undefined {
+export function scanAhead(options: IndexOptions, leastUnits: number = MIN_UNITS): ScanAhead | undefined {
   if (options.lastExitClean) return undefined;
   const first = firstDoubtful(options);
   if (first === undefined || first.units < leastUnits || !first.isReal) return undefined;

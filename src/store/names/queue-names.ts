@@ -4,7 +4,7 @@ import { foldName, type NameRules, nameFault } from '../../io/index.ts';
 import { isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
 
 /** The table of light queues is made again when it has grown by its own size and so many more. */
-const LEAST_GROWTH = 1000;
+const MIN_GROWTH = 1000;
 
 export class QueueNames {
   readonly rules: NameRules;
@@ -41,7 +41,7 @@ export class QueueNames {
     for (const { topic, nextOffset } of this.#kinds.queues.all()) {
       if (nextOffset > 0 && isLightQueue(topic)) this.#light.set(foldName(this.rules, topic), topic);
     }
-    this.#rebuildAt = 2 * this.#light.size + LEAST_GROWTH;
+    this.#rebuildAt = 2 * this.#light.size + MIN_GROWTH;
     return this.#light;
   }
 }

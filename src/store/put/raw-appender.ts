@@ -11,7 +11,7 @@ import type { QueueKinds } from '../consume-queue/index.ts';
 import type { MessageAppender } from './message-appender.ts';
 import { ReservedOffsets } from './reserved-offsets.ts';
 
-const LEAST_BUFFER_BYTES = 64 * 1024;
+const MIN_BUFFER_BYTES = 64 * 1024;
 
 export class RawAppender {
   readonly #log: CommitLog;
@@ -19,7 +19,7 @@ export class RawAppender {
   readonly #offsets: ReservedOffsets;
   readonly #record = new RecordView();
   /** Start of an unfinished record. */
-  #part = new Uint8Array(LEAST_BUFFER_BYTES);
+  #part = new Uint8Array(MIN_BUFFER_BYTES);
   #partView = viewOf(this.#part);
   #partBytes = 0;
   /** Bytes of a filler that are still to come. The log has skipped them, and ends at `#fillerEnd`. */

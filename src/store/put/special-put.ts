@@ -28,7 +28,7 @@ const MULTI_DISPATCH = nameBytes(PropertyName.INNER_MULTI_DISPATCH);
 const MULTI_QUEUE_OFFSET = nameBytes(PropertyName.INNER_MULTI_QUEUE_OFFSET);
 
 /** Digits of the largest queue offset. */
-const MOST_DIGITS = 16;
+const MAX_DIGITS = 16;
 
 /** A light queue that a message names. `queue` is undefined if it does not exist yet. */
 interface LightPlace {
@@ -58,7 +58,7 @@ export class SpecialPuts {
   /** The light queue of a message that takes the short way. */
   #one: ConsumeQueue | undefined;
   /** The property INNER_MULTI_QUEUE_OFFSET as text, reused for each message of the short way. */
-  readonly #offsetPair = new Uint8Array(MULTI_QUEUE_OFFSET.bytes.length + 1 + MOST_DIGITS);
+  readonly #offsetPair = new Uint8Array(MULTI_QUEUE_OFFSET.bytes.length + 1 + MAX_DIGITS);
 
   constructor(kinds: QueueKinds, config: MessageStoreConfig) {
     this.#kinds = kinds;

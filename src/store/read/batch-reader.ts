@@ -8,7 +8,7 @@ import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import { Look, type RecordLook } from './record-look.ts';
-import { answer, isFull, LARGEST_SLACK, NOBODY_WAITS, settled } from './select-rules.ts';
+import { answer, isFull, MAX_SLACK, NOBODY_WAITS, settled } from './select-rules.ts';
 
 /** If the unit that was found is doubtful, the scan begins so many units earlier. */
 const DOUBTED_UNITS = 3;
@@ -54,7 +54,7 @@ export class BatchReader {
     let end = queue.endUnit;
     const maxScannedBytes = Math.max(this.#config.maxFilterMessageSize, maxMessages * BATCH_UNIT_BYTES);
     const { committed: logEnd, minimum: logMinimum } = this.#log;
-    const largest = this.#config.maxMessageSize + LARGEST_SLACK;
+    const largest = this.#config.maxMessageSize + MAX_SLACK;
     let status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
     let next = offset;
     let lastTaken = -1;

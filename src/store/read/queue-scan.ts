@@ -21,7 +21,7 @@ import type { MessageStoreConfig } from '../store-config.ts';
 import type { DamageNotes } from './damage-notes.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type TagFilter } from './get.ts';
 import { Look, type RecordLook } from './record-look.ts';
-import { answer, isFull, LARGEST_SLACK, NOBODY_WAITS } from './select-rules.ts';
+import { answer, isFull, MAX_SLACK, NOBODY_WAITS } from './select-rules.ts';
 
 /** Units read in one step. */
 const STEP_UNITS = 256;
@@ -138,7 +138,7 @@ export class QueueScan {
     const config = this.#config;
     const view = this.#unitView;
     const most = Math.min(maxMessages, result.positions.length);
-    const largest = config.maxMessageSize + LARGEST_SLACK;
+    const largest = config.maxMessageSize + MAX_SLACK;
     const filters = !filter.all || filter.record !== undefined;
     for (let at = 0; at < count * CQ_UNIT_BYTES; at += CQ_UNIT_BYTES) {
       const position = unitOffset(view, at);

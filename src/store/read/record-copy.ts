@@ -21,7 +21,7 @@ import { Look } from './record-look.ts';
 import { removed, removeRecord } from './result-records.ts';
 
 /** No record is shorter. */
-const LEAST_RECORD_BYTES = 68;
+const MIN_RECORD_BYTES = 68;
 
 export class RecordCopy {
   readonly #log: CommitLog;
@@ -184,13 +184,13 @@ export class RecordCopy {
 
 /** Whether a chunk has a record of `size` bytes at `at`, as far as its first field says. */
 function isRecordIn({ used, view }: Chunk, at: number, size: number): boolean {
-  return at + size <= used && size >= LEAST_RECORD_BYTES && view.getInt32(at) === size;
+  return at + size <= used && size >= MIN_RECORD_BYTES && view.getInt32(at) === size;
 }
 
 /** Whether the record at `at` has this physical offset and queue id. */
 function isRecordOf(view: DataView, at: number, size: number, position: number, queueId: number): boolean {
   return (
-    size >= LEAST_RECORD_BYTES &&
+    size >= MIN_RECORD_BYTES &&
     view.getInt32(at) === size &&
     view.getInt32(at + QUEUE_ID_AT) === queueId &&
     peekI64(view, at + PHYSICAL_OFFSET_AT) === position

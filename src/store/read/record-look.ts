@@ -22,7 +22,7 @@ const BORN_HOST_AT = 48;
 /** These bytes include the body's length, whatever the lengths of the hosts. */
 const HEAD_BYTES = BORN_HOST_AT + 20 + 8 + 20 + 16;
 /** A shorter record has no body length. */
-const LEAST_BYTES = BORN_HOST_AT + 8 + 8 + 8 + 16;
+const MIN_BYTES = BORN_HOST_AT + 8 + 8 + 8 + 16;
 /** Most bytes behind the body: topic and properties with their lengths. */
 const END_BYTES = 2 + 32_767 + 2 + 32_767;
 
@@ -43,7 +43,7 @@ export class RecordLook {
    */
   at(filter: RecordFilter, position: number, size: number, ready: Ready): Look {
     const { committed, minimum } = this.#log;
-    if (size < LEAST_BYTES || position < minimum || position + size > committed) return Look.PASSES;
+    if (size < MIN_BYTES || position < minimum || position + size > committed) return Look.PASSES;
     const chunk = this.#log.chunkAt(position);
     if (chunk !== undefined) {
       const at = position - chunk.start;
@@ -66,7 +66,7 @@ export class RecordLook {
   /** Whether the record at `position` has this size and this queue offset; `ready` as in ReadCache.copy. */
   ordinalAt(position: number, size: number, ordinal: number, ready: Ready): Look {
     const { committed, minimum } = this.#log;
-    if (size < LEAST_BYTES || position < minimum || position + size > committed) return Look.FAILS;
+    if (size < MIN_BYTES || position < minimum || position + size > committed) return Look.FAILS;
     const look = this.sizeAt(position, size, ready);
     if (look !== Look.PASSES) return look;
     const chunk = this.#log.chunkAt(position);

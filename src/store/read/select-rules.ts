@@ -9,7 +9,7 @@ import type { GetMessageStatus, GetResult } from './get.ts';
 export const NOBODY_WAITS: Ready = () => {};
 
 /** If a unit's size exceeds maxMessageSize by more than this, the record's own size is compared first. */
-export const LARGEST_SLACK: number = 128 * 1024;
+export const MAX_SLACK: number = 128 * 1024;
 
 /** Whether a record of `messages` messages is too much for the result. The first one always fits. RocketMQ: isTheBatchFull. */
 export function isFull(

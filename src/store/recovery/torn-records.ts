@@ -7,7 +7,7 @@ import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/ind
 /** A disk writes a sector completely or not at all. */
 const SECTOR_BYTES = 512;
 /** Fewer zeros in a row, in a record that sound ones follow, were sent by the client. */
-const LEAST_LOST_BYTES = 8;
+const MIN_LOST_BYTES = 8;
 
 /**
  * Whether the record that begins at `bytes[start]`, at byte `position` of its file, has lost bytes of its topic or properties in
@@ -49,8 +49,8 @@ export function hasLostBytes(bytes: Uint8Array, record: RecordView, fileBytes: n
 }
 
 function endsWithZeros(bytes: Uint8Array, start: number, end: number): boolean {
-  if (end - start < LEAST_LOST_BYTES) return false;
-  for (let i = end - LEAST_LOST_BYTES; i < end; i++) if (bytes[i] !== 0) return false;
+  if (end - start < MIN_LOST_BYTES) return false;
+  for (let i = end - MIN_LOST_BYTES; i < end; i++) if (bytes[i] !== 0) return false;
   return true;
 }
 

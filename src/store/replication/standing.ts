@@ -14,7 +14,7 @@ import { type Origin, OriginFile } from './origin-file.ts';
 
 export type Trust = 'waiting' | 'waited' | 'current';
 
-export interface StandingParts {
+export interface StandingDependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -31,7 +31,7 @@ export class Standing {
   readonly origin: Origin | undefined;
   /** Whether this store is the copy of one that ran in a group. */
   readonly isCopy: boolean;
-  readonly #parts: StandingParts;
+  readonly #parts: StandingDependencies;
   readonly #file: OriginFile;
   readonly #diskFault: () => string | undefined;
   readonly #startedAt: number;
@@ -42,7 +42,7 @@ export class Standing {
   #stopped: string | undefined;
 
   /** @throws GantryError IO */
-  constructor(parts: StandingParts, diskFault: () => string | undefined) {
+  constructor(parts: StandingDependencies, diskFault: () => string | undefined) {
     this.#parts = parts;
     this.#diskFault = diskFault;
     this.#file = new OriginFile(parts.fs, parts.config.storePathRootDir);

@@ -5,15 +5,15 @@ import { copy, decodeMessages, type RecordView, SysFlag } from '../../message/in
 import { type Family, WriteBatch } from '../../rocksdb/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import type { IndexType } from '../index-file/index.ts';
-import { LogFollower, type RowMaker, type RowParts, timeOfFile } from './log-follower.ts';
+import { LogFollower, type RowDependencies, type RowMaker, timeOfFile } from './log-follower.ts';
 import { badRow, END_OF_ROWS, HOUR_MS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';
 
 const LAST_TIME = Buffer.from('lastStoreTimeStamp');
 const [AT, BLANK, KEY, TAG, UNIQUE] = [0x40, 0x20, 0x4b, 0x54, 0x55];
 /** Topic and properties are at most 32 KiB each. */
-const MOST_KEY_BYTES = 66 * 1024;
+const MAX_KEY_BYTES = 66 * 1024;
 /** Of the id in the row of a key or tag. Without a limit, one message with many keys could make 100 MB of rows. */
-const MOST_ID_BYTES = 128;
+const MAX_ID_BYTES = 128;
 const ROWS_PER_SCAN = 64;
 
 export interface KeyQuery {
@@ -32,16 +32,16 @@ export class IndexRows implements RowMaker {
   /** Start of the last record that has rows, or -1, and the newest store time. */
   lastOffset = -1;
   lastTime = 0;
-  readonly #parts: RowParts;
+  readonly #parts: RowDependencies;
   readonly #family: Family;
   readonly #properties = new RecordProperties();
-  readonly #key = new Uint8Array(MOST_KEY_BYTES);
+  readonly #key = new Uint8Array(MAX_KEY_BYTES);
   readonly #keyView = viewOf(this.#key);
   readonly #value = new Uint8Array(8);
   readonly #valueView = viewOf(this.#value);
   #cleanedTo = 0;
 
-  constructor(parts: RowParts) {
+  constructor(parts: RowDependencies) {
     this.#parts = parts;
     this.#family = parts.db.family('default');
     this.follower = new LogFollower(parts, this);
@@ -87,7 +87,7 @@ export class IndexRows implements RowMaker {
     this.#key[typeAt + 1] = AT;
     const idAt = end > start ? this.#append(bytes, start, end, typeAt + 2) : typeAt + 2;
     const { uniqKeyStart, uniqKeyEnd } = this.#properties;
-    const idEnd = type === UNIQUE ? uniqKeyEnd : Math.min(uniqKeyEnd, uniqKeyStart + MOST_ID_BYTES);
+    const idEnd = type === UNIQUE ? uniqKeyEnd : Math.min(uniqKeyEnd, uniqKeyStart + MAX_ID_BYTES);
     const offsetAt = this.#append(bytes, uniqKeyStart, idEnd, idAt);
     writeI64(this.#keyView, offsetAt, this.lastOffset);
     batch.put(this.#family, this.#key.subarray(0, offsetAt + 8), this.#value);

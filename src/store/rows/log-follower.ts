@@ -8,7 +8,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { LogWindow, type Records } from '../dispatch/log-window.ts';
 
 /** What index and transactions need of the store. */
-export interface RowParts {
+export interface RowDependencies {
   readonly db: Database;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -28,7 +28,7 @@ export interface RowMaker {
 export class LogFollower {
   /** All records before this offset are taken. */
   position = 0;
-  readonly #parts: RowParts;
+  readonly #parts: RowDependencies;
   readonly #maker: RowMaker;
   readonly #walk: LogWalk;
   /** Keeps its rows until they are written. */
@@ -36,7 +36,7 @@ export class LogFollower {
   #step: Promise<void> | undefined;
   #isPaused = false;
 
-  constructor(parts: RowParts, maker: RowMaker) {
+  constructor(parts: RowDependencies, maker: RowMaker) {
     this.#parts = parts;
     this.#maker = maker;
     this.#walk = new LogWalk(parts);
@@ -102,7 +102,7 @@ export function syncLog(log: CommitLog, offset: number): Promise<void> {
 }
 
 /** Store time of the first record in the file that begins at `base`; 0 if it has none. */
-export async function timeOfFile(parts: RowParts, base: number): Promise<number> {
+export async function timeOfFile(parts: RowDependencies, base: number): Promise<number> {
   let time = 0;
   if (base < parts.log.minimum || base >= parts.log.committed) return time;
   await new LogWalk(parts).some(base, parts.log.committed, (_bytes, record) => {
@@ -119,7 +119,7 @@ class LogWalk {
   readonly #record = new RecordView();
   #onRead: () => void = () => {};
 
-  constructor({ log, clock, logger }: RowParts) {
+  constructor({ log, clock, logger }: RowDependencies) {
     this.#log = log;
     this.#window = new LogWindow(clock, logger, () => this.#onRead());
   }

@@ -6,7 +6,7 @@ import { isDamage } from '../../rocksdb/index.ts';
 import type { StoreParts } from '../load-store.ts';
 import { hasKey, type QueryResult } from '../read/message-reader.ts';
 import { IndexRows, type KeyQuery } from './index-rows.ts';
-import type { LogFollower, RowParts } from './log-follower.ts';
+import type { LogFollower, RowDependencies } from './log-follower.ts';
 
 import { TimerRows } from './timer-rows.ts';
 import { TransRows } from './trans-rows.ts';
@@ -23,14 +23,14 @@ export class MessageRows {
   /** Whether this start has replaced a damaged database. */
   wasLost = false;
   readonly #store: StoreParts;
-  readonly #parts: RowParts;
+  readonly #parts: RowDependencies;
   readonly #seldom: SeldomWarning;
   readonly #followers: LogFollower[];
   readonly #jobs = new Map<object, Promise<unknown>>();
   #beat: Timer | undefined;
   #users = 1;
 
-  constructor(store: StoreParts, parts: RowParts) {
+  constructor(store: StoreParts, parts: RowDependencies) {
     const { config, kinds, clock, logger } = store;
     this.#store = store;
     this.#parts = parts;

@@ -4,7 +4,7 @@
 import { viewOf, writeI64 } from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
-import { type RowParts, syncLog } from './log-follower.ts';
+import { type RowDependencies, syncLog } from './log-follower.ts';
 import { badRow, END_OF_ROWS, keyOf, numberAt, readPosition } from './row-database.ts';
 
 const QUEUE_OFFSET = Buffer.from('sys_topic_scan_offset_checkpoint');
@@ -41,7 +41,7 @@ export class TimerRows implements RetentionFloor {
   doneMs: number | undefined;
   /** Number of waiting rows for each time, when they were loaded. */
   counts: Map<number, number> = new Map();
-  readonly #parts: RowParts;
+  readonly #parts: RowDependencies;
   readonly #family: Family;
   readonly #changes = new Map<string, Change>();
   /** The changes come from records that end before this offset. */
@@ -50,7 +50,7 @@ export class TimerRows implements RetentionFloor {
   #cleanedMs = 0;
   #needed = { start: -1, atMs: 0, rows: 0, queueOffset: 0 };
 
-  constructor(parts: RowParts) {
+  constructor(parts: RowDependencies) {
     this.#parts = parts;
     this.#family = parts.db.family('timer');
   }

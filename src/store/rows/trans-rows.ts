@@ -5,7 +5,7 @@ import { sameBytes } from '../../common/index.ts';
 import { decodeMessages, nameBytes, PropertyName, PropertyTable, type RecordView } from '../../message/index.ts';
 import { type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
-import { LogFollower, type RowMaker, type RowParts } from './log-follower.ts';
+import { LogFollower, type RowDependencies, type RowMaker } from './log-follower.ts';
 import { badRow, END_OF_ROWS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';
 
 export const ROW_HALF_TOPIC = 'RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC';
@@ -33,7 +33,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   readonly open: Map<number, TransRow> = new Map();
   /** Called with the offset of a half message when the record of its end is taken. */
   onEnd: (offset: number) => void = () => {};
-  readonly #parts: RowParts;
+  readonly #parts: RowDependencies;
   readonly #endOf: (topic: string) => number;
   readonly #family: Family;
   readonly #own: Family;
@@ -43,7 +43,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   #takenTime = 0;
 
   /** @param endOf where the last dispatched record of a topic ends in the log */
-  constructor(parts: RowParts, endOf: (topic: string) => number) {
+  constructor(parts: RowDependencies, endOf: (topic: string) => number) {
     this.#parts = parts;
     this.#endOf = endOf;
     this.#family = parts.db.family('trans');

@@ -22,7 +22,7 @@ import {
   type RowLayout,
   TABLE_NAMES,
   type TableCopy,
-  type TableEnvironment,
+  type TableDependencies,
   type TableName,
   type TableSettings,
   tableFileName,
@@ -34,7 +34,7 @@ import { type CheckEntry, TableRows } from './table-rows.ts';
 const FAMILY_OPTIONS = { compression: 'none', writeBufferBytes: 8 * 1024 * 1024 } as const;
 
 export function openTableDatabase(
-  env: TableEnvironment,
+  env: TableDependencies,
   root: string,
   layout: RowLayout,
   name: TableName,
@@ -49,7 +49,7 @@ export function openTableDatabase(
 
 /** Changes nothing. Undefined if the layout doesn't have the table. @throws GantryError if it has, and it can't be read. */
 export function readCopy(
-  env: TableEnvironment,
+  env: TableDependencies,
   root: string,
   name: TableName,
   { layout, enableLmq }: TableSettings,
@@ -76,7 +76,7 @@ function hasDatabase(fs: FileSystem, path: string): boolean {
 
 /** Durably replaces a table in one layout. Damaged rows stay. */
 export async function writeTable(
-  env: TableEnvironment,
+  env: TableDependencies,
   root: string,
   name: TableName,
   json: JsonObject,
@@ -121,7 +121,7 @@ function filePath(root: string, name: TableName, enableLmq: boolean): string {
 }
 
 function readFile(
-  { fs, logger }: TableEnvironment,
+  { fs, logger }: TableDependencies,
   path: string,
   name: TableName,
   check?: CheckEntry,

@@ -9,7 +9,7 @@ export {
   TABLE_LAYOUTS,
   TABLE_NAMES,
   type TableCopy,
-  type TableEnvironment,
+  type TableDependencies,
   type TableLayout,
   type TableName,
   type TableSettings,

@@ -19,7 +19,7 @@ export const ENTRY_FIELDS: Readonly<Record<TableName, readonly [string, ...strin
   consumerOffsets: ['offsetTable'],
 };
 
-export interface TableEnvironment {
+export interface TableDependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly logger: Logger;

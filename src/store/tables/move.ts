@@ -10,7 +10,7 @@ import {
   layoutsIn,
   TABLE_NAMES,
   type TableCopy,
-  type TableEnvironment,
+  type TableDependencies,
   type TableLayout,
   type TableName,
   type TableSettings,
@@ -39,7 +39,7 @@ export interface FoundTable extends TableCopy {
  * @throws GantryError if a copy can't be read, unless the layout of the settings has one that can.
  */
 export function readTable(
-  env: TableEnvironment,
+  env: TableDependencies,
   root: string,
   name: TableName,
   settings: Partial<TableSettings> = {},
@@ -87,14 +87,14 @@ export function readTable(
 }
 
 /** Whether a broker has run on the JSON files. It writes no file for a table that has never changed. */
-function livesInFiles(env: TableEnvironment, root: string, { layout }: Partial<TableSettings>): boolean {
+function livesInFiles(env: TableDependencies, root: string, { layout }: Partial<TableSettings>): boolean {
   if (layout !== 'json' || env.fs.stat(`${root}/${MOVING}`) !== undefined) return false;
   return TABLE_NAMES.some((name) => readCopy(env, root, name, { layout })?.isExport === false);
 }
 
 /** Brings all tables into the layout of the settings, and logs what it does. The caller holds the store's lock. */
 export async function moveTables(
-  env: TableEnvironment,
+  env: TableDependencies,
   root: string,
   settings: TableSettings,
   checks: Partial<Record<TableName, CheckEntry | undefined>>,
@@ -107,7 +107,7 @@ export async function moveTables(
 }
 
 async function moveAll(
-  env: TableEnvironment,
+  env: TableDependencies,
   root: string,
   settings: TableSettings,
   checks: Partial<Record<TableName, CheckEntry | undefined>>,
@@ -152,7 +152,7 @@ export const PLACES: Record<TableLayout, string> = {
 };
 
 async function moveTable(
-  env: TableEnvironment,
+  env: TableDependencies,
   root: string,
   name: TableName,
   table: FoundTable,

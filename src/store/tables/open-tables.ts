@@ -9,7 +9,7 @@ import {
   layoutsIn,
   type RowLayout,
   TABLE_NAMES,
-  type TableEnvironment,
+  type TableDependencies,
   type TableName,
   type TableSettings,
 } from './layouts.ts';
@@ -27,7 +27,7 @@ export interface OpenTable {
 }
 
 export class OpenTables {
-  readonly #env: TableEnvironment;
+  readonly #env: TableDependencies;
   readonly #root: string;
   readonly #settings: TableSettings;
   readonly #checks: Partial<Record<TableName, CheckEntry | undefined>> = {};
@@ -35,7 +35,7 @@ export class OpenTables {
   readonly #tables = new Map<TableName, OpenTable>();
   #flushing: Timer | undefined;
 
-  constructor(env: TableEnvironment, root: string, settings: TableSettings) {
+  constructor(env: TableDependencies, root: string, settings: TableSettings) {
     this.#env = env;
     this.#root = root;
     this.#settings = settings;

@@ -10,7 +10,7 @@ import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 
 const BLOCK_UNITS = 64;
 /** Faults of one queue that are named. */
-const MOST_FAULTS = 100;
+const MAX_FAULTS = 100;
 
 export class BatchCheck {
   faults: Fault[] = [];
@@ -130,6 +130,6 @@ export class BatchCheck {
   }
 
   #fault(position: number, reason: string): void {
-    if (this.faults.length < MOST_FAULTS) this.faults.push({ of: 'queue', ...this.#bytes.place(position), reason });
+    if (this.faults.length < MAX_FAULTS) this.faults.push({ of: 'queue', ...this.#bytes.place(position), reason });
   }
 }

@@ -27,7 +27,7 @@ import type { MessageStoreConfig } from '../store-config.ts';
 import { startCrcThread } from './crc-thread.ts';
 import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
-import { findMisfiled, MOST_SUSPECTS } from './misfiled.ts';
+import { findMisfiled, MAX_SUSPECTS } from './misfiled.ts';
 import type { QueueFiles } from './queue-files.ts';
 import { ReadingDisk } from './reading-disk.ts';
 import { readBounds, readMarks, type SavedMarks } from './saved-marks.ts';
@@ -200,7 +200,7 @@ function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic:
     const { maxOffset } = queue;
     if (ordinal === maxOffset || isLightQueue(queue.topic)) return;
     // After retention, every queue begins in the middle.
-    if ((maxOffset > 0 || log.start === 0) && suspects.length < MOST_SUSPECTS) {
+    if ((maxOffset > 0 || log.start === 0) && suspects.length < MAX_SUSPECTS) {
       const expected = oldQueues(queue.topic)
         .find(({ queueId }) => queueId === queue.queueId)
         ?.unit(maxOffset);

@@ -13,7 +13,7 @@ import type { Fault } from './fault.ts';
 const BLOCK_UNITS = 256;
 const BLOCK_BYTES = 64 * 1024;
 /** Faults of one queue that are named. */
-const MOST_FAULTS = 100;
+const MAX_FAULTS = 100;
 
 export class CompactionCheck {
   readonly faults: Fault[] = [];
@@ -154,6 +154,6 @@ export class CompactionCheck {
   }
 
   #fault(file: string, byte: number, reason: string): void {
-    if (this.faults.length < MOST_FAULTS) this.faults.push({ of: 'compaction', file, byte, reason });
+    if (this.faults.length < MAX_FAULTS) this.faults.push({ of: 'compaction', file, byte, reason });
   }
 }

@@ -6,7 +6,7 @@ import { type Damage, LogCursor } from './log-cursor.ts';
 import type { LogFiles, LogOptions } from './log-files.ts';
 
 /** For a shorter log, checking is faster than starting a thread. */
-const LEAST_BYTES = 64 * 1024 * 1024;
+const MIN_BYTES = 64 * 1024 * 1024;
 
 export interface CrcTask extends LogOptions {
   root: string;
@@ -35,7 +35,7 @@ export function checkCrcs(log: LogFiles): CrcResult {
 
 /** Undefined if a thread would not help: the caller then checks the CRCs itself. */
 export function startCrcThread(fs: FileSystem, root: string, log: LogFiles, bytes: number): CrcThread | undefined {
-  if (fs !== nodeFileSystem || bytes < LEAST_BYTES || log.rejected.size > 0) return undefined;
+  if (fs !== nodeFileSystem || bytes < MIN_BYTES || log.rejected.size > 0) return undefined;
   const task: CrcTask = { root, commitLog: log.folder, mappedFileSizeCommitLog: log.fileBytes, knownEnd: log.knownEnd };
   const worker = new Worker(new URL('./crc-worker.js', import.meta.url), { execArgv: [], workerData: task });
   const answer = new Promise<CrcResult | undefined>((resolve) => {

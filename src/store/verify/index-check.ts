@@ -8,7 +8,7 @@ import { compareSlots, headerFault, readHeader, scanUnits, UnitBlocks } from '..
 import type { Fault } from './fault.ts';
 
 /** Faults of the index that are named. */
-const MOST_FAULTS = 1000;
+const MAX_FAULTS = 1000;
 
 export class IndexCheck {
   readonly faults: Fault[] = [];
@@ -207,7 +207,7 @@ export class IndexCheck {
   }
 
   #fault(file: string, byte: number, reason: string): void {
-    if (this.faults.length >= MOST_FAULTS) return;
+    if (this.faults.length >= MAX_FAULTS) return;
     const isKnown = this.faults.some((fault) => fault.byte === byte && fault.file === file);
     if (!isKnown) this.faults.push({ of: 'index', file, byte, reason });
   }

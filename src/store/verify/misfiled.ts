@@ -8,7 +8,7 @@ import type { LogFiles } from './log-files.ts';
 import type { QueueFiles } from './queue-files.ts';
 
 /** Records that are looked up. Each costs a search in all queues. */
-export const MOST_SUSPECTS = 100;
+export const MAX_SUSPECTS = 100;
 
 /** Returns the records among `suspects` that contradict a unit pointing to them, each with the reason. */
 export function findMisfiled(

@@ -19,9 +19,9 @@ import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 /** A queue that turns out to be long is read in larger blocks. */
 const LONG_UNITS = 1000;
 const LONG_BLOCK_UNITS = 800;
-const MOST_LONG_QUEUES = 2000;
+const MAX_LONG_QUEUES = 2000;
 /** Faults of one queue that are named. */
-const MOST_FAULTS = 100;
+const MAX_FAULTS = 100;
 
 export class QueueCheck {
   /** Units that were compared. */
@@ -95,7 +95,7 @@ export class QueueCheck {
       this.lacks = 0;
     }
     const time = this.#bytes.storeTime?.(at) ?? record.storeTimestamp;
-    if (++this.units === LONG_UNITS && record.longQueues++ < MOST_LONG_QUEUES)
+    if (++this.units === LONG_UNITS && record.longQueues++ < MAX_LONG_QUEUES)
       this.#bytes.widen(LONG_BLOCK_UNITS * CQ_UNIT_BYTES);
     const offset = unitOffset(view, at);
     const size = unitSize(view, at);
@@ -162,6 +162,6 @@ export class QueueCheck {
   }
 
   #fault(position: number, reason: string): void {
-    if (this.#faults.length < MOST_FAULTS) this.#faults.push({ of: 'queue', ...this.#bytes.place(position), reason });
+    if (this.#faults.length < MAX_FAULTS) this.#faults.push({ of: 'queue', ...this.#bytes.place(position), reason });
   }
 }

@@ -23,7 +23,7 @@ import { DamagedRuns, type Fault } from './fault.ts';
 import { IndexCheck } from './index-check.ts';
 import type { Damage } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
-import { MOST_SUSPECTS } from './misfiled.ts';
+import { MAX_SUSPECTS } from './misfiled.ts';
 import { popFault } from './pop-check.ts';
 import { QueueCheck } from './queue-check.ts';
 import type { SavedMarks } from './saved-marks.ts';
@@ -32,7 +32,7 @@ import { TIMER_TOPIC, TimerCheck } from './timer-check.ts';
 import { UnitOf } from './unit-of.ts';
 import type { StoreReport, VerifyOptions } from './verify-store.ts';
 
-const MOST_POP_FAULTS = 100;
+const MAX_POP_FAULTS = 100;
 
 /** What is known of a topic. */
 interface Topic {
@@ -246,7 +246,7 @@ export class RecordCheck {
   }
 
   #suspect({ physicalOffset }: RecordView): void {
-    if (this.suspects.length < MOST_SUSPECTS) this.suspects.push(physicalOffset);
+    if (this.suspects.length < MAX_SUSPECTS) this.suspects.push(physicalOffset);
   }
 
   #pop(bytes: Buffer, { bodyStart, bodyEnd, physicalOffset }: RecordView): void {
@@ -255,7 +255,7 @@ export class RecordCheck {
     if (tagsEnd === tagsStart) return;
     this.#popRecords++;
     const reason = popFault(bytes.toString('utf8', tagsStart, tagsEnd), bytes.toString('utf8', bodyStart, bodyEnd));
-    if (reason !== undefined && this.#popFaults.length < MOST_POP_FAULTS)
+    if (reason !== undefined && this.#popFaults.length < MAX_POP_FAULTS)
       this.#popFaults.push({ ...this.#log.faultAt(physicalOffset, reason), of: 'pop' });
   }
 

@@ -14,7 +14,7 @@ import type { QueueFiles } from './queue-files.ts';
 import { only } from './reading-disk.ts';
 
 /** More missing files in a row suggest files of two different logs. */
-const MOST_FILES = 16;
+const MAX_FILES = 16;
 
 export interface Replacements {
   /** The damaged ranges, each within one file. */
@@ -89,10 +89,10 @@ export function fillerBytes(size: number): Uint8Array {
 
 /** One run for each file that the damage touches. */
 function runsOf(log: LogFiles, { start, end, reason }: Damage): DamagedRun[] {
-  if (end - start > MOST_FILES * log.fileBytes) {
+  if (end - start > MAX_FILES * log.fileBytes) {
     throw new GantryError(
       'STORE_DAMAGED',
-      `more than ${MOST_FILES} files from ${log.pathOf(start)} on are lost; restore them, or move the older files away`,
+      `more than ${MAX_FILES} files from ${log.pathOf(start)} on are lost; restore them, or move the older files away`,
     );
   }
   const runs: DamagedRun[] = [];

@@ -24,7 +24,7 @@ import { compareWheel } from './wheel-check.ts';
 
 export const TIMER_TOPIC = 'rmq_sys_wheel_timer';
 /** Faults that are named. */
-const MOST_FAULTS = 100;
+const MAX_FAULTS = 100;
 const RECORDS_BYTES = 256 * 1024;
 const SCAN_BYTES = 4096;
 /**
@@ -389,6 +389,6 @@ export class TimerCheck {
   }
 
   #fault(file: string, byte: number, reason: string): void {
-    if (this.faults.length < MOST_FAULTS) this.faults.push({ of: 'timer', file, byte, reason });
+    if (this.faults.length < MAX_FAULTS) this.faults.push({ of: 'timer', file, byte, reason });
   }
 }

@@ -8,7 +8,7 @@ import { SLOT_BYTES, SLOTS, TimerSlot, type TimerWheel } from '../timer/timer-wh
 
 const BLOCK_SLOTS = 8192;
 /** Faults that are named. */
-const MOST_FAULTS = 100;
+const MAX_FAULTS = 100;
 
 export interface ComparedWheel {
   /** Slots that are not done. */
@@ -47,7 +47,7 @@ export function compareWheel(
   const slot = new TimerSlot();
   const unit = new TimerUnit();
   const fault = (index: number, reason: string): void => {
-    if (result.faults.length < MOST_FAULTS) result.faults.push({ file: path, byte: index * SLOT_BYTES, reason });
+    if (result.faults.length < MAX_FAULTS) result.faults.push({ file: path, byte: index * SLOT_BYTES, reason });
   };
   const file = fs.open(path, 'read');
   try {

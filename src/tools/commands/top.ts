@@ -20,9 +20,9 @@ interface TopOptions {
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l';
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l';
 const CLEAR = '\x1b[H\x1b[J';
-const MOST_QUEUES = 50;
-const MOST_FINDINGS = 3;
-const LONGEST_INTERVAL_S = 86_400;
+const MAX_QUEUES = 50;
+const MAX_FINDINGS = 3;
+const MAX_INTERVAL_S = 86_400;
 
 const BROKER: Column<BrokerSnapshot> = {
   title: 'BROKER',
@@ -57,7 +57,7 @@ async function top(cluster: Cluster, { count, interval }: TopOptions): Promise<n
         );
       else print(`${screenOf(reports)}\n`);
       if (!isLive && look >= (count ?? 1)) break;
-      await setTimeout(1000 * Math.min(interval, LONGEST_INTERVAL_S), undefined, { signal }).catch(() => {});
+      await setTimeout(1000 * Math.min(interval, MAX_INTERVAL_S), undefined, { signal }).catch(() => {});
       if (!signal.aborted)
         reports = await cluster.reports().catch((error) => [{ address: 'name server', error: failureLine(error) }]);
     }
@@ -94,14 +94,14 @@ function screenOf(all: readonly Reported[]): string {
     .sort((a, b) => b.lag - a.lag);
   const head = [`gantry top, ${timeText(Date.now())}`, ...all.flatMap(troublesOf)].join('\n');
   if (brokers.length === 0) return head;
-  const lag = queues.length === 0 ? 'No group is behind.' : table(queues.slice(0, MOST_QUEUES), lagColumns(true));
+  const lag = queues.length === 0 ? 'No group is behind.' : table(queues.slice(0, MAX_QUEUES), lagColumns(true));
   return [head, ratesTable(brokers), watermarksTable(brokers), lag].join('\n\n');
 }
 
 function troublesOf({ address, report, error = 'not a Gantry broker' }: Reported): string[] {
   const texts = report?.findings.filter(({ severity }) => severity !== 'note').map(({ text }) => text) ?? [error];
   return texts
-    .slice(0, MOST_FINDINGS)
+    .slice(0, MAX_FINDINGS)
     .map((text) => paint('yellow', safeText(`${report?.broker.name ?? address}: ${text}`)));
 }
 

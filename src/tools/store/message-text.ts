@@ -9,7 +9,7 @@ import { textWidth } from '../output/text.ts';
 
 const BODY_WIDTH = 80;
 const HEX_BYTES = 16;
-const MOST_RECORD_BYTES = 128 * 1024 * 1024;
+const MAX_RECORD_BYTES = 128 * 1024 * 1024;
 /** What is shown of a record whose size field is damaged. */
 const GUESSED_BYTES = 512;
 
@@ -62,7 +62,7 @@ function tableRows(): (message: StoredMessage) => string {
 /** The bytes at a physical offset, field by field. */
 export function recordText({ log }: StoreDirectory, offset: number, { json }: Format): string {
   const size = log.read(offset, Buffer.alloc(4)).readInt32BE(0);
-  const isCredible = size >= MIN_RECORD_BYTES && size <= Math.min(log.fileBytes, MOST_RECORD_BYTES);
+  const isCredible = size >= MIN_RECORD_BYTES && size <= Math.min(log.fileBytes, MAX_RECORD_BYTES);
   const bytes = log.read(offset, Buffer.alloc(isCredible ? size : GUESSED_BYTES));
   const fields = describeRecord(bytes).map((field) => ({
     ...field,

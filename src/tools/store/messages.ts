@@ -13,7 +13,7 @@ import { FaultNotes, LineWriter } from './output.ts';
 
 const FOLLOW_MS = 250;
 /** `tail` holds its messages in memory. */
-const MOST_TAIL = 100_000;
+const MAX_TAIL = 100_000;
 
 interface Options extends StoreOptions, Selection, Format {
   count?: number;
@@ -53,8 +53,8 @@ export async function grep(
 }
 
 export async function tail(directory: string, options: Options & { count: number; follow?: boolean }): Promise<void> {
-  if (options.count > MOST_TAIL)
-    throw new CommandFailure(`--count is at most ${MOST_TAIL}; use cat --since for more`, ExitCode.USAGE);
+  if (options.count > MAX_TAIL)
+    throw new CommandFailure(`--count is at most ${MAX_TAIL}; use cat --since for more`, ExitCode.USAGE);
   const store = await openStore(directory, options);
   const printer = new MessagePrinter(store, options);
   let finder = printer.finder(store);

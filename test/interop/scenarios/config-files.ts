@@ -5,7 +5,7 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { MessageRequestModeManager } from '../../../src/broker/assignment/message-request-mode-manager.ts';
 import { defaultBrokerConfig } from '../../../src/broker/broker-config.ts';
-import type { ConfigEnvironment, ConfigManager } from '../../../src/broker/config-manager.ts';
+import type { ConfigDependencies, ConfigManager } from '../../../src/broker/config-manager.ts';
 import { ConsumerOffsetManager } from '../../../src/broker/offset/consumer-offset-manager.ts';
 import { NO_ORDER_TABLES, QueueLevelConsumerManager } from '../../../src/broker/pop/queue-level-consumer-manager.ts';
 import { SubscriptionGroupManager } from '../../../src/broker/subscription/subscription-group-manager.ts';
@@ -22,7 +22,7 @@ const config = {
   reviveQueueNum: 1,
 };
 
-const TABLES: Record<string, (environment: ConfigEnvironment) => ConfigManager> = {
+const TABLES: Record<string, (environment: ConfigDependencies) => ConfigManager> = {
   'topics.json': (environment) => new TopicConfigManager(environment, config, () => {}),
   'subscriptionGroup.json': (environment) => new SubscriptionGroupManager(environment, config),
   'consumerOffset.json': (environment) => new ConsumerOffsetManager(environment, config),

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { DataVersion } from '../../../src/broker/data-version.ts';
 import { NameServerRegistration } from '../../../src/broker/register/name-server-registration.ts';
-import { type RouteWatchParts, watchRoute } from '../../../src/broker/role/route-watch.ts';
+import { type RouteWatchDependencies, watchRoute } from '../../../src/broker/role/route-watch.ts';
 import { TopicConfig } from '../../../src/broker/topic/topic-config.ts';
 import { type Clock, type Logger, toJsonBytes } from '../../../src/common/index.ts';
 import { readRegisterBody } from '../../../src/namesrv/register-body.ts';
@@ -51,7 +51,7 @@ export class Registrant {
     this.registration = new NameServerRegistration({ identity, topics, nameServers: 'ns' }, { clock, logger, connect });
     const reach = { invoke: (_address: string, ...[code, ext]: [number, ExtFields]) => invoke(code, ext, null) };
     const parts = { config, role: this.#role, reach, peerClock: clock, logger, brokerAddress: brokerAddr };
-    watchRoute(parts as unknown as RouteWatchParts, this.registration, true);
+    watchRoute(parts as unknown as RouteWatchDependencies, this.registration, true);
   }
 
   /** As `Role.become`. */

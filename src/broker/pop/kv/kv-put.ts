@@ -15,7 +15,7 @@ import { isDatabase } from '../../../rocksdb/index.ts';
 import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../store/index.ts';
 import { OwnLog } from '../../own-log.ts';
 import type { PoppedRange, PopQueue } from '../pop-queue.ts';
-import type { PopStateParts } from '../pop-state.ts';
+import type { PopStateDependencies } from '../pop-state.ts';
 import { messagesOf } from '../revive/open-check-points.ts';
 import { type PopOrigin, RevivePut } from '../revive-put.ts';
 import { keysOf, rowOf } from './pop-row.ts';
@@ -24,10 +24,10 @@ import { PopRows } from './pop-rows.ts';
 /** As `logEnd`: the answer waits only for rows. No record ends here. */
 const ONLY_ROWS = 1;
 /** Longest group and attempt id. Clients choose them, and each row repeats them. */
-const LONGEST_TEXT = 1024;
+const MAX_TEXT_LENGTH = 1024;
 
 /** Returns undefined unless a setting asks for kvStore. */
-export function openKvStore(parts: PopStateParts): KvPut | undefined {
+export function openKvStore(parts: PopStateDependencies): KvPut | undefined {
   const { config, fs, logger, store } = parts;
   const path = `${store.config.storePathRootDir}/kvStore`;
   if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable)
@@ -65,12 +65,12 @@ export class KvPut extends RevivePut {
   readonly rows: PopRows;
   /** Rows of pops up to this time may have been moved to the log. */
   exportedMs = -1;
-  readonly #parts: PopStateParts;
+  readonly #parts: PopStateDependencies;
   /** Pops up to this time may have their check point in the log. */
   #loggedMs = 0;
   #recordEnd = 0;
 
-  constructor(parts: PopStateParts, rows: PopRows) {
+  constructor(parts: PopStateDependencies, rows: PopRows) {
     super(parts, new LogAndRows(parts.store, rows));
     this.rows = rows;
     this.#parts = parts;
@@ -111,7 +111,7 @@ export class KvPut extends RevivePut {
     }
     const retryFlag = origin === undefined || origin.topic === ck.topic ? 0 : Number(retryFlagOf(ck.topic));
     const offsets = messagesOf(ck);
-    this.rows.put(rowOf(ck, retryFlag, origin?.attemptId?.slice(0, LONGEST_TEXT)), offsets);
+    this.rows.put(rowOf(ck, retryFlag, origin?.attemptId?.slice(0, MAX_TEXT_LENGTH)), offsets);
     this.#tell('popped', ck, offsets);
     return true;
   }
@@ -193,8 +193,8 @@ export class KvPut extends RevivePut {
   }
 
   #accepts(group: string): boolean {
-    const isTooLong = group.length > LONGEST_TEXT;
-    const refusal = isTooLong ? `the group's name has more than ${LONGEST_TEXT} characters` : this.rows.refusal;
+    const isTooLong = group.length > MAX_TEXT_LENGTH;
+    const refusal = isTooLong ? `the group's name has more than ${MAX_TEXT_LENGTH} characters` : this.rows.refusal;
     if (refusal === undefined) return true;
     this.result.status = isTooLong ? PutMessageStatus.MESSAGE_ILLEGAL : PutMessageStatus.SERVICE_NOT_AVAILABLE;
     this.result.reason = refusal;

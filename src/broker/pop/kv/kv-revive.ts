@@ -5,7 +5,7 @@ import { errorText, type Timer } from '../../../common/index.ts';
 import { DONE, GONE, MessageReviver, nameOf } from '../revive/message-reviver.ts';
 import { LATER, NEVER, type RetryPut } from '../revive/retry-put.ts';
 import type { ReviveState } from '../revive/revive-state.ts';
-import { MOST_AHEAD_MS } from '../revive-put.ts';
+import { MAX_AHEAD_MS } from '../revive-put.ts';
 import type { KvPut } from './kv-put.ts';
 import { checkPointOf, dueOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
 import type { FoundRow } from './pop-rows.ts';
@@ -60,7 +60,7 @@ export class KvRevive {
         // From here on, acknowledgements also go to the log. Pops until the rows are read must count too.
         put.exportedMs = Number.POSITIVE_INFINITY;
         const found = await put.rows.find({ to }, this.#rowsPerRead);
-        put.exportedMs = clock.now() + MOST_AHEAD_MS;
+        put.exportedMs = clock.now() + MAX_AHEAD_MS;
         if (!(await this.#move(found, (row) => this.#export(row)))) {
           const isRunning = this.#state.running && put.isMaster;
           throw new Error(`some pops stay in kvStore: ${isRunning ? put.reason : 'this broker is no running master'}`);

@@ -15,7 +15,7 @@ import { readableAfter } from './damaged-blocks.ts';
 import { decodeRow, dueOf, keysOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
 
 const RETRY_MS = 1000;
-const MOST_WAITING_BYTES = 64 << 20;
+const MAX_WAITING_BYTES = 64 << 20;
 
 /** `row` is undefined if the value is damaged. */
 export interface FoundRow {
@@ -61,7 +61,7 @@ export class PopRows {
 
   /** Why no change should be made now; undefined if all is well. */
   get refusal(): string | undefined {
-    if ((this.#collected?.batch.byteLength ?? 0) > MOST_WAITING_BYTES) return 'too many changes wait for kvStore';
+    if ((this.#collected?.batch.byteLength ?? 0) > MAX_WAITING_BYTES) return 'too many changes wait for kvStore';
     return this.#failure;
   }
 

@@ -5,26 +5,26 @@
 
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
-import type { ReviveParts } from './revive-parts.ts';
+import type { ReviveDependencies } from './revive-dependencies.ts';
 
 /** Messages read from the end of a retry queue. */
-const MOST_MESSAGES = 20_000;
+const MAX_MESSAGES = 20_000;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
 /** Once this many copies are cached in total, no new queue is searched, so its messages may be revived twice. */
-const MOST_KEPT = 400_000;
+const MAX_KEPT = 400_000;
 /** How long after startup to look for earlier copies. */
 const KEPT_MS = 600_000;
 
 export class EarlierCopies {
-  readonly #parts: ReviveParts;
+  readonly #parts: ReviveDependencies;
   readonly #startMs: number;
   readonly #most: number;
   #kept = 0;
   /** By retry topic and queue: when the newest copy of a message was stored. */
   #queues = new Map<string, Promise<Map<string, number>>>();
 
-  constructor(parts: ReviveParts, most: number = MOST_KEPT) {
+  constructor(parts: ReviveDependencies, most: number = MAX_KEPT) {
     this.#parts = parts;
     this.#most = most;
     this.#startMs = parts.clock.now();
@@ -58,7 +58,7 @@ export class EarlierCopies {
     const { store } = this.#parts;
     const copies = new Map<string, number>();
     const end = store.maxOffsetInQueue(topic, queueId);
-    let at = Math.max(store.minOffsetInQueue(topic, queueId), end - MOST_MESSAGES);
+    let at = Math.max(store.minOffsetInQueue(topic, queueId), end - MAX_MESSAGES);
     while (at < end) {
       const result = await selectLater(store, topic, queueId, at, READ_MESSAGES, READ_BYTES);
       for (const { bodyCrc, properties, reconsumeTimes, storeTimestamp } of await messagesOf(store, result)) {

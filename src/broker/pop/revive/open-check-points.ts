@@ -36,9 +36,9 @@ export interface OpenEntry {
 }
 
 /** Most entries of one queue: about ten seconds of heavy traffic. */
-const MOST_OPEN = 100_000;
+const MAX_OPEN = 100_000;
 /** Most acknowledged offsets that wait for one check point. It is more than a check point can have. */
-const MOST_EARLY = 256;
+const MAX_EARLY = 256;
 
 export class OpenCheckPoints {
   readonly #most: number;
@@ -47,7 +47,7 @@ export class OpenCheckPoints {
   /** The first record that was skipped. */
   resumeAt: number | undefined;
 
-  constructor(most: number = MOST_OPEN) {
+  constructor(most: number = MAX_OPEN) {
     this.#most = most;
   }
 
@@ -93,13 +93,13 @@ export class OpenCheckPoints {
     const entry = this.#entries.get(key);
     if (entry === undefined) {
       if (!this.#takes(offset)) return;
-      const early = messages.slice(0, MOST_EARLY);
+      const early = messages.slice(0, MAX_EARLY);
       this.#entries.set(key, { key, from: offset, points: [], early, earlyMs: dueMs });
       return;
     }
     if (entry.early !== undefined) {
       for (const message of messages) {
-        if (entry.early.length >= MOST_EARLY) break;
+        if (entry.early.length >= MAX_EARLY) break;
         if (!entry.early.includes(message)) entry.early.push(message);
       }
       entry.earlyMs = Math.max(entry.earlyMs, dueMs);

@@ -22,8 +22,8 @@ import { KvPut } from '../kv/kv-put.ts';
 import { KvRevive } from '../kv/kv-revive.ts';
 import { EarlierCopies } from './earlier-copies.ts';
 import { RetryPut } from './retry-put.ts';
+import type { ReviveCounts, ReviveDependencies } from './revive-dependencies.ts';
 import { ReviveFrontier } from './revive-frontier.ts';
-import type { ReviveCounts, ReviveParts } from './revive-parts.ts';
 import { ReviveQueue } from './revive-queue.ts';
 import { ReviveState } from './revive-state.ts';
 
@@ -45,7 +45,7 @@ export class PopReviveService implements RetentionFloor {
   /** Positions to commit when the log is flushed up to `end`. */
   #pending: { readonly positions: readonly number[]; readonly end: number } | undefined;
 
-  constructor(parts: ReviveParts) {
+  constructor(parts: ReviveDependencies) {
     this.#state = new ReviveState(parts, reviveTopic(parts.config.brokerClusterName));
     this.#put = new RetryPut(this.#state);
     if (parts.checkPoints instanceof KvPut) this.kv = new KvRevive(this.#state, this.#put, parts.checkPoints);

@@ -10,7 +10,7 @@
 
 import type { TimerPosition } from '../../timer/timer-message-service.ts';
 
-export interface FrontierParts {
+export interface FrontierDependencies {
   readonly clock: { now(): number };
   readonly timer: { readonly position: TimerPosition | undefined };
   /** Next offset of the timer's topic, including messages that are not dispatched yet. */
@@ -18,12 +18,12 @@ export interface FrontierParts {
 }
 
 export class ReviveFrontier {
-  readonly #parts: FrontierParts;
+  readonly #parts: FrontierDependencies;
   /** Everything due by this time (ms since 1970) and stored before it is in the revive topic. */
   storedMs = 0;
   #mark: { readonly timeMs: number; readonly timerEnd: number; neededMs: number } | undefined;
 
-  constructor(parts: FrontierParts) {
+  constructor(parts: FrontierDependencies) {
     this.#parts = parts;
   }
 

@@ -35,13 +35,13 @@ const READ_BYTES = 1024 * 1024;
 /** Check points arrive one second early. One that is due later than this goes back into the timer. */
 const FAR_MS = 5000;
 /** Most bytes in the body of a check point or acknowledgement. RocketMQ's have at most a few hundred. */
-const MOST_BODY = 64 * 1024;
+const MAX_BODY = 64 * 1024;
 /** Most messages of a check point. RocketMQ: a Java byte. */
-const MOST_MESSAGES = 127;
+const MAX_MESSAGES = 127;
 /** Number of pops after which other work of the event loop gets a turn. */
 const TURN_POPS = 64;
 /** Larger read buffers are not kept for the next read. */
-const MOST_KEPT = 256 * 1024;
+const MAX_KEPT = 256 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 const TAGS = nameBytes(PropertyName.TAGS);
 const DELIVER_MS = nameBytes(PropertyName.TIMER_DELIVER_MS);
@@ -166,7 +166,7 @@ export class ReviveQueue {
       counts.setAside += missing;
       this.#state.tell(`${missing} records of queue ${this.queueId} from ${this.scanned} on cannot be read`);
     }
-    if (bytes.length > MOST_KEPT) this.#bytes = NO_BYTES;
+    if (bytes.length > MAX_KEPT) this.#bytes = NO_BYTES;
     this.scanned = next;
     return true;
   }
@@ -190,7 +190,7 @@ export class ReviveQueue {
     properties.read(bytes, record.propertiesStart, record.propertiesEnd);
     const tag = properties.get(TAGS);
     const size = record.bodyEnd - record.bodyStart;
-    const body = size > MOST_BODY ? '' : bytes.toString('utf8', record.bodyStart, record.bodyEnd);
+    const body = size > MAX_BODY ? '' : bytes.toString('utf8', record.bodyStart, record.bodyEnd);
     const { config, logger } = this.#state.parts;
     if (config.enablePopLog) logger.info(`revive: queue ${this.queueId} offset ${offset} is ${tag}: ${body}`);
     if (tag === CK_TAG) {
@@ -385,6 +385,6 @@ function remove(list: number[], value: number): void {
 }
 
 function makesSense(ck: PopCheckPoint): boolean {
-  if (ck.num > MOST_MESSAGES || ck.queueId < 0 || ck.startOffset < 0) return false;
+  if (ck.num > MAX_MESSAGES || ck.queueId < 0 || ck.startOffset < 0) return false;
   return ck.offsetDiffs.every((diff) => diff >= 0 && Number.isSafeInteger(ck.startOffset + diff));
 }

@@ -5,14 +5,14 @@ import { SeldomWarning } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
 import type { BrokerEvents } from '../../broker-events.ts';
 import { EarlierCopies } from './earlier-copies.ts';
-import { ReviveCounts, type ReviveParts } from './revive-parts.ts';
+import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
 
 /** Messages that can't be revived are logged one by one up to this number, and only counted afterwards. */
-const MOST_TOLD = 1000;
+const MAX_TOLD = 1000;
 
 export class ReviveState {
   events: BrokerEvents | undefined;
-  readonly parts: ReviveParts;
+  readonly parts: ReviveDependencies;
   readonly topic: string;
   readonly counts: ReviveCounts = new ReviveCounts();
   readonly seldom: SeldomWarning;
@@ -22,7 +22,7 @@ export class ReviveState {
   onLanded: (ck: PopCheckPoint) => void = () => {};
   #told = 0;
 
-  constructor(parts: ReviveParts, topic: string) {
+  constructor(parts: ReviveDependencies, topic: string) {
     this.parts = parts;
     this.topic = topic;
     this.earlier = new EarlierCopies(parts);
@@ -31,7 +31,7 @@ export class ReviveState {
 
   /** Logs something that is given up. */
   tell(text: string): void {
-    if (++this.#told <= MOST_TOLD) this.parts.logger.warn(`revive: ${text}`);
-    else if (this.#told === MOST_TOLD + 1) this.parts.logger.warn('revive: more of this is counted and not told');
+    if (++this.#told <= MAX_TOLD) this.parts.logger.warn(`revive: ${text}`);
+    else if (this.#told === MAX_TOLD + 1) this.parts.logger.warn('revive: more of this is counted and not told');
   }
 }

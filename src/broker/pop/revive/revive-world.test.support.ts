@@ -23,7 +23,7 @@ import { messageWith } from '../../broker-fixture.test.support.ts';
 import { ClockWorld } from '../../clock-world.test.support.ts';
 import type { InternalMessage } from '../../internal-put.ts';
 import { applyTimer } from '../../timer/timer-put.ts';
-import type { ReviveCounts } from './revive-parts.ts';
+import type { ReviveCounts } from './revive-dependencies.ts';
 
 /** Long enough for an expired pop to be revived, and for the position to be saved after a flush of the log. */
 export const ROUNDS_MS = 20_000;

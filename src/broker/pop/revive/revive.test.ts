@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { ackUniqueId, encodeAckMsg, encodeCheckPoint, REVIVE_GROUP } from '../../../message/index.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { EarlierCopies } from './earlier-copies.ts';
-import type { ReviveParts } from './revive-parts.ts';
+import type { ReviveDependencies } from './revive-dependencies.ts';
 import { ReviveWorld, ROUNDS_MS } from './revive-world.test.support.ts';
 
 /** Messages m0 to m9 of T. */
@@ -206,7 +206,7 @@ test('what an earlier life has revived is remembered of so many messages alone',
   w.make(['R1', 'R2']);
   for (const topic of ['R1', 'R2']) await w.send(3, topic);
   const { clock, store } = w.broker.context;
-  const copies = new EarlierCopies({ clock, store } as ReviveParts, 3);
+  const copies = new EarlierCopies({ clock, store } as ReviveDependencies, 3);
   for (const [topic, isKnown] of [
     ['R1', true],
     ['R2', false],

@@ -11,7 +11,7 @@ import type { TimerMessageService } from '../../timer/timer-message-service.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
 import type { RevivePut } from '../revive-put.ts';
 
-export interface ReviveParts {
+export interface ReviveDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   readonly clock: Clock;

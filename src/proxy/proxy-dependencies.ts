@@ -9,7 +9,7 @@ import type { ProxyConfig } from './proxy-config.ts';
 import type { RateLimit } from './rate-limit.ts';
 import type { GrpcCall } from './transport/grpc-call.ts';
 
-export interface ProxyParts {
+export interface ProxyDependencies {
   readonly config: ProxyConfig;
   readonly clock: Clock;
   readonly random: Random;

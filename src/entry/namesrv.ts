@@ -1,0 +1,10 @@
+// `gantry/namesrv` offers the name server.
+
+export {
+  NameServer,
+  type NameServerDependencies,
+  type NameServerDependencies as NameServerDeps,
+  type NameServerOptions,
+  type NamesrvConfig,
+  NamesrvSettings,
+} from '../namesrv/index.ts';

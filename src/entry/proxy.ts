@@ -1,0 +1,11 @@
+// `gantry/proxy` offers the proxy for gRPC clients.
+
+export {
+  clusterBrokers,
+  defaultProxyConfig,
+  GrpcProxy,
+  localBrokers,
+  type ProxyConfig,
+  type ProxyOptions,
+  proxyConfigOf,
+} from '../proxy/index.ts';
