@@ -13,7 +13,7 @@ const ENTRY_POINTS = ['index', 'client', 'testing', 'store', 'remoting', 'namesr
 const THREADS = [
   'io/sync-lane-worker',
   'store/index-file/scan-worker',
-  'store/recovery/share-worker',
+  'store/scan/share-worker',
   'store/verify/crc-worker',
 ];
 

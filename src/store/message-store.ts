@@ -7,12 +7,14 @@ import type { RecordView } from '../message/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
 import type { CompactionStore } from './compaction/index.ts';
 import { type ConsumeQueue, canBeFolder, FILES, type QueueKinds, queueLayout } from './consume-queue/index.ts';
+import { truncate } from './cut/truncation.ts';
 import type { ArrivalListener, LogDispatcher } from './dispatch/dispatcher.ts';
 import { Engine, type LogWatcher, type StoreFigures } from './engine.ts';
 import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
 import { Ledger } from './ledger/ledger.ts';
 import { loadStore, type StoreDependencies, type StoreParts } from './load-store.ts';
 import { nameRulesOf, QueueNames } from './names/index.ts';
+import type { DeletedTopics } from './notes/deleted-topics.ts';
 import {
   BatchEncoder,
   LongBatch,
@@ -28,10 +30,8 @@ import type { GetRequest, GetResult } from './read/get.ts';
 import type { MessageReader, QueryResult } from './read/message-reader.ts';
 import type { QueueUnits } from './read/queue-units.ts';
 import { type RawRead, RawReader } from './read/raw-reader.ts';
-import type { DeletedTopics } from './recovery/deleted-topics.ts';
 import type { RecoveryReport } from './recovery/report.ts';
 import { scanSince } from './recovery/scan-since.ts';
-import { truncate } from './recovery/truncation.ts';
 import { Replication } from './replication/replication.ts';
 import type { Retention } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';

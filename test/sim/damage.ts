@@ -4,8 +4,8 @@
 import { type Random, silentLogger } from '../../src/common/index.ts';
 import { type MemoryFileSystem, readWhole } from '../../src/io/index.ts';
 import { StoreCheckpoint } from '../../src/store/checkpoint/index.ts';
-import { DeletedTopics } from '../../src/store/recovery/deleted-topics.ts';
-import { loadQueueBounds, type QueueBounds } from '../../src/store/recovery/queue-bounds.ts';
+import { DeletedTopics } from '../../src/store/notes/deleted-topics.ts';
+import { loadQueueBounds, type QueueBounds } from '../../src/store/notes/queue-bounds.ts';
 import { ROOT } from './engine.ts';
 import { readConsumeQueue, segmentNames } from './store-files.ts';
 

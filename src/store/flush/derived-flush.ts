@@ -13,9 +13,9 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
-import type { DeletedTopics } from '../recovery/deleted-topics.ts';
-import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../recovery/queue-bounds.ts';
-import { queueSums } from '../recovery/queue-sums.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../notes/queue-bounds.ts';
+import { queueSums } from '../notes/queue-sums.ts';
 import type { ReplicaState } from '../replication/replica-state.ts';
 
 /** If the log is so many files ahead of the checkpoint, a flush starts. With more than MAX_AHEAD_FILES the log waits for it. */

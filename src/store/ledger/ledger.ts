@@ -15,12 +15,12 @@ import {
   Verify,
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
+import { truncate } from '../cut/truncation.ts';
+import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
 import type { Engine } from '../engine.ts';
 import type { StoreParts } from '../load-store.ts';
 import { PutMessageStatus } from '../put/put.ts';
-import { ReservedOffsets } from '../put/reserved-offsets.ts';
 import { RawReader } from '../read/raw-reader.ts';
-import { truncate } from '../recovery/truncation.ts';
 import type { Replication } from '../replication/replication.ts';
 import { EntryIndex } from './entry-index.ts';
 import { EntryWriter } from './entry-writer.ts';

@@ -8,8 +8,8 @@ import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
+import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
 import type { MessageAppender } from './message-appender.ts';
-import { ReservedOffsets } from './reserved-offsets.ts';
 
 const MIN_BUFFER_BYTES = 64 * 1024;
 

@@ -5,9 +5,9 @@ import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT }
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { QueueBounds } from '../notes/queue-bounds.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import type { QueueBounds } from './queue-bounds.ts';
 import type { LostUnits } from './recover-kinds.ts';
 
 export interface StartInput {

@@ -14,14 +14,14 @@ import type { FileSystem } from '../../io/index.ts';
 import type { RecordView, Verify } from '../../message/index.ts';
 import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueStore } from '../consume-queue/index.ts';
+import { bytesAt, type DamagedRun, damagedRun, nextSound, recordLike } from '../scan/resync.ts';
+import { type ScanResult, scanLog, scanProgress } from '../scan/scan-log.ts';
+import type { ShareParser } from '../scan/share-parser.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { CheckedRanges } from './checked-ranges.ts';
 import { type Placeholder, placeholdersFor } from './placeholders.ts';
 import { QueueTrails } from './queue-trails.ts';
-import { bytesAt, type DamagedRun, damagedRun, nextSound, recordLike } from './resync.ts';
-import { type ScanResult, scanLog, scanProgress } from './scan-log.ts';
-import type { ShareParser } from './share-parser.ts';
 import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
 
 /**

@@ -3,7 +3,7 @@
 
 import { GantryError } from '../../common/index.ts';
 import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
-import type { QueueBounds } from './queue-bounds.ts';
+import type { QueueBounds } from '../notes/queue-bounds.ts';
 
 export interface StoreTraces {
   root: string;

@@ -28,8 +28,8 @@ import {
   writeRecord,
 } from '../../message/index.ts';
 import { canBeFolder } from '../consume-queue/index.ts';
+import { bytesAt, type DamagedRun, nextSound, recordLike } from '../scan/resync.ts';
 import { keyOf, type QueueTrails, topicOf } from './queue-trails.ts';
-import { bytesAt, type DamagedRun, nextSound, recordLike } from './resync.ts';
 
 /** The property that marks a record as the replacement of a lost one. */
 export const LOST_PROPERTY = 'gantryLost';

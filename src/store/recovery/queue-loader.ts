@@ -29,12 +29,12 @@ import {
   topicFolders,
 } from '../consume-queue/index.ts';
 import { nameRulesOf, TopicFolders } from '../names/index.ts';
+import { isSameBoot } from '../notes/boot.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { noBounds, type QueueBounds } from '../notes/queue-bounds.ts';
+import { DamageNote, type QueueSides, readQueueSides, saveQueueSides } from '../notes/queue-sides.ts';
 import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import { isSameBoot } from './boot.ts';
-import type { DeletedTopics } from './deleted-topics.ts';
-import { noBounds, type QueueBounds } from './queue-bounds.ts';
-import { DamageNote, type QueueSides, readQueueSides, saveQueueSides } from './queue-sides.ts';
 import { QueueEnds } from './recover-queues.ts';
 import { findShortTwins, trimTwins } from './recover-twins.ts';
 import { SurveyedSide } from './survey-sides.ts';

@@ -12,10 +12,10 @@ import {
   QueueKinds,
   type QueueStore,
 } from '../consume-queue/index.ts';
+import type { QueueBounds } from '../notes/queue-bounds.ts';
+import { batchSum, lastFileOf } from '../notes/queue-sums.ts';
 import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import type { QueueBounds } from './queue-bounds.ts';
-import { batchSum, lastFileOf } from './queue-sums.ts';
 
 /**
  * Finds the files of batch queues and extended units. Changes nothing on disk.

@@ -4,8 +4,8 @@ import { FakeClock, silentLogger } from '../../common/index.ts';
 import { readWhole } from '../../io/index.ts';
 import { MemoryFileSystem } from '../../io/memory-file-system.ts';
 import { type ConsumeQueue, ConsumeQueueStore } from '../consume-queue/index.ts';
+import { cutPlainToLog, rebuildPlainFrom } from '../cut/cut-queues.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
-import { cutPlainToLog, rebuildPlainFrom } from './cut-queues.ts';
 import { isOfEarlierLife, QueueEnds } from './recover-queues.ts';
 
 function queues(): { clock: FakeClock; fs: MemoryFileSystem; store: ConsumeQueueStore } {

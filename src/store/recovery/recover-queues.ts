@@ -14,9 +14,9 @@ import {
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
-import { lastPhysicalEnd } from './cut-queues.ts';
-import { eachBound, type QueueBound, type QueueBounds } from './queue-bounds.ts';
-import { UnitSum, unitsLookedAt } from './queue-sums.ts';
+import { lastPhysicalEnd } from '../cut/cut-queues.ts';
+import { eachBound, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
+import { UnitSum, unitsLookedAt } from '../notes/queue-sums.ts';
 
 const STEP_UNITS = 3200;
 /** Units of the first read if the queue should end within them: a little more than a page. */

@@ -1,7 +1,7 @@
 // With double writes, makes sure at the start that each twin holds no other units than its leading queue (combined-queues.ts).
 
 import type { CombinedQueues, ConsumeQueue, QueueStore } from '../consume-queue/index.ts';
-import { lastPhysicalEnd } from './cut-queues.ts';
+import { lastPhysicalEnd } from '../cut/cut-queues.ts';
 import { recoverQueueStart } from './recover-queues.ts';
 
 /** Before the log is scanned: removes what only the following side has, and empties twins that went another way. */

@@ -21,25 +21,31 @@ import {
   isLightQueue,
   type QueueKinds,
 } from '../consume-queue/index.ts';
+import { cutToLog, dropUnitOf, rebuildFrom } from '../cut/cut-queues.ts';
+import { keepAside } from '../cut/keep-aside.ts';
+import { reserveOffsets, savedConfirmOffset } from '../cut/unconfirmed.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import {
+  dropIndexBound,
+  dropQueueBounds,
+  eachBound,
+  type QueueBeginning,
+  type QueueBounds,
+} from '../notes/queue-bounds.ts';
+import { type ScanResult, scanLog, scanProgress } from '../scan/scan-log.ts';
+import type { ShareParser } from '../scan/share-parser.ts';
+import { hasLostBytes } from '../scan/torn-records.ts';
 import { cutSegments, type SegmentFile, segmentAt } from '../segment/index.ts';
 import { isConfirmedByOthers, type MessageStoreConfig } from '../store-config.ts';
 import { chooseStart, claimOf, lowerClaim, recordBeginsAt, type Start } from './choose-start.ts';
-import { cutToLog, dropUnitOf, rebuildFrom } from './cut-queues.ts';
 import type { DamageCheck } from './damage.ts';
-import type { DeletedTopics } from './deleted-topics.ts';
-import { keepAside } from './keep-aside.ts';
 import { LogSyncs } from './log-syncs.ts';
-import { dropIndexBound, dropQueueBounds, eachBound, type QueueBeginning, type QueueBounds } from './queue-bounds.ts';
 import type { LostUnits } from './recover-kinds.ts';
 import { continueExpiredQueues, type QueueEnds, recoverQueueStart } from './recover-queues.ts';
 import { describeRecovery, emptyReport, type RecoveryReport } from './report.ts';
 import { ProgressSaver } from './save-progress.ts';
-import { type ScanResult, scanLog, scanProgress } from './scan-log.ts';
-import type { ShareParser } from './share-parser.ts';
-import { hasLostBytes } from './torn-records.ts';
-import { reserveOffsets, savedConfirmOffset } from './unconfirmed.ts';
 
 export interface RecoverInput {
   fs: FileSystem;

@@ -1,6 +1,6 @@
 // The report of a start: what it found, what it did, and how long that took.
 
-import type { Aside } from './keep-aside.ts';
+import type { Aside } from '../cut/keep-aside.ts';
 
 /** Offsets are physical. */
 export interface RecoveryReport {

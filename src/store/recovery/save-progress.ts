@@ -7,12 +7,12 @@ import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
+import { cutToLog } from '../cut/cut-queues.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { type BoundsByQueue, eachBound, type QueueBounds, raiseBound, saveQueueBounds } from '../notes/queue-bounds.ts';
 import type { SegmentFile } from '../segment/index.ts';
-import { cutToLog } from './cut-queues.ts';
-import type { DeletedTopics } from './deleted-topics.ts';
-import { type BoundsByQueue, eachBound, type QueueBounds, raiseBound, saveQueueBounds } from './queue-bounds.ts';
 
 /** Default of `StoreDependencies.recoverySaveMs`. */
 export const SAVE_EVERY_MS = 1000;

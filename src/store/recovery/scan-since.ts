@@ -2,11 +2,11 @@
 
 import type { Clock, Logger } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { scanLog, scanProgress } from '../scan/scan-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { startByTime } from './choose-start.ts';
-import type { DeletedTopics } from './deleted-topics.ts';
 import { topicOf } from './queue-trails.ts';
-import { scanLog, scanProgress } from './scan-log.ts';
 
 export interface ScanSinceOptions {
   files: readonly SegmentFile[];

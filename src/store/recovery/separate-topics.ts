@@ -6,9 +6,9 @@ import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import { sharedFolders, sharingText } from '../names/index.ts';
+import { type QueueBounds, raiseBound } from '../notes/queue-bounds.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { claimNothing } from './choose-start.ts';
-import { type QueueBounds, raiseBound } from './queue-bounds.ts';
 import type { LostUnits } from './recover-kinds.ts';
 
 const FINDING_MS = 3_600_000;

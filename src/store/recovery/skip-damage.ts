@@ -11,9 +11,9 @@
 import { type Clock, type Logger, sameBytes } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably, writeWhole } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
+import { bytesAt, type DamagedRun } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import { type Placeholder, placeholderBytes } from './placeholders.ts';
-import { bytesAt, type DamagedRun } from './resync.ts';
 
 /** Index of indexMsgTimestamp among the checkpoint's values. */
 const INDEX_TIME = 2;

@@ -9,8 +9,8 @@ import {
   type QueueStore,
   unitOffset,
 } from '../consume-queue/index.ts';
-import type { DeletedTopics } from './deleted-topics.ts';
-import type { QueueBounds } from './queue-bounds.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import type { QueueBounds } from '../notes/queue-bounds.ts';
 import { isOfEarlierLife, recoverQueueStart } from './recover-queues.ts';
 import { differ } from './recover-twins.ts';
 

@@ -9,11 +9,11 @@
 import { GantryError, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from '../consume-queue/index.ts';
+import { copyAside } from '../cut/keep-aside.ts';
+import { truncate } from '../cut/truncation.ts';
+import { reserveOffsets } from '../cut/unconfirmed.ts';
 import type { Engine } from '../engine.ts';
 import type { StoreParts } from '../load-store.ts';
-import { copyAside } from '../recovery/keep-aside.ts';
-import { truncate } from '../recovery/truncation.ts';
-import { reserveOffsets } from '../recovery/unconfirmed.ts';
 import { segmentAt } from '../segment/index.ts';
 import { Standing } from './standing.ts';
 

@@ -1,4 +1,4 @@
-// Deletes topics. Their messages stay in the log until retention removes them; `recovery/deleted-topics.ts` makes sure that no
+// Deletes topics. Their messages stay in the log until retention removes them; `notes/deleted-topics.ts` makes sure that no
 // start brings them back.
 
 import { GantryError } from '../../common/index.ts';
@@ -6,8 +6,8 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { AckQueue } from '../flush/ack-queue.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { type MessageAppender, type PutGuard, PutMessageStatus } from '../put/index.ts';
-import type { DeletedTopics } from '../recovery/deleted-topics.ts';
 
 export interface TopicDeletionOptions {
   log: CommitLog;

@@ -19,7 +19,7 @@ import { parseDelayLevels } from '../dispatch/delay-levels.ts';
 import { LogDispatcher } from '../dispatch/dispatcher.ts';
 import { IndexLayout, IndexService } from '../index-file/index.ts';
 import { nameRulesOf, withTopicFolders } from '../names/index.ts';
-import { noBounds, type QueueBounds } from '../recovery/queue-bounds.ts';
+import { noBounds, type QueueBounds } from '../notes/queue-bounds.ts';
 import { openQueueKinds } from '../recovery/recover-kinds.ts';
 import { continueExpiredQueues } from '../recovery/recover-queues.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';

@@ -6,7 +6,7 @@ import { BLANK_BYTES, CRC_PROPERTY_NAME, MAGIC_BLANK } from '../../message/index
 import { type ConsumeQueueStore, isLightQueue } from '../consume-queue/index.ts';
 import { type Placeholder, placeholderBytes, placeholdersFor } from '../recovery/placeholders.ts';
 import { type LostUnit, QueueTrails } from '../recovery/queue-trails.ts';
-import type { DamagedRun } from '../recovery/resync.ts';
+import type { DamagedRun } from '../scan/resync.ts';
 import { SegmentFile } from '../segment/index.ts';
 import { type Damage, LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';

@@ -3,8 +3,8 @@
 import { FakeClock, silentLogger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
-import { DeletedTopics } from '../recovery/deleted-topics.ts';
-import { loadQueueBounds, type QueueBounds } from '../recovery/queue-bounds.ts';
+import { DeletedTopics } from '../notes/deleted-topics.ts';
+import { loadQueueBounds, type QueueBounds } from '../notes/queue-bounds.ts';
 import { TimerCheckpoint } from '../timer/timer-checkpoint.ts';
 
 export interface SavedMarks {

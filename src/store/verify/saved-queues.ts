@@ -3,7 +3,7 @@
 import { errorText, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { CQ_UNIT_BYTES, canBeFolder, isLightQueue, queueDatabasePath } from '../consume-queue/index.ts';
-import { type QueueSides, readQueueSides } from '../recovery/queue-sides.ts';
+import { type QueueSides, readQueueSides } from '../notes/queue-sides.ts';
 import { FileBytes } from './file-bytes.ts';
 import { listQueues, type QueueFiles, type UnitBytes } from './queue-files.ts';
 import type { ReadingDisk } from './reading-disk.ts';

@@ -6,13 +6,18 @@ import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
-import type { AckQueue } from '../flush/ack-queue.ts';
-import type { DerivedFlush } from '../flush/derived-flush.ts';
 import type { IndexService } from '../index-file/index.ts';
-import type { ReplicaState } from '../replication/replica-state.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { cutToLog } from './cut-queues.ts';
-import type { DeletedTopics } from './deleted-topics.ts';
 import { reserveOffsets } from './unconfirmed.ts';
+
+/** What a cut needs of the flush of queues and index (flush/derived-flush.ts). */
+interface PausableFlush {
+  pause(): Promise<() => void>;
+  logCutTo(end: number): Promise<void>;
+  writeCheckpoint(): Promise<void>;
+  saveBounds(): void;
+}
 
 export interface TruncationOptions {
   logger: Logger;
@@ -22,11 +27,11 @@ export interface TruncationOptions {
   /** Cuts the files of an index that is turned off. */
   cutIdleIndex: (offset: number) => Promise<void>;
   checkpoint: StoreCheckpoint;
-  derived: DerivedFlush;
+  derived: PausableFlush;
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
-  acks: AckQueue;
-  replicas: ReplicaState;
+  acks: { progress(committed: number, flushed: number): void };
+  replicas: { readonly isShared: boolean; limit: number };
   /** Called when the log is cut, before anything is dispatched from there again. */
   onCut: (offset: number) => void;
 }

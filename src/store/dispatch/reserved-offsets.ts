@@ -4,8 +4,8 @@
 import { ByteTable, copyBytes } from '../../common/index.ts';
 import { isCounted, parsePropertyBytes, type RecordView, SysFlag } from '../../message/index.ts';
 import { type AnyQueue, canBeFolder, isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
-import { furtherPlaces, innerRange, mayGoFurther } from '../dispatch/multi-dispatch.ts';
-import { RecordProperties } from '../dispatch/record-properties.ts';
+import { furtherPlaces, innerRange, mayGoFurther } from './multi-dispatch.ts';
+import { RecordProperties } from './record-properties.ts';
 
 export class ReservedOffsets {
   readonly #kinds: QueueKinds;

@@ -3,10 +3,10 @@
 import { Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
-import { ReservedOffsets } from '../put/reserved-offsets.ts';
+import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { scanLog } from '../scan/scan-log.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
-import type { DeletedTopics } from './deleted-topics.ts';
-import { scanLog } from './scan-log.ts';
 
 /** The confirm offset at a start. The checkpoint may be old, but whatever is in a queue was confirmed. */
 export function savedConfirmOffset(checkpoint: StoreCheckpoint, kinds: QueueKinds): number {
