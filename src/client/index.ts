@@ -21,7 +21,6 @@ export type { ClientOptions } from './connection/client-options.ts';
 export { clientSecurity, type SecurityOptions } from './connection/client-security.ts';
 export type { ConsumeFromWhere, MessageModel } from './connection/heartbeat.ts';
 export type { BrokerData, QueueData, TopicRoute } from './connection/route.ts';
-export { stderrLogger } from './connection/stderr-logger.ts';
 export type { ConsumeContext, ConsumeStatus, MessageListener } from './consumer/consume-service.ts';
 export type { OrderlyContext, OrderlyListener, OrderlyStatus } from './consumer/orderly-service.ts';
 export type { PopLimits } from './consumer/pop-service.ts';
@@ -29,7 +28,6 @@ export { type PollOptions, PullConsumer, type PullConsumerOptions } from './cons
 export { type MessageHandler, PushConsumer, type PushConsumerOptions } from './consumer/push-consumer.ts';
 export { deadLetterTopic } from './consumer/send-back.ts';
 export { type ReceiveOptions, SimpleConsumer, type SimpleConsumerOptions } from './consumer/simple-consumer.ts';
-export { MessageSelector } from './consumer/subscription.ts';
 export type { PullLimits } from './fetch/pull-loop.ts';
 export { decompressBody } from './message/compression.ts';
 export { type EncodedMessage, encodeMessage, sendHeader } from './message/message-encoder.ts';
@@ -42,6 +40,7 @@ export {
 } from './message/message-types.ts';
 export type { MessageContent, OutgoingMessage } from './message/outgoing.ts';
 export type { MessageQueue } from './message/queues.ts';
+export { MessageSelector } from './message/subscription.ts';
 export type { Boundary } from './offsets/initial-offset.ts';
 export type { TraceOptions } from './producer/message-trace.ts';
 export {
@@ -63,3 +62,4 @@ export {
   type TransactionSendResult,
 } from './producer/transaction-producer.ts';
 export { allocateAveragely } from './rebalance/allocate-averagely.ts';
+export { stderrLogger } from './stderr-logger.ts';

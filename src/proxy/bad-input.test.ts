@@ -7,10 +7,10 @@ import { gzipSync } from 'node:zlib';
 import { outcomeOf, RawClient } from './grpc-client.test.support.ts';
 import { codecOf } from './protocol/codec.ts';
 import { Code, MessageType, QueryOffsetPolicy } from './protocol/codes.ts';
+import { GrpcStatus } from './protocol/grpc-status.ts';
 import type { AckMessageResponse, OffsetResponse, SendMessageResponse, StatusResponse } from './protocol/types.ts';
 import type { ProxyConfig } from './proxy-config.ts';
 import { openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
-import { GrpcStatus } from './transport/grpc-status.ts';
 import { framed } from './transport/message-reader.ts';
 
 async function clientOf(

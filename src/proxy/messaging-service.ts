@@ -6,6 +6,7 @@ import { ackMessage } from './calls/ack-message.ts';
 import { beginWithStatus, endAnswer } from './calls/answers.ts';
 import { heartbeat, notifyClientTermination, telemetry } from './calls/clients.ts';
 import { syncLiteSubscription } from './calls/lite.ts';
+import type { Caller, ProxyDependencies } from './calls/proxy-dependencies.ts';
 import { getOffset, pullMessage, queryOffset, updateOffset } from './calls/pulls.ts';
 import { recallMessage } from './calls/recall.ts';
 import { receiveMessage } from './calls/receive-message.ts';
@@ -16,14 +17,12 @@ import { endTransaction } from './calls/transactions.ts';
 import { codecOf } from './protocol/codec.ts';
 import { Code } from './protocol/codes.ts';
 import { SERVICE_NAME } from './protocol/definition.ts';
+import { GrpcStatus, StreamFault } from './protocol/grpc-status.ts';
 import { readAckRequest, readSendRequest } from './protocol/hot-requests.ts';
+import { isUnexpected, ProxyError, statusOf } from './protocol/proxy-error.ts';
 import type { Status, StatusResponse, TelemetryCommand } from './protocol/types.ts';
 import { WireReader } from './protocol/wire-reader.ts';
-import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
-import { isUnexpected, ProxyError, statusOf } from './proxy-error.ts';
 import type { GrpcCall, MessageHandler } from './transport/grpc-call.ts';
-import { GrpcStatus } from './transport/grpc-status.ts';
-import { StreamFault } from './transport/message-reader.ts';
 
 /** Of requests other than sends and acks. Every two bytes can become an object, so the limit for bodies is too wide. */
 const MAX_REQUEST_BYTES = 4 * 1024 * 1024;

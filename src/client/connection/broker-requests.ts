@@ -4,6 +4,7 @@
 import { errorText } from '../../common/index.ts';
 import { decodeMessages, PropertyName, parseProperties } from '../../message/index.ts';
 import {
+  type Channel,
   parseJson,
   type RemotingClient,
   type Request,
@@ -16,6 +17,15 @@ import { ReceivedMessage } from '../message/message-types.ts';
 import { jsonField, jsonNumber, queueEntries, queueMap } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { ClientInstance } from './client-instance.ts';
+
+/** A broker's question about a transaction (CHECK_TRANSACTION_STATE). */
+export interface TransactionCheckRequest {
+  message: ReceivedMessage;
+  /** The header of the request. */
+  ext: Record<string, string>;
+  /** The answer must go back on this connection. */
+  channel: Channel;
+}
 
 /** Answers these requests on all connections of a client. */
 export function registerBrokerRequests(remoting: RemotingClient, client: ClientInstance): void {

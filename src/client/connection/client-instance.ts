@@ -21,19 +21,18 @@ import {
   type RemotingResponse,
   RequestCode,
 } from '../../remoting/index.ts';
-import type { GroupConsumer } from '../consumer/group-consumer.ts';
 import type { MessageQueue } from '../message/queues.ts';
-import { PendingReplies } from '../producer/pending-replies.ts';
-import type { TransactionCheckRequest } from '../producer/transaction-producer.ts';
-import { registerBrokerRequests } from './broker-requests.ts';
+import { registerBrokerRequests, type TransactionCheckRequest } from './broker-requests.ts';
 import { isMasterAway } from './client-errors.ts';
 import { type ClientOptions, type ClientSettings, clientSettings } from './client-options.ts';
 import { Coalesced } from './coalesced.ts';
 import { Connections } from './connections.ts';
+import type { GroupConsumer } from './group-consumer.ts';
 import { type ConsumerData, heartbeatBody } from './heartbeat.ts';
 import { KeepAlive } from './keep-alive.ts';
 import { MasterWatch } from './master-watch.ts';
 import { NameServers } from './name-servers.ts';
+import { PendingReplies } from './pending-replies.ts';
 import { RepeatedLog } from './repeated-log.ts';
 import { RouteTable } from './route-table.ts';
 import { endsWithin, Waiter } from './waiter.ts';

@@ -15,8 +15,8 @@ import {
   systemRandom,
 } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import { stderrLogger } from '../stderr-logger.ts';
 import { type ClientSecurity, clientSecurity, SECURITY_RULES, type SecurityOptions } from './client-security.ts';
-import { stderrLogger } from './stderr-logger.ts';
 
 /** How a client reaches a cluster. */
 export interface ClientOptions extends SecurityOptions {

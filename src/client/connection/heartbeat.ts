@@ -1,7 +1,7 @@
 // What a client tells each broker: its id, its producer groups, and what its consumer groups subscribe to.
 // RocketMQ: HeartbeatData.
 
-import type { SubscriptionData } from '../consumer/subscription.ts';
+import type { SubscriptionData } from '../message/subscription.ts';
 
 /** CLUSTERING: the members of a group share the messages. BROADCASTING: each member gets all. */
 export type MessageModel = 'CLUSTERING' | 'BROADCASTING';

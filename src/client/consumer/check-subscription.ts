@@ -4,7 +4,7 @@
 import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { BrokerError } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import type { SubscriptionData } from './subscription.ts';
+import type { SubscriptionData } from '../message/subscription.ts';
 
 /**
  * Does nothing for a topic without a route.

@@ -5,9 +5,9 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { queueMap } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
+import type { SubscriptionData } from '../message/subscription.ts';
 import type { ConsumeCounts } from './listener-calls.ts';
 import type { PopQueue } from './pop-service.ts';
-import type { SubscriptionData } from './subscription.ts';
 
 export interface RunningInfoInput {
   client: ClientInstance;

@@ -3,13 +3,13 @@
 import { GantryError, is, type Rule, shown } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
+import type { GroupConsumer } from '../connection/group-consumer.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
 import { Waiter } from '../connection/waiter.ts';
 import type { MessageQueue } from '../message/queues.ts';
+import { type MessageSelector, parseSubscription, type SubscriptionData } from '../message/subscription.ts';
 import { checkTopic } from '../message/validators.ts';
 import { checkSubscription } from './check-subscription.ts';
-import type { GroupConsumer } from './group-consumer.ts';
-import { type MessageSelector, parseSubscription, type SubscriptionData } from './subscription.ts';
 import { Subscriptions } from './subscriptions.ts';
 
 /** A group that has saved offsets doesn't read it, so a wrong value is no reason to refuse. */

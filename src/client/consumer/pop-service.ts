@@ -10,11 +10,11 @@ import type { Waiter } from '../connection/waiter.ts';
 import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
+import type { SubscriptionData } from '../message/subscription.ts';
 import type { MessageTrace } from '../producer/message-trace.ts';
 import { CallPool } from './call-pool.ts';
 import { type ConsumeContext, type ConsumeStatus, type MessageListener, newContext } from './consume-service.ts';
 import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
-import type { SubscriptionData } from './subscription.ts';
 
 export interface PopLimits {
   /** Ms that a popped message stays invisible to the group, 5000 to 300000. Default 60000. */

@@ -7,11 +7,11 @@ import type { ConsumeFromWhere, MessageModel } from '../connection/heartbeat.ts'
 import { PULL_RULES, type PullLimits } from '../fetch/pull-loop.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
+import type { MessageSelector } from '../message/subscription.ts';
 import { arrayOf, checkGroup, checkTopic, QUEUE } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
 import { CONSUME_FROM_WHERE } from './member.ts';
 import { PullMember } from './pull-member.ts';
-import type { MessageSelector } from './subscription.ts';
 
 /** Settings of a PullConsumer. */
 export interface PullConsumerOptions extends ClosableOptions, PullLimits {

@@ -12,13 +12,13 @@ import { Waiter } from '../connection/waiter.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
+import { type MessageSelector, parseSubscription } from '../message/subscription.ts';
 import { checkTopic } from '../message/validators.ts';
 import { BrokerOffsetStore } from '../offsets/broker-offset-store.ts';
 import { consumerRunningInfo } from './consumer-running-info.ts';
 import type { ConsumeCounts } from './listener-calls.ts';
 import type { PullConsumerOptions } from './pull-consumer.ts';
 import { QueueMember } from './queue-member.ts';
-import { type MessageSelector, parseSubscription } from './subscription.ts';
 
 /** RocketMQ: DefaultLitePullConsumer.brokerSuspendMaxTimeMillis. */
 const SUSPEND_MS = 20_000;

@@ -7,6 +7,7 @@ import type { ConsumeFromWhere, MessageModel } from '../connection/heartbeat.ts'
 import { PULL_RULES, type PullLimits } from '../fetch/pull-loop.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
+import type { MessageSelector } from '../message/subscription.ts';
 import { checkGroup } from '../message/validators.ts';
 import { TRACE_RULES, type TraceOptions } from '../producer/message-trace.ts';
 import type { ConsumeContext, MessageListener } from './consume-service.ts';
@@ -14,7 +15,6 @@ import { CONSUME_FROM_WHERE } from './member.ts';
 import type { OrderlyContext, OrderlyListener } from './orderly-service.ts';
 import type { PopLimits } from './pop-service.ts';
 import { PushMember } from './push-member.ts';
-import type { MessageSelector } from './subscription.ts';
 
 /** Handles one message. Returning acknowledges it. Throwing, or a rejection, has it tried again. */
 export type MessageHandler<Context = ConsumeContext> = (message: ReceivedMessage, context: Context) => unknown;

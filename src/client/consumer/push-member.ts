@@ -13,10 +13,11 @@ import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { originalTopic } from '../fetch/pull-loop.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
+import { isRetryTopic } from '../message/queues.ts';
+import type { MessageSelector } from '../message/subscription.ts';
 import { MessageTrace } from '../producer/message-trace.ts';
 import { queryAssignment } from '../rebalance/assignment.ts';
 import { QueueLocks } from '../rebalance/queue-locks.ts';
-import { isRetryTopic } from '../rebalance/rebalancer.ts';
 import { checkSubscription } from './check-subscription.ts';
 import { ConsumeService, type ConsumeStatus } from './consume-service.ts';
 import { consumerRunningInfo } from './consumer-running-info.ts';
@@ -25,7 +26,6 @@ import { PopService } from './pop-service.ts';
 import type { PushConsumerOptions } from './push-consumer.ts';
 import { QueueMember } from './queue-member.ts';
 import { deadLetterTopic, retryTopic, SendBack } from './send-back.ts';
-import type { MessageSelector } from './subscription.ts';
 
 const MINUTE_MS = 60_000;
 /** RocketMQ: DefaultMQPushConsumerImpl.BROKER_SUSPEND_MAX_TIME_MILLIS. */

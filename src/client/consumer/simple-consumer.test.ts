@@ -3,8 +3,8 @@ import { type TestContext, test } from 'node:test';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { ClientInstance } from '../connection/client-instance.ts';
 import { FakeCluster, record } from '../fake-cluster.test.support.ts';
+import { MessageSelector } from '../message/subscription.ts';
 import { SimpleConsumer, type SimpleConsumerOptions } from './simple-consumer.ts';
-import { MessageSelector } from './subscription.ts';
 
 async function rig(
   t: TestContext,

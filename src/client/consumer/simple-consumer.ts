@@ -6,9 +6,9 @@ import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { type Abortable, SIGNAL } from '../connection/abort.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import { RECEIVED, RECEIVED_ITSELF, type ReceivedMessage } from '../message/message-types.ts';
+import type { MessageSelector } from '../message/subscription.ts';
 import { arrayOf, checkGroup } from '../message/validators.ts';
 import { SimpleMember } from './simple-member.ts';
-import type { MessageSelector } from './subscription.ts';
 
 /** Settings of a SimpleConsumer. */
 export interface SimpleConsumerOptions extends ClosableOptions {

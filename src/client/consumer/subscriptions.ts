@@ -2,8 +2,8 @@
 // Brokers refuse pulls with a version that no heartbeat has brought yet, so pulls carry the last one that was announced.
 
 import type { Clock } from '../../common/index.ts';
+import { type MessageSelector, parseSubscription, type SubscriptionData } from '../message/subscription.ts';
 import { checkTopic } from '../message/validators.ts';
-import { type MessageSelector, parseSubscription, type SubscriptionData } from './subscription.ts';
 
 export class Subscriptions {
   readonly #clock: Clock;

@@ -22,9 +22,9 @@ import {
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
 import type { Answered, ClientInstance } from '../connection/client-instance.ts';
-import { type SubscriptionData, wantsTag } from '../consumer/subscription.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
+import { type SubscriptionData, wantsTag } from '../message/subscription.ts';
 import { unwrap } from './pull-kernel.ts';
 
 /** Queue id for a pop from any queue of the broker. */

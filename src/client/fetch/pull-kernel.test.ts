@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger } from '../../common/index.ts';
 import { encodeBatch, SysFlag } from '../../message/index.ts';
-import { parseSubscription } from '../consumer/subscription.ts';
 import { record } from '../fake-cluster.test.support.ts';
+import { parseSubscription } from '../message/subscription.ts';
 import { type PullRequest, readPullResult } from './pull-kernel.ts';
 import { originalTopic } from './pull-loop.ts';
 

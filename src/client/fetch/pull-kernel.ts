@@ -5,10 +5,10 @@ import { decodeMessages, innerMessages, isInnerBatch, PropertyName, type StoredM
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import { type SubscriptionData, wantsTag } from '../consumer/subscription.ts';
 import { decompressBody } from '../message/compression.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
+import { type SubscriptionData, wantsTag } from '../message/subscription.ts';
 
 /** The broker saves `commitOffset`. */
 const FLAG_COMMIT = 1;

@@ -7,11 +7,10 @@ import { ResponseCode } from '../../remoting/index.ts';
 import { isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Waiter } from '../connection/waiter.ts';
-import type { SubscriptionData } from '../consumer/subscription.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
-import { type MessageQueue, queueText } from '../message/queues.ts';
-import { isNewQueue } from '../offsets/initial-offset.ts';
-import { isRetryTopic } from '../rebalance/rebalancer.ts';
+import { isRetryTopic, type MessageQueue, queueText } from '../message/queues.ts';
+import type { SubscriptionData } from '../message/subscription.ts';
+import { maxOffset } from '../offsets/initial-offset.ts';
 import type { ProcessQueue } from './process-queue.ts';
 import { PullKernel, type PullResult } from './pull-kernel.ts';
 
@@ -181,9 +180,9 @@ export class PullLoop {
     const { queue } = taken;
     try {
       if (await this.#client.routes.refreshIfOlder(queue.topic, ROUTE_RETRY_MS)) void this.#client.rebalanceNow();
-      if (taken.nextOffset > 0 && (await isNewQueue(this.#client, taken)) && this.#goesOn(taken)) {
-        this.#owner.startOver(taken);
-      }
+      // A queue that is shorter than what was pulled from it is a new one of the same name.
+      const isNew = taken.nextOffset > 0 && (await maxOffset(this.#client, queue)) < taken.nextOffset;
+      if (isNew && this.#goesOn(taken)) this.#owner.startOver(taken);
     } catch (error) {
       this.#client.logger.debug(`whether ${queueText(queue)} is a new one cannot be known yet: ${errorText(error)}`);
     }

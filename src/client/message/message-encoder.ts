@@ -13,7 +13,7 @@ import {
   propertiesTextInJavaOrder,
 } from '../../message/index.ts';
 import type { ExtFields } from '../../remoting/index.ts';
-import { stderrLogger } from '../connection/stderr-logger.ts';
+import { stderrLogger } from '../stderr-logger.ts';
 import { COMPRESSED_ZLIB, compressBody } from './compression.ts';
 import type { Message } from './message-types.ts';
 import { checkMessage, type OutgoingMessage } from './outgoing.ts';

@@ -29,3 +29,8 @@ export function plainQueue(queue: MessageQueue): MessageQueue {
 export function queueText(queue: MessageQueue): string {
   return `${queue.topic} queue ${queue.queueId} on ${queue.brokerName}`;
 }
+
+/** A retry topic does not exist before the first heartbeat of its group. */
+export function isRetryTopic(topic: string): boolean {
+  return topic.startsWith('%RETRY%');
+}

@@ -5,10 +5,8 @@ import { type ExtFields, RequestCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
-import type { ProcessQueue } from '../fetch/process-queue.ts';
-import { type MessageQueue, queueText } from '../message/queues.ts';
+import { isRetryTopic, type MessageQueue, queueText } from '../message/queues.ts';
 import { QUEUE } from '../message/validators.ts';
-import { isRetryTopic } from '../rebalance/rebalancer.ts';
 import type { OffsetStore } from './offset-store.ts';
 
 /** Which offset to take if several messages have the same time, or none has it. */
@@ -51,11 +49,6 @@ export async function offsetByTime(
     timestamp: checkArgument('timestamp', timestamp, is.number(), client.warn),
     boundaryType: checkArgument('boundary', boundary, BOUNDARY, client.warn),
   });
-}
-
-/** If the queue is shorter than what was pulled from it, it is a new one of the same name. @throws as `maxOffset` */
-export async function isNewQueue(client: ClientInstance, taken: ProcessQueue): Promise<boolean> {
-  return (await maxOffset(client, taken.queue)) < taken.nextOffset;
 }
 
 /**

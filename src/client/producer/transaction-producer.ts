@@ -5,7 +5,8 @@
 
 import { checkArgument, errorText, GantryError, is, type Rules, shown } from '../../common/index.ts';
 import { decodeOffsetMessageId, PropertyName, SysFlag } from '../../message/index.ts';
-import { type Channel, type ExtFields, RequestCode } from '../../remoting/index.ts';
+import { type ExtFields, RequestCode } from '../../remoting/index.ts';
+import type { TransactionCheckRequest } from '../connection/broker-requests.ts';
 import { checkOptions } from '../connection/closable.ts';
 import { isDelayed, keysText } from '../message/message-encoder.ts';
 import type { Message, ReceivedMessage, SendResult } from '../message/message-types.ts';
@@ -44,15 +45,6 @@ export interface TransactionSendResult extends SendResult {
   state: LocalTransactionState;
   /** What the local transaction threw; the state is UNKNOW then. */
   error: unknown;
-}
-
-/** A broker's question about a transaction (CHECK_TRANSACTION_STATE). */
-export interface TransactionCheckRequest {
-  message: ReceivedMessage;
-  /** The header of the request. */
-  ext: Record<string, string>;
-  /** The answer must go back on this connection. */
-  channel: Channel;
 }
 
 const VERDICT: Record<LocalTransactionState, number> = {

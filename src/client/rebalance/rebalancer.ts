@@ -8,7 +8,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import { ProcessQueue } from '../fetch/process-queue.ts';
 import { jsonField } from '../message/queue-json.ts';
-import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
+import { isRetryTopic, type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { allocateAveragely } from './allocate-averagely.ts';
 
 /** A queue that was not pulled from for this long has lost its pull loop and is taken again. RocketMQ: pull.pullMaxIdleTime. */
@@ -37,11 +37,6 @@ export interface RebalanceOwner {
   queuesChanged(topic: string): Promise<void>;
   /** Starts to pull from a queue. */
   queueAdded(taken: ProcessQueue): void;
-}
-
-/** A retry topic does not exist before the first heartbeat of its group. */
-export function isRetryTopic(topic: string): boolean {
-  return topic.startsWith('%RETRY%');
 }
 
 export class Rebalancer {

@@ -10,7 +10,7 @@ import {
   ResponseCode,
   textsOf,
 } from '../../remoting/index.ts';
-import { expectSuccess } from '../proxy-error.ts';
+import { expectSuccess } from '../protocol/proxy-error.ts';
 import { briefly } from './briefly.ts';
 import type { BrokerLink, BrokerRequest, ClientIdentity, Membership } from './brokers.ts';
 import { ClientConnections } from './client-connections.ts';

@@ -12,7 +12,7 @@ import {
   RequestCode,
   ResponseCode,
 } from '../../remoting/index.ts';
-import { expectSuccess } from '../proxy-error.ts';
+import { expectSuccess } from '../protocol/proxy-error.ts';
 import type { GroupInfo } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
 import type { OwnBroker } from './own-broker.ts';

@@ -8,7 +8,7 @@ import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
 import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
-import { ProxyError } from '../proxy-error.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 import { briefly } from './briefly.ts';
 import type { Presence, Queue } from './brokers.ts';
 

@@ -16,7 +16,7 @@ import {
   splitAddress,
 } from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
-import { ProxyError } from '../proxy-error.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 import type { BrokerRequest, ClientIdentity, GroupInfo } from './brokers.ts';
 import type { Cluster } from './cluster.ts';

@@ -4,11 +4,11 @@
 
 import type { TopicRoute } from '../../client/index.ts';
 import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
-import { WRITE, writable } from '../calls/queue-choice.ts';
 import type { TopicInfo, TopicQueues } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterTables, TopicSettings } from './cluster-tables.ts';
 import type { OwnBroker, TopicConfig } from './own-broker.ts';
+import { WRITE, writable } from './queue-choice.ts';
 import { Remembered } from './remembered.ts';
 
 export interface TopicSources {

@@ -2,17 +2,17 @@
 // of a loop turn together. RocketMQ: AckMessageActivity.
 
 import { type AnswerListener, ResponseCode } from '../../remoting/index.ts';
+import { ackMessage as ackHeld, ackRequest } from '../clients/held-messages.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { checkNotExpired, readHandle } from '../messages/receipt-handles.ts';
 import { Code } from '../protocol/codes.ts';
 import type { AckEntry, AckRequest } from '../protocol/hot-requests.ts';
+import { OK, ProxyError, status, statusOf } from '../protocol/proxy-error.ts';
 import type { Status } from '../protocol/types.ts';
 import type { WireWriter } from '../protocol/wire-writer.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { OK, ProxyError, status, statusOf } from '../proxy-error.ts';
 import { EntriesAnswer, type ResultEntry, writeStatus } from './answers.ts';
 import { BatchAcks } from './batch-acks.ts';
-import { ackMessage as ackHeld, ackRequest } from './held-messages.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const ACK_FAILED = status(Code.INTERNAL_SERVER_ERROR, 'ack failed: status is abnormal');
 

@@ -1,10 +1,10 @@
 // What the calls share that write their responses themselves. Field numbers are those of protocol/definition.ts.
 
 import { Code } from '../protocol/codes.ts';
+import { OK, status } from '../protocol/proxy-error.ts';
 import { Text } from '../protocol/text.ts';
 import type { Status } from '../protocol/types.ts';
 import { WireWriter } from '../protocol/wire-writer.ts';
-import { OK, status } from '../proxy-error.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 
 const OUT = new WireWriter();

@@ -4,7 +4,7 @@
 import { type BatchAck, encodeBatchAcks } from '../../message/index.ts';
 import { type AnswerListener, RequestCode } from '../../remoting/index.ts';
 import type { BrokerLink } from '../brokers/brokers.ts';
-import { type Held, TIMEOUT_MS } from './held-messages.ts';
+import { type Held, TIMEOUT_MS } from '../clients/held-messages.ts';
 
 /** Limits for the messages of a request, and for the bits of a check point. They keep a body below 1 MiB. */
 const MAX_MESSAGES = 1000;

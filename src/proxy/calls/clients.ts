@@ -4,9 +4,9 @@
 import type { ConsumerMembership, GroupInfo } from '../brokers/brokers.ts';
 import type { ClientSession } from '../clients/client-session.ts';
 import { consumerSettings, producerSettings } from '../clients/client-settings.ts';
-import { reportNamespace } from '../findings.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { ClientType, Code, FilterType, LanguageOfAgent } from '../protocol/codes.ts';
+import { OK, ProxyError, status } from '../protocol/proxy-error.ts';
 import type {
   HeartbeatRequest,
   NotifyClientTerminationRequest,
@@ -15,9 +15,9 @@ import type {
   Subscription,
   TelemetryCommand,
 } from '../protocol/types.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { OK, ProxyError, status } from '../proxy-error.ts';
+import { reportNamespace } from './findings.ts';
 import { dropLiteSubscriptions } from './lite.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const CONSUMERS: ReadonlySet<number> = new Set([
   ClientType.PUSH_CONSUMER,

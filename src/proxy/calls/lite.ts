@@ -1,15 +1,15 @@
 // SyncLiteSubscription: sets the lite topics that a client subscribes to. RocketMQ: LiteSubscriptionService.
 
 import { type JsonObject, RequestCode, toJsonBytes } from '../../remoting/index.ts';
+import { readable } from '../brokers/queue-choice.ts';
 import type { ClientSession } from '../clients/client-session.ts';
 import { liteQuotaOf } from '../clients/client-settings.ts';
 import { checkLiteTopic, groupName, topicName } from '../messages/names.ts';
 import { Code } from '../protocol/codes.ts';
+import { expectSuccess, OK, ProxyError } from '../protocol/proxy-error.ts';
 import type { OffsetOption, StatusResponse, SyncLiteSubscriptionRequest } from '../protocol/types.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { expectSuccess, OK, ProxyError } from '../proxy-error.ts';
 import { checkBoundTopic } from './clients.ts';
-import { readable } from './queue-choice.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { topicOf } from './routes.ts';
 
 const TIMEOUT_MS = 2_000;

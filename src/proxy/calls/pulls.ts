@@ -2,12 +2,12 @@
 
 import { buildSubscription } from '../../filter/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { reportUnreadable } from '../findings.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { MessageWriter } from '../messages/received-message.ts';
 import { storedRecords } from '../messages/stored-records.ts';
 import { msOf } from '../messages/times.ts';
 import { Code, FilterType, QueryOffsetPolicy } from '../protocol/codes.ts';
+import { expectSuccess, OK, ProxyError, refusalOf, status, statusOf } from '../protocol/proxy-error.ts';
 import type {
   GetOffsetRequest,
   MessageQueue,
@@ -18,9 +18,9 @@ import type {
   StatusResponse,
   UpdateOffsetRequest,
 } from '../protocol/types.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { expectSuccess, OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
 import { beginWithStatus, endAnswer } from './answers.ts';
+import { reportUnreadable } from './findings.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const TIMEOUT_MS = 3_000;
 /** RocketMQ: PullSysFlag: the broker may hold the request; the subscription comes along. */

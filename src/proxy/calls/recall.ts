@@ -4,9 +4,9 @@ import { decodeRecallHandle } from '../../message/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { topicName } from '../messages/names.ts';
 import { Code } from '../protocol/codes.ts';
+import { expectSuccess, OK, ProxyError } from '../protocol/proxy-error.ts';
 import type { RecallMessageRequest, RecallMessageResponse } from '../protocol/types.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { expectSuccess, OK, ProxyError } from '../proxy-error.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { checkType } from './send-message.ts';
 
 const TIMEOUT_MS = 2_000;

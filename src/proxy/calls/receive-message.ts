@@ -6,9 +6,10 @@ import { buildSubscription, type SubscriptionData } from '../../filter/index.ts'
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
+import { brokerToRead } from '../brokers/queue-choice.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
+import { ackMessage, changeInvisibleTime, forwardToDeadLetters, type Held } from '../clients/held-messages.ts';
 import { maxAttempts } from '../clients/retry-policy.ts';
-import { reportUnreadable } from '../findings.ts';
 import { isDeadLetterTopic } from '../messages/message-type.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { type PoppedMessage, poppedLiteMessages, poppedMessages } from '../messages/popped-messages.ts';
@@ -16,13 +17,12 @@ import { MessageWriter, writeTime } from '../messages/received-message.ts';
 import { Slot } from '../messages/stored-records.ts';
 import { msOf } from '../messages/times.ts';
 import { Code, FilterType } from '../protocol/codes.ts';
+import { OK, ProxyError, refusalOf, status, statusOf } from '../protocol/proxy-error.ts';
 import type { FilterExpression, ReceiveMessageRequest, Status } from '../protocol/types.ts';
 import type { WireWriter } from '../protocol/wire-writer.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
 import { beginWithStatus, endAnswer } from './answers.ts';
-import { ackMessage, changeInvisibleTime, forwardToDeadLetters, type Held } from './held-messages.ts';
-import { brokerToRead } from './queue-choice.ts';
+import { reportUnreadable } from './findings.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { ANY_QUEUE, topicOf } from './routes.ts';
 
 /** RocketMQ: ConsumeInitMode.MAX. */

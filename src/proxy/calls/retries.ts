@@ -3,10 +3,12 @@
 
 import type { Taken } from '../clients/auto-renewal.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
+import * as heldMessages from '../clients/held-messages.ts';
 import { retryDelayMs } from '../clients/retry-policy.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { readHandle } from '../messages/receipt-handles.ts';
 import { msOf } from '../messages/times.ts';
+import { OK } from '../protocol/proxy-error.ts';
 import type {
   AckMessageEntry,
   ChangeInvisibleDurationRequest,
@@ -14,9 +16,7 @@ import type {
   ForwardMessageToDeadLetterQueueRequest,
   StatusResponse,
 } from '../protocol/types.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { OK } from '../proxy-error.ts';
-import * as heldMessages from './held-messages.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { checkInvisibleTime } from './receive-message.ts';
 
 /** Shortest time after which a push consumer's failed message comes back. */

@@ -1,9 +1,11 @@
 // QueryRoute and QueryAssignment tell a client a topic's queues and their endpoints. RocketMQ: RouteActivity.
 
 import type { TopicInfo, TopicQueues } from '../brokers/brokers.ts';
+import { readable, WRITE, writable } from '../brokers/queue-choice.ts';
 import { acceptedTypes } from '../messages/message-type.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { Code, Permission } from '../protocol/codes.ts';
+import { OK, ProxyError } from '../protocol/proxy-error.ts';
 import type {
   Endpoints,
   MessageQueue,
@@ -13,9 +15,7 @@ import type {
   QueryRouteResponse,
   Resource,
 } from '../protocol/types.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { OK, ProxyError } from '../proxy-error.ts';
-import { readable, WRITE, writable } from './queue-choice.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 /** RocketMQ: any queue of a broker. */
 export const ANY_QUEUE = -1;

@@ -2,6 +2,7 @@
 
 import { type AnswerListener, type ExtFields, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerLink, Queue, TopicInfo } from '../brokers/brokers.ts';
+import { queueToWrite } from '../brokers/queue-choice.ts';
 import { expectType, isTyped, type MessageTypeName } from '../messages/message-type.ts';
 import { topicName } from '../messages/names.ts';
 import { checkBody, PropertiesWriter, sysFlagOf } from '../messages/sent-message.ts';
@@ -9,13 +10,12 @@ import { msOf } from '../messages/times.ts';
 import { encodeTransactionId } from '../messages/transaction-id.ts';
 import { Code, MessageType } from '../protocol/codes.ts';
 import type { SendRequest, SentMessage } from '../protocol/hot-requests.ts';
+import { OK, ProxyError, refusalOf, status, statusOf } from '../protocol/proxy-error.ts';
 import type { Status } from '../protocol/types.ts';
 import { WireWriter } from '../protocol/wire-writer.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { OK, ProxyError, refusalOf, status, statusOf } from '../proxy-error.ts';
 import { beginWithStatus, EntriesAnswer, endAnswer, type ResultEntry, writeStatus } from './answers.ts';
 import { offsetIn } from './offset-ids.ts';
-import { queueToWrite } from './queue-choice.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { lookUpTopic, topicOf } from './routes.ts';
 
 const SEND_TIMEOUT_MS = 3_000;

@@ -5,9 +5,9 @@ import { RequestCode } from '../../remoting/index.ts';
 import { topicName } from '../messages/names.ts';
 import { decodeTransactionId } from '../messages/transaction-id.ts';
 import { Code, TransactionResolution, TransactionSource } from '../protocol/codes.ts';
+import { expectSuccess, OK, ProxyError } from '../protocol/proxy-error.ts';
 import type { EndTransactionRequest, StatusResponse } from '../protocol/types.ts';
-import type { Caller, ProxyDependencies } from '../proxy-dependencies.ts';
-import { expectSuccess, OK, ProxyError } from '../proxy-error.ts';
+import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const TIMEOUT_MS = 3_000;
 const RESOLUTIONS: ReadonlyMap<number, number> = new Map([

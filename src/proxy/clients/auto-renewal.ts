@@ -6,12 +6,12 @@
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
-import { changeInvisibleTime, type Held } from '../calls/held-messages.ts';
 import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
-import { ProxyError } from '../proxy-error.ts';
 import type { ClientSession } from './client-session.ts';
 import { UNKNOWN_GROUP } from './client-settings.ts';
+import { changeInvisibleTime, type Held } from './held-messages.ts';
 import { retryDelayMs } from './retry-policy.ts';
 
 export interface Taken {

@@ -3,8 +3,8 @@
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
 import { Code } from '../protocol/codes.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
-import { ProxyError } from '../proxy-error.ts';
 import { callerOf, clientIdOf } from '../transport/caller.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 import { ClientSession } from './client-session.ts';

@@ -2,7 +2,7 @@
 
 import { PropertyName } from '../../message/index.ts';
 import { Code, MessageType } from '../protocol/codes.ts';
-import { ProxyError } from '../proxy-error.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 
 export type MessageTypeName = keyof typeof MessageType;
 

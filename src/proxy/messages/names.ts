@@ -1,8 +1,8 @@
 // Which topics and groups clients of the proxy may name. RocketMQ: GrpcValidator, Validators.
 
 import { Code } from '../protocol/codes.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 import type { Resource } from '../protocol/types.ts';
-import { ProxyError } from '../proxy-error.ts';
 
 const NAME = /^[%|a-zA-Z0-9_-]+$/;
 const PATTERN = '^[%|a-zA-Z0-9_-]+$';

@@ -5,9 +5,9 @@
 
 import { parseReceiptHandle, type ReceiptHandle, realTopicOf, receiptHandleText } from '../../message/index.ts';
 import { Code } from '../protocol/codes.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 import { Text } from '../protocol/text.ts';
 import type { WireWriter } from '../protocol/wire-writer.ts';
-import { ProxyError } from '../proxy-error.ts';
 
 const SPACE = 0x20;
 const NINTH_WORD = /^(?:[^ ]* ){8}(\d{1,15})(?: |$)/;

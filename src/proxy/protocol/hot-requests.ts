@@ -1,8 +1,7 @@
 // SendMessageRequest and AckMessageRequest, read in place. The numbers are those of definition.ts, with a minus for
 // varints. A message field that comes twice is merged, as protobuf demands. Unused fields are checked all the same.
 
-import { GrpcStatus } from '../transport/grpc-status.ts';
-import { StreamFault } from '../transport/message-reader.ts';
+import { GrpcStatus, StreamFault } from './grpc-status.ts';
 import { NO_TEXT, type Text } from './text.ts';
 import type { Duration, Resource, Timestamp } from './types.ts';
 import type { WireReader } from './wire-reader.ts';

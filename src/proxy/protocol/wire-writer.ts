@@ -2,9 +2,10 @@
 
 import { writeDigits } from '../../common/index.ts';
 import { copy } from '../../message/index.ts';
-import { HEAD_BYTES } from '../transport/message-reader.ts';
 import type { Text } from './text.ts';
 
+/** gRPC puts this many bytes before each message: a flag that says whether it is compressed, and its length. */
+export const HEAD_BYTES = 5;
 const FIRST_BYTES = 16 * 1024;
 const KEPT_BYTES = 1024 * 1024;
 /** Enough for a tag and a varint, or for the digits of a number. */

@@ -27,8 +27,8 @@ import type { LinkDependencies } from '../brokers/client-link.ts';
 import { OwnLink } from '../brokers/own-broker.ts';
 import { expectType, isTyped, typeOf } from '../messages/message-type.ts';
 import { Code } from '../protocol/codes.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
-import { ProxyError } from '../proxy-error.ts';
 import { noRouteText, proxyAddress, routeThrough } from './routes.ts';
 
 export interface RelayDependencies extends LinkDependencies {

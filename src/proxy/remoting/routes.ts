@@ -10,7 +10,7 @@ import {
 } from '../../remoting/index.ts';
 import type { TopicInfo } from '../brokers/brokers.ts';
 import type { LinkDependencies } from '../brokers/client-link.ts';
-import { expectSuccess } from '../proxy-error.ts';
+import { expectSuccess } from '../protocol/proxy-error.ts';
 
 const FAQ = 'See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.';
 

@@ -1,7 +1,7 @@
 // Identifies the caller from the headers that every RocketMQ client sends with each call.
 
 import { Code } from '../protocol/codes.ts';
-import { ProxyError } from '../proxy-error.ts';
+import { ProxyError } from '../protocol/proxy-error.ts';
 import type { GrpcCall } from './grpc-call.ts';
 
 export interface CallerFacts {

@@ -1,10 +1,11 @@
 // One gRPC call. What comes in goes to `onMessage`, `onEnd` and `onCancel`; what goes out is `write` and `end`.
 
 import type { Claim } from '../../remoting/index.ts';
-import { escapeStatusText, GrpcStatus, timeoutMs } from './grpc-status.ts';
+import { escapeStatusText, GrpcStatus, StreamFault, timeoutMs } from '../protocol/grpc-status.ts';
+import { HEAD_BYTES } from '../protocol/wire-writer.ts';
 import type { Headers } from './header-decoder.ts';
 import { CALL_WINDOW } from './http2-protocol.ts';
-import { framed, HEAD_BYTES, isOneMessage, MessageReader, StreamFault } from './message-reader.ts';
+import { framed, isOneMessage, MessageReader } from './message-reader.ts';
 
 /** The other end of a connection. */
 export interface GrpcPeer {

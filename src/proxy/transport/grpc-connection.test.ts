@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
+import { GrpcStatus } from '../protocol/grpc-status.ts';
 import { SWEEP_MS } from './connection-watch.ts';
 import { GrpcServer } from './grpc-server.ts';
-import { GrpcStatus } from './grpc-status.ts';
 import { callHeaders, dataFrames, frame, Http2Peer, header, int32, openCall } from './http2-peer.test.support.ts';
 import { CALL_WINDOW, Fault, Flag, FrameType, MAX_WINDOW, PREFACE, SETTING } from './http2-protocol.ts';
 import { framed } from './message-reader.ts';

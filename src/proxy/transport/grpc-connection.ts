@@ -4,9 +4,9 @@
 import type { Duplex } from 'node:stream';
 import { type Clock, IdTable } from '../../common/index.ts';
 import type { MemoryBudget } from '../../remoting/index.ts';
+import { GrpcStatus } from '../protocol/grpc-status.ts';
 import { RateLimit } from '../rate-limit.ts';
 import { type CallOutput, GrpcCall, type GrpcPeer, type StatusLine } from './grpc-call.ts';
-import { GrpcStatus } from './grpc-status.ts';
 import { type Headers, MAX_HEADER_BYTES } from './header-decoder.ts';
 import { areTrailers, isRequest } from './header-rules.ts';
 import { type FrameListener, Http1Request, Http2Input } from './http2-input.ts';

@@ -4,8 +4,8 @@
 import type { Clock, Timer } from '../../common/index.ts';
 import { codecOf } from '../protocol/codec.ts';
 import { SERVICE_NAME } from '../protocol/definition.ts';
+import { GrpcStatus } from '../protocol/grpc-status.ts';
 import type { GrpcCall } from './grpc-call.ts';
-import { GrpcStatus } from './grpc-status.ts';
 import { type Methods, onRequests } from './standard-calls.ts';
 
 const PACKAGE = 'grpc.health.v1';

@@ -4,8 +4,8 @@ import type { Duplex } from 'node:stream';
 import type { Clock } from '../../common/index.ts';
 import { copy } from '../../message/index.ts';
 import { type MemoryBudget, SlabPool } from '../../remoting/index.ts';
+import { GrpcStatus } from '../protocol/grpc-status.ts';
 import type { StatusLine } from './grpc-call.ts';
-import { GrpcStatus } from './grpc-status.ts';
 import { DEFAULT_FRAME_BYTES, Flag, FRAME_HEAD, FrameType } from './http2-protocol.ts';
 import { ACCEPTED_ENCODINGS } from './message-reader.ts';
 

@@ -4,8 +4,8 @@
 // opens to the whole message once that is granted. While it waits, the other calls of the connection go on.
 
 import type { Claim, MemoryBudget } from '../../remoting/index.ts';
+import { GrpcStatus } from '../protocol/grpc-status.ts';
 import type { GrpcCall } from './grpc-call.ts';
-import { GrpcStatus } from './grpc-status.ts';
 import type { Http2Output } from './http2-output.ts';
 import { CALL_WINDOW, CONNECTION_WINDOW, MAX_WINDOW } from './http2-protocol.ts';
 

@@ -1,22 +1,12 @@
 // Splits a gRPC stream into messages. Each has a prefix of 5 bytes: a flag (1: compressed) and its length.
 
 import { gunzipSync, inflateSync } from 'node:zlib';
-import { GrpcStatus } from './grpc-status.ts';
+import { GrpcStatus, StreamFault } from '../protocol/grpc-status.ts';
+import { HEAD_BYTES } from '../protocol/wire-writer.ts';
 import { CALL_WINDOW } from './http2-protocol.ts';
 
-export const HEAD_BYTES = 5;
 /** The values of grpc-encoding that can be read. */
 export const ACCEPTED_ENCODINGS = 'gzip,deflate';
-
-/** Why a stream cannot be read on. */
-export class StreamFault extends Error {
-  readonly status: number;
-
-  constructor(status: number, message: string) {
-    super(message);
-    this.status = status;
-  }
-}
 
 export class MessageReader {
   readonly #limit: number;

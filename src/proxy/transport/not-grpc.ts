@@ -1,7 +1,7 @@
 // Answers to requests that are not gRPC, such as those of a browser, curl or a load balancer's HTTP check.
 
+import { GrpcStatus } from '../protocol/grpc-status.ts';
 import type { GrpcCall } from './grpc-call.ts';
-import { GrpcStatus } from './grpc-status.ts';
 import type { Headers } from './header-decoder.ts';
 import type { Http2Output } from './http2-output.ts';
 

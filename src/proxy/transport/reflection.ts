@@ -3,8 +3,8 @@
 
 import { codecOf } from '../protocol/codec.ts';
 import { type FileDescriptor, fileDescriptors } from '../protocol/descriptors.ts';
+import { GrpcStatus } from '../protocol/grpc-status.ts';
 import type { GrpcCall } from './grpc-call.ts';
-import { GrpcStatus } from './grpc-status.ts';
 import { type Methods, onRequests } from './standard-calls.ts';
 
 interface ReflectionRequest {

@@ -2,8 +2,8 @@
 
 import { errorText } from '../../common/index.ts';
 import type { Codec } from '../protocol/codec.ts';
+import { GrpcStatus } from '../protocol/grpc-status.ts';
 import type { GrpcCall } from './grpc-call.ts';
-import { GrpcStatus } from './grpc-status.ts';
 
 /** The handlers of a service, by the paths of their methods. */
 export type Methods = ReadonlyMap<string, (call: GrpcCall) => void>;

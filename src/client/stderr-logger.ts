@@ -1,6 +1,6 @@
 // The logger of clients that were given none. Without it a wrong address would fail in silence.
 
-import type { Logger } from '../../common/index.ts';
+import type { Logger } from '../common/index.ts';
 
 function line(level: string, text: string): void {
   process.stderr.write(`gantry ${level}: ${text}\n`);

@@ -4,12 +4,12 @@
 import { realTopicOf } from '../../message/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode } from '../../remoting/index.ts';
 import type { BrokerRequest } from '../brokers/brokers.ts';
-import type { ClientSession } from '../clients/client-session.ts';
+import type { ProxyDependencies } from '../calls/proxy-dependencies.ts';
 import { checkNotExpired, type ProxyHandle, proxyHandleText } from '../messages/receipt-handles.ts';
 import { Code } from '../protocol/codes.ts';
+import { expectSuccess, ProxyError } from '../protocol/proxy-error.ts';
 import type { Text } from '../protocol/text.ts';
-import type { ProxyDependencies } from '../proxy-dependencies.ts';
-import { expectSuccess, ProxyError } from '../proxy-error.ts';
+import type { ClientSession } from './client-session.ts';
 
 export const TIMEOUT_MS = 2_000;
 

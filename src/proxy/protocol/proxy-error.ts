@@ -1,9 +1,9 @@
 // Errors in a call. The client gets them as a code and a text in the response. RocketMQ: ResponseBuilder.
 
-import { errorText, GantryError } from '../common/index.ts';
-import { type RemotingResponse, ResponseCode } from '../remoting/index.ts';
-import { Code, codeName } from './protocol/codes.ts';
-import type { Status } from './protocol/types.ts';
+import { errorText, GantryError } from '../../common/index.ts';
+import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
+import { Code, codeName } from './codes.ts';
+import type { Status } from './types.ts';
 
 /** A call that ends with this code. */
 export class ProxyError extends Error {

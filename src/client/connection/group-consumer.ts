@@ -1,6 +1,6 @@
 import type { StoredMessage } from '../../message/index.ts';
-import type { ConsumerData } from '../connection/heartbeat.ts';
 import type { MessageQueue } from '../message/queues.ts';
+import type { ConsumerData } from './heartbeat.ts';
 
 /** A consumer as its ClientInstance sees it. */
 export interface GroupConsumer {

@@ -1,13 +1,13 @@
 // What the handlers of calls are given.
 
-import type { Clock, Logger, Random } from '../common/index.ts';
-import type { Brokers } from './brokers/brokers.ts';
-import type { AutoRenewal } from './clients/auto-renewal.ts';
-import type { ClientSession } from './clients/client-session.ts';
-import type { ClientSessions } from './clients/client-sessions.ts';
-import type { ProxyConfig } from './proxy-config.ts';
-import type { RateLimit } from './rate-limit.ts';
-import type { GrpcCall } from './transport/grpc-call.ts';
+import type { Clock, Logger, Random } from '../../common/index.ts';
+import type { Brokers } from '../brokers/brokers.ts';
+import type { AutoRenewal } from '../clients/auto-renewal.ts';
+import type { ClientSession } from '../clients/client-session.ts';
+import type { ClientSessions } from '../clients/client-sessions.ts';
+import type { ProxyConfig } from '../proxy-config.ts';
+import type { RateLimit } from '../rate-limit.ts';
+import type { GrpcCall } from '../transport/grpc-call.ts';
 
 export interface ProxyDependencies {
   readonly config: ProxyConfig;

@@ -12,6 +12,16 @@ export const GrpcStatus = {
   UNAVAILABLE: 14,
 } as const;
 
+/** Says why the rest of a stream cannot be read. The call ends with this status. */
+export class StreamFault extends Error {
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
+
 const UNITS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 
 /** Ms that the header grpc-timeout (`20S`, `2980m`) gives; Infinity without one. */

@@ -1,7 +1,7 @@
 // Which queue a message goes to, and which broker is asked for messages. RocketMQ: MessageQueueSelector.
 
 import { javaStringHash, type Random } from '../../common/index.ts';
-import type { Brokers, Queue, TopicQueues } from '../brokers/brokers.ts';
+import type { Brokers, Queue, TopicQueues } from './brokers.ts';
 
 const READ = 4;
 export const WRITE = 2;

@@ -1,7 +1,7 @@
 // What the proxy says in its log and to `gantry doctor` about clients and messages that it can't serve as they expect.
 
-import type { Brokers } from './brokers/brokers.ts';
-import type { StoredRecord } from './messages/stored-records.ts';
+import type { Brokers } from '../brokers/brokers.ts';
+import type { StoredRecord } from '../messages/stored-records.ts';
 
 /** Clients send a heartbeat every ten seconds, and each one renews the finding. */
 const NAMESPACE_MS = 120_000;
