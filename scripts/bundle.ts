@@ -14,7 +14,7 @@ const THREADS = [
   'io/sync-lane-worker',
   'store/index-file/scan-worker',
   'store/scan/share-worker',
-  'store/verify/crc-worker',
+  'offline/verify/crc-worker',
 ];
 
 const shared: BuildOptions = {

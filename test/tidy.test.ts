@@ -15,6 +15,7 @@ const LAYERS = [
   'message',
   'filter',
   'store',
+  'tables',
   'offline',
   'raft',
   'remoting',

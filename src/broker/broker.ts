@@ -36,12 +36,11 @@ import {
 import {
   checkTimerFiles,
   type FilterBits,
-  layoutOf,
   MessageStore,
   type MessageStoreConfig,
-  OpenTables,
   refuseHalfChangedStore,
 } from '../store/index.ts';
+import { layoutOf, OpenTables } from '../tables/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
 import { TopicRoutes } from './assignment/topic-routes.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';

@@ -9,7 +9,7 @@
 // before it returns; it is for rare changes by administrators. `persistInSlices` builds the text in slices and writes it in the
 // background; it is for frequent saves and long tables. `saved` waits for such a save.
 //
-// Topics, groups and offsets may lie in RocksDB instead (store/tables). Then the same calls write the rows that have changed.
+// Topics, groups and offsets may lie in RocksDB instead (src/tables). Then the same calls write the rows that have changed.
 //
 // RocketMQ: ConfigManager accepts any file that starts with valid JSON, starts with empty tables if both files are empty, and for
 // a moment during each save only `.bak` exists.
@@ -29,7 +29,7 @@ import {
   withKept,
 } from '../common/index.ts';
 import { type FileSystem, findSaved, loadSaved, saveDurably } from '../io/index.ts';
-import type { OpenTable, OpenTables, TableName } from '../store/index.ts';
+import type { OpenTable, OpenTables, TableName } from '../tables/index.ts';
 import { asIoError, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
 export interface ConfigDependencies {
@@ -51,7 +51,7 @@ export type ConfigSource = 'file' | 'backup' | 'defaults';
 /** What a table says of itself if it can also lie in RocksDB. */
 export interface MovableTable {
   readonly name: TableName;
-  /** @throws on content that `decode` would refuse, beyond what store/tables checks. */
+  /** @throws on content that `decode` would refuse, beyond what src/tables checks. */
   readonly check?: (json: JsonObject) => void;
 }
 

@@ -2,7 +2,7 @@
 
 import { type Clock, errorText, GantryError } from '../common/index.ts';
 import type { FileHandle, FileSystem } from '../io/index.ts';
-import type { TableRows } from '../store/index.ts';
+import type { TableRows } from '../tables/index.ts';
 
 interface Dependencies {
   readonly fs: FileSystem;

@@ -2,7 +2,7 @@
 
 import { CollectingLogger, FakeClock } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
-import { OpenTables, type TableLayout } from '../store/index.ts';
+import { OpenTables, type TableLayout } from '../tables/index.ts';
 import { defaultBrokerConfig } from './broker-config.ts';
 import type { ConfigManager } from './config-manager.ts';
 import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';

@@ -1,12 +1,13 @@
 // The whole check of a store: `verifyStore` compares log and derived files, and this adds the files around them.
 
-import { type Fault, FileBytes, listIndexFiles, type StoreReport, sharingText, verifyStore } from '../store/index.ts';
+import { sharingText } from '../store/index.ts';
 import { readConfigFiles } from './config-files.ts';
 import { limitedOffsets, offsetsPath } from './consumer-offsets.ts';
 import { unfinishedJournal } from './journal.ts';
 import { checkOtherDatabases } from './other-databases.ts';
 import { knownSettings, settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
+import { type Fault, FileBytes, listIndexFiles, type StoreReport, verifyStore } from './verify/index.ts';
 
 const CHECKPOINT_BYTES = 4096;
 

@@ -2,9 +2,10 @@
 
 import { GantryError } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, REVIVE_GROUP, toMessage } from '../message/index.ts';
-import { isLightQueue, LogCursor, type QueueFiles } from '../store/index.ts';
+import { isLightQueue } from '../store/index.ts';
 import { withTable } from './config-files.ts';
 import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+import { LogCursor, type QueueFiles } from './verify/index.ts';
 
 export interface GroupOffset {
   readonly topic: string;

@@ -15,8 +15,9 @@ import {
   writeEntryHead,
   writeFiller,
 } from '../message/index.ts';
-import { LogCursor, MAX_ENTRY_BYTES, refuseDamage, segmentName } from '../store/index.ts';
+import { MAX_ENTRY_BYTES, segmentName } from '../store/index.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
+import { LogCursor, refuseDamage } from './verify/index.ts';
 
 const BUFFER_BYTES = 1024 * 1024;
 

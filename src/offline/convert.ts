@@ -5,7 +5,7 @@ import { fchmodSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
 import { makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
-import { buildDerived, buildTimer, isLightQueue } from '../store/index.ts';
+import { isLightQueue } from '../store/index.ts';
 import { checkStore } from './check.ts';
 import { compareLogs, copyLog } from './convert-log.ts';
 import { changeFile } from './file-changes.ts';
@@ -13,6 +13,7 @@ import { copyTimerRows, requireNoRowTransactions } from './other-databases.ts';
 import { checkCanBuild, requireLogFiles } from './rebuild.ts';
 import { queueKindsOf, settingsOf } from './settings.ts';
 import { type Progress, StoreDirectory } from './store-directory.ts';
+import { buildDerived, buildTimer } from './verify/index.ts';
 
 export interface ConvertOptions {
   /** The member whose DLedger log the copy gets; undefined for a plain log. */

@@ -3,9 +3,9 @@
 
 import { Fifo } from '../common/index.ts';
 import { CRC_PROPERTY_NAME, isCounted, type StoredMessage, toMessage } from '../message/index.ts';
-import { LogCursor } from '../store/index.ts';
 import type { FinderOptions } from './select.ts';
 import { isInternalTopic, type StoreDirectory } from './store-directory.ts';
+import { LogCursor } from './verify/index.ts';
 
 const CONTENT = [
   'flag',

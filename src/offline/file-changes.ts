@@ -3,7 +3,7 @@
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
 import { type FileHandle, type FileSystem, makeDirectoryDurably } from '../io/index.ts';
-import { readAt } from '../store/index.ts';
+import { readAt } from './verify/index.ts';
 
 const BLOCK_BYTES = 1024 * 1024;
 

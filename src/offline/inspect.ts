@@ -1,20 +1,13 @@
 // What a store holds, from the ends of its files. The time it takes does not grow with the length of the log.
 
 import type { FileStat } from '../io/index.ts';
-import {
-  type Fault,
-  FileBytes,
-  LogCursor,
-  listIndexFiles,
-  type QueueFiles,
-  type QueueKind,
-  type TableLayout,
-} from '../store/index.ts';
+import type { TableLayout } from '../tables/index.ts';
 import { fileFaults } from './check.ts';
 import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
 import { otherDatabases } from './other-databases.ts';
 import { defaultSettings } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
+import { type Fault, FileBytes, LogCursor, listIndexFiles, type QueueFiles, type QueueKind } from './verify/index.ts';
 
 const SAMPLED_UNITS = 32;
 const HOUR_MS = 3_600_000;

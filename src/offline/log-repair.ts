@@ -2,11 +2,11 @@
 
 import { countOf } from '../common/index.ts';
 import { isCounted } from '../message/index.ts';
-import { type Damage, IS_FOLDER, type LogFiles, planReplacements, type StoreReport } from '../store/index.ts';
 import { changeFile, copyRange } from './file-changes.ts';
 import type { Journal } from './journal.ts';
 import { requireSettings } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
+import { type Damage, IS_FOLDER, type LogFiles, planReplacements, type StoreReport } from './verify/index.ts';
 
 const NAMED_MESSAGES = 10;
 

@@ -4,24 +4,14 @@
 // ones, and only then swapped for them. All of it goes through the journal.
 
 import { countOf, GantryError } from '../common/index.ts';
-import {
-  byName,
-  differences,
-  isLightQueue,
-  layoutOf,
-  layoutsIn,
-  type QueueFiles,
-  type QueueKind,
-  queueName,
-  STORE_TYPES,
-  TABLE_NAMES,
-  type TableLayout,
-} from '../store/index.ts';
+import { isLightQueue, queueName } from '../store/index.ts';
+import { layoutOf, layoutsIn, TABLE_NAMES, type TableLayout } from '../tables/index.ts';
 import { isObject } from './config-files.ts';
 import { journaled, undoLast, unfinishedJournal } from './journal.ts';
 import { buildInto, checkCanBuild, installPart, requireLogFiles } from './rebuild.ts';
 import { knownSettings, settingsOf } from './settings.ts';
 import { type Progress, StoreDirectory } from './store-directory.ts';
+import { byName, differences, type QueueFiles, type QueueKind, STORE_TYPES } from './verify/index.ts';
 
 const COMMAND = 'migrate';
 const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX';

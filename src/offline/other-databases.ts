@@ -2,15 +2,9 @@
 
 import { errorText, GantryError, peekI64, viewOf, writeI64 } from '../common/index.ts';
 import { type Database, isDatabase, openDatabase, WriteBatch } from '../rocksdb/index.ts';
-import {
-  type Fault,
-  holdsRows,
-  isLibraryMissing,
-  openRowDatabase,
-  ROW_HALF_TOPIC,
-  ROWS_FOLDER,
-} from '../store/index.ts';
+import { holdsRows, openRowDatabase, ROW_HALF_TOPIC, ROWS_FOLDER } from '../store/index.ts';
 import type { StoreDirectory } from './store-directory.ts';
+import { type Fault, isLibraryMissing } from './verify/index.ts';
 
 /** The value of a timer's row is the size of its record and its physical offset. Saved positions are shorter. */
 const TIMER_VALUE_BYTES = 12;

@@ -3,11 +3,12 @@
 import { basename } from 'node:path';
 import { countOf, GantryError } from '../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../io/index.ts';
-import { buildDerived, buildTimer, isLightQueue, type QueueKind, withTopicFolders } from '../store/index.ts';
+import { isLightQueue, withTopicFolders } from '../store/index.ts';
 import { type OffsetWishes, offsetsPath, offsetsText, rebuiltOffsets } from './consumer-offsets.ts';
 import type { Journal } from './journal.ts';
 import { queueKindsOf, requireSettings, settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
+import { buildDerived, buildTimer, type QueueKind } from './verify/index.ts';
 
 export const PARTS = ['queues', 'index', 'timer', 'offsets'] as const;
 export type Part = (typeof PARTS)[number];

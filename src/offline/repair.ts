@@ -3,15 +3,8 @@
 
 import { countOf, viewOf, writeI64 } from '../common/index.ts';
 import { readWhole } from '../io/index.ts';
-import {
-  type Fault,
-  IS_FOLDER,
-  isLightQueue,
-  repairStore,
-  type StoreReport,
-  TABLE_NAMES,
-  tablePaths,
-} from '../store/index.ts';
+import { isLightQueue } from '../store/index.ts';
+import { TABLE_NAMES, tablePaths } from '../tables/index.ts';
 import { readConfigFile, readConfigFiles, topicsWith } from './config-files.ts';
 import { limitedOffsets, offsetsPath, offsetsText } from './consumer-offsets.ts';
 import { type Journal, journaled } from './journal.ts';
@@ -20,6 +13,7 @@ import { otherDatabases } from './other-databases.ts';
 import { checkCanBuild, dropOwnMarks, type Part, rebuild } from './rebuild.ts';
 import { settingsOf } from './settings.ts';
 import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+import { type Fault, IS_FOLDER, repairStore, type StoreReport } from './verify/index.ts';
 
 export interface RepairPlan {
   readonly steps: Step[];

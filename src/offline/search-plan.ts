@@ -2,10 +2,11 @@
 // cover yet, or where they look damaged, the log itself is read.
 
 import { MIN_RECORD_BYTES } from '../message/index.ts';
-import { isLightQueue, keyCandidates, LogCursor, listIndexFiles, type QueueFiles } from '../store/index.ts';
+import { isLightQueue } from '../store/index.ts';
 import type { Selection } from './select.ts';
 import { defaultSettings, indexSizesOf } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
+import { keyCandidates, LogCursor, listIndexFiles, type QueueFiles } from './verify/index.ts';
 
 /** The records that begin in [from, to). A range of one byte names a single record, and may be wrong. */
 export type Range = readonly [from: number, to: number];

@@ -2,9 +2,10 @@
 
 import { errorText } from '../common/index.ts';
 import { innerMessages, isInnerBatch, PropertyName, type StoredMessage, SysFlag, toMessage } from '../message/index.ts';
-import { type Fault, furtherPlaces, isLightQueue, LogCursor } from '../store/index.ts';
+import { furtherPlaces, isLightQueue } from '../store/index.ts';
 import { type Range, SearchPlan } from './search-plan.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
+import { type Fault, LogCursor } from './verify/index.ts';
 
 const FIRST_TAIL_BYTES = 64 * 1024;
 const MAX_TAIL_BYTES = 16 * 1024 * 1024;

@@ -1,20 +1,18 @@
 // The settings that a store was written with. Most of them show in its files, so the tools need no configuration.
 
 import { GantryError } from '../common/index.ts';
+import { defaultStoreConfig, isLightQueue, type MessageStoreConfig } from '../store/index.ts';
+import { layoutOf } from '../tables/index.ts';
+import type { StoreDirectory } from './store-directory.ts';
 import {
   commonSize,
-  defaultStoreConfig,
   FileBytes,
   guessIndexSizes,
-  isLightQueue,
-  layoutOf,
   listIndexFiles,
-  type MessageStoreConfig,
   type QueueKind,
   STORE_TYPES,
   type TimerSettings,
-} from '../store/index.ts';
-import type { StoreDirectory } from './store-directory.ts';
+} from './verify/index.ts';
 
 export type StoreSettings = MessageStoreConfig &
   TimerSettings & { configManagerVersion: string; useSingleRocksDBForAllConfigs: boolean };

@@ -3,11 +3,14 @@
 
 import { type Clock, GantryError, type JsonObject, systemClock } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
+import { isLightQueue, sharedFolders, withTopicFolders } from '../store/index.ts';
+import { isObject } from './config-files.ts';
+import type { StoreSettings } from './settings.ts';
+import { SavedTables } from './tables.ts';
 import {
   type Fault,
   FileBytes,
   faultOfPath,
-  isLightQueue,
   LogCursor,
   LogFiles,
   LogTimes,
@@ -17,12 +20,7 @@ import {
   readMarks,
   type SavedMarks,
   SavedQueues,
-  sharedFolders,
-  withTopicFolders,
-} from '../store/index.ts';
-import { isObject } from './config-files.ts';
-import type { StoreSettings } from './settings.ts';
-import { SavedTables } from './tables.ts';
+} from './verify/index.ts';
 
 export type Progress = (done: number, total: number) => void;
 

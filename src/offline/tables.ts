@@ -4,10 +4,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { errorText, GantryError, type JsonObject, parseJson, silentLogger, toJson } from '../common/index.ts';
 import {
   ENTRY_FIELDS,
-  type Fault,
   type FoundTable,
   importable,
-  isLibraryMissing,
   layoutOf,
   layoutsIn,
   readTable,
@@ -18,10 +16,11 @@ import {
   tableFileName,
   tablePaths,
   writeTable,
-} from '../store/index.ts';
+} from '../tables/index.ts';
 import { entriesOf, readConfigFile } from './config-files.ts';
 import type { Journal } from './journal.ts';
 import type { StoreDirectory } from './store-directory.ts';
+import { type Fault, isLibraryMissing } from './verify/index.ts';
 
 /** New content for some tables, as the text of their JSON files. */
 export type TableTexts = Partial<Record<TableName, string>>;

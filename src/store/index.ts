@@ -1,14 +1,65 @@
+export { DurableMark, StoreCheckpoint } from './checkpoint/index.ts';
+export { CompactionUnit, UNIT_BYTES } from './compaction/compaction-format.ts';
 export { type CompactionFault, type CompactionReport, isBlankKey, verifyCompaction } from './compaction/index.ts';
-export { type ConsumeQueue, isLightQueue } from './consume-queue/index.ts';
-export { parseDelayLevels } from './dispatch/delay-levels.ts';
+export { basesIn, logFolderOf, queueFolderOf } from './compaction/load-pairs.ts';
+export { KeyLook } from './compaction/record-copy.ts';
+export {
+  type AnyQueue,
+  BATCH_UNIT_BYTES,
+  BOUND_FAMILY,
+  CHECKPOINT_KEY,
+  CombinedQueues,
+  type ConsumeQueue,
+  ConsumeQueueStore,
+  CQ_UNIT_BYTES,
+  canBeFolder,
+  checkedDatabasePath,
+  EXT_UNIT_BYTES,
+  extPosition,
+  FILES,
+  FILLER_SIZE,
+  isExtAddress,
+  isLightQueue,
+  isUnit,
+  parseBoundRow,
+  parseCheckpoint,
+  QUEUE_SIDES,
+  type QueueKinds,
+  type QueueLayout,
+  type QueueSide,
+  queueDatabasePath,
+  queueLayout,
+  queueName,
+  queueOffsetOfKey,
+  ROW_UNIT_BYTES,
+  RocksDbQueues,
+  SIDE_NAMES,
+  UNIT_FAMILY,
+  unitDifference,
+  unitOffset,
+  unitRange,
+  unitSize,
+  unitTag,
+} from './consume-queue/index.ts';
+export { delayLevel, deliveryTime, parseDelayLevels, SCHEDULE_TOPIC } from './dispatch/delay-levels.ts';
 export type { ArrivalListener, FilterBits } from './dispatch/dispatcher.ts';
-export { mayNameLightQueues } from './dispatch/multi-dispatch.ts';
+export { LogDispatcher } from './dispatch/dispatcher.ts';
+export { furtherPlaces, innerRange, mayGoFurther, mayNameLightQueues } from './dispatch/multi-dispatch.ts';
+export { RecordProperties } from './dispatch/record-properties.ts';
 export type { LogWatcher } from './engine.ts';
 export type { AckTarget } from './flush/ack-queue.ts';
+export { IndexLayout, IndexService, keyHash, queryHash, type TopicSeeds, topicSeeds } from './index-file/index.ts';
+export { HEADER_BYTES, IndexHeader, SLOT_BYTES, timeDiffSeconds } from './index-file/index-format.ts';
+export { compareSlots, headerFault, readHeader, scanUnits, UnitBlocks } from './index-file/index-scan.ts';
+export { refuseHalfChangedStore } from './interrupted-tool.ts';
 export { MAX_ENTRY_BYTES } from './ledger/entry-writer.ts';
 export { checkEntry, type Entries, type Ledger } from './ledger/ledger.ts';
 export type { StoreDependencies } from './load-store.ts';
 export { MessageStore, type Watermarks } from './message-store.ts';
+export { nameRulesOf, sharedFolders, sharingText, withTopicFolders } from './names/index.ts';
+export { DeletedTopics } from './notes/deleted-topics.ts';
+export { loadQueueBounds, noBounds, type QueueBounds } from './notes/queue-bounds.ts';
+export { type QueueSides, readQueueSides } from './notes/queue-sides.ts';
 export type { LongBatch } from './put/index.ts';
 export { isStored, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put/index.ts';
 export {
@@ -22,12 +73,20 @@ export {
 export type { QueryResult } from './read/message-reader.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
+export { type Placeholder, placeholderBytes, placeholdersFor } from './recovery/placeholders.ts';
+export { type LostUnit, QueueTrails } from './recovery/queue-trails.ts';
+export { openQueueKinds } from './recovery/recover-kinds.ts';
+export { continueExpiredQueues } from './recovery/recover-queues.ts';
 export type { RecoveryReport } from './recovery/report.ts';
 export type { Standing, Trust } from './replication/standing.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';
 export { isTimeToDelete } from './retention/index.ts';
 export * from './rows/index.ts';
-export { type Ready, segmentName } from './segment/index.ts';
+export { openRowDatabase } from './rows/row-database.ts';
+export { openTimedInRows } from './rows/timed-in-rows.ts';
+export { ROW_HALF_TOPIC } from './rows/trans-rows.ts';
+export type { DamagedRun } from './scan/resync.ts';
+export { ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {
   type BrokerRole,
   type DamagedRecordPolicy,
@@ -35,7 +94,7 @@ export {
   type FlushDiskType,
   type MessageStoreConfig,
 } from './store-config.ts';
-export * from './tables/index.ts';
+export { type Stretch, TimeOrder } from './time-order/index.ts';
 export {
   checkTimerFiles,
   type IdleTimer,
@@ -44,10 +103,12 @@ export {
   recoverTimer,
   rollSlot,
   rollWindow,
-  type TimerLog,
+  TimerLog,
   TimerMagic,
   TimerSlot,
   TimerUnit,
-  type TimerWheel,
+  TimerWheel,
 } from './timer/index.ts';
-export * from './verify/index.ts';
+export { TimerCheckpoint } from './timer/timer-checkpoint.ts';
+export { FILLER_BYTES, isFiller } from './timer/timer-format.ts';
+export { SLOTS } from './timer/timer-wheel.ts';

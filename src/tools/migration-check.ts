@@ -2,9 +2,17 @@
 
 import type { Settings } from '../common/config/index.ts';
 import { bytesText, countOf, GantryError } from '../common/index.ts';
-import { defaultSettings, type Inspection, inspectStore, type StoreDirectory } from '../offline/index.ts';
+import {
+  defaultSettings,
+  type Inspection,
+  inspectStore,
+  KIND_NAMES,
+  STORE_TYPES,
+  type StoreDirectory,
+} from '../offline/index.ts';
 import { isDatabase } from '../rocksdb/index.ts';
-import { KIND_NAMES, layoutOf, PLACES, queueLayout, STORE_TYPES } from '../store/index.ts';
+import { queueLayout } from '../store/index.ts';
+import { layoutOf, PLACES } from '../tables/index.ts';
 import type { Remark } from './output/findings.ts';
 import { brokerSettings, storeDirectory } from './server-settings.ts';
 import { openStore } from './store/open.ts';

@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../src/common/index.ts';
 import { readWhole } from '../../src/io/index.ts';
-import { defaultStoreConfig, verifyStore } from '../../src/store/index.ts';
+import { verifyStore } from '../../src/offline/verify/index.ts';
+import { defaultStoreConfig } from '../../src/store/index.ts';
 import { applyEdits, goldenDamage, goldenFiles } from './golden.ts';
 import { goldenDisk, ROOT } from './open-store.ts';
 

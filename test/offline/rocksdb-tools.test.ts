@@ -14,10 +14,10 @@ import {
   storeSource,
   undoLast,
 } from '../../src/offline/index.ts';
+import { LogCursor } from '../../src/offline/verify/index.ts';
 import { type Database, openDatabase, WriteBatch } from '../../src/rocksdb/index.ts';
 import { readRows } from '../../src/rocksdb/rows.test.support.ts';
 import { boundKey, unitKey } from '../../src/store/consume-queue/index.ts';
-import { LogCursor } from '../../src/store/index.ts';
 import { faultText } from '../../src/tools/store/output.ts';
 import { contentOf, rangesOf, simulated } from './rocksdb-stores.ts';
 import { assertSound, fingerprint, flip, flipInLog, golden, messagesOf, ROOT, repair } from './stores.ts';

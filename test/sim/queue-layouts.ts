@@ -3,7 +3,7 @@
 import type { Random } from '../../src/common/index.ts';
 import { type FileSystem, readWhole } from '../../src/io/index.ts';
 import { isDatabase, openDatabase } from '../../src/rocksdb/index.ts';
-import { boundKey, ordinalOfKey, unitRange } from '../../src/store/consume-queue/index.ts';
+import { boundKey, queueOffsetOfKey, unitRange } from '../../src/store/consume-queue/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';
 import { ROOT } from './engine.ts';
 import { type ConsumeQueueUnit, readConsumeQueue } from './store-files.ts';
@@ -57,7 +57,7 @@ export function readSide(fs: FileSystem, side: string, key: string): ConsumeQueu
   const units: ConsumeQueueUnit[] = [];
   database.scanSync(database.family('default'), unitRange(topic, Number(id), 0, Number(last) + 1), (row, value) => {
     const [position, tagsCode] = [Number(value.readBigInt64BE(0)), Number(value.readBigInt64BE(12))];
-    return units.push({ queueOffset: ordinalOfKey(row), position, size: value.readInt32BE(8), tagsCode }) > 0;
+    return units.push({ queueOffset: queueOffsetOfKey(row), position, size: value.readInt32BE(8), tagsCode }) > 0;
   });
   void database.close();
   return units;

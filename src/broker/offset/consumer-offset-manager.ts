@@ -10,7 +10,8 @@
 // RocketMQ: ConsumerOffsetManager, LmqConsumerOffsetManager.
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
-import { BROADCAST_SUFFIX, groupAt, isLightQueue, type MessageStore, tableFileName } from '../../store/index.ts';
+import { isLightQueue, type MessageStore } from '../../store/index.ts';
+import { BROADCAST_SUFFIX, groupAt, tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSource } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';

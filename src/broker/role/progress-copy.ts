@@ -9,7 +9,7 @@
 // Nor must it arrive before its group. A new master brings back no popped message of a group that it doesn't know.
 
 import { GantryError, type JsonObject } from '../../common/index.ts';
-import { groupAt } from '../../store/index.ts';
+import { groupAt } from '../../tables/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { forEachInTurns } from '../in-turns.ts';
 import { readIntegerMap, readObject } from '../json-fields.ts';

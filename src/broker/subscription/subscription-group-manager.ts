@@ -7,7 +7,8 @@
 import { type JsonObject, type PrettyDocument, PrettyTable, raiseFinding } from '../../common/index.ts';
 import { ANY_NAME, holdsAnyName, type NameRules, nameFault } from '../../io/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import { isLightQueue, tableFileName } from '../../store/index.ts';
+import { isLightQueue } from '../../store/index.ts';
+import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';

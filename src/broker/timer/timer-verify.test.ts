@@ -5,7 +5,8 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
-import { defaultStoreConfig, repairStore, type StoreReport, verifyStore } from '../../store/index.ts';
+import { repairStore, type StoreReport, verifyStore } from '../../offline/verify/index.ts';
+import { defaultStoreConfig } from '../../store/index.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 const ROOT = '/store';

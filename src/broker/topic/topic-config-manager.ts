@@ -9,7 +9,8 @@
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import { ANY_NAME, type NameRules, nameFault } from '../../io/index.ts';
-import { isLightQueue, tableFileName } from '../../store/index.ts';
+import { isLightQueue } from '../../store/index.ts';
+import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';

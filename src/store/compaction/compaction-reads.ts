@@ -128,7 +128,7 @@ export class CompactionReads implements RecordsElsewhere {
           continue;
         }
         result.positions[result.count] = position;
-        result.ordinals[result.count] = queueOffset;
+        result.queueOffsets[result.count] = queueOffset;
         result.sizes[result.count] = size;
         result.count++;
         result.totalBytes += size;

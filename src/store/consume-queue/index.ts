@@ -6,6 +6,7 @@ export {
   vote,
 } from './batch-queue.ts';
 export { CombinedQueues } from './combined-queues.ts';
+export { queueName, unitDifference } from './compare-units.ts';
 export { ConsumeQueue, UnitPut } from './consume-queue.ts';
 export {
   ConsumeQueueExt,

@@ -6,8 +6,8 @@ import type { ConsumeQueue } from './consume-queue.ts';
 import {
   BOUND_FAMILY,
   type BoundRow,
-  ordinalOfKey,
   parseBoundRow,
+  queueOffsetOfKey,
   ROW_UNIT_BYTES,
   UNIT_FAMILY,
   unitKey,
@@ -82,7 +82,7 @@ function seekUnit(database: Database, max: BoundRow, from: number, reverse: bool
   let unit: Unit | undefined;
   const range = { ...unitRange(max.topic, max.queueId, from, max.ordinal + 1), reverse };
   database.scanSync(database.family(UNIT_FAMILY), range, (key, value) => {
-    unit = unitOf(ordinalOfKey(key), value);
+    unit = unitOf(queueOffsetOfKey(key), value);
     return unit === undefined;
   });
   return unit;

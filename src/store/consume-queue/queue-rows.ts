@@ -57,7 +57,7 @@ export function unitRange(
   return { from: unitKey(topic, queueId, from), to: unitKey(topic, queueId, to) };
 }
 
-export function ordinalOfKey(key: Buffer): number {
+export function queueOffsetOfKey(key: Buffer): number {
   return key.readInt32BE(key.length - 8) * 2 ** 32 + key.readUInt32BE(key.length - 4);
 }
 

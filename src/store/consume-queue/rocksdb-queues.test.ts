@@ -5,9 +5,10 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../../io/index.ts';
+import { verifyStore } from '../../offline/verify/index.ts';
 import { readRows } from '../../rocksdb/rows.test.support.ts';
 import { SimulatedEngine } from '../../rocksdb/simulated/simulated-engine.ts';
-import { MessageStore, PutResult, verifyStore } from '../index.ts';
+import { MessageStore, PutResult } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
 
 const ROOT = '/store';

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { repairStore, verifyStore } from '../../offline/verify/index.ts';
 import { GetResult, getStatusName } from '../read/get.ts';
-import { repairStore, verifyStore } from '../verify/index.ts';
 import { Bench, ROOT } from './queue-kinds.test.support.ts';
 
 const FOLDER = `${ROOT}/batchconsumequeue/B/0`;

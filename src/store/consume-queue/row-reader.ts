@@ -5,7 +5,7 @@ import { GantryError } from '../../common/index.ts';
 import type { Database, Family, RowVisitor } from '../../rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
-import { ordinalOfKey, ROW_UNIT_BYTES, UNIT_FAMILY, unitRange } from './queue-rows.ts';
+import { queueOffsetOfKey, ROW_UNIT_BYTES, UNIT_FAMILY, unitRange } from './queue-rows.ts';
 import { CQ_UNIT_BYTES } from './unit.ts';
 
 const BLOCK_UNITS = 256;
@@ -91,7 +91,7 @@ export class RowReader {
     return {
       visit: (key, value) => {
         if (value.length !== ROW_UNIT_BYTES) return true;
-        const at = (ordinalOfKey(key) - from) * CQ_UNIT_BYTES;
+        const at = (queueOffsetOfKey(key) - from) * CQ_UNIT_BYTES;
         for (let i = 0; i < CQ_UNIT_BYTES; i++) target[at + i] = value[i]!;
         return --missing > 0;
       },

@@ -115,7 +115,7 @@ export class BatchReader {
         continue;
       }
       result.positions[result.count] = physicalOffset;
-      result.ordinals[result.count] = base;
+      result.queueOffsets[result.count] = base;
       result.sizes[result.count] = size;
       result.count++;
       result.batched += count - 1;

@@ -78,7 +78,9 @@ export class GetResult {
   /** Physical offsets. */
   readonly positions: Float64Array = new Float64Array(MAX_SELECTED);
   /** Queue offsets; for a batch record that of its first message. */
-  readonly ordinals: Float64Array = new Float64Array(MAX_SELECTED);
+  readonly queueOffsets: Float64Array = new Float64Array(MAX_SELECTED);
+  /** @deprecated This is the former name of `queueOffsets`. */
+  readonly ordinals: Float64Array = this.queueOffsets;
   readonly sizes: Int32Array = new Int32Array(MAX_SELECTED);
   /** Sum of the sizes. */
   totalBytes = 0;

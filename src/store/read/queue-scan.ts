@@ -193,7 +193,7 @@ export class QueueScan {
 
   #take(result: GetResult, position: number, size: number): void {
     result.positions[result.count] = position;
-    result.ordinals[result.count] = this.#next - 1;
+    result.queueOffsets[result.count] = this.#next - 1;
     result.sizes[result.count] = size;
     result.count++;
     result.totalBytes += size;

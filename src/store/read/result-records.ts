@@ -21,7 +21,7 @@ export function removeRecord(result: GetResult, index: number): void {
   result.totalBytes -= result.sizes[index]!;
   result.count--;
   result.positions.copyWithin(index, index + 1, result.count + 1);
-  result.ordinals.copyWithin(index, index + 1, result.count + 1);
+  result.queueOffsets.copyWithin(index, index + 1, result.count + 1);
   result.sizes.copyWithin(index, index + 1, result.count + 1);
 }
 

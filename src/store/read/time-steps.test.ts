@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, viewOf } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
+import { LogFiles, LogTimes, readMarks } from '../../offline/verify/index.ts';
 import { Bench, ROOT } from '../consume-queue/queue-kinds.test.support.ts';
-import { LogFiles, LogTimes, readMarks } from '../verify/index.ts';
 
 const NOW = 1_700_000_000_000;
 const STORE_TIME_AT = 56;

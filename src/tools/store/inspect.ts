@@ -1,8 +1,8 @@
 // gantry store inspect.
 
 import { bytesText, countOf, countText, percentText, timeText } from '../../common/index.ts';
-import { type Inspection, inspectStore } from '../../offline/index.ts';
-import { KIND_NAMES, PLACES } from '../../store/index.ts';
+import { type Inspection, inspectStore, KIND_NAMES } from '../../offline/index.ts';
+import { PLACES } from '../../tables/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { type Column, facts, print, printJson, table } from '../output/index.ts';
 import { openStore, type StoreOptions } from './open.ts';

@@ -3,7 +3,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CheckStatus, type DoubleWriteReport } from '../../broker/index.ts';
 import { countOf } from '../../common/index.ts';
-import { type QueueKind, type QueueLayout, type QueueSide, SIDE_NAMES, STORE_TYPES } from '../../store/index.ts';
+import { type QueueKind, STORE_TYPES } from '../../offline/index.ts';
+import { type QueueLayout, type QueueSide, SIDE_NAMES } from '../../store/index.ts';
 import { Cluster, type ClusterOptions } from '../cluster.ts';
 import { CommandFailure } from '../exit.ts';
 import { facts, Progress, paint, print, printJson } from '../output/index.ts';

@@ -1,9 +1,9 @@
 // gantry store migrate.
 
 import { countOf } from '../../common/index.ts';
-import { type Migration, migrateStore } from '../../offline/index.ts';
+import { KIND_NAMES, type Migration, migrateStore } from '../../offline/index.ts';
 import { requireRocksDbLibrary } from '../../rocksdb/index.ts';
-import { KIND_NAMES, PLACES } from '../../store/index.ts';
+import { PLACES } from '../../tables/index.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
 import { Progress, print, printJson } from '../output/index.ts';
 import type { OnlineOptions } from './migrate-online.ts';

@@ -1,7 +1,6 @@
 // Output of the store commands. Names of files and topics come from the disk, so all text is made safe.
 
-import type { StoreDirectory } from '../../offline/index.ts';
-import type { Fault } from '../../store/index.ts';
+import type { Fault, StoreDirectory } from '../../offline/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { paint, print, type Style, safeText } from '../output/index.ts';
 

@@ -4,12 +4,13 @@ import { GantryError } from '../../common/index.ts';
 import {
   applyRepair,
   checkStore,
+  type Fault,
   journaled,
   moveDerivedAside,
   planRepair,
   type StoreDirectory,
+  type StoreReport,
 } from '../../offline/index.ts';
-import type { Fault, StoreReport } from '../../store/index.ts';
 import { paint, print, printJson } from '../output/index.ts';
 import { openDirectory, type StoreOptions, withLock, withProgress } from './open.ts';
 import { DRY_RUN, failOnFaults, faultText, printEach, printJournal } from './output.ts';

@@ -1,8 +1,7 @@
 // gantry store verify.
 
 import { writeFileSync } from 'node:fs';
-import { checkStore } from '../../offline/index.ts';
-import type { StoreReport } from '../../store/index.ts';
+import { checkStore, type StoreReport } from '../../offline/index.ts';
 import { paint, print, printJson } from '../output/index.ts';
 import { openDirectory, requireOutside, type StoreOptions, withProgress } from './open.ts';
 import { failOnFaults, faultText, printEach } from './output.ts';

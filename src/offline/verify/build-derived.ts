@@ -1,0 +1,268 @@
+// Builds queues and index from the log into a new folder, with the broker's own dispatcher.
+
+import { type Clock, CollectingLogger, GantryError, silentLogger } from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { Verify } from '../../message/index.ts';
+import {
+  type AnyQueue,
+  CombinedQueues,
+  ConsumeQueueStore,
+  CQ_UNIT_BYTES,
+  canBeFolder,
+  continueExpiredQueues,
+  FILES,
+  IndexLayout,
+  IndexService,
+  isLightQueue,
+  LogDispatcher,
+  type MessageStoreConfig,
+  nameRulesOf,
+  noBounds,
+  openQueueKinds,
+  parseDelayLevels,
+  QUEUE_SIDES,
+  type QueueBounds,
+  type QueueKinds,
+  ReadCache,
+  ReadLane,
+  RocksDbQueues,
+  withTopicFolders,
+} from '../../store/index.ts';
+import { startCrcThread } from './crc-thread.ts';
+import { LogCursor } from './log-cursor.ts';
+import type { LogFiles } from './log-files.ts';
+import { findMisfiled, MAX_SUSPECTS } from './misfiled.ts';
+import type { QueueFiles } from './queue-files.ts';
+import { ReadingDisk } from './reading-disk.ts';
+import { readBounds, readMarks, type SavedMarks } from './saved-marks.ts';
+import { type QueueKind, SavedQueues } from './saved-queues.ts';
+
+/** After so many bytes of the log, what was built from them is written. */
+const SLICE_BYTES = 512 * 1024;
+/** A longer jump of queue offsets is damage, and its fillers could fill the disk. */
+const MAX_GAP = 1_000_000;
+const SYNC_LANES = 16;
+const NO_QUEUE = Number.MAX_SAFE_INTEGER;
+
+export interface BuildInput {
+  fs: FileSystem;
+  clock: Clock;
+  /** Of the store that is read. */
+  config: MessageStoreConfig;
+  log: LogFiles;
+  /** The folder in which the new files are made. */
+  target: string;
+  progress?: ((done: number, total: number) => void) | undefined;
+}
+
+export interface DerivedChoice {
+  queues: boolean;
+  /** Where they are built; by default in files. */
+  kinds?: readonly QueueKind[];
+  /**
+   * Set for a move, which must not bring deleted messages back. Below this physical offset the old queues lack nothing, so a
+   * topic begins where they begin. After a crash, a torn end of the log is left to the next start.
+   */
+  wholeBelow?: number | undefined;
+  index: boolean;
+  /** A topic for which this is false gets no queues. */
+  hasTopic: (topic: string) => boolean;
+  isBatchTopic: (topic: string) => boolean | undefined;
+}
+
+/** Everything is durable on return. @throws GantryError STORE_DAMAGED if the log is not sound; IO, DISK_FULL. */
+export async function buildDerived(
+  input: BuildInput,
+  choice: DerivedChoice,
+): Promise<{ records: number; notes: string[] }> {
+  const root = input.config.storePathRootDir;
+  const disk = new ReadingDisk(input.fs);
+  const marks = readMarks(disk.fs, root);
+  const queues = new SavedQueues(disk, root, input.log.start, marks);
+  const bounds = readBounds(disk.fs, root, marks);
+  // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
+  if (marks.flushed === undefined && queues.databasePath !== undefined) Object.assign(bounds, noBounds());
+  const fs = withTopicFolders(input.fs, input.target, true);
+  return await build({ ...input, fs }, choice, { marks, queues, bounds }).finally(() => queues.close());
+}
+
+/** What the store that is read knows of its queues. */
+interface Old {
+  marks: SavedMarks;
+  queues: SavedQueues;
+  bounds: QueueBounds;
+}
+
+async function build(input: BuildInput, choice: DerivedChoice, old: Old): ReturnType<typeof buildDerived> {
+  const { clock, config, log, target } = input;
+  const logger = new CollectingLogger();
+  if (choice.queues) makeDirectoryDurably(input.fs, `${target}/consumequeue`);
+  const kinds = await openQueues(input, choice);
+  const index = choice.index ? openIndex(input, logger) : undefined;
+  try {
+    const dispatcher = new LogDispatcher({
+      clock,
+      logger,
+      kinds,
+      index,
+      multiDispatch: config.enableMultiDispatch,
+      livesFrom: (topic) =>
+        choice.queues && choice.hasTopic(topic) ? beginningOf(topic, old, log.start, choice.wholeBelow) : NO_QUEUE,
+      delayLevels: parseDelayLevels(config.messageDelayLevel),
+      onArrival: () => {},
+    });
+    const suspects = watchOrder(dispatcher, log, (topic) => [...old.queues.list(topic)]);
+    const mayBeTorn = choice.wholeBelow !== undefined && !old.marks.isClean;
+    const records = await dispatchAll(input, dispatcher, kinds, (damage) => {
+      if (!(mayBeTorn && damage.isTail && damage.start >= old.marks.knownEnd)) refuseDamage(log, damage);
+    });
+    for (const [start, reason] of findMisfiled(log, old.queues.list(), suspects, nameRulesOf(input.fs)))
+      refuseDamage(log, { start, reason });
+    if (choice.queues && log.start > 0) continueExpiredQueues(kinds, old.bounds, log.start, silentLogger);
+    if (choice.queues && (log.start > 0 || choice.wholeBelow !== undefined)) keepExpiredQueues(old, kinds, log.start);
+    kinds.syncLanes = SYNC_LANES;
+    const flushed = new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
+    await index?.close().finally(() => flushed);
+    const failure = (await flushed)?.message ?? logger.texts('error')[0];
+    if (failure !== undefined) throw new GantryError('IO', failure);
+    if (index !== undefined && index.progress === undefined)
+      throw new GantryError('IO', `${target}/index could not be written`);
+    return { records, notes: logger.texts('warn').slice(0, 20) };
+  } finally {
+    index?.release();
+    await kinds.close();
+  }
+}
+
+export function refuseDamage(log: LogFiles, { start, reason }: { start: number; reason: string }): never {
+  const { file, byte } = log.faultAt(start, reason);
+  throw new GantryError('STORE_DAMAGED', `${file}: byte ${byte}: ${reason}; run gantry store repair --dry-run first`);
+}
+
+/** The physical offset from which records of a topic get units. Java keeps no note of the topics that it has deleted. */
+function beginningOf(topic: string, { marks, queues, bounds }: Old, logStart: number, wholeBelow = 0): number {
+  const deletedAt = marks.deleted.endOf(topic);
+  if (wholeBelow === 0) return deletedAt;
+  const found = [
+    ...queues.list(topic),
+    ...queues.kinds.flatMap((kind) => (kind === queues.kindOf(topic) ? [] : [...queues.ofKind(kind, topic)])),
+  ];
+  const ends = new Map(found.toReversed().map(({ queueId, maxOffset }) => [queueId, maxOffset]));
+  const hasLostUnits = [...(bounds.queues.get(topic) ?? [])].some(([id, { bound }]) => (ends.get(id) ?? 0) < bound);
+  if (hasLostUnits) return deletedAt;
+  // A queue without a readable first unit is damaged, unless all its messages have expired.
+  const firsts = found.map(
+    (queue) =>
+      queue.unit(queue.firstFrom(logStart))?.physicalOffset ??
+      (queue.end > 0 && queue.firstFrom(logStart) === queue.end ? wholeBelow : 0),
+  );
+  return Math.max(
+    deletedAt,
+    firsts.reduce((a, b) => Math.min(a, b), wholeBelow),
+  );
+}
+
+async function openQueues(
+  { fs, clock, config: given, target }: BuildInput,
+  choice: DerivedChoice,
+): Promise<QueueKinds> {
+  const { kinds = ['file'] } = choice;
+  const config = { ...given, storePathRootDir: target };
+  const cache = new ReadCache(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), CQ_UNIT_BYTES, CQ_UNIT_BYTES);
+  const common = { fs, clock, logger: silentLogger, cache };
+  const plain = new ConsumeQueueStore({
+    ...common,
+    root: `${target}/consumequeue`,
+    fileSize: config.mappedFileSizeConsumeQueue,
+  });
+  if (!choice.queues || !kinds.includes('rocksdb')) return openQueueKinds(plain, config, common, choice.isBatchTopic);
+  const rows = await new RocksDbQueues({ ...common, config }).beginWrites();
+  const layout = { sides: QUEUE_SIDES, leader: FILES, reader: FILES, lightLeader: FILES } as const;
+  const queues = kinds.includes('file') ? new CombinedQueues({ default: plain, defaultRocksDB: rows }, layout) : rows;
+  return openQueueKinds(queues, { ...config, enableConsumeQueueExt: false }, common, choice.isBatchTopic);
+}
+
+function openIndex({ fs, clock, config, target }: BuildInput, logger: CollectingLogger): IndexService {
+  const path = `${target}/index`;
+  makeDirectoryDurably(fs, path);
+  const layout = new IndexLayout(config.maxHashSlotNum, config.maxIndexNum);
+  return IndexService.open({
+    fs,
+    clock,
+    logger,
+    path,
+    layout,
+    lastExitClean: true,
+    indexMsgTimestamp: 0,
+  });
+}
+
+/** Collects the records that don't follow the end of their queue, and those that the old queue has there. */
+function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic: string) => QueueFiles[]): number[] {
+  const suspects: number[] = [];
+  dispatcher.onRecovered = (queue: AnyQueue, ordinal, start) => {
+    const { maxOffset } = queue;
+    if (ordinal === maxOffset || isLightQueue(queue.topic)) return;
+    // After retention, every queue begins in the middle.
+    if ((maxOffset > 0 || log.start === 0) && suspects.length < MAX_SUSPECTS) {
+      const expected = oldQueues(queue.topic)
+        .find(({ queueId }) => queueId === queue.queueId)
+        ?.unit(maxOffset);
+      suspects.push(start, expected?.physicalOffset ?? start);
+    }
+    if (maxOffset > 0 && Math.abs(ordinal - maxOffset) > MAX_GAP && ordinal > 0)
+      refuseDamage(log, { start, reason: `its queue offset is ${ordinal}, and ${maxOffset} is expected` });
+  };
+  return suspects;
+}
+
+async function dispatchAll(
+  input: BuildInput,
+  dispatcher: LogDispatcher,
+  kinds: QueueKinds,
+  onDamage: LogCursor['onDamage'],
+): Promise<number> {
+  const { fs, clock, config, log, progress } = input;
+  const cursor = new LogCursor(log);
+  const thread = startCrcThread(fs, config.storePathRootDir, log, cursor.total);
+  try {
+    if (thread !== undefined) cursor.verify = Verify.STRUCTURE;
+    cursor.onDamage = onDamage;
+    cursor.progress = progress;
+    let records = 0;
+    for (let count = -1; count !== 0; records += count) {
+      count = dispatchSlice(cursor, dispatcher);
+      while (kinds.sweep());
+      await kinds.queues.backlog?.();
+      await new Promise<void>((resolve) => clock.soon(resolve));
+    }
+    for (const damage of (await thread?.result())?.damage ?? []) onDamage(damage);
+    return records;
+  } finally {
+    await thread?.stop();
+  }
+}
+
+function dispatchSlice(cursor: LogCursor, dispatcher: LogDispatcher): number {
+  let count = 0;
+  for (const end = cursor.position + SLICE_BYTES; cursor.position < end && cursor.next(); count++)
+    dispatcher.dispatchRecord(cursor.bytes, cursor.record, true);
+  return count;
+}
+
+/** A queue whose messages have all expired must go on at its old offset, which the log no longer tells. */
+function keepExpiredQueues({ queues, marks }: Old, kinds: QueueKinds, logStart: number): void {
+  for (const old of queues.list()) {
+    const { topic, queueId } = old;
+    const next = old.firstFrom(logStart);
+    if (next === 0 || (kinds.find(topic, queueId)?.maxOffset ?? 0) > 0 || !canBeFolder(topic)) continue;
+    // The topic was deleted, and a crash has left its queues.
+    if (marks.deleted.endOf(topic) > logStart) continue;
+    const last = old.unit(next - 1);
+    if (!old.isBatch) kinds.queues.beginAt(kinds.queues.findOrCreate(topic, queueId), next);
+    else if (last !== undefined) {
+      const { physicalOffset, size, queueOffset, count } = last;
+      kinds.batch.put(kinds.batch.findOrCreate(topic, queueId), physicalOffset, size, 0, 0, queueOffset, count);
+    }
+  }
+}

@@ -1,0 +1,154 @@
+// Builds timer log, wheel and timer checkpoint from the CommitLog into a new folder (docs/formats/timer.md).
+// Removing the old files would do for Gantry, but a Java broker would then never deliver the messages that wait.
+
+import { javaStringHash } from '../../common/index.ts';
+import { makeDirectoryDurably } from '../../io/index.ts';
+import { PropertyName, type StoredMessage, toMessage } from '../../message/index.ts';
+import {
+  openTimedInRows,
+  rollSlot,
+  rollWindow,
+  TimerCheckpoint,
+  TimerLog,
+  TimerMagic,
+  TimerSlot,
+  TimerUnit,
+  TimerWheel,
+} from '../../store/index.ts';
+import { type BuildInput, refuseDamage } from './build-derived.ts';
+import { LogCursor } from './log-cursor.ts';
+import { TIMER_TOPIC } from './timer-check.ts';
+
+const FLUSH_UNITS = 100_000;
+/** Without a checkpoint, the timer goes back so far before its last delivery. A repeat is better than a loss. */
+const MARGIN_MS = 60_000;
+const DAY_MS = 86_400_000;
+
+export interface TimerSettings {
+  timerPrecisionMs: number;
+  timerRollWindowSlot: number;
+  mappedFileSizeTimerLog: number;
+}
+
+/** Returns the number of messages that wait. @throws GantryError STORE_DAMAGED, IO, DISK_FULL. */
+export async function buildTimer(input: BuildInput, settings: TimerSettings, saved: TimerCheckpoint): Promise<number> {
+  const { fs, target, clock } = input;
+  const precision = settings.timerPrecisionMs;
+  const { rounds, queueEnd, doneMs, newestMs } = survey(input);
+  const savedMs = saved.lastReadTimeMs;
+  const isSaved = savedMs > 0 && savedMs % precision === 0 && savedMs < Math.max(clock.now(), newestMs) + DAY_MS;
+  const readMs = isSaved ? savedMs : Math.max(0, Math.floor((doneMs - MARGIN_MS) / precision) * precision);
+  // The broker itself enqueues the messages from this offset on.
+  const taken = isSaved ? Math.min(saved.lastTimerQueueOffset, saved.masterTimerQueueOffset, queueEnd) : queueEnd;
+  const windowMs = rollWindow(settings.timerRollWindowSlot, precision);
+  makeDirectoryDurably(fs, `${target}/timerlog`);
+  const log = new TimerLog(fs, target, settings.mappedFileSizeTimerLog);
+  const wheel = new TimerWheel(fs, target, precision);
+  let waiting = 0;
+  const inRows = openTimedInRows(input, input.config.storePathRootDir);
+  try {
+    log.load(0);
+    wheel.clear();
+    for (const message of timedMessages(input)) {
+      if (message.topic !== TIMER_TOPIC || message.queueOffset >= taken) continue;
+      const dueMs = dueOf(message);
+      if (dueMs >= readMs && !inRows?.has(message) && roundOf(message) >= (rounds.get(identityOf(message)) ?? 0)) {
+        const onTheWay = rollSlot(dueMs, readMs, windowMs, precision);
+        link(log, wheel, unitOf(message, readMs, onTheWay < 0 ? dueMs : onTheWay));
+        if (++waiting % FLUSH_UNITS === 0) await log.flush();
+      } else if (message.queueOffset === taken - 1) {
+        // Brokers resume after the last unit's message. So this message needs a unit, although it is done.
+        log.append(unitOf(message, readMs - precision, readMs - precision));
+      }
+    }
+    await log.flush();
+    await wheel.flush(wheel.takeDirty());
+    const { stateVersion, timestamp, counter } = saved;
+    await Object.assign(new TimerCheckpoint(fs, target), {
+      lastReadTimeMs: readMs,
+      lastTimerLogFlushPos: log.end,
+      lastTimerQueueOffset: taken,
+      masterTimerQueueOffset: taken,
+      stateVersion,
+      timestamp,
+      counter,
+    }).flush();
+  } finally {
+    log.close();
+    await inRows?.close();
+  }
+  return waiting;
+}
+
+/** A message that is due beyond the wheel is stored again for each round. `rounds` has the last round of each. */
+function survey(input: BuildInput): {
+  rounds: Map<string, number>;
+  queueEnd: number;
+  doneMs: number;
+  newestMs: number;
+} {
+  const found = { rounds: new Map<string, number>(), queueEnd: 0, doneMs: 0, newestMs: 0 };
+  for (const message of timedMessages(input)) {
+    found.newestMs = message.storeTimestamp;
+    if (message.topic === TIMER_TOPIC) {
+      found.queueEnd = message.queueOffset + 1;
+      found.doneMs ||= message.storeTimestamp;
+      if (roundOf(message) > 0) found.rounds.set(identityOf(message), roundOf(message));
+    } else found.doneMs = Math.max(found.doneMs, Math.min(dueOf(message), message.storeTimestamp));
+  }
+  return found;
+}
+
+/** The messages of the timer's topic, and their delivered copies. */
+function* timedMessages({ log, progress }: BuildInput): Generator<StoredMessage> {
+  const cursor = new LogCursor(log);
+  const name = Buffer.from(PropertyName.TIMER_OUT_MS);
+  cursor.onDamage = (damage) => refuseDamage(log, damage);
+  cursor.progress = progress;
+  while (cursor.next()) {
+    const { bytes, record } = cursor;
+    if (!bytes.subarray(record.propertiesStart, record.propertiesEnd).includes(name)) continue;
+    const message = toMessage(bytes, record);
+    if (Number.isSafeInteger(dueOf(message))) yield message;
+  }
+}
+
+function dueOf({ properties }: StoredMessage): number {
+  return Number(properties.get(PropertyName.TIMER_OUT_MS));
+}
+
+function roundOf({ properties }: StoredMessage): number {
+  return Number(properties.get(PropertyName.TIMER_ROLL_TIMES)) || 0;
+}
+
+function identityOf(message: StoredMessage): string {
+  const names = [PropertyName.UNIQ_KEY, PropertyName.REAL_TOPIC, PropertyName.TIMER_DEL_UNIQKEY];
+  return [
+    message.bornTimestamp,
+    message.bodyCrc,
+    dueOf(message),
+    ...names.map((name) => message.properties.get(name)),
+  ].join();
+}
+
+function unitOf(message: StoredMessage, writeMs: number, slotMs: number): TimerUnit {
+  const unit = new TimerUnit();
+  const deletes = message.properties.has(PropertyName.TIMER_DEL_UNIQKEY);
+  unit.magic = TimerMagic.DEFAULT | (slotMs < dueOf(message) ? TimerMagic.ROLL : 0) | (deletes ? TimerMagic.DELETE : 0);
+  unit.writeTime = writeMs;
+  unit.delay = slotMs - writeMs;
+  unit.offset = message.physicalOffset;
+  unit.size = message.storeSize;
+  unit.topicHash = javaStringHash(message.properties.get(PropertyName.REAL_TOPIC) ?? '');
+  return unit;
+}
+
+function link(log: TimerLog, wheel: TimerWheel, unit: TimerUnit): void {
+  const slot = new TimerSlot();
+  wheel.read(unit.slotTime, slot);
+  unit.prevPos = slot.lastPos;
+  slot.lastPos = log.append(unit);
+  if (slot.firstPos < 0) slot.firstPos = slot.lastPos;
+  slot.num += (unit.magic & TimerMagic.DELETE) !== 0 ? -1 : 1;
+  wheel.write(unit.slotTime, slot);
+}

@@ -1,0 +1,147 @@
+// The files of a CommitLog as one range of bytes, whatever state they are in. Bytes that no file has read as zeros.
+// A renamed file is read at the place that its records name.
+
+import { peekI64, viewOf } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
+import { segmentName } from '../../store/index.ts';
+import type { Fault } from './fault.ts';
+import { commonSize, readAt, SEGMENT_NAME } from './file-bytes.ts';
+
+/** In a DLedger log, each record follows the head of its entry. */
+const ENTRY_HEAD_BYTES = 48;
+
+export interface LogFile {
+  readonly path: string;
+  readonly base: number;
+  readonly size: number;
+  readonly modifiedMs: number;
+  /** False for a file that begins with zeros, like one that a broker has made in advance. */
+  readonly isUsed: boolean;
+}
+
+export interface LogOptions {
+  /** Where the log lies. The default is `commitlog` in the store, or the folder of its DLedger. */
+  commitLog?: string | undefined;
+  /** The default is what the files suggest. */
+  mappedFileSizeCommitLog?: number | undefined;
+}
+
+export class LogFiles {
+  readonly folder: string;
+  /** In log order. */
+  readonly files: readonly LogFile[];
+  readonly fileBytes: number;
+  /** Bytes before each record of `folder`. */
+  readonly headBytes: number;
+  /** Files in the folder that are no part of the log. */
+  readonly foreign: string[] = [];
+  /** Missing and renamed files, and those of a wrong length. */
+  readonly faults: Fault[] = [];
+  /** Records that look sound but are known to be damaged, with the reason. */
+  readonly rejected: Map<number, string> = new Map();
+  /** The log is known to have reached this offset. Zeros before it are searched for later records, however many. */
+  knownEnd = 0;
+  /** A store that was switched to DLedger has its log below this offset in `commitlog`. */
+  readonly folderStart: number;
+  readonly #olderFolder: string;
+  readonly #fs: FileSystem;
+  readonly #byBase = new Map<number, LogFile>();
+
+  constructor(fs: FileSystem, root: string, options: LogOptions = {}) {
+    this.#fs = fs;
+    const dledger = fs.list(root).find((name) => name.startsWith('dledger-'));
+    this.folder = options.commitLog ?? `${root}/${dledger === undefined ? 'commitlog' : `${dledger}/data`}`;
+    this.headBytes = /dledger-[^/]*\/data$/.test(this.folder) ? ENTRY_HEAD_BYTES : 0;
+    const filesIn = (folder: string, headBytes: number): LogFile[] =>
+      fs
+        .list(folder)
+        .sort()
+        .map((name) => this.#identify(folder, name, headBytes));
+    const own = filesIn(this.folder, this.headBytes);
+    this.#olderFolder = `${root}/commitlog`;
+    this.folderStart = this.headBytes === 0 ? 0 : (own.find(({ base }) => base >= 0)?.base ?? Number.POSITIVE_INFINITY);
+    const older = this.folderStart === 0 ? [] : filesIn(this.#olderFolder, 0);
+    const found = [...older.filter(({ base }) => base < this.folderStart), ...own];
+    this.fileBytes = options.mappedFileSizeCommitLog ?? fileBytesOf(found.filter(({ base }) => base >= 0));
+    const isRenamed = (file: LogFile): number => Number(file.path !== this.pathOf(file.base));
+    for (const file of found.sort((a, b) => isRenamed(a) - isRenamed(b))) {
+      const fits = file.base >= 0 && file.base % this.fileBytes === 0 && !this.#byBase.has(file.base);
+      // A copy of an expired file must not become the log's beginning.
+      const isNear = [-1, 1].some((step) => this.#byBase.has(file.base + step * this.fileBytes));
+      if (fits && (!isRenamed(file) || isNear || this.#byBase.size === 0)) this.#byBase.set(file.base, file);
+      else this.foreign.push(file.path);
+    }
+    const files = [...this.#byBase.values()].sort((a, b) => a.base - b.base);
+    // An empty newest file was just being made.
+    if (files.at(-1)?.size === 0) files.pop();
+    this.files = files;
+    this.#checkFiles();
+  }
+
+  get start(): number {
+    return this.files[0]?.base ?? 0;
+  }
+
+  /** End of the last file that is in use. */
+  get limit(): number {
+    return (this.files.findLast((file) => file.isUsed)?.base ?? this.start) + this.fileBytes;
+  }
+
+  headBytesAt(offset: number): number {
+    return offset < this.folderStart ? 0 : this.headBytes;
+  }
+
+  baseOf(offset: number): number {
+    return offset - (offset % this.fileBytes);
+  }
+
+  /** The path that the file with this offset should have. */
+  pathOf(offset: number): string {
+    return `${offset < this.folderStart ? this.#olderFolder : this.folder}/${segmentName(this.baseOf(offset))}`;
+  }
+
+  faultAt(offset: number, reason: string): Fault {
+    const file = this.#byBase.get(this.baseOf(offset))?.path ?? this.pathOf(offset);
+    return { of: 'log', file, byte: offset % this.fileBytes, reason };
+  }
+
+  /** Fills `target` from one file. */
+  read<T extends Uint8Array>(offset: number, target: T): T {
+    const file = this.#byBase.get(this.baseOf(offset));
+    return file === undefined ? target.fill(0) : readAt(this.#fs, file.path, offset - file.base, target);
+  }
+
+  #identify(folder: string, name: string, headBytes: number): LogFile {
+    const path = `${folder}/${name}`;
+    const { size = 0, modifiedMs = 0, isDirectory = false } = this.#fs.stat(path) ?? {};
+    const head = (at: number): DataView =>
+      viewOf(readAt(this.#fs, path, at + headBytes, new Uint8Array(PHYSICAL_OFFSET_AT + 8)));
+    if (isDirectory) return { path, base: -1, size, modifiedMs, isUsed: false };
+    const first = head(0);
+    let base = SEGMENT_NAME.test(name) ? Number(name) : -1;
+    const named = peekI64(first, PHYSICAL_OFFSET_AT) - headBytes;
+    const next = first.getInt32(0) + headBytes;
+    if (named !== base && next > 0 && [MAGIC_V1, MAGIC_V2].includes(first.getInt32(4))) {
+      // One record may be damaged. Two that agree overrule the name.
+      if (base < 0 || peekI64(head(next), PHYSICAL_OFFSET_AT) === named + next + headBytes) base = named;
+    }
+    return { path, base: Number.isSafeInteger(base) ? base : -1, size, modifiedMs, isUsed: peekI64(first, 0) !== 0 };
+  }
+
+  #checkFiles(): void {
+    let expected = this.start;
+    for (const { path, base, size } of this.files) {
+      const fault = (reason: string): unknown => this.faults.push(this.faultAt(base, reason));
+      if (base !== expected) fault(`the file of the bytes from ${expected} on is missing before it`);
+      if (path !== this.pathOf(base)) fault(`by its records, its name must be ${segmentName(base)}`);
+      if (size !== this.fileBytes) fault(`it has ${size} bytes, not ${this.fileBytes}`);
+      expected = base + this.fileBytes;
+    }
+  }
+}
+
+function fileBytesOf(files: readonly LogFile[]): number {
+  const steps = files.slice(1).map((file, i) => file.base - files[i]!.base);
+  return commonSize([...files.map(({ size }) => size), ...steps]) ?? 1024 ** 3;
+}

@@ -1,0 +1,163 @@
+// The queues of a store that is not open: in files, in RocksDB, or in both. The directory tells which, so no setting is needed.
+
+import { errorText, GantryError } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import {
+  CQ_UNIT_BYTES,
+  canBeFolder,
+  isLightQueue,
+  type QueueSides,
+  queueDatabasePath,
+  readQueueSides,
+} from '../../store/index.ts';
+import { FileBytes } from './file-bytes.ts';
+import { listQueues, type QueueFiles, type UnitBytes } from './queue-files.ts';
+import type { ReadingDisk } from './reading-disk.ts';
+import type { SavedMarks } from './saved-marks.ts';
+import { SavedRows } from './saved-rows.ts';
+
+export type QueueKind = 'file' | 'rocksdb';
+
+export const KIND_NAMES: Readonly<Record<QueueKind, string>> = { file: 'files', rocksdb: 'RocksDB' };
+export const STORE_TYPES = { file: 'default', rocksdb: 'defaultRocksDB' } as const;
+
+const BLOCK_UNITS = 48;
+
+/** The folder of the queues' RocksDB, even if that is damaged. */
+function findDatabase(fs: FileSystem, root: string): string | undefined {
+  const isDatabaseFile = (folder: string, name: string): boolean =>
+    /^(CURRENT|\d+\.sst)$/.test(name) && fs.stat(`${folder}/${name}`)?.isDirectory === false;
+  return [true, false]
+    .map((isSeparate) => queueDatabasePath(root, isSeparate))
+    .find((folder) => fs.list(folder).some((name) => isDatabaseFile(folder, name)));
+}
+
+export function hasRocksDbQueues(fs: FileSystem, root: string): boolean {
+  return findDatabase(fs, root) !== undefined;
+}
+
+export class SavedQueues {
+  /** The kinds that the store has. */
+  readonly kinds: readonly QueueKind[];
+  /** The kind that the tools go by. The other one is its copy, or a leftover. */
+  readonly main: QueueKind;
+  readonly databasePath: string | undefined;
+  /** Says what to install if the database cannot be opened here. No plain queue is known then. */
+  readonly lacksLibrary: string | undefined;
+  /** Paths among the queues that are no part of one, as far as they were listed. */
+  readonly foreign: Set<string> = new Set();
+  readonly #fs: FileSystem;
+  readonly #root: string;
+  readonly #logStart: number;
+  readonly #database: SavedRows | undefined;
+  /** Undefined if a Java broker wrote last. */
+  readonly #sides: QueueSides | undefined;
+  #filesReach: number | undefined;
+
+  /** Damage of the database is noted in `disk`. */
+  constructor(disk: ReadingDisk, root: string, logStart: number, marks: SavedMarks) {
+    const { fs } = disk;
+    this.#fs = fs;
+    this.#root = root;
+    this.#logStart = logStart;
+    const path = findDatabase(fs, root);
+    const hasFiles = fs.list(`${root}/consumequeue`).some((topic) => this.#hasFolder(topic));
+    this.databasePath = path;
+    this.kinds = (['file', 'rocksdb'] as const).filter((kind) => (kind === 'file' ? hasFiles : path !== undefined));
+    if (path !== undefined) {
+      const onDamage = (reason: string): unknown => disk.problems.set(path, reason.replace(` in ${path}`, ''));
+      try {
+        this.#database = new SavedRows(disk.real, path, onDamage);
+      } catch (error) {
+        if (isLibraryMissing(error)) this.lacksLibrary = error.message;
+        else onDamage(errorText(error));
+      }
+    }
+    this.#sides = marks.flushed === undefined ? undefined : readQueueSides(fs, root);
+    this.main = this.kinds.length === 2 ? this.#leader() : (this.kinds[0] ?? 'file');
+  }
+
+  /** The queues of one topic or of all, each from the kind that counts for it. Batch queues are among them. */
+  *list(topic?: string): Generator<QueueFiles> {
+    for (const kind of this.lacksLibrary === undefined ? (['file', 'rocksdb'] as const) : [])
+      yield* this.ofKind(kind, topic, (name) => this.kindOf(name) === kind);
+    yield* listQueues(this.#fs, this.#root, { topic, folders: ['batchconsumequeue'], onForeign: this.#onForeign });
+  }
+
+  /** The plain and light queues as one kind has them. */
+  *ofKind(kind: QueueKind, topic?: string, isWanted: (topic: string) => boolean = () => true): Generator<QueueFiles> {
+    if (kind === 'file') {
+      const options = { topic, isWanted, folders: ['consumequeue'], onForeign: this.#onForeign };
+      yield* listQueues(this.#fs, this.#root, options);
+    } else if (this.#database !== undefined) {
+      for (const name of (topic === undefined ? this.#database.topics : [topic]).filter(isWanted))
+        yield* this.#database.queuesOf(name, this.#logStart);
+    }
+  }
+
+  /** Under double writes, light queues may go on in RocksDB alone. */
+  kindOf(topic: string): QueueKind {
+    if (this.main === 'rocksdb' || !isLightQueue(topic) || !this.#database?.has(topic)) return this.main;
+    if (this.#sides !== undefined) return this.#sides.filesLackLight ? 'rocksdb' : 'file';
+    const endIn = (kind: QueueKind): number => [...this.ofKind(kind, topic)][0]?.end ?? 0;
+    return endIn('rocksdb') > endIn('file') ? 'rocksdb' : 'file';
+  }
+
+  has(topic: string): boolean {
+    return this.kindOf(topic) === 'file' ? this.#hasFolder(topic) : this.#database?.has(topic) === true;
+  }
+
+  /** Also for a queue that does not exist. Undefined if it lies in a database that cannot be opened. */
+  unitsOf(topic: string, queueId: number): UnitBytes | undefined {
+    if (this.kindOf(topic) === 'rocksdb') return this.#database?.unitsOf(topic, queueId);
+    const folder = `${this.#root}/consumequeue/${topic}/${queueId}`;
+    return new FileBytes(this.#fs, folder, CQ_UNIT_BYTES, BLOCK_UNITS * CQ_UNIT_BYTES);
+  }
+
+  /** False if the queues that count lie in a database that cannot be opened. */
+  get isReadable(): boolean {
+    return this.lacksLibrary === undefined && (this.main === 'file' || this.#database !== undefined);
+  }
+
+  /** How far into the log a kind has come. RocksDB has all units before that; files may lack some after a crash. */
+  reachOf(kind: QueueKind): number {
+    if (kind === 'rocksdb') return this.#database?.dispatched ?? 0;
+    this.#filesReach ??= [...this.ofKind(kind)].reduce((most, queue) => Math.max(most, queue.physicalEnd), 0);
+    return this.#filesReach;
+  }
+
+  /** Whether Gantry has noted that it no longer writes a kind. */
+  isLeftover(kind: QueueKind): boolean {
+    const side = STORE_TYPES[kind];
+    return (
+      kind !== this.main &&
+      this.#sides !== undefined &&
+      this.#sides.filling !== side &&
+      !this.#sides.whole.includes(side)
+    );
+  }
+
+  async close(): Promise<void> {
+    await this.#database?.close();
+  }
+
+  /** Under Java, files lead whenever they are written. */
+  #leader(): QueueKind {
+    const { whole = [], inUse = [] } = this.#sides ?? {};
+    const side = this.#database === undefined ? whole[0] : inUse[0];
+    if (side !== undefined) return side === STORE_TYPES.file ? 'file' : 'rocksdb';
+    return this.reachOf('rocksdb') > this.reachOf('file') ? 'rocksdb' : 'file';
+  }
+
+  #hasFolder(topic: string): boolean {
+    return canBeFolder(topic) && this.#fs.stat(`${this.#root}/consumequeue/${topic}`)?.isDirectory === true;
+  }
+
+  readonly #onForeign = (path: string): void => {
+    if (path.slice(0, path.lastIndexOf('/')) !== this.databasePath) this.foreign.add(path);
+  };
+}
+
+export function isLibraryMissing(error: unknown): error is GantryError {
+  return error instanceof GantryError && error.code === 'CONFIG_UNSUPPORTED';
+}

@@ -1,0 +1,131 @@
+// Checks each record of the CommitLog, and compares everything that is derived from it. A start checks only the newest
+// part. Nothing is changed.
+
+import type { FileSystem } from '../../io/index.ts';
+import { Verify } from '../../message/index.ts';
+import { nameRulesOf, withTopicFolders } from '../../store/index.ts';
+import { checkSecondKind } from './compare-saved.ts';
+import { type CrcResult, startCrcThread } from './crc-thread.ts';
+import { type Fault, faultOfPath } from './fault.ts';
+import type { IndexSizes } from './index-files.ts';
+import { type Damage, LogCursor } from './log-cursor.ts';
+import { LogFiles, type LogOptions } from './log-files.ts';
+import { findMisfiled } from './misfiled.ts';
+import { ReadingDisk } from './reading-disk.ts';
+import { RecordCheck } from './record-check.ts';
+import { readMarks, type SavedMarks } from './saved-marks.ts';
+import { SavedQueues } from './saved-queues.ts';
+
+export interface VerifyOptions extends LogOptions, IndexSizes {
+  /** The settings with which delayed messages and timers were stored. */
+  messageDelayLevel: string;
+  timerPrecisionMs: number;
+  /** Whether a topic still exists, and so must have queues. By default only queues with files are compared. */
+  hasTopic?: (topic: string) => boolean;
+  isBatchTopic?: (topic: string) => boolean | undefined;
+  /** Also searches all the zeros behind the log's end for records. */
+  thorough?: boolean;
+  /** Called periodically with the number of log bytes checked. */
+  progress?: (scanned: number, total: number) => void;
+}
+
+export interface StoreReport {
+  /** Of the log: files, sound records, first byte and end. */
+  readonly files: number;
+  readonly records: number;
+  readonly start: number;
+  readonly end: number;
+  /** Plain, light and batch queues; their units, and ext units. */
+  readonly queues: number;
+  readonly units: number;
+  readonly extUnits: number;
+  /** Messages behind the ends of their queues. A start adds their units. */
+  readonly lag: number;
+  readonly indexFiles: number;
+  readonly indexUnits: number;
+  /** Messages with keys that lie before or behind the index. */
+  readonly indexLag: number;
+  /** Units of the timer log, and slots of the wheel that are not done. */
+  readonly timerUnits: number;
+  readonly timerSlots: number;
+  /** Check points and acknowledgements of pop consumers. */
+  readonly popRecords: number;
+  readonly compactionRecords: number;
+  readonly faults: readonly Fault[];
+  /** The damaged ranges of the log. Each is among the faults, too. */
+  readonly damage: readonly Damage[];
+  /** What was not compared, and why. */
+  readonly notes: readonly string[];
+}
+
+/** A file that can't be read is a fault. @throws GantryError CONFIG_VALUE for messageDelayLevel. */
+export async function verifyStore(real: FileSystem, root: string, options: VerifyOptions): Promise<StoreReport> {
+  const disk = new ReadingDisk(withTopicFolders(real, root, false));
+  const marks = readMarks(disk.fs, root);
+  const log = new LogFiles(disk.fs, root, options);
+  log.knownEnd = options.thorough ? Number.POSITIVE_INFINITY : marks.knownEnd;
+  const saved = new SavedQueues(disk, root, log.start, marks);
+  return await compareAll(disk, root, options, { log, marks, saved }).finally(() => saved.close());
+}
+
+async function compareAll(
+  { fs, real, problems }: ReadingDisk,
+  root: string,
+  options: VerifyOptions,
+  { log, marks, saved }: { log: LogFiles; marks: SavedMarks; saved: SavedQueues },
+): Promise<StoreReport> {
+  let check = new RecordCheck(fs, root, options, log, marks, saved);
+  let walked = await walk(real, root, log, check, options);
+  for (const [offset, reason] of findMisfiled(log, saved.list(), check.suspects, nameRulesOf(real)))
+    log.rejected.set(offset, reason);
+  if (log.rejected.size > 0) {
+    check = new RecordCheck(fs, root, options, log, marks, saved);
+    walked = await walk(real, root, log, check, options);
+  }
+  const derived = check.end(walked.end);
+  const isSound = saved.isReadable && derived.faults.every(({ of }) => of !== 'queue');
+  const second = isSound ? checkSecondKind(saved, log.start, marks.isClean) : { faults: [], notes: [] };
+  const faults = [
+    ...[...problems].map(([path, reason]) => faultOfPath(root, log.folder, path, reason)),
+    ...log.faults,
+    ...walked.damage.map(({ start, reason, isTail }) =>
+      log.faultAt(start, isTail ? `${reason}; nothing sound lies behind it` : reason),
+    ),
+    ...derived.faults,
+    ...second.faults,
+  ];
+  return {
+    files: log.files.length,
+    start: log.start,
+    ...walked,
+    ...derived,
+    faults,
+    notes: [...derived.notes, ...second.notes],
+  };
+}
+
+async function walk(
+  real: FileSystem,
+  root: string,
+  log: LogFiles,
+  check: RecordCheck,
+  options: VerifyOptions,
+): Promise<CrcResult> {
+  const cursor = new LogCursor(log);
+  const thread = startCrcThread(real, root, log, cursor.total);
+  try {
+    if (thread !== undefined) cursor.verify = Verify.STRUCTURE;
+    const damage: Damage[] = [];
+    cursor.progress = options.progress;
+    cursor.onDamage = (found) => {
+      damage.push(found);
+      check.damage(found);
+    };
+    check.begin();
+    let records = 0;
+    for (; cursor.next(); records++) check.record(cursor.bytes, cursor.record);
+    return (await thread?.result()) ?? { damage, records, end: cursor.position };
+  } finally {
+    await thread?.stop();
+  }
+}

@@ -1,0 +1,23 @@
+import { GantryError } from '../common/index.ts';
+import { type FileSystem, readWhole } from '../io/index.ts';
+
+/**
+ * A store command that was killed may have left files in its journal (docs/formats/repair-journal.md). A broker would
+ * start without them, and after its first message the change could not be undone.
+ * @throws GantryError STORE_DAMAGED
+ */
+export function refuseHalfChangedStore(fs: FileSystem, root: string): void {
+  const journals = `${root}/gantry/journal`;
+  const names = fs.list(journals).filter((name) => /^[1-9]\d{0,8}$/.test(name));
+  if (names.length === 0) return;
+  const folder = `${journals}/${Math.max(...names.map(Number))}`;
+  const text = Buffer.from(readWhole(fs, `${folder}/journal.jsonl`) ?? []).toString();
+  const hasSteps = text.includes('"path":');
+  if (!hasSteps || text.includes('"op":"end"')) return;
+  if (text.includes('"command":"migrate"')) {
+    const advice = `run the same gantry store migrate again, or gantry store undo ${root} --write`;
+    throw new GantryError('STORE_DAMAGED', `the store is half moved between files and RocksDB; ${advice}`);
+  }
+  const advice = `run gantry store undo ${root} --write, or move ${folder} away to keep the store as it is`;
+  throw new GantryError('STORE_DAMAGED', `a command was interrupted while it changed the store; ${advice}`);
+}

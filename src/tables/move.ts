@@ -1,0 +1,193 @@
+// Finds a table in whatever layouts a store has, and moves it into one of them.
+//
+// A move first makes all three tables durable in the new layout. Then it sets the other copies aside, so that they can't
+// become outdated. If it is killed, the next one finds several copies, of which none is newer than the one just written.
+
+import { errorText, type JsonObject } from '../common/index.ts';
+import { type FileSystem, makeDirectoryDurably, saveDurably } from '../io/index.ts';
+import { fileText, keepDamaged, readCopy, writeTable } from './copies.ts';
+import {
+  layoutsIn,
+  TABLE_NAMES,
+  type TableCopy,
+  type TableDependencies,
+  type TableLayout,
+  type TableName,
+  type TableSettings,
+  tableFileName,
+  tablePaths,
+  versionOf,
+} from './layouts.ts';
+import { mergeCopies } from './merge.ts';
+import type { CheckEntry } from './table-rows.ts';
+
+/** This file exists during a move. A table without a JSON file may then have its only copy in RocksDB. */
+const MOVING = 'config/gantry-moving';
+
+/** `layout` and `path` are those of the copy that the settings name, or else of the newest one. */
+export interface FoundTable extends TableCopy {
+  /** The copies that it was made of. */
+  readonly copies: readonly TableCopy[];
+  /** Layouts with a copy that can't be read. */
+  readonly unreadable: readonly TableLayout[];
+  /** For the operator: where copies disagree, and which can't be read. */
+  readonly notes: readonly string[];
+}
+
+/**
+ * The table as a broker with these settings would take it; undefined if no layout has it. Changes nothing.
+ * @throws GantryError if a copy can't be read, unless the layout of the settings has one that can.
+ */
+export function readTable(
+  env: TableDependencies,
+  root: string,
+  name: TableName,
+  settings: Partial<TableSettings> = {},
+  check?: CheckEntry,
+): FoundTable | undefined {
+  const found: TableCopy[] = [];
+  const failures = new Map<TableLayout, unknown>();
+  for (const layout of layoutsIn(env.fs, root, [name])) {
+    try {
+      const copy = readCopy(env, root, name, { ...settings, layout }, check);
+      if (copy !== undefined) found.push(copy);
+    } catch (error) {
+      failures.set(layout, error);
+    }
+  }
+  // An export only stands in for a database that is gone.
+  const copies = found.length + failures.size > 1 ? found.filter((copy) => copy.isExport !== true) : found;
+  copies.sort((a, b) => versionOf(a.json).timestamp - versionOf(b.json).timestamp);
+  const own = copies.find(({ layout }) => layout === settings.layout) ?? copies.at(-1);
+  const isNamed = own !== undefined && own.layout === (settings.layout ?? own.layout);
+  if (found.length === 0 && failures.size > 0 && !failures.has('json') && livesInFiles(env, root, settings)) {
+    const notes = [...failures.values()].map(
+      (error) => `the table ${name} has no file, and begins empty. Another copy cannot be read: ${errorText(error)}`,
+    );
+    const path = `${root}/config/${tableFileName(name, settings.enableLmq)}`;
+    return { layout: 'json', path, json: {}, damaged: [], copies: [], unreadable: [...failures.keys()], notes };
+  }
+  if (failures.size > 0 && !isNamed) throw [...failures.values()].at(-1);
+  if (own === undefined) return undefined;
+  const { json, notes } = mergeCopies(
+    name,
+    own,
+    copies.filter((copy) => copy !== own),
+  );
+  for (const error of failures.values())
+    notes.push(`${own.path} is used. Another copy may be newer, but cannot be read: ${errorText(error)}`);
+  return {
+    ...own,
+    json,
+    damaged: copies.flatMap((copy) => copy.damaged),
+    copies,
+    unreadable: [...failures.keys()],
+    notes,
+  };
+}
+
+/** Whether a broker has run on the JSON files. It writes no file for a table that has never changed. */
+function livesInFiles(env: TableDependencies, root: string, { layout }: Partial<TableSettings>): boolean {
+  if (layout !== 'json' || env.fs.stat(`${root}/${MOVING}`) !== undefined) return false;
+  return TABLE_NAMES.some((name) => readCopy(env, root, name, { layout })?.isExport === false);
+}
+
+/** Brings all tables into the layout of the settings, and logs what it does. The caller holds the store's lock. */
+export async function moveTables(
+  env: TableDependencies,
+  root: string,
+  settings: TableSettings,
+  checks: Partial<Record<TableName, CheckEntry | undefined>>,
+): Promise<void> {
+  await moveAll(env, root, settings, checks);
+  if (env.fs.stat(`${root}/${MOVING}`) !== undefined) {
+    env.fs.remove(`${root}/${MOVING}`);
+    env.fs.syncDirectory(`${root}/config`);
+  }
+}
+
+async function moveAll(
+  env: TableDependencies,
+  root: string,
+  settings: TableSettings,
+  checks: Partial<Record<TableName, CheckEntry | undefined>>,
+): Promise<void> {
+  const { fs, logger } = env;
+  const others = layoutsIn(fs, root).filter((layout) => layout !== settings.layout);
+  if (others.length === 0) return;
+  const tables = TABLE_NAMES.map((name) => ({ name, table: readTable(env, root, name, settings, checks[name]) }));
+  const aside = asideFolder(fs, root);
+  const staying = new Set<string>();
+  const outdated: string[] = [];
+  for (const { name, table } of tables) {
+    if (table === undefined) continue;
+    for (const note of table.notes) logger.warn(note);
+    const hasFile = table.copies.some(({ layout }) => layout === 'json');
+    for (const layout of [...table.unreadable, ...(hasFile ? [] : ['json' as const])]) {
+      for (const path of tablePaths(root, layout, name)) staying.add(path);
+    }
+    await moveTable(env, root, name, table, settings, aside);
+    // A later start with enableLmq would prefer its own file, such as an old export, to the one just written.
+    const isFromRows = settings.layout === 'json' && table.copies.some(({ layout }) => layout !== 'json');
+    if (name === 'consumerOffsets' && isFromRows && settings.enableLmq === false)
+      outdated.push(...['.bak', ''].map((ending) => `${root}/config/${tableFileName(name, true)}${ending}`));
+  }
+  const paths = new Set(others.flatMap((layout) => TABLE_NAMES.flatMap((name) => tablePaths(root, layout, name))));
+  const old = [...outdated, ...[...paths].filter((path) => !staying.has(path))].filter((path) => fs.stat(path));
+  if (old.length === 0) return;
+  // The files that were read go last. After a kill, a backup or the other file of offsets must not stand in for them.
+  const read = tables.flatMap(({ table }) => table?.copies.flatMap(({ path }) => [`${path}.bak`, path]) ?? []);
+  old.sort((a, b) => read.indexOf(a) - read.indexOf(b));
+  setAside(fs, root, old, aside);
+  logger.warn(
+    `topics, groups and offsets now lie only in ${PLACES[settings.layout]}; their other copies were moved to ${aside}`,
+  );
+}
+
+export const PLACES: Record<TableLayout, string> = {
+  json: 'JSON files',
+  v1: 'RocksDB (config/topics, subscriptionGroups and consumerOffsets)',
+  single: 'RocksDB (config/metadata)',
+  v2: 'RocksDB (config/rdb)',
+};
+
+async function moveTable(
+  env: TableDependencies,
+  root: string,
+  name: TableName,
+  table: FoundTable,
+  settings: TableSettings,
+  aside: string,
+): Promise<void> {
+  const own = table.copies.find(({ layout }) => layout === settings.layout);
+  const others = table.copies.filter((copy) => copy !== own);
+  if (others.length === 0) return;
+  if (env.fs.stat(`${root}/${MOVING}`) === undefined) saveDurably(env.fs, `${root}/${MOVING}`, '');
+  for (const { text } of others.flatMap((copy) => copy.damaged)) env.logger.error(`${text}; it stays in the old copy`);
+  if (own !== undefined) {
+    keepDamaged(env.fs, own);
+    makeDirectoryDurably(env.fs, aside);
+    saveDurably(env.fs, `${aside}/${name}.before.json`, fileText(name, own.json, false));
+  }
+  await writeTable(env, root, name, importable(table.json), settings);
+}
+
+/** RocketMQ never imports a table whose counter is 0. */
+export function importable(json: JsonObject): JsonObject {
+  const version = versionOf(json);
+  return version.counter > 0 ? json : { ...json, dataVersion: { ...version, counter: 1 } };
+}
+
+function asideFolder(fs: FileSystem, root: string): string {
+  const parent = `${root}/config/gantry-old`;
+  return `${parent}/${Math.max(0, ...fs.list(parent).map((name) => Number(name) || 0)) + 1}`;
+}
+
+function setAside(fs: FileSystem, root: string, paths: readonly string[], aside: string): void {
+  makeDirectoryDurably(fs, aside);
+  for (const path of paths) {
+    fs.rename(path, `${aside}${path.slice(path.lastIndexOf('/'))}`);
+    fs.syncDirectory(aside);
+    fs.syncDirectory(`${root}/config`);
+  }
+}

@@ -1,0 +1,103 @@
+// The three tables of a broker, from the checks before its start to its stop.
+
+import { errorText, type JsonObject, silentLogger, type Timer } from '../common/index.ts';
+import { makeDirectoryDurably } from '../io/index.ts';
+import type { Database } from '../rocksdb/index.ts';
+import { exportTable, keepDamaged, openTableDatabase } from './copies.ts';
+import {
+  databasePath,
+  layoutsIn,
+  type RowLayout,
+  TABLE_NAMES,
+  type TableDependencies,
+  type TableName,
+  type TableSettings,
+} from './layouts.ts';
+import { moveTables, readTable } from './move.ts';
+import { type CheckEntry, TableRows } from './table-rows.ts';
+
+/** A table in RocksDB, ready for changes. */
+export interface OpenTable {
+  readonly path: string;
+  readonly rows: TableRows;
+  /** Logs and keeps damaged rows, and returns the others. Undefined if there are no rows. */
+  load(check?: CheckEntry): JsonObject | undefined;
+  /** Writes what is saved into the table's JSON file. */
+  exportToJson(): void;
+}
+
+export class OpenTables {
+  readonly #env: TableDependencies;
+  readonly #root: string;
+  readonly #settings: TableSettings;
+  readonly #checks: Partial<Record<TableName, CheckEntry | undefined>> = {};
+  readonly #databases = new Map<string, Database>();
+  readonly #tables = new Map<TableName, OpenTable>();
+  #flushing: Timer | undefined;
+
+  constructor(env: TableDependencies, root: string, settings: TableSettings) {
+    this.#env = env;
+    this.#root = root;
+    this.#settings = settings;
+  }
+
+  /** Whether the settings ask for tables in RocksDB, or the store has some. */
+  get involvesRocksDb(): boolean {
+    return [this.#settings.layout, ...layoutsIn(this.#env.fs, this.#root)].some((layout) => layout !== 'json');
+  }
+
+  /** What the table will hold after `open`, which uses the same check. Changes nothing. */
+  preview(name: TableName, check?: CheckEntry): JsonObject | undefined {
+    this.#checks[name] = check;
+    return readTable({ ...this.#env, logger: silentLogger }, this.#root, name, this.#settings, check)?.json;
+  }
+
+  /** Moves the tables into the layout of the settings, and opens them. A flush lets RocksDB drop its write-ahead log. */
+  async open(flushIntervalMs: number): Promise<void> {
+    const { layout } = this.#settings;
+    await moveTables(this.#env, this.#root, this.#settings, this.#checks);
+    if (layout === 'json') return;
+    makeDirectoryDurably(this.#env.fs, `${this.#root}/config`);
+    for (const name of TABLE_NAMES) this.#tables.set(name, this.#openTable(layout, name));
+    this.#flushing = this.#env.clock.every(flushIntervalMs, () => void this.#flush());
+  }
+
+  /** Undefined if the table is a JSON file. */
+  table(name: TableName): OpenTable | undefined {
+    return this.#tables.get(name);
+  }
+
+  async close(): Promise<void> {
+    this.#flushing?.cancel();
+    await this.#flush();
+    for (const database of this.#databases.values()) await database.close();
+  }
+
+  #openTable(layout: RowLayout, name: TableName): OpenTable {
+    const { fs, logger } = this.#env;
+    const path = databasePath(this.#root, layout, name);
+    const database = this.#databases.get(path) ?? openTableDatabase(this.#env, this.#root, layout, name);
+    this.#databases.set(path, database);
+    const rows = new TableRows(database, layout, name, logger);
+    return {
+      path,
+      rows,
+      load(check) {
+        const copy = rows.read(check);
+        keepDamaged(fs, copy);
+        for (const { text } of copy?.damaged ?? [])
+          logger.error(`${text}; it is skipped, and kept in ${path}.damaged`, { code: 'CONFIG_FILE' });
+        return copy?.json;
+      },
+      exportToJson: () => {
+        const json = new TableRows(database, layout, name, logger).read(this.#checks[name])?.json ?? {};
+        exportTable(fs, this.#root, name, json, this.#settings.enableLmq ?? false);
+      },
+    };
+  }
+
+  async #flush(): Promise<void> {
+    const complain = (error: unknown): void => this.#env.logger.warn(errorText(error));
+    await Promise.all(Array.from(this.#databases.values(), (database) => database.flush().catch(complain)));
+  }
+}
