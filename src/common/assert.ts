@@ -1,14 +1,94 @@
-// Invariants of this process, on in production. Bytes from a disk or a peer never reach an assertion.
+// Assertions, and what happens when one fails. They are on in production. Bytes from a disk or a peer never reach one.
+//
+// A broken invariant means that Gantry's own state is wrong, so going on could damage the files. Each server, and each
+// broker, store or client inside a host program, has one FailStop. It travels with the logger, which every part has.
+//
+//   assert(false, text, logger) ─► FailStop: logs one line, and fails its owner ─► throws InvariantError
+//                                     ▲                                                 │
+//                                     └──── reported again, and dropped ◄─── guarded callback of the event loop
+//
+// The owner has failed before anything is thrown, so a catch block on the way can hide nothing. The throw only ends
+// the work at hand. An assertion in code without a logger counts when its error reaches `reportBroken` or `guarded`.
 
-/** Thrown when the process finds its own state wrong; the process should stop. */
+import type { Clock } from './clock.ts';
+import { GantryError } from './errors.ts';
+import { extendLogger, type Logger } from './logger.ts';
+
+/** Is thrown when Gantry finds its own state wrong. */
 export class InvariantError extends Error {
-  constructor(message: string) {
-    super(message);
-    this.name = 'InvariantError';
+  override name = 'InvariantError';
+}
+
+/** Fails the owner of `logger` and throws, unless `condition` holds. Keep the message a constant on hot paths. */
+export function assert(condition: boolean, message: string, logger?: Logger): asserts condition {
+  if (condition) return;
+  const error = new InvariantError(message);
+  logger?.failStop?.fail(error);
+  throw error;
+}
+
+/** Keeps the first broken invariant of one server, broker, store or client. */
+export class FailStop {
+  /** Once this is set, the owner refuses all calls with it. Its code is INVARIANT. */
+  failure: GantryError | undefined;
+  readonly #logger: Logger;
+  readonly #listeners: Array<(failure: GantryError) => void> = [];
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  /** Adds a listener. It is called in the middle of the work that failed, so it should do little more than set flags. */
+  onFailure(listener: (failure: GantryError) => void): void {
+    if (this.failure === undefined) this.#listeners.push(listener);
+    else listener(this.failure);
+  }
+
+  fail(cause: InvariantError): void {
+    if (this.failure !== undefined) return;
+    const text = `Gantry has stopped because of a bug of its own (broken invariant: ${cause.message})`;
+    this.failure = new GantryError('INVARIANT', text, { cause });
+    this.#logger.error(`${text}. Start it again, and please report this line`, { at: callerOf(cause) });
+    for (const listener of this.#listeners) listener(this.failure);
   }
 }
 
-/** Stops the process's work when an invariant is broken. Keep the message a constant on hot paths. */
-export function assert(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new InvariantError(message);
+/** Returns a logger that writes to `logger` and has a FailStop. If `logger` has one already, the two share it. */
+export function withFailStop(logger: Logger): Logger & { readonly failStop: FailStop } {
+  return extendLogger(logger, { failStop: logger.failStop ?? new FailStop(logger) });
+}
+
+/** If `error` is a broken invariant, fails the owner of `logger` and returns true. Without an owner, it is thrown on. */
+export function reportBroken(logger: Logger, error: unknown): boolean {
+  if (!(error instanceof InvariantError)) return false;
+  if (logger.failStop === undefined) throw error;
+  logger.failStop.fail(error);
+  return true;
+}
+
+/** Wraps a callback of the event loop, so that a broken invariant in it is not thrown into the host program. */
+export function guarded<A extends unknown[]>(logger: Logger, fn: (...args: A) => void): (...args: A) => void {
+  return (...args) => {
+    try {
+      fn(...args);
+    } catch (error) {
+      if (!reportBroken(logger, error)) throw error;
+    }
+  };
+}
+
+/** Returns a clock whose callbacks are all `guarded`. */
+export function guardedClock(logger: Logger, clock: Clock): Clock {
+  return {
+    now: () => clock.now(),
+    monotonic: () => clock.monotonic(),
+    after: (delayMs, fn) => clock.after(delayMs, guarded(logger, fn)),
+    every: (intervalMs, fn) => clock.every(intervalMs, guarded(logger, fn)),
+    soon: (fn) => clock.soon(guarded(logger, fn)),
+  };
+}
+
+/** Returns the line of the stack that made the assertion. The whole stack would bury the message. */
+function callerOf(error: InvariantError): string | undefined {
+  return error.stack?.split('\n    at ')[2];
 }

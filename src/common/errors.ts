@@ -30,6 +30,7 @@ export const ErrorCode = {
   RESPONSE: 'the peer answered with an error code',
   NO_ROUTE: 'no route to the topic',
   CLIENT_STATE: 'the client is not in a state that allows this call',
+  INVARIANT: 'Gantry found its own state wrong, which is a bug; this broker, store or client does no more work',
 } as const;
 
 export type ErrorCode = keyof typeof ErrorCode;

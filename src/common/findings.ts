@@ -4,7 +4,7 @@
 // between it stands in the broker's snapshot, from where `gantry doctor`, the metrics and the dashboard take it.
 
 import type { Clock } from './clock.ts';
-import type { Logger } from './logger.ts';
+import { extendLogger, type Logger } from './logger.ts';
 
 export interface StandingFinding {
   /** The kind of trouble, such as `table-not-copied`. docs/monitoring.md lists them all. */
@@ -75,13 +75,7 @@ export class StandingFindings {
 /** Returns a logger that writes to `logger` and keeps findings. One that already keeps them is returned as it is. */
 export function withFindings(logger: Logger, clock: Clock): Logger {
   if (logger.findings !== undefined) return logger;
-  return {
-    debug: (text, fields) => logger.debug(text, fields),
-    info: (text, fields) => logger.info(text, fields),
-    warn: (text, fields) => logger.warn(text, fields),
-    error: (text, fields) => logger.error(text, fields),
-    findings: new StandingFindings(logger, clock),
-  };
+  return extendLogger(logger, { findings: new StandingFindings(logger, clock) });
 }
 
 /** Raising a finding again only renews its text. A logger that keeps no findings logs it each time. */

@@ -1,5 +1,5 @@
 export { checkArgument, checkFields, is, isRecord, type Rule, type Rules, shown, type Warn } from './arguments.ts';
-export { assert, InvariantError } from './assert.ts';
+export { assert, type FailStop, guarded, guardedClock, InvariantError, reportBroken, withFailStop } from './assert.ts';
 export { ByteTable } from './byte-table.ts';
 export {
   bufferOf,

@@ -1,5 +1,6 @@
 // What the engine needs of a logger. The command line hands in pino; tests hand in a collecting one.
 
+import type { FailStop } from './assert.ts';
 import type { StandingFindings } from './findings.ts';
 
 /** One line per call; `fields` are for machines, the text is for a person. */
@@ -9,7 +10,9 @@ export interface Logger {
   warn(text: string, fields?: object): void;
   error(text: string, fields?: object): void;
   /** The logger of a server keeps the findings that stand in it. See `raiseFinding`. */
-  readonly findings?: StandingFindings;
+  readonly findings?: StandingFindings | undefined;
+  /** Receives the broken invariants of the server, broker, store or client that writes to this logger. */
+  readonly failStop?: FailStop | undefined;
 }
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -35,17 +38,25 @@ export class CollectingLogger implements Logger {
   }
 }
 
+/** Returns a logger that writes to `logger`, carries what that carries, and has the fields of `extra` as well. */
+export function extendLogger<T extends Partial<Logger>>(logger: Logger, extra: T): Logger & T {
+  return { ...loggerOf((level, ...line) => logger[level](...line), logger), ...extra };
+}
+
 /** Wraps a program's own logger, so that an error in it can't end that program from one of our timers or sockets. */
 export function guardedLogger(logger: Logger): Logger {
-  const guarded =
-    (level: 'debug' | 'info' | 'warn' | 'error'): Logger['warn'] =>
-    (...line) => {
-      try {
-        logger[level](...line);
-      } catch {
-        // There is no other place to tell of it.
-      }
-    };
-  const lines = { debug: guarded('debug'), info: guarded('info'), warn: guarded('warn'), error: guarded('error') };
-  return logger.findings === undefined ? lines : { ...lines, findings: logger.findings };
+  return loggerOf((level, ...line) => {
+    try {
+      logger[level](...line);
+    } catch {
+      // There is no other place to report it.
+    }
+  }, logger);
+}
+
+type Write = (level: 'debug' | 'info' | 'warn' | 'error', text: string, fields?: object) => void;
+
+function loggerOf(write: Write, { findings, failStop }: Logger): Logger {
+  const at = (level: Parameters<Write>[0]): Logger['warn'] => write.bind(null, level);
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), findings, failStop };
 }

@@ -129,6 +129,7 @@ export class Engine {
     if (this.compaction === undefined) {
       this.watchers.push({ topicDeleted: (topic) => dropCompactionLogs(parts, topic) });
     }
+    logger.failStop?.onFailure((failure) => this.#invariantBroken(failure));
   }
 
   get doubleWrite(): CombinedQueues | undefined {
@@ -289,7 +290,7 @@ export class Engine {
     this.doubleWrite?.fill.start({ clock, logger, log: this.log, askFlush: () => this.derived.flush() });
   }
 
-  /** Closes files and threads after a failed start. Nothing on disk changes. */
+  /** Closes files and threads after a failed start or a broken invariant. It saves nothing. */
   async release(): Promise<void> {
     this.compaction?.release();
     await this.#closeLog();
@@ -305,14 +306,10 @@ export class Engine {
     const { fs, config, logger } = this.#parts;
     if (this.guard.closing) return;
     this.guard.closing = true;
-    this.doubleWrite?.fill.stop();
-    this.turns.stop();
-    this.pool?.stop();
-    this.disk.stop();
-    await this.retention.stop();
-    await this.#survey.stop();
+    await this.#stopTimers();
     await this.turns.quiet(true);
     await this.rows?.close();
+    if (logger.failStop?.failure !== undefined) return this.release();
     const compacted = (await this.compaction?.close()) ?? true;
     const failure = await this.#closeLog();
     this.turns.progress();
@@ -327,6 +324,15 @@ export class Engine {
       logger.error(`the store is closed, but not everything is on disk (${errorText(error)}); the next start recovers`);
     }
     await this.#closeFiles();
+  }
+
+  async #stopTimers(): Promise<void> {
+    this.doubleWrite?.fill.stop();
+    this.turns.stop();
+    this.pool?.stop();
+    this.disk.stop();
+    await this.retention.stop();
+    await this.#survey.stop();
   }
 
   #closeLog(): Promise<GantryError | undefined> {
@@ -358,6 +364,14 @@ export class Engine {
   /** The pool keeps the messages and tries again, since their senders already have their answers. */
   #writeDelayed(error: GantryError): void {
     this.disk.writeFailed(`the CommitLog cannot be written: ${error.message}`);
+  }
+
+  /** Nothing more is written, dispatched or saved. `abort` stays, so the next start checks everything against the log. */
+  #invariantBroken(failure: GantryError): void {
+    this.derived.stop();
+    void this.#stopTimers();
+    this.log.halt(failure);
+    this.#parts.clock.soon(() => this.acks.syncFailed(-1, failure.message));
   }
 
   #syncFailed(error: GantryError): void {

@@ -1,7 +1,17 @@
 // The store as its callers see it: store and read messages, ask for offsets, open and close. The classes in the folders beside
 // this file do the work, and engine.ts connects them.
 
-import { type Clock, type GantryError, type Logger, type QueueOffset, queueOffset } from '../common/index.ts';
+import {
+  type Clock,
+  type GantryError,
+  guardedClock,
+  type Logger,
+  type QueueOffset,
+  queueOffset,
+  silentLogger,
+  systemClock,
+  withFailStop,
+} from '../common/index.ts';
 import { ANY_NAME } from '../io/index.ts';
 import type { RecordView } from '../message/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
@@ -74,6 +84,9 @@ export class MessageStore {
   /** The log as DLedger entries; undefined without enableDLegerCommitLog. */
   readonly ledger: Ledger | undefined;
 
+  /** Resolves if the store finds one of its invariants broken. It then refuses messages, and saves nothing more. */
+  readonly failed: Promise<GantryError>;
+
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -102,6 +115,7 @@ export class MessageStore {
     this.replication = new Replication(parts, engine);
     this.ledger = parts.config.enableDLegerCommitLog ? new Ledger(parts, engine, this.replication) : undefined;
     this.compaction = engine.compaction;
+    this.failed = new Promise((resolve) => parts.logger.failStop?.onFailure(resolve));
     this.#engine = engine;
     this.#clock = parts.clock;
     this.#logger = parts.logger;
@@ -130,7 +144,9 @@ export class MessageStore {
     config: Partial<MessageStoreConfig> & Pick<MessageStoreConfig, 'storePathRootDir'>,
     dependencies: StoreDependencies = {},
   ): Promise<MessageStore> {
-    const parts = await loadStore({ ...defaultStoreConfig(config.storePathRootDir), ...config }, dependencies);
+    const logger = withFailStop(dependencies.logger ?? silentLogger);
+    const deps = { ...dependencies, logger, clock: guardedClock(logger, dependencies.clock ?? systemClock) };
+    const parts = await loadStore({ ...defaultStoreConfig(config.storePathRootDir), ...config }, deps);
     const engine = new Engine(parts);
     const store = new MessageStore(parts, engine);
     parts.connect((topic, queueId, maxOffset, tagsCode, bytes, start, end) =>

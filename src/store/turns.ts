@@ -7,7 +7,7 @@
 // Watermarks (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is flushed under SYNC_FLUSH, otherwise
 // committed. Replication can keep it lower (replication/replication.ts).
 
-import { type Clock, errorText, type Logger, SeldomWarning } from '../common/index.ts';
+import { type Clock, errorText, guarded, type Logger, SeldomWarning } from '../common/index.ts';
 import type { StoreCheckpoint } from './checkpoint/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
 import type { QueueKinds } from './consume-queue/index.ts';
@@ -69,11 +69,7 @@ export class Turns {
   readonly #checkpoint: StoreCheckpoint;
   readonly #replicas: ReplicaState;
   readonly #seldom: SeldomWarning;
-  readonly #turn = (): void => {
-    this.endTurn();
-    this.#asked = false;
-    this.progress();
-  };
+  readonly #turn: () => void;
   #asked = false;
   /** The calls of `whenDispatched` that still wait. */
   #waits: Array<{ offset: number; resolve: () => void }> = [];
@@ -101,6 +97,11 @@ export class Turns {
     this.#checkpoint = options.checkpoint;
     this.#replicas = options.replicas;
     this.#seldom = new SeldomWarning(options.clock, options.logger);
+    this.#turn = guarded(options.logger, () => {
+      this.endTurn();
+      this.#asked = false;
+      this.progress();
+    });
     this.#committedTimestamp = options.dispatcher.lastStoreTimestamp;
   }
 
@@ -197,6 +198,7 @@ export class Turns {
 
   /** Releases answers, dispatches a part of what waits, and frees memory that nobody needs any more. */
   progress(): void {
+    if (this.#log.isHalted) return;
     this.#acks.progress(this.#answered, this.#log.flushed);
     // At least half of what waits, so that dispatch keeps up with any rate of appends.
     const behind = this.confirmed - this.#dispatcher.dispatched;

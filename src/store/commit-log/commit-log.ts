@@ -13,7 +13,7 @@
 // each file. Only its first 8 bytes are written; the rest of the file stays empty.
 // Written and dispatched chunks stay in memory for readers, within a budget.
 
-import { assert, type Clock, type GantryError, type Logger } from '../../common/index.ts';
+import { assert, type Clock, type GantryError, guarded, type Logger } from '../../common/index.ts';
 import type { FileSystem, SyncLane } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import {
@@ -116,7 +116,10 @@ export class CommitLog {
     this.#tail = new Tail(this.#memory);
     this.fileSize = options.fileSize;
     this.files = options.files;
-    this.#newFiles = new NewFiles(options, () => this.#fileIsReady());
+    this.#newFiles = new NewFiles(
+      options,
+      guarded(options.logger, () => this.#fileIsReady()),
+    );
     this.wrote = options.end;
     this.committed = options.end;
     this.#sync = new LogSync(options, this);
@@ -225,7 +228,11 @@ export class CommitLog {
   /** Appends the first `size` bytes of a buffer from `takeBuffer`, without a copy. `makeRoom` has given their place. */
   adopt(bytes: Uint8Array, size: number): void {
     const file = this.#active();
-    assert(size <= bytes.length && size + BLANK_BYTES <= file.end - this.wrote, 'bytes are adopted without room');
+    assert(
+      size <= bytes.length && size + BLANK_BYTES <= file.end - this.wrote,
+      'bytes are adopted without room',
+      this.#options.logger,
+    );
     const view = new DataView(bytes.buffer);
     this.appended(this.#tail.add({ start: this.wrote, used: 0, bytes, view, file, mapped: false }), size);
   }
@@ -244,7 +251,7 @@ export class CommitLog {
 
   /** Writes new bytes to the files. Called once in each turn of the event loop that appended something. */
   commit(): void {
-    while (!this.#writing && this.committed < this.wrote) {
+    while (!this.#writing && this.committed < this.wrote && !this.isHalted) {
       const chunk = this.#chunkToCommit();
       if (chunk === undefined || !chunk.file.ready || !this.#options.mayCommitInto(chunk.file.base)) return;
       const from = this.committed - chunk.start;
@@ -260,7 +267,7 @@ export class CommitLog {
       this.hasSends = false;
       if (this.#options.onWriteDelayed !== undefined || started < this.#asyncUntil) {
         this.#writing = true;
-        chunk.file.handle().write(chunk.bytes, from, length, position, (error) => {
+        const written = (error: GantryError | undefined): void => {
           this.#writing = false;
           // The chunk was given up meanwhile, because its file was shortened.
           if (this.committed >= this.wrote) return;
@@ -270,7 +277,8 @@ export class CommitLog {
           this.commit();
           if (this.#sync.isWaitedFor) this.flush();
           this.#options.onCommitted();
-        });
+        };
+        chunk.file.handle().write(chunk.bytes, from, length, position, guarded(this.#options.logger, written));
         return;
       }
       try {
@@ -341,6 +349,7 @@ export class CommitLog {
     assert(
       !this.#writing && !this.#sync.isUnderWay && this.committed === this.wrote,
       'the log is cut while it is being written',
+      this.#options.logger,
     );
     for (const file of this.files) if (file.end > offset) this.#options.cache.forget(file);
     this.#tail.cutTo(offset);
@@ -364,7 +373,7 @@ export class CommitLog {
 
   /** Lets an empty log begin at `base`. Its file is renamed, so that no crash leaves the store without one. */
   moveTo(base: number): void {
-    assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use');
+    assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use', this.#options.logger);
     const { folder, cache } = this.#options;
     this.#newFiles.drop();
     cutSegments(this.#fs, folder, this.files, this.wrote, true);
@@ -386,6 +395,17 @@ export class CommitLog {
     this.#newFiles.prepare(file.end);
   }
 
+  /** Ends all writes and syncs, because an invariant is broken. */
+  halt(failure: GantryError): void {
+    this.#sync.failure = failure;
+    this.#clock.soon(() => this.#sync.fail(failure));
+  }
+
+  /** Whether an invariant of the store is broken. */
+  get isHalted(): boolean {
+    return this.#sync.failure?.code === 'INVARIANT';
+  }
+
   /** Ends all appends, as a failed sync does. */
   fail(error: GantryError): void {
     this.#sync.fail(error);
@@ -398,7 +418,11 @@ export class CommitLog {
    */
   dropFirst(): SegmentFile {
     const file = this.files[0]!;
-    assert(this.files.length > 1 && file.end <= this.flushed, 'a file of the log is dropped that is still needed');
+    assert(
+      this.files.length > 1 && file.end <= this.flushed,
+      'a file of the log is dropped that is still needed',
+      this.#options.logger,
+    );
     this.#options.cache.forget(file);
     // A mapped chunk would keep the file's blocks on disk.
     this.#tail.dropFile(file);
@@ -459,7 +483,7 @@ export class CommitLog {
 
   #fill(file: SegmentFile): void {
     const rest = file.end - this.wrote;
-    assert(rest >= BLANK_BYTES, 'a file has no room for its filler');
+    assert(rest >= BLANK_BYTES, 'a file has no room for its filler', this.#options.logger);
     const current = this.#tail.current;
     const chunk =
       current !== undefined && current.bytes.length - current.used >= BLANK_BYTES
@@ -486,6 +510,7 @@ export class CommitLog {
     assert(
       next === undefined || file === undefined || next.start === file.end,
       'a hole in the chunks that is no filler',
+      this.#options.logger,
     );
     return undefined;
   }

@@ -3,7 +3,7 @@
 //    flushed ........ target = committed when it began, at most the end of the file
 //            └── one sync ──┘     └─ its end starts the next one
 
-import { assert, type GantryError } from '../../common/index.ts';
+import { assert, type GantryError, guarded } from '../../common/index.ts';
 import { BufferedMemory, type SegmentFile, segmentAt, zeroBytes } from '../segment/index.ts';
 import type { CommitLogOptions } from './commit-log.ts';
 
@@ -51,20 +51,20 @@ export class LogSync {
   begin(): void {
     const log = this.#log;
     if (this.isUnderWay || this.failure !== undefined || this.flushed >= log.committed) return;
-    const { lane, reads, clock } = this.#options;
+    const { lane, reads, clock, logger } = this.#options;
     const file = segmentAt(log.files, this.flushed)!;
     const target = Math.min(file.end, log.committed);
     this.isUnderWay = true;
     const handle = file.handle();
     file.pin();
     const started = clock.monotonic();
-    const ended = (error: GantryError | undefined): void => {
+    const ended = guarded(logger, (error: GantryError | undefined): void => {
       file.unpin();
       this.isUnderWay = false;
       reads.yieldTo(false);
       this.lastMs = clock.monotonic() - started;
       this.#ended(file, target, error);
-    };
+    });
     if (lane === undefined) return handle.sync(ended);
     this.#takeBlocks(file);
     reads.yieldTo(true);
@@ -72,7 +72,7 @@ export class LogSync {
   }
 
   #ended(file: SegmentFile, target: number, error: GantryError | undefined): void {
-    const { onFlushed, onSyncFailed } = this.#options;
+    const { onFlushed, onSyncFailed, logger } = this.#options;
     // The system reports a lost page only once. So a failure of another sync counts for this one, too.
     const failure = this.failure ?? error;
     if (failure !== undefined) {
@@ -81,7 +81,11 @@ export class LogSync {
       if (isNew) onSyncFailed(failure);
       return;
     }
-    assert(target >= this.flushed && target <= this.#log.committed, 'a sync ended outside of what is committed');
+    assert(
+      target >= this.flushed && target <= this.#log.committed,
+      'a sync ended outside of what is committed',
+      logger,
+    );
     this.lastBytes = target - this.flushed;
     this.flushed = target;
     // The file is full, so the next one is synced right away.

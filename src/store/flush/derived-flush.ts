@@ -149,6 +149,7 @@ export class DerivedFlush {
 
   /** The thorough flush. It does not cover messages that are put meanwhile. After a failure it is tried again later. */
   flush(done: (error: GantryError | undefined) => void = () => {}): void {
+    if (this.#options.log.isHalted) return done(this.#options.log.syncFailure);
     if (this.#flushing) return done(undefined);
     const { fs, root, clock, queues, index, log, deleted, dispatcher } = this.#options;
     this.#flushing = true;

@@ -103,7 +103,8 @@ export class Ledger {
     if (this.#timer !== undefined) {
       this.#timer.cancel();
       this.#timer = undefined;
-      await this.#save().catch((error) => this.#parts.logger.warn(`${this.folder}: ${errorText(error)}`));
+      if (!this.#log.isHalted)
+        await this.#save().catch((error) => this.#parts.logger.warn(`${this.folder}: ${errorText(error)}`));
     }
     this.#index.close();
   }

@@ -95,6 +95,7 @@ export class PutGuard {
       case 'closing':
         return 'the store is being closed';
       case 'syncFailed':
+        if (this.#log.isHalted) return this.#log.syncFailure!.message;
         return `a sync of the CommitLog failed: ${this.#log.syncFailure?.message}`;
       case 'dispatchBehind':
         return `dispatch is ${this.#behind} bytes behind, the limit gantryMaxDispatchBehindBytes is ${this.#config.gantryMaxDispatchBehindBytes}`;
