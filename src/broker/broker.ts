@@ -15,12 +15,15 @@ import type { Settings } from '../common/config/index.ts';
 import {
   type Clock,
   errorText,
+  type GantryError,
+  guardedClock,
   type Logger,
   type Random,
   silentLogger,
   systemClock,
   systemRandom,
   type Timer,
+  withFailStop,
   withFindings,
   withWallTime,
 } from '../common/index.ts';
@@ -144,12 +147,15 @@ export class Broker {
   readonly port: number;
   readonly context: BrokerContext;
   readonly registration: NameServerRegistration;
+  /** Resolves if the broker finds one of its invariants broken. It then refuses all requests until it is stopped. */
+  readonly failed: Promise<GantryError>;
 
   readonly #parts: BrokerParts;
   /** In the order in which they start. They stop in reverse. */
   readonly #services: readonly Service[];
   readonly #timers: Timer[] = [];
   #stopping: Promise<void> | undefined;
+  #halting: Promise<void> | undefined;
   /** Steps of the stop that are done. */
   #stopSteps = 0;
 
@@ -159,6 +165,7 @@ export class Broker {
     this.address = context.brokerAddress;
     this.port = port;
     this.registration = registration;
+    this.failed = context.store.failed;
     this.#parts = parts;
     this.#services = [
       context.consumers,
@@ -292,6 +299,7 @@ export class Broker {
       if (context.role.isOnline) await registration.start();
       await replication?.start();
       await ledger?.start(host);
+      void broker.failed.then(() => broker.#halt()).catch((error) => logger.error(errorText(error)));
       return broker;
     } catch (error) {
       for (const step of undo.reverse()) {
@@ -358,20 +366,36 @@ export class Broker {
     context.coldData.stop();
     await server.close(STOP_GRACE_MS);
     this.#stopSteps++;
-    await this.#stopServices();
+    await (this.#halting ?? this.#stopServices());
     this.#stopSteps++;
     await this.#parts.replication?.close();
     await this.#parts.ledger?.close();
     await context.store.close();
     this.#stopSteps++;
-    // Progress and offsets are saved last: they must not be ahead of the messages that are on disk (I5).
+    if (context.logger.failStop?.failure === undefined) await this.#saveLast();
+    else {
+      context.timer.release();
+      await context.pop.close();
+    }
+    await this.#parts.tables.close();
+    await client.close();
+  }
+
+  /** Ends all background work after a broken invariant. The port stays open, so that clients learn the reason. */
+  #halt(): Promise<void> | undefined {
+    (this.#parts.replication ?? this.#parts.ledger)?.stop();
+    if (this.#stopping === undefined) this.#halting = this.#stopServices();
+    return this.#halting;
+  }
+
+  /** Progress and offsets are saved last: they must not be ahead of the messages that are on disk (I5). */
+  async #saveLast(): Promise<void> {
+    const { context } = this;
     for (const service of this.#services) await service.close?.();
     context.orders.clean();
     const { topics, mappings, groups, offsets, filters, requestModes, orders } = context;
     const tables = [topics, mappings, groups, offsets, filters, requestModes, orders];
     await Promise.all(tables.map((table) => table.persistLast()));
-    await this.#parts.tables.close();
-    await client.close();
   }
 
   #startServices(): void {
@@ -411,14 +435,15 @@ export class Broker {
 }
 
 function completed(deps: BrokerDependencies): Environment {
-  const clock = deps.clock ?? systemClock;
+  const logger = withFailStop(withFindings(deps.logger ?? silentLogger, deps.peerClock ?? deps.clock ?? systemClock));
+  const clock = guardedClock(logger, deps.clock ?? systemClock);
   return {
     ...deps,
     fs: deps.fs ?? nodeFileSystem,
     clock,
-    peerClock: deps.peerClock ?? clock,
+    peerClock: deps.peerClock === undefined ? clock : guardedClock(logger, deps.peerClock),
     random: deps.random ?? systemRandom,
-    logger: withFindings(deps.logger ?? silentLogger, deps.peerClock ?? clock),
+    logger,
   };
 }
 

@@ -2,7 +2,7 @@
 // our own requests are matched by `opaque`. Output is in channel-output.ts.
 
 import type { Socket } from 'node:net';
-import { errorText, GantryError } from '../common/index.ts';
+import { errorText, GantryError, reportBroken } from '../common/index.ts';
 import { addressText, hostBytes, plainIp } from './address.ts';
 import { encodeBinaryFrame } from './binary-header.ts';
 import { ChannelOutput } from './channel-output.ts';
@@ -319,6 +319,7 @@ export class SocketChannel implements ServedChannel {
     try {
       if (this.#framesLeft > 0) stopped = this.#reader.read(buffer, start, end, this.#sink);
     } catch (error) {
+      if (reportBroken(this.#hub.logger, error)) return this.destroy();
       if (!(error instanceof GantryError)) throw error;
       this.#fault(error.message);
       return;

@@ -1,7 +1,7 @@
 // Routes each frame to the handler for its code. One request object serves all frames, because a handler returns before
 // the next frame is read.
 
-import { errorText, GantryError, InvariantError, type Logger } from '../common/index.ts';
+import { errorText, GantryError, type Logger, reportBroken } from '../common/index.ts';
 import { FLAG_ONEWAY, ResponseCode } from './codes.ts';
 import type { HubMember } from './connection-hub.ts';
 import { decodeFrame } from './frame.ts';
@@ -224,7 +224,7 @@ export class FrameDispatcher {
     this.#fallback = handler;
   }
 
-  /** Handles one request frame. @throws InvariantError only. */
+  /** Handles one request frame. After a broken invariant, every request is answered with that failure. */
   handle(channel: ServedChannel, header: HeaderView, buffer: Buffer, bodyStart: number, end: number): void {
     const request = this.#request;
     const { code } = header;
@@ -241,6 +241,8 @@ export class FrameDispatcher {
     channel.meter?.received(code, request.opaque, request.oneway, request.now);
     const handler = (code >= 0 && code < DENSE_CODES ? this.#dense[code] : this.#others.get(code)) ?? this.#fallback;
     try {
+      const failure = this.#logger.failStop?.failure;
+      if (failure !== undefined) throw failure;
       const { divert } = channel;
       const isAdmitted = this.guard === undefined || channel instanceof LoopbackChannel || this.guard.admits(request);
       if (isAdmitted && divert?.(request) !== true) {
@@ -257,8 +259,8 @@ export class FrameDispatcher {
     request.buffer = EMPTY;
   }
 
-  #answerError(request: FrameRequest, error: unknown): void {
-    if (error instanceof InvariantError) throw error;
+  #answerError(request: FrameRequest, thrown: unknown): void {
+    const error = reportBroken(this.#logger, thrown) ? this.#logger.failStop?.failure : thrown;
     const { code, channel } = request;
     const writer = channel.output;
     if (writer.isOpen) {

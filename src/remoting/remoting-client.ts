@@ -141,6 +141,8 @@ export class RemotingClient {
   }
 
   #connect(address: string): Promise<SocketChannel> {
+    const failure = this.#hub.logger.failStop?.failure;
+    if (failure !== undefined) return Promise.reject(failure);
     const open = this.#channels.get(address);
     if (open?.isOpen === true) return Promise.resolve(open);
     const connecting = this.#connecting.get(address) ?? this.#dial(address);

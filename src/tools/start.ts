@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { hasTlsSettings } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { systemClock, systemRandom } from '../common/index.ts';
+import { reportBroken, systemClock, systemRandom, withFailStop } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { NameServer } from '../namesrv/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
@@ -377,7 +377,14 @@ async function run(
   settings: readonly Settings[],
   open: (running: Running, logger: ProcessLogger) => Promise<Opened>,
 ): Promise<number> {
-  const logger = await openLogger({ json: options.logJson ?? false, level: options.logLevel });
+  const output = await openLogger({ json: options.logJson ?? false, level: options.logLevel });
+  const logger = { ...output, ...withFailStop(output) };
+  // A broken invariant ends the process on the spot. Nothing more is saved, and the file `abort` stays.
+  logger.failStop.onFailure(() => {
+    logger.release();
+    process.exit(ExitCode.FAILED);
+  });
+  process.on('uncaughtExceptionMonitor', (error) => reportBroken(logger, error));
   process.on('exit', () => logger.flush());
   // A signal that comes while a long recovery runs is not lost.
   const signal = untilStop(logger);

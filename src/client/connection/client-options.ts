@@ -5,6 +5,7 @@ import {
   type Clock,
   checkFields,
   GantryError,
+  guardedClock,
   guardedLogger,
   is,
   type Logger,
@@ -13,6 +14,7 @@ import {
   type Rules,
   systemClock,
   systemRandom,
+  withFailStop,
 } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { stderrLogger } from '../stderr-logger.ts';
@@ -133,6 +135,7 @@ export function localAddress(): string {
 export function clientSettings(given: ClientOptions): ClientSettings {
   const warn = (text: string): void => loggerIn(given).warn(text);
   const options = checkFields(given, CLIENT_RULES, { what: 'the options of a ClientInstance', warn });
+  const logger = withFailStop(guardedLogger(options.logger ?? stderrLogger));
   return {
     namesrvAddrs: parseNamesrvAddr(options.namesrvAddr ?? process.env['NAMESRV_ADDR']),
     instanceName: options.instanceName,
@@ -143,8 +146,8 @@ export function clientSettings(given: ClientOptions): ClientSettings {
     heartbeatBrokerIntervalMs: options.heartbeatBrokerIntervalMs ?? 30_000,
     persistConsumerOffsetIntervalMs: options.persistConsumerOffsetIntervalMs ?? 5000,
     localOffsetStoreDir: options.localOffsetStoreDir ?? `${homedir()}/.rocketmq_offsets`,
-    logger: guardedLogger(options.logger ?? stderrLogger),
-    clock: options.clock ?? systemClock,
+    logger,
+    clock: guardedClock(logger, options.clock ?? systemClock),
     random: options.random ?? systemRandom,
     fs: options.fs ?? nodeFileSystem,
     ...clientSecurity(options),
