@@ -22,7 +22,8 @@ import { readAckRequest, readSendRequest } from './protocol/hot-requests.ts';
 import { isUnexpected, ProxyError, statusOf } from './protocol/proxy-error.ts';
 import type { Status, StatusResponse, TelemetryCommand } from './protocol/types.ts';
 import { WireReader } from './protocol/wire-reader.ts';
-import type { GrpcCall, MessageHandler } from './transport/grpc-call.ts';
+import type { CallReader, GrpcCall } from './transport/grpc-call.ts';
+import { endWithoutRequest } from './transport/standard-calls.ts';
 
 /** Of requests other than sends and acks. Every two bytes can become an object, so the limit for bodies is too wide. */
 const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
@@ -31,25 +32,25 @@ export type CallHandler = (call: GrpcCall) => void;
 
 /** Gives one answer. What it throws becomes the answer's status. */
 type Unary<Request, Response extends StatusResponse> = (
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: Request,
 ) => Promise<Response>;
 
 /** Ends the call itself, now or later. What it throws or rejects with becomes the answer's status. */
-type Handler<Request> = (parts: ProxyDependencies, caller: Caller, request: Request) => Promise<void> | undefined;
+type Handler<Request> = (deps: ProxyDependencies, caller: Caller, request: Request) => Promise<void> | undefined;
 
 /** @throws if `bytes[start, end)` is not such a request. */
 type Decoder<Request> = (bytes: Buffer, start: number, end: number) => Request;
 
 export class MessagingService {
-  readonly #parts: ProxyDependencies;
+  readonly #deps: ProxyDependencies;
   readonly #guard: GrpcGuard | undefined;
   readonly #handlers = new Map<string, CallHandler>();
 
-  constructor(parts: ProxyDependencies) {
-    this.#parts = parts;
-    this.#guard = parts.brokers.access.enabled ? new GrpcGuard(parts.brokers.access) : undefined;
+  constructor(deps: ProxyDependencies) {
+    this.#deps = deps;
+    this.#guard = deps.brokers.access.enabled ? new GrpcGuard(deps.brokers.access) : undefined;
     this.#unary('QueryRoute', queryRoute);
     this.#unary('QueryAssignment', queryAssignment);
     this.#serve('SendMessage', sendMessage, (bytes, start, end) => readSendRequest(new WireReader(bytes, start, end)));
@@ -75,7 +76,7 @@ export class MessagingService {
   }
 
   #callerOf(call: GrpcCall): Caller {
-    const session = this.#parts.sessions.of(call);
+    const session = this.#deps.sessions.of(call);
     session.lastCall = call;
     return { call, session };
   }
@@ -83,7 +84,7 @@ export class MessagingService {
   #statusOf(error: unknown, call: GrpcCall): Status {
     if (isUnexpected(error)) {
       const stack = error instanceof Error ? error.stack : undefined;
-      this.#parts.logger.error(`a gRPC call failed: ${errorText(error)}`, { peer: call.peer.remoteAddress, stack });
+      this.#deps.logger.error(`a gRPC call failed: ${errorText(error)}`, { peer: call.peer.remoteAddress, stack });
     }
     return statusOf(error);
   }
@@ -93,18 +94,18 @@ export class MessagingService {
     handle: Unary<Request, Response>,
   ): void {
     const response = codecOf<Response>(`${name}Response`);
-    this.#serve<Request>(name, async (parts, caller, request) => {
-      caller.call.end(response.encode(await handle(parts, caller, request)));
+    this.#serve<Request>(name, async (deps, caller, request) => {
+      caller.call.end(response.encode(await handle(deps, caller, request)));
     });
   }
 
   #serve<Request extends object>(name: string, handle: Handler<Request>, decoder?: Decoder<Request>): void {
     const type = `${name}Request`;
     const read = decoder ?? decoderOf<Request>(type);
-    const run = (call: GrpcCall, request: Request) => handle(this.#parts, this.#callerOf(call), request);
+    const run = (call: GrpcCall, request: Request) => handle(this.#deps, this.#callerOf(call), request);
     const guard = this.#guard;
-    const onMessage: MessageHandler = (call, bytes, start, end) => {
-      call.ignoreInput();
+    const message: CallReader['message'] = (call, bytes, start, end) => {
+      call.readWith(undefined);
       const request = decode(call, read, bytes, start, end);
       if (request === undefined) return;
       try {
@@ -115,10 +116,8 @@ export class MessagingService {
         this.#refuse(call, error);
       }
     };
-    this.#handlers.set(pathOf(name), (call) => {
-      call.onMessage = onMessage;
-      call.onEnd = endWithoutRequest;
-    });
+    const reader = { message, ended: endWithoutRequest };
+    this.#handlers.set(pathOf(name), (call) => call.readWith(reader));
   }
 
   #refuse(call: GrpcCall, error: unknown): void {
@@ -134,14 +133,14 @@ export class MessagingService {
     const reply = (command: TelemetryCommand): void => call.write(codec.encode(command));
     let caller: Caller | undefined;
     const read = decoderOf<TelemetryCommand>('TelemetryCommand');
-    call.onMessage = async (_, ...message) => {
-      const command = decode(call, read, ...message);
+    const message: CallReader['message'] = async (_, ...range) => {
+      const command = decode(call, read, ...range);
       if (command === undefined) return;
       try {
         if (this.#guard !== undefined) await admit(this.#guard, call, 'TelemetryCommand', command);
         caller ??= this.#callerOf(call);
         caller.session.endStream = end;
-        await telemetry(this.#parts, caller, command, reply);
+        await telemetry(this.#deps, caller, command, reply);
       } catch (error) {
         reply({ status: this.#statusOf(error, call) });
         call.end();
@@ -155,13 +154,13 @@ export class MessagingService {
       gone();
       call.end();
     };
-    call.onEnd = end;
-    call.onStop = () => {
+    const stopping = (): void => {
       // Behind a load balancer, the client then moves to another proxy at once.
       reply({ reconnectEndpointsCommand: { nonce: 'stop' } });
       end();
     };
-    call.onCancel = gone;
+    call.readWith({ message, ended: end });
+    call.watch({ cancelled: gone, stopping });
   }
 }
 
@@ -173,10 +172,6 @@ async function admit(guard: GrpcGuard, call: GrpcCall, type: string, message: ob
 
 function pathOf(name: string): string {
   return `/${SERVICE_NAME}/${name}`;
-}
-
-function endWithoutRequest(call: GrpcCall): void {
-  call.end(undefined, GrpcStatus.INTERNAL, 'Half-closed without a request');
 }
 
 function decoderOf<T>(type: string): Decoder<T> {

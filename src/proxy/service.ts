@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net';
 import { type Clock, errorText, type Logger, type Random } from '../common/index.ts';
-import type { Brokers, RemotingDoor } from './brokers/brokers.ts';
+import type { Brokers, RemotingService } from './brokers/brokers.ts';
 import { AutoRenewal } from './clients/auto-renewal.ts';
 import { ClientSessions } from './clients/client-sessions.ts';
 import { MessagingService } from './messaging-service.ts';
@@ -10,7 +10,7 @@ import type { ProxyConfig } from './proxy-config.ts';
 import { RateLimit } from './rate-limit.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
 
-export interface ServiceOptions {
+export interface ServiceDependencies {
   readonly config: ProxyConfig;
   readonly clock: Clock;
   readonly random: Random;
@@ -30,13 +30,12 @@ export interface Service {
   close(graceMs: number): Promise<void>;
 }
 
-export function startService(options: ServiceOptions): Service {
-  const { brokers, clock, config, logger } = options;
-  const sessions = new ClientSessions(brokers, config, clock, logger);
+export function startService(deps: ServiceDependencies): Service {
+  const { brokers, clock, config, logger } = deps;
   const renewal = new AutoRenewal(config, clock, logger, brokers);
-  sessions.onGone = (session) => renewal.release(session);
+  const sessions = new ClientSessions(deps, (session) => renewal.release(session));
   const liteAdds = new RateLimit(clock, config.maxSyncLiteSubscriptionRate);
-  const service = new MessagingService({ ...options, liteAdds, renewal, sessions });
+  const service = new MessagingService({ ...deps, liteAdds, renewal, sessions });
   const server = new GrpcServer({
     clock,
     logger,
@@ -47,14 +46,14 @@ export function startService(options: ServiceOptions): Service {
     idleMs: config.grpcClientIdleTimeMills,
     method: (path) => service.handlerOf(path),
   });
-  let remoting: Promise<RemotingDoor> | undefined;
+  let remoting: Promise<RemotingService> | undefined;
   return {
     server,
     trustsProxy: brokers.access.trustsProxy,
     acceptRemoting(socket) {
       remoting ??= brokers.openRemoting(config);
       remoting.then(
-        (door) => door.accept(socket),
+        (relay) => relay.accept(socket),
         (error: unknown) => {
           logger.error(`no client of the remoting protocol can be served: ${errorText(error)}`);
           socket.destroy();
@@ -62,7 +61,7 @@ export function startService(options: ServiceOptions): Service {
       );
     },
     async close(graceMs) {
-      await Promise.all([server.close(graceMs), remoting?.then((door) => door.close())]);
+      await Promise.all([server.close(graceMs), remoting?.then((relay) => relay.close())]);
       renewal.close();
       sessions.close();
       await brokers.close();

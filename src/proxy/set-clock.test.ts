@@ -19,9 +19,9 @@ const CALL = {
 test('a wall clock that is set takes out no gRPC client', () => {
   const clock = new FakeClock();
   const brokers = { connect: () => ({ close: () => {} }) } as unknown as Brokers;
-  const sessions = new ClientSessions(brokers, defaultProxyConfig(), clock, silentLogger);
   const gone: string[] = [];
-  sessions.onGone = ({ clientId }) => gone.push(clientId);
+  const deps = { brokers, config: defaultProxyConfig(), clock, logger: silentLogger };
+  const sessions = new ClientSessions(deps, ({ clientId }) => gone.push(clientId));
   for (const hours of [5, -11]) {
     const session = sessions.of(CALL);
     clock.jump(hours * HOUR);
@@ -36,7 +36,7 @@ test('a wall clock that is set takes out no gRPC client', () => {
 test('the stream of a silent gRPC client is ended, so that its shutdown does not wait for ever', (t) => {
   const clock = new FakeClock();
   const brokers = { connect: () => ({ close: () => {} }) } as unknown as Brokers;
-  const sessions = new ClientSessions(brokers, defaultProxyConfig(), clock, silentLogger);
+  const sessions = new ClientSessions({ brokers, config: defaultProxyConfig(), clock, logger: silentLogger }, () => {});
   const endStream = t.mock.method(sessions.of(CALL), 'endStream');
   clock.advance(defaultProxyConfig().channelExpiredTimeout + 5_000);
   assert.equal(endStream.mock.callCount(), 1);

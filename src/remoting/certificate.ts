@@ -1,7 +1,7 @@
 // A self-signed certificate for servers that have none. RocketMQ's clients accept any by default.
 // node:crypto makes key and signature; the certificate around them is a few nested lists in DER (RFC 5280).
 
-import { generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto';
+import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
 
 export interface KeyAndCertificate {
   /** Both as PEM. */
@@ -42,12 +42,8 @@ export function selfSignedCertificate(nowMs: number): KeyAndCertificate {
     name,
     publicKey.export({ type: 'spki', format: 'der' }),
   );
-  const cert = der(SEQUENCE, content, algorithm, bits(signature(content, privateKey)));
+  const cert = der(SEQUENCE, content, algorithm, bits(sign('sha256', content, privateKey)));
   return { key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string, cert: pem(cert) };
-}
-
-function signature(content: Buffer, key: KeyObject): Buffer {
-  return sign('sha256', content, key);
 }
 
 function bits(bytes: Buffer): Buffer {

@@ -36,6 +36,8 @@ export interface ChannelOptions {
   serializeType?: SerializeType;
   /** Decides by its first byte whether an accepted connection is encrypted. */
   tls?: Tls | undefined;
+  /** Sees each request before its handler does. */
+  divert?: Diversion | undefined;
   /** Signs our own requests. */
   credentials?: Credentials | undefined;
 }
@@ -46,7 +48,7 @@ export class SocketChannel implements ServedChannel {
   /** LanguageCode number of the last request frame. */
   languageCode: number = LanguageCode.JAVA;
   version = 0;
-  divert: Diversion | undefined;
+  readonly divert: Diversion | undefined;
   readonly #hub: ConnectionHub;
   #socket: Socket;
   readonly #handler: FrameHandler;
@@ -66,7 +68,7 @@ export class SocketChannel implements ServedChannel {
   /** The peer has sent its last byte. */
   #inputEnded = false;
   /** Input is thrown away: the connection is being ended. */
-  #deaf = false;
+  #discardsInput = false;
   /** The socket ends once the output has been written. */
   #endAfterFlush = false;
   /** As `#endAfterFlush`, but not before all that is in flight has been answered. */
@@ -100,6 +102,7 @@ export class SocketChannel implements ServedChannel {
     this.#handler = options.handler;
     this.#preamble = options.preamble;
     this.#tls = options.tls;
+    this.divert = options.divert;
     this.#credentials = options.credentials;
     this.#serializeType = options.serializeType ?? SerializeType.JSON;
     this.#calls = new PendingCalls(hub.clock, () => this.#remoteAddress);
@@ -162,7 +165,7 @@ export class SocketChannel implements ServedChannel {
 
   /** Takes bytes that the socket has read; false if it should read no more for now. */
   input(buffer: Buffer, length: number): boolean {
-    if (this.#deaf || !this.#open) return true;
+    if (this.#discardsInput || !this.#open) return true;
     this.#hub.wake();
     this.#activeAt = this.#hub.now;
     this.#beginTurn();
@@ -193,7 +196,7 @@ export class SocketChannel implements ServedChannel {
   /** Handles a new turn's share of input: first the rest of the last chunk, then the socket. */
   continueInput(): void {
     this.#inputQueued = false;
-    if (!this.#open || this.#deaf || this.#stopped) return;
+    if (!this.#open || this.#discardsInput || this.#stopped) return;
     // What the socket holds has waited as long as the backlog.
     this.#waitedMs = this.#hub.heldMs;
     this.#beginTurn();
@@ -324,7 +327,7 @@ export class SocketChannel implements ServedChannel {
       this.#fault(error.message);
       return;
     }
-    if (!this.#open || this.#deaf) return;
+    if (!this.#open || this.#discardsInput) return;
     if (stopped === end) return;
     this.#backlog.keep(buffer, stopped, end);
     if (!this.#stopped) this.#queueInput();
@@ -343,7 +346,7 @@ export class SocketChannel implements ServedChannel {
     }
     header.release();
     if (this.#output.isBackedUp) this.#throttled = true;
-    return --this.#framesLeft > 0 && !this.#stopped && this.#open && !this.#deaf;
+    return --this.#framesLeft > 0 && !this.#stopped && this.#open && !this.#discardsInput;
   }
 
   #queueInput(): void {
@@ -439,7 +442,7 @@ export class SocketChannel implements ServedChannel {
 
   /** Ends our side. Further input is discarded until the peer ends its side too. */
   #endSocket(): void {
-    this.#deaf = true;
+    this.#discardsInput = true;
     this.#backlog.bytes = undefined;
     this.#resumeReading();
     this.#open = false;
@@ -524,7 +527,7 @@ export class SocketChannel implements ServedChannel {
   /** Ends the connection once the output has gone; what still comes in is thrown away. */
   end(): void {
     if (!this.#open) return;
-    this.#deaf = true;
+    this.#discardsInput = true;
     this.#backlog.bytes = undefined;
     this.#endAfterFlush = true;
     this.#queueOutput();

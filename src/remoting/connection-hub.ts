@@ -51,13 +51,13 @@ export const CHUNK_BYTES = 65_536;
 const SHARED_MS = 100;
 const SWEEP_MS = 5_000;
 /** Longest time that back-pressure holds a connection's input. */
-const HOLD_MS = 1_000;
+const MAX_HOLD_MS = 1_000;
 const SLAB_BYTES_KEPT = 16 * 1024 * 1024;
 /** A client's largest pooled frame buffer, and that pool's total size. A server uses the pool of its budget. */
 const MAX_FRAME_SLAB = 8 * 1024 * 1024;
 const FRAME_SLAB_BYTES_KEPT = 16 * 1024 * 1024;
 /** Most complaints about peers that are logged between two sweeps. The rest are only counted. */
-const COMPLAINTS = 20;
+const MAX_COMPLAINTS = 20;
 
 export class ConnectionHub {
   readonly clock: Clock;
@@ -88,7 +88,7 @@ export class ConnectionHub {
    */
   pressed: () => boolean = () => false;
   /** Ms after which held connections get one turn anyway; at most a second. */
-  holdLimitMs: () => number = () => HOLD_MS;
+  holdLimitMs: () => number = () => MAX_HOLD_MS;
   /** Ms that the current input was held, if the back-pressure still lasts; otherwise 0. */
   heldMs = 0;
   /** Number of connections that were held with it. */
@@ -198,7 +198,7 @@ export class ConnectionHub {
       return false;
     }
     if (this.#holdSince === 0) this.#holdSince = this.clock.monotonic();
-    this.#holdTimer ??= this.clock.after(Math.min(HOLD_MS, this.holdLimitMs()), () => {
+    this.#holdTimer ??= this.clock.after(Math.min(MAX_HOLD_MS, this.holdLimitMs()), () => {
       this.#holdTimer = undefined;
       this.#holdOver = true;
       this.wake();
@@ -214,7 +214,7 @@ export class ConnectionHub {
 
   /** Logs invalid input from a peer. If there is much of it, it is only counted. */
   complain(peer: string, reason: string): void {
-    if (++this.#complaints <= COMPLAINTS) this.logger.warn(`closed the connection of ${peer}: ${reason}`, { peer });
+    if (++this.#complaints <= MAX_COMPLAINTS) this.logger.warn(`closed the connection of ${peer}: ${reason}`, { peer });
   }
 
   #endTurn(): void {
@@ -254,7 +254,7 @@ export class ConnectionHub {
   }
 
   #tellUncounted(): void {
-    const uncounted = this.#complaints - COMPLAINTS;
+    const uncounted = this.#complaints - MAX_COMPLAINTS;
     this.#complaints = 0;
     if (uncounted > 0) this.logger.warn(`closed ${uncounted} more connections for bad input`);
   }

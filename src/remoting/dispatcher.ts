@@ -68,7 +68,7 @@ const ANSWERED = 1;
 const LATER = 2;
 
 class FrameRequest implements Request {
-  channel!: ServedChannel;
+  channel: ServedChannel;
   header: HeaderView = new HeaderView();
   buffer: Buffer = EMPTY;
   bodyStart = 0;
@@ -82,7 +82,8 @@ class FrameRequest implements Request {
   /** A sink for responses to one-way requests. */
   readonly #nowhere: FrameWriter = new FrameWriter();
 
-  constructor(dispatcher: FrameDispatcher) {
+  constructor(dispatcher: FrameDispatcher, channel: ServedChannel) {
+    this.channel = channel;
     this.#dispatcher = dispatcher;
   }
 
@@ -204,7 +205,8 @@ export class FrameDispatcher {
   guard: RequestGuard | undefined;
   readonly unsupported: UnsupportedCodes | undefined;
   readonly #logger: Logger;
-  readonly #request: FrameRequest = new FrameRequest(this);
+  /** The one request object. It is made for the first frame. */
+  #request: FrameRequest | undefined;
   readonly #dense: Array<RequestHandler | undefined> = new Array(DENSE_CODES).fill(undefined);
   readonly #others = new Map<number, RequestHandler>();
   #fallback: RequestHandler = notSupported;
@@ -226,6 +228,7 @@ export class FrameDispatcher {
 
   /** Handles one request frame. After a broken invariant, every request is answered with that failure. */
   handle(channel: ServedChannel, header: HeaderView, buffer: Buffer, bodyStart: number, end: number): void {
+    this.#request ??= new FrameRequest(this, channel);
     const request = this.#request;
     const { code } = header;
     request.channel = channel;

@@ -12,9 +12,9 @@ import { TextMask } from './text-mask.ts';
 
 /** One slot for each header length, up to this many lengths. */
 const SLOTS = 128;
-const LONGEST = 2048;
+const MAX_HEADER_BYTES = 2048;
 /** If headers of one length differ in more than values, at most one in this many is cached. */
-const NOTES = 64;
+const MAX_MISSES = 64;
 
 const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
@@ -146,11 +146,11 @@ export class HeaderLayouts {
   note(buffer: Buffer, start: number, end: number, view: HeaderView): void {
     const slot = (end - start) & (SLOTS - 1);
     const unknown = this.#unknown[slot]!++;
-    if (unknown > NOTES && unknown % NOTES !== 0) return;
+    if (unknown > MAX_MISSES && unknown % MAX_MISSES !== 0) return;
     const layout = this.#layouts[slot];
     if (layout?.length === end - start && layout.free(buffer, start)) return;
     const digits = view.opaqueEnd - view.opaqueStart;
     const isPlain = view.opaque > 0 && digits <= MAX_OPAQUE_DIGITS && view.count > 0 && view.remarkStart < 0;
-    if (isPlain && end - start <= LONGEST) this.#layouts[slot] = new HeaderLayout(buffer, start, end, view);
+    if (isPlain && end - start <= MAX_HEADER_BYTES) this.#layouts[slot] = new HeaderLayout(buffer, start, end, view);
   }
 }

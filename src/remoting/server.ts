@@ -162,8 +162,7 @@ export class RemotingServer {
    * `divert` sees each of its requests that the guard has admitted.
    */
   adopt(socket: Socket, divert?: Diversion): Channel {
-    const channel = this.#readByData(socket);
-    channel.divert = divert;
+    const channel = this.#readByData(socket, divert);
     socket.resume();
     return channel;
   }
@@ -252,16 +251,16 @@ export class RemotingServer {
     channel = this.#open(socket);
   }
 
-  #readByData(socket: Socket): SocketChannel {
-    const channel = this.#open(socket);
+  #readByData(socket: Socket, divert?: Diversion): SocketChannel {
+    const channel = this.#open(socket, divert);
     channel.readData();
     return channel;
   }
 
-  #open(socket: Socket): SocketChannel {
+  #open(socket: Socket, divert?: Diversion): SocketChannel {
     const preamble = new Preamble(this.#dispatcher.guard?.trustsProxy(plainIp(socket.remoteAddress ?? '')));
     const tls = 'encrypted' in socket ? undefined : this.tls;
-    const channel = new SocketChannel({ hub: this.#hub, socket, handler: this.#handler, preamble, tls });
+    const channel = new SocketChannel({ hub: this.#hub, socket, handler: this.#handler, preamble, tls, divert });
     this.#channels.add(channel);
     channel.onClose(() => {
       this.#channels.delete(channel);

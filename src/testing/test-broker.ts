@@ -78,7 +78,7 @@ export class TestBroker {
   readonly nameServer: NameServer | undefined;
   /** The injected faults. They can be changed at any time. */
   readonly faults: FaultSwitches;
-  readonly #parts: TestBrokerParts;
+  readonly #deps: TestBrokerParts;
   #broker: Broker;
   readonly #proxy: GrpcProxy;
   #disk: MemoryFileSystem | undefined;
@@ -91,24 +91,24 @@ export class TestBroker {
   readonly #waiting = new Set<() => void>();
 
   /** @internal */
-  constructor(parts: TestBrokerParts) {
-    this.#parts = parts;
-    this.#broker = parts.broker;
-    this.#proxy = parts.proxy;
-    this.#disk = parts.disk;
-    this.address = parts.broker.address;
-    this.grpcAddress = `127.0.0.1:${parts.proxy.port}`;
-    this.nameServer = parts.nameServer;
-    this.namesrvAddress = parts.namesrvAddress;
+  constructor(deps: TestBrokerParts) {
+    this.#deps = deps;
+    this.#broker = deps.broker;
+    this.#proxy = deps.proxy;
+    this.#disk = deps.disk;
+    this.address = deps.broker.address;
+    this.grpcAddress = `127.0.0.1:${deps.proxy.port}`;
+    this.nameServer = deps.nameServer;
+    this.namesrvAddress = deps.namesrvAddress;
     this.faults = new FaultSwitches(
-      parts.faults,
+      deps.faults,
       () => {
         for (const tell of this.#waiting) tell();
       },
-      parts.warn,
+      deps.warn,
     );
-    this.faults.attach(parts.broker, parts.proxy);
-    if (parts.nameServer !== undefined) makeTopicsReady(parts.nameServer, () => this.#broker);
+    this.faults.attach(deps.broker, deps.proxy);
+    if (deps.nameServer !== undefined) makeTopicsReady(deps.nameServer, () => this.#broker);
   }
 
   /** The current broker. `restart` replaces it. */
@@ -143,7 +143,7 @@ export class TestBroker {
     const producer = new Producer({
       namesrvAddr: this.namesrvAddress,
       group: 'PID_gantry_test',
-      logger: { ...silentLogger, warn: (text) => this.#isChecking && this.#parts.warn(text) },
+      logger: { ...silentLogger, warn: (text) => this.#isChecking && this.#deps.warn(text) },
     });
     await producer.start();
     return producer;
@@ -165,7 +165,7 @@ export class TestBroker {
     return this.#broker.context.offsets.query(
       group,
       topic,
-      checkArgument('queueId', queueId, is.whole(0), this.#parts.warn),
+      checkArgument('queueId', queueId, is.whole(0), this.#deps.warn),
     );
   }
 
@@ -183,7 +183,7 @@ export class TestBroker {
   async waitUntilConsumed(group: string, given: WaitOptions = {}): Promise<void> {
     checkArgument('group', group, is.text);
     const what = 'the options of waitUntilConsumed';
-    const { warn } = this.#parts;
+    const { warn } = this.#deps;
     const options = checkFields(checkArgument(what, given, is.harmless(is.object), warn) ?? {}, WAIT_RULES, {
       what,
       warn,
@@ -235,7 +235,7 @@ export class TestBroker {
 
   /** The broker's time, in ms since the Unix epoch. */
   now(): number {
-    return this.#parts.clock.now();
+    return this.#deps.clock.now();
   }
 
   /**
@@ -245,7 +245,7 @@ export class TestBroker {
    * @throws TypeError for an invalid duration, or if the injected clock can't be advanced.
    */
   async advance(duration: number | string): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     if (!('advance' in clock && 'nextMs' in clock))
       throw new TypeError('the clock that this broker was given has no advance()');
     await travel(clock as MovableClock, toMs(duration), this.#broker);
@@ -270,10 +270,10 @@ export class TestBroker {
 
   async #restart(kind: CrashKind | undefined): Promise<void> {
     const before = this.#broker;
-    if (kind !== undefined) this.#disk = await this.#end(kind, this.#parts.random);
+    if (kind !== undefined) this.#disk = await this.#end(kind, this.#deps.random);
     await this.#proxy.suspend();
     if (kind === undefined) await before.stop();
-    this.#broker = await this.#parts.start(before.port, this.#disk);
+    this.#broker = await this.#deps.start(before.port, this.#disk);
     this.faults.attach(this.#broker, this.#proxy);
     this.#proxy.resume(() => localBrokers(this.#broker, true));
   }
@@ -285,7 +285,7 @@ export class TestBroker {
   async crash(kind: CrashKind, seed?: number): Promise<MemoryFileSystem> {
     if (seed !== undefined) checkArgument('seed', seed, is.number());
     const survivor = await this.#inTurn(() =>
-      this.#end(kind, seed === undefined ? this.#parts.random : new SeededRandom(seed)),
+      this.#end(kind, seed === undefined ? this.#deps.random : new SeededRandom(seed)),
     );
     await this.stop().catch(() => {});
     return survivor;

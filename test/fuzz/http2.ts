@@ -111,8 +111,7 @@ function damage(dice: Dice, frames: Buffer[]): void {
 }
 
 function echo(call: GrpcCall): void {
-  call.onMessage = (_, bytes, start, end) => call.write(bytes.subarray(start, end));
-  call.onEnd = () => call.end();
+  call.readWith({ message: (_, bytes, start, end) => call.write(bytes.subarray(start, end)), ended: () => call.end() });
 }
 
 /** Plays the frames to a new server, lets `inspect` see the answers, and checks that all is cleared up afterwards. */

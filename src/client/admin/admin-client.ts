@@ -317,7 +317,7 @@ export class AdminClient extends Closable {
     dryRun = false,
   ): Promise<Array<[MessageQueue, number]>> {
     const offsets: Array<[MessageQueue, number]> = [];
-    const wish = {
+    const fields = {
       topic,
       group: checkArgument('group', group, is.text),
       timestamp: checkArgument('timestamp', timestamp, is.number(), this.client.warn),
@@ -325,8 +325,8 @@ export class AdminClient extends Closable {
       queueId: -1,
     };
     const header = checkArgument('dryRun', dryRun, is.required(is.boolean), this.client.warn)
-      ? { ...wish, gantryDryRun: true }
-      : wish;
+      ? { ...fields, gantryDryRun: true }
+      : fields;
     for (const address of await this.#masters(topic)) {
       const what = `the reset of ${group}`;
       const response = await this.#broker(what, address, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);

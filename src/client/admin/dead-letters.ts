@@ -37,7 +37,7 @@ const RULES: Rules<ReplayOptions> = {
 };
 
 /** Properties that are not sent again. */
-const OF_ITS_WAY = [
+const DELIVERY_PROPERTIES = [
   PropertyName.DELAY,
   PropertyName.REAL_TOPIC,
   PropertyName.REAL_QID,
@@ -149,7 +149,7 @@ export function deadLetterCopy(message: ReceivedMessage, topic: string): Encoded
   checkArgument('message', message, RECEIVED_ITSELF);
   checkArgument('topic', topic, is.text);
   const properties = new Map(message.properties);
-  for (const name of OF_ITS_WAY) properties.delete(name);
+  for (const name of DELIVERY_PROPERTIES) properties.delete(name);
   if (!topic.startsWith('%RETRY%')) properties.delete(PropertyName.RETRY_TOPIC);
   // Two groups can share a retry topic of pops. The broker tells their messages apart by this.
   else if (message.queue.topic.startsWith(DEAD))

@@ -127,12 +127,12 @@ export class Connections {
   }
 
   #open(address: string): Opening {
-    let giveUp!: Opening['giveUp'];
+    let giveUp: Opening['giveUp'] | undefined;
     const made = new Promise<Channel>((resolve, reject) => {
       giveUp = reject;
       this.#connect(address).then(resolve, reject);
     });
-    const opening = { ready: made.finally(() => this.#opening.delete(address)), giveUp };
+    const opening = { ready: made.finally(() => this.#opening.delete(address)), giveUp: giveUp! };
     this.#opening.set(address, opening);
     return opening;
   }

@@ -31,7 +31,7 @@ export interface MasterWatchDependencies {
 }
 
 export class MasterWatch {
-  readonly #parts: MasterWatchDependencies;
+  readonly #deps: MasterWatchDependencies;
   readonly #timer: Timer;
   readonly #waiter: Waiter;
   /** The time of the last failure, by broker name. */
@@ -41,10 +41,10 @@ export class MasterWatch {
   #ticks = 0;
   #stopped = false;
 
-  constructor(parts: MasterWatchDependencies) {
-    this.#parts = parts;
-    this.#waiter = new Waiter(parts.clock);
-    this.#timer = parts.clock.every(TICK_MS, () => this.#tick());
+  constructor(deps: MasterWatchDependencies) {
+    this.#deps = deps;
+    this.#waiter = new Waiter(deps.clock);
+    this.#timer = deps.clock.every(TICK_MS, () => this.#tick());
   }
 
   stop(): void {
@@ -56,7 +56,7 @@ export class MasterWatch {
   /** A request to this broker has failed, or was refused in a way that a deposed master refuses. */
   failed(brokerName: string): void {
     const isFirst = !this.#failedAt.has(brokerName);
-    this.#failedAt.set(brokerName, this.#parts.clock.monotonic());
+    this.#failedAt.set(brokerName, this.#deps.clock.monotonic());
     if (isFirst) this.#ask([brokerName]);
   }
 
@@ -72,7 +72,7 @@ export class MasterWatch {
   async awaitMaster(brokerName: string, ms: number): Promise<void> {
     if (this.#stopped) return;
     this.failed(brokerName);
-    const { routes } = this.#parts;
+    const { routes } = this.#deps;
     if (ms <= 0 || this.#waiter.size >= MAX_WAITING) return;
     if (routes.hasReplicas(brokerName)) return this.#waiter.sleep(ms);
     const asking = routes.topicsCovering([brokerName]).flatMap((topic) => this.#asking.get(topic) ?? []);
@@ -80,7 +80,7 @@ export class MasterWatch {
   }
 
   #tick(): void {
-    const { clock, connections, routes } = this.#parts;
+    const { clock, connections, routes } = this.#deps;
     const now = clock.monotonic();
     for (const [name, at] of this.#failedAt) if (now - at > FAILING_MS) this.#failedAt.delete(name);
     const names = [...this.#failedAt.keys()];
@@ -93,7 +93,7 @@ export class MasterWatch {
 
   #ask(brokerNames: readonly string[]): void {
     if (this.#stopped) return;
-    for (const topic of this.#parts.routes.topicsCovering(brokerNames)) {
+    for (const topic of this.#deps.routes.topicsCovering(brokerNames)) {
       if (this.#asking.has(topic)) continue;
       const asking = this.#check(topic).finally(() => this.#asking.delete(topic));
       this.#asking.set(topic, asking);
@@ -101,7 +101,7 @@ export class MasterWatch {
   }
 
   async #check(topic: string): Promise<void> {
-    const { answers, logger, nameServers, routes } = this.#parts;
+    const { answers, logger, nameServers, routes } = this.#deps;
     try {
       const route = await nameServers.topicRoute(topic);
       if (route === undefined) return routes.putLast(topic);

@@ -462,6 +462,47 @@ test('a listener that never ends does not hold its queue for ever', async (t) =>
   assert.equal(cluster.broker.of(RequestCode.CONSUMER_SEND_MSG_BACK).length, 1);
 });
 
+for (const kind of ['handler', 'orderlyHandler', 'listener'] as const) {
+  test(`close does not wait for the ${kind} that awaits it, whose message still counts as consumed`, async (t) => {
+    const cluster = await FakeCluster.open({ T: 1 });
+    t.after(() => cluster.close());
+    cluster.broker.append('T', 0, 'last');
+    let returned = false;
+    const closeInside = async (): Promise<ConsumeStatus> => {
+      await new Promise(setImmediate);
+      await consumer.close();
+      returned = true;
+      return 'CONSUME_SUCCESS';
+    };
+    const consumer: PushConsumer = new PushConsumer({
+      ...cluster.options(),
+      group: 'G',
+      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+      closeTimeoutMs: 1e9,
+      [kind]: closeInside,
+    });
+    consumer.subscribe('T');
+    await consumer.start();
+    await cluster.until('close has returned to the handler', () => returned);
+    await consumer.close();
+    assert.equal(cluster.broker.offsets.get('G@T@0'), 1);
+  });
+}
+
+test('a close that a listener starts but does not await resolves only when all is saved', async (t) => {
+  let saved: Promise<number | undefined> | undefined;
+  const { cluster, consumer }: Rig = await rig(t, {
+    listener: async () => {
+      saved = consumer.close().then(() => cluster.broker.offsets.get('G@T@0'));
+      for (let turn = 0; turn < 20; turn++) await new Promise(setImmediate);
+      return 'CONSUME_SUCCESS';
+    },
+  });
+  cluster.broker.append('T', 0, 'last');
+  await cluster.until('close has begun', () => saved !== undefined);
+  assert.equal(await saved, 1);
+});
+
 test('broadcast: all queues, offsets in a file, no retry', async (t) => {
   const fs = new MemoryFileSystem();
   const options: Partial<PushConsumerOptions> = {

@@ -13,6 +13,7 @@ import { TRACE_RULES, type TraceOptions } from '../producer/message-trace.ts';
 import type { ConsumeContext, MessageListener } from './consume-service.ts';
 import { CONSUME_FROM_WHERE } from './member.ts';
 import type { OrderlyContext, OrderlyListener } from './orderly-service.ts';
+import { markListener } from './own-listener.ts';
 import type { PopLimits } from './pop-service.ts';
 import { PushMember } from './push-member.ts';
 
@@ -97,6 +98,7 @@ const RULES: Rules<PushConsumerOptions> = {
 export class PushConsumer extends Closable {
   readonly group: string;
   readonly #member: PushMember;
+  readonly #isAwaitedByListener: () => Promise<boolean>;
   #closing: Promise<void> | undefined;
 
   /** @throws GantryError CONFIG_VALUE */
@@ -114,6 +116,10 @@ export class PushConsumer extends Closable {
     super(options, options.messageModel === 'BROADCASTING' ? { instanceName: 'DEFAULT' } : {});
     this.group = options.group;
     this.#member = new PushMember(this.client, options);
+    this.#isAwaitedByListener = markListener(
+      (options.listener ?? options.orderlyListener)!,
+      this.client.nextMessageId(),
+    );
   }
 
   /** The queues that are being consumed now. */
@@ -158,16 +164,24 @@ export class PushConsumer extends Closable {
 
   /**
    * Starts no more listener calls, waits for those that run (at most closeTimeoutMs) and saves the offsets.
-   * Other members take over at once. May be called twice.
+   * Other members take over at once. It may be called twice.
+   *
+   * A handler or listener may await `close` of its own consumer. That call resolves once the offsets so far are saved.
+   * The handler's result still counts, and the consumer finishes closing when all handlers have returned.
    */
-  override close(): Promise<void> {
+  override async close(): Promise<void> {
     this.ignoreSignal();
     this.#closing ??= this.#member.close();
-    return this.#closing;
+    // A failure is reported below, or by a later call. Until then it must not count as unhandled.
+    this.#closing.catch(() => {});
+    await ((await this.#isAwaitedByListener()) ? this.#member.persistOffsets(true) : this.#closing);
   }
 }
 
-/** The options with a listener in place of a handler. @throws GantryError CONFIG_VALUE */
+/**
+ * Returns the options with a listener of our own that calls the program's function, so that `markListener` may name it.
+ * @throws GantryError CONFIG_VALUE
+ */
 function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptions): PushConsumerOptions {
   if ([handler, orderlyHandler, options.listener, options.orderlyListener].filter(Boolean).length !== 1) {
     throw new GantryError(
@@ -179,8 +193,10 @@ function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptio
     throw new GantryError('CONFIG_VALUE', 'a handler gets one message; consumeMessageBatchMaxSize needs a listener');
   }
   if (handler !== undefined) return { ...options, listener: listenerOf(handler, 'CONSUME_SUCCESS', 'RECONSUME_LATER') };
-  if (orderlyHandler === undefined) return options;
-  return { ...options, orderlyListener: listenerOf(orderlyHandler, 'SUCCESS', 'SUSPEND_CURRENT_QUEUE_A_MOMENT') };
+  const { listener, orderlyListener } = options;
+  if (listener) return { ...options, listener: async (...call) => await listener(...call) };
+  if (orderlyListener) return { ...options, orderlyListener: async (...call) => await orderlyListener(...call) };
+  return { ...options, orderlyListener: listenerOf(orderlyHandler!, 'SUCCESS', 'SUSPEND_CURRENT_QUEUE_A_MOMENT') };
 }
 
 /** A handler that answers with a listener's status of failure means it, so its message is not acknowledged. */

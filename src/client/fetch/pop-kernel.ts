@@ -220,10 +220,10 @@ export class PopKernel {
         (wanted ? result.messages : result.unwanted).push(message);
       }
     }
-    if (bytes < response.body.length || reader.strangers > 0) {
+    if (bytes < response.body.length || reader.withoutHandle > 0) {
       this.#client.logger.error(
         `an answer to a pop from ${popText(request.queue)} cannot be used from byte ${bytes} of ${response.body.length} on, and ` +
-          `${reader.strangers} messages of it have no place in its header; they will come again after ${request.invisibleMs} ms`,
+          `${reader.withoutHandle} messages of it have no place in its header; they will come again after ${request.invisibleMs} ms`,
       );
     }
     return result;
@@ -239,7 +239,7 @@ class PopAnswer {
   readonly #starts: ReadonlyMap<string, number>;
   readonly #counts: ReadonlyMap<string, number>;
   /** Messages without a handle. */
-  strangers = 0;
+  withoutHandle = 0;
 
   constructor({ ext }: RemotingResponse, request: PopRequest) {
     this.#request = request;
@@ -273,7 +273,7 @@ class PopAnswer {
       stored.properties.set(PropertyName.POP_CK, handle);
     }
     if (handle === undefined) {
-      this.strangers++;
+      this.withoutHandle++;
       return undefined;
     }
     if (!stored.properties.has(FIRST_POP_TIME)) stored.properties.set(FIRST_POP_TIME, String(this.#popTime));

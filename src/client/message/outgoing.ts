@@ -106,7 +106,7 @@ const OTHER_NAMES = [
 ] as const;
 
 /** Properties that tell of the way of a message. A message that is sent on goes a new way. */
-const OF_ITS_WAY: ReadonlySet<string> = new Set([...RESERVED_PROPERTIES, ...Object.values(PropertyName)]);
+const DELIVERY_PROPERTIES: ReadonlySet<string> = new Set([...RESERVED_PROPERTIES, ...Object.values(PropertyName)]);
 
 /** The fields of a received message that tell of its way, as it has them itself and as its JSON does. */
 const RECEIVED_FIELDS: ReadonlySet<string> = new Set(
@@ -203,7 +203,7 @@ function copyProperties(
       // Earlier versions sent a message with any Map, so nothing in one is refused.
       if (!isMap) throw new GantryError('MESSAGE', complaint);
       warn(`${complaint}, and this one is ignored`);
-    } else if ((isReceived || ofReceived) && OF_ITS_WAY.has(name)) {
+    } else if ((isReceived || ofReceived) && DELIVERY_PROPERTIES.has(name)) {
       if (name === PropertyName.SHARDING_KEY) message.shardingKey ??= value;
     } else if (isMap && (RESERVED_PROPERTIES.has(name) || name === '' || value === '')) {
       warn(

@@ -143,9 +143,8 @@ export class Producer extends Closable {
     checkGroup(options.group);
     super(options);
     this.group = options.group;
-    this.#kernel = new SendKernel(this.client, options);
     this.trace = MessageTrace.of(this.client, this.group, 'PRODUCE', options);
-    this.#kernel.trace = this.trace;
+    this.#kernel = new SendKernel(this.client, options, this.trace);
     this.#timeoutMs = options.sendTimeoutMs ?? 3000;
     this.#topics = options.topics ?? [];
     this.#limits = {

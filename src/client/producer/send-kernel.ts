@@ -37,7 +37,7 @@ const STATUS: ReadonlyMap<number, SendStatus> = new Map([
 ]);
 
 /** An error tells of so many earlier tries, each in so many characters. */
-const MAX_TRIES_TOLD = 3;
+const MAX_TRIES_LISTED = 3;
 const MAX_TRY_CHARACTERS = 300;
 
 export interface SendKernelOptions {
@@ -57,7 +57,7 @@ export type QueueSelector = (queues: readonly MessageQueue[]) => MessageQueue;
 
 export class SendKernel {
   /** Gets a note about each message that is stored. */
-  trace: MessageTrace | undefined;
+  readonly #trace: MessageTrace | undefined;
   readonly #client: ClientInstance;
   readonly #group: string;
   readonly #timeoutMs: number;
@@ -69,7 +69,8 @@ export class SendKernel {
   readonly #defaultQueueNums: number;
   readonly #turns = new Map<string, number>();
 
-  constructor(client: ClientInstance, options: SendKernelOptions) {
+  constructor(client: ClientInstance, options: SendKernelOptions, trace?: MessageTrace) {
+    this.#trace = trace;
     this.#client = client;
     this.#group = options.group;
     this.#timeoutMs = options.sendTimeoutMs ?? 3000;
@@ -124,7 +125,7 @@ export class SendKernel {
           if (stored !== undefined) return stored;
           throw withHistory(error, failures, i);
         }
-        if (failures.push(errorText(error).slice(0, MAX_TRY_CHARACTERS)) > MAX_TRIES_TOLD) failures.shift();
+        if (failures.push(errorText(error).slice(0, MAX_TRY_CHARACTERS)) > MAX_TRIES_LISTED) failures.shift();
         client.logger.debug(
           `sending ${message.msgId} to ${queueText(queue)} failed, trying again: ${errorText(error)}`,
         );
@@ -197,10 +198,10 @@ export class SendKernel {
   async #sendTo(queue: MessageQueue, message: EncodedMessage, timeoutMs: number): Promise<SendResult> {
     const address = await this.#client.masterAddress(queue);
     const header = this.#header(queue, message);
-    const since = this.trace === undefined ? 0 : this.#client.clock.now();
+    const since = this.#trace === undefined ? 0 : this.#client.clock.now();
     const response = await this.#client.invokeBroker(address, this.#code(message), header, message.body, timeoutMs);
     const result = readSendResult(message, queue, address, response);
-    this.trace?.sent(message, address, response, result, since);
+    this.#trace?.sent(message, address, response, result, since);
     return result;
   }
 

@@ -109,7 +109,7 @@ export interface BrokerLink {
 }
 
 /** Serves clients of the remoting protocol that come to a port of the proxy. */
-export interface RemotingDoor {
+export interface RemotingService {
   /** Takes a connection whose first bytes were put back. */
   accept(socket: Socket): void;
   close(): Promise<void>;
@@ -135,6 +135,6 @@ export interface Brokers {
   report(finding: StandingFinding): void;
   connect(client: ClientIdentity): BrokerLink;
   /** Called once, when the first client of the remoting protocol comes. */
-  openRemoting(config: ProxyConfig): Promise<RemotingDoor>;
+  openRemoting(config: ProxyConfig): Promise<RemotingService>;
   close(): Promise<void>;
 }

@@ -35,7 +35,7 @@ const HEARTBEAT_TIMEOUT_MS = 3_000;
 const TRANSACTIONAL: ReadonlySet<string> = new Set(['TRANSACTION', 'MIXED']);
 
 export class ClientLink implements BrokerLink {
-  readonly #parts: LinkDependencies;
+  readonly #deps: LinkDependencies;
   readonly #client: ClientIdentity;
   readonly #own: OwnLink | undefined;
   #connections: ClientConnections | undefined;
@@ -45,13 +45,13 @@ export class ClientLink implements BrokerLink {
    */
   readonly #receivedFrom = new Map<string, string>();
   /** Changes when the client leaves, so that a registration under way does not bring it back. */
-  #stay = 0;
+  #generation = 0;
 
-  constructor(parts: LinkDependencies, client: ClientIdentity) {
-    this.#parts = parts;
+  constructor(deps: LinkDependencies, client: ClientIdentity) {
+    this.#deps = deps;
     this.#client = client;
-    this.#own = parts.own && new OwnLink(parts.own, client, parts.cluster);
-    parts.cluster?.client.liteUnsubscribes.set(client.clientId, (liteTopic) => {
+    this.#own = deps.own && new OwnLink(deps.own, client, deps.cluster);
+    deps.cluster?.client.liteUnsubscribes.set(client.clientId, (liteTopic) => {
       void client.asked(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, { liteTopic }, undefined);
     });
   }
@@ -67,7 +67,7 @@ export class ClientLink implements BrokerLink {
 
   /** Only a refusal by the broker of this process fails the call. The others are told again with the next heartbeat. */
   async register(membership: Membership): Promise<void> {
-    const { clock, cluster, own } = this.#parts;
+    const { clock, cluster, own } = this.#deps;
     const body = heartbeatBody(this.#client.clientId, membership);
     const others = cluster && briefly(clock, this.#registerElsewhere(cluster, membership, body));
     if (own !== undefined && this.#isHere(own.name))
@@ -76,19 +76,19 @@ export class ClientLink implements BrokerLink {
   }
 
   leave(): void {
-    this.#stay++;
+    this.#generation++;
     this.#own?.close();
     void this.#connections?.close();
     this.#connections = undefined;
   }
 
   close(): void {
-    this.#parts.cluster?.client.liteUnsubscribes.delete(this.#client.clientId);
+    this.#deps.cluster?.client.liteUnsubscribes.delete(this.#client.clientId);
     this.leave();
   }
 
   #isHere(brokerName: string): boolean {
-    const { cluster, own } = this.#parts;
+    const { cluster, own } = this.#deps;
     return own !== undefined && (cluster === undefined || own.isMasterOf(brokerName));
   }
 
@@ -101,8 +101,8 @@ export class ClientLink implements BrokerLink {
 
   async #askCluster(request: BrokerRequest): Promise<RemotingResponse> {
     const { body, brokerName, code, timeoutMs, waitsFor } = request;
-    const { denied, own } = this.#parts;
-    const cluster = this.#parts.cluster!;
+    const { denied, own } = this.#deps;
+    const cluster = this.#deps.cluster!;
     const ext = textsOf(request.ext);
     const topic = ext['topic'] ?? ext['b'] ?? '';
     let asked = '';
@@ -118,28 +118,28 @@ export class ClientLink implements BrokerLink {
   }
 
   async #registerElsewhere(cluster: Cluster, membership: Membership, body: Uint8Array): Promise<void> {
-    const { own, warnings } = this.#parts;
-    const stay = this.#stay;
+    const { own, warnings } = this.#deps;
+    const generation = this.#generation;
     const heartbeat = { code: RequestCode.HEART_BEAT, oneway: false, ext: {}, body };
     const tell = async (brokerName: string, address: string): Promise<RemotingResponse | undefined> => {
-      if (stay !== this.#stay) return undefined;
+      if (generation !== this.#generation) return undefined;
       if (address === own?.broker.address) return await this.#own!.ask(heartbeat);
       this.#connections ??= new ClientConnections(cluster.client.settings, ({ body, code, ext }) =>
         this.#client.asked(code, ext, decodeMessages(body)[0]),
       );
       return await this.#connections.ask(address, brokerName, heartbeat, HEARTBEAT_TIMEOUT_MS);
     };
-    const told = Array.from(await this.#brokersOf(membership), async ([brokerName, topic]) => {
+    const heartbeats = Array.from(await this.#brokersOf(membership), async ([brokerName, topic]) => {
       if (this.#isHere(brokerName)) return;
       try {
         const response = await cluster.ask({ brokerName, topic }, (address) => tell(brokerName, address));
         if (response !== undefined) expectSuccess(response);
       } catch (error) {
-        const text = `${brokerName} was not told of the gRPC client ${this.#client.clientId}: ${errorText(error)}`;
-        if (stay === this.#stay) warnings.warn(`heartbeat ${brokerName}`, text);
+        const text = `${brokerName} did not get the heartbeat of the gRPC client ${this.#client.clientId}: ${errorText(error)}`;
+        if (generation === this.#generation) warnings.warn(`heartbeat ${brokerName}`, text);
       }
     });
-    await Promise.all(told);
+    await Promise.all(heartbeats);
   }
 
   /** The brokers that must know the client, each with one of its topics. */
@@ -147,7 +147,7 @@ export class ClientLink implements BrokerLink {
     const brokers = new Map(consumer?.subscriptions === undefined ? this.#receivedFrom : []);
     const names = consumer === undefined ? producers : (consumer.subscriptions ?? []).map(({ topic }) => topic);
     const lookUps = names.map(async (name) => {
-      const topic = await this.#parts.topics.get(name);
+      const topic = await this.#deps.topics.get(name);
       if (topic === undefined || (consumer === undefined && !TRANSACTIONAL.has(topic.messageType))) return;
       for (const { brokerName } of topic.queues) brokers.set(brokerName, name);
     });

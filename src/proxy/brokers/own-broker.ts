@@ -136,11 +136,10 @@ export class OwnLink {
     if (!waitsFor.isOpen) throw new GantryError('REMOTING_CLOSED', 'the client does not wait any more');
     // The request gets a connection of its own, which closes when the client stops waiting.
     const channel = this.#broker.connectLoopback(this.#peer);
-    waitsFor.onCancel = () => channel.close();
     // It also ends when another broker takes over, so that the client does not wait at a former master.
     const unwatch = this.#cluster?.client.watchMaster(this.#broker.address, () => channel.close());
     const stopped = new Promise<RemotingResponse>((resolve) => {
-      waitsFor.onStop = () => resolve(NOTHING_CAME);
+      waitsFor.watch({ cancelled: () => channel.close(), stopping: () => resolve(NOTHING_CAME) });
     });
     try {
       return await Promise.race([channel.ask(code, ext, body), stopped]);

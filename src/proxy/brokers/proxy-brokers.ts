@@ -20,7 +20,7 @@ import type {
   GroupInfo,
   Presence,
   Queue,
-  RemotingDoor,
+  RemotingService,
   TopicInfo,
 } from './brokers.ts';
 import { ClientLink, type LinkDependencies } from './client-link.ts';
@@ -45,11 +45,11 @@ export class ProxyBrokers implements Brokers {
   readonly access: AccessControl;
   readonly budget: MemoryBudget;
   readonly #tables: ClusterTables | undefined;
-  readonly #parts: LinkDependencies;
+  readonly #deps: LinkDependencies;
   readonly #logger: Logger;
   readonly #groups: Remembered<GroupInfo> | undefined;
   readonly #hasCredentials: boolean;
-  readonly #teller: Timer | undefined;
+  readonly #findingsTimer: Timer | undefined;
 
   /** `options.namesrvAddr` may be empty only if there is a broker `own`. That one's users and permissions count then. */
   constructor(options: ClusterOptions, own?: OwnBroker) {
@@ -65,7 +65,7 @@ export class ProxyBrokers implements Brokers {
     this.#logger = logger;
     this.#hasCredentials = Boolean(options.credentials);
     this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
-    this.#parts = {
+    this.#deps = {
       own,
       cluster,
       clock,
@@ -73,11 +73,11 @@ export class ProxyBrokers implements Brokers {
       warnings: new SeldomWarning(clock, logger),
       denied: (address) => this.#denied(address),
     };
-    this.#teller = own === undefined ? clock.every(heartbeatMs, () => this.#tellFindings()) : undefined;
+    this.#findingsTimer = own === undefined ? clock.every(heartbeatMs, () => this.#sendFindings()) : undefined;
   }
 
   async hasBroker(): Promise<boolean> {
-    const { clock, own } = this.#parts;
+    const { clock, own } = this.#deps;
     if (own !== undefined) return true;
     let count = 0;
     const counted = this.#tables!.brokers().then((brokers) => {
@@ -88,7 +88,7 @@ export class ProxyBrokers implements Brokers {
   }
 
   async topic(name: string): Promise<TopicInfo | undefined> {
-    const { own, topics } = this.#parts;
+    const { own, topics } = this.#deps;
     const topic = await topics.fresh(name).catch((error: unknown) => {
       // A broker that creates topics does so also while no name server answers.
       if (own?.createTopic(name) !== true) throw error;
@@ -98,20 +98,20 @@ export class ProxyBrokers implements Brokers {
   }
 
   knownTopic(name: string): TopicInfo | undefined {
-    return this.#parts.topics.known(name);
+    return this.#deps.topics.known(name);
   }
 
   presenceOf(brokerName: string): Presence {
-    const { cluster, own } = this.#parts;
+    const { cluster, own } = this.#deps;
     return cluster === undefined || own?.isMasterOf(brokerName) ? 'here' : cluster.presenceOf(brokerName);
   }
 
   keptQueues(topic: string): readonly Queue[] | undefined {
-    return this.#parts.cluster?.keptQueues(topic);
+    return this.#deps.cluster?.keptQueues(topic);
   }
 
   async group(name: string, fresh = false): Promise<GroupInfo | undefined> {
-    const { own } = this.#parts;
+    const { own } = this.#deps;
     const groups = this.#groups;
     const here = own?.group(name);
     if (groups === undefined || (here !== undefined && own?.isMaster)) return here;
@@ -127,17 +127,17 @@ export class ProxyBrokers implements Brokers {
   report(finding: StandingFinding): void {
     const before = this.#logger.findings!.list().length;
     raiseFinding(this.#logger, finding);
-    if (this.#teller !== undefined && this.#logger.findings!.list().length > before) this.#tellFindings();
+    if (this.#findingsTimer !== undefined && this.#logger.findings!.list().length > before) this.#sendFindings();
   }
 
   connect(client: ClientIdentity): BrokerLink {
-    return new ClientLink(this.#parts, client);
+    return new ClientLink(this.#deps, client);
   }
 
-  async openRemoting(config: ProxyConfig): Promise<RemotingDoor> {
+  async openRemoting(config: ProxyConfig): Promise<RemotingService> {
     const { RemotingRelay } = await import('../remoting/remoting-relay.ts');
     return new RemotingRelay({
-      ...this.#parts,
+      ...this.#deps,
       access: this.access,
       budget: this.budget,
       config,
@@ -146,13 +146,13 @@ export class ProxyBrokers implements Brokers {
   }
 
   async close(): Promise<void> {
-    this.#teller?.cancel();
-    await this.#parts.cluster?.close();
+    this.#findingsTimer?.cancel();
+    await this.#deps.cluster?.close();
   }
 
   #denied(address: string): void {
     if (this.#hasCredentials || !this.access.config.authentication.enabled) return;
-    this.#parts.cluster!.noteFailure(address);
+    this.#deps.cluster!.noteFailure(address);
     this.report({
       id: 'proxy-lacks-credentials',
       severity: 'error',
@@ -163,10 +163,10 @@ export class ProxyBrokers implements Brokers {
   }
 
   /** `gantry doctor` asks brokers, so a proxy that has none beside it leaves its findings with all that it knows. */
-  #tellFindings(): void {
+  #sendFindings(): void {
     const findings = this.#logger.findings!.list();
     if (findings.length === 0) return;
-    const { client } = this.#parts.cluster!;
+    const { client } = this.#deps.cluster!;
     const ext = { gantryFindings: JSON.stringify(findings) };
     const body = heartbeatBody(client.clientId, { producers: [], consumer: undefined });
     for (const address of client.routes.brokerAddresses(true))

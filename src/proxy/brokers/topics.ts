@@ -11,7 +11,7 @@ import type { OwnBroker, TopicConfig } from './own-broker.ts';
 import { WRITE, writable } from './queue-choice.ts';
 import { Remembered } from './remembered.ts';
 
-export interface TopicSources {
+export interface TopicsDependencies {
   readonly own: OwnBroker | undefined;
   /** Undefined for a broker that has no name server. */
   readonly others: { readonly cluster: Cluster; readonly tables: ClusterTables } | undefined;
@@ -23,7 +23,7 @@ export interface TopicSources {
 /** A topic that exists. */
 interface Found {
   /** What another broker has told, and when. Undefined if the broker of this process has the topic. */
-  told?: { readonly settings: TopicSettings; readonly at: number };
+  remote?: { readonly settings: TopicSettings; readonly at: number };
   /** The last result, with what it was made from. A send reuses it as long as these are the same. */
   made?: {
     readonly route: TopicRoute | undefined;
@@ -37,14 +37,14 @@ interface Found {
 const NOT_MASTER = -1;
 
 export class Topics {
-  readonly #sources: TopicSources;
+  readonly #deps: TopicsDependencies;
   readonly #found: Remembered<Found>;
   readonly #warnings: SeldomWarning;
 
-  constructor(sources: TopicSources) {
-    this.#sources = sources;
-    this.#found = new Remembered(sources.clock, sources.refreshMs, (name, before) => this.#lookUp(name, before));
-    this.#warnings = new SeldomWarning(sources.clock, sources.logger);
+  constructor(deps: TopicsDependencies) {
+    this.#deps = deps;
+    this.#found = new Remembered(deps.clock, deps.refreshMs, (name, before) => this.#lookUp(name, before));
+    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
   }
 
   /** Undefined if the topic has to be looked up. */
@@ -65,7 +65,7 @@ export class Topics {
   }
 
   async #lookUp(name: string, before: Found | undefined): Promise<Found | undefined> {
-    const { clock, others, own, refreshMs } = this.#sources;
+    const { clock, others, own, refreshMs } = this.#deps;
     if (others === undefined) return own?.topic(name) && (before ?? {});
     const { cluster, tables } = others;
     const isListed = await cluster.loadRoute(name).catch((error: unknown) => {
@@ -74,7 +74,7 @@ export class Topics {
       return false;
     });
     if (own?.topic(name) !== undefined) return {};
-    if (isListed && before?.told !== undefined && clock.monotonic() - before.told.at < refreshMs) return before;
+    if (isListed && before?.remote !== undefined && clock.monotonic() - before.remote.at < refreshMs) return before;
     // A name server forgets a topic when its brokers are down, and when it restarts itself. So the brokers of the last known
     // route are asked, and only their answer makes the topic a deleted one.
     const route = cluster.client.routes.get(name);
@@ -83,7 +83,7 @@ export class Topics {
       throw new GantryError('NO_ROUTE', `no broker is registered, so it is not known whether ${name} exists`);
     }
     const settings = await tables.topic(name, route);
-    if (settings !== undefined) return { told: { settings, at: clock.monotonic() } };
+    if (settings !== undefined) return { remote: { settings, at: clock.monotonic() } };
     // A slave may not have copied a new topic yet.
     if (isListed) return before ?? {};
     cluster.client.routes.forget(name);
@@ -91,7 +91,7 @@ export class Topics {
   }
 
   #infoOf(name: string, found: Found): TopicInfo | undefined {
-    const { others, own } = this.#sources;
+    const { others, own } = this.#deps;
     const route = others?.cluster.client.routes.get(name);
     const topic = own?.topic(name);
     const ownPermission = own?.isMaster ? own.permission : NOT_MASTER;
@@ -101,7 +101,7 @@ export class Topics {
     const queues = queuesOf(route?.queueDatas ?? [], own, topic);
     const settings = topic
       ? { messageType: topic.attributes.get('message.type'), perm: topic.perm }
-      : found.told?.settings;
+      : found.remote?.settings;
     const messageType = settings?.messageType ?? (own?.createsTopics ? 'MIXED' : 'NORMAL');
     const isAllHere = queues.every(({ brokerName }) => own?.isMasterOf(brokerName));
     const awaitsMaster = !isAllHere && !queues.some(writable) && ((settings?.perm ?? 0) & WRITE) !== 0;

@@ -16,23 +16,23 @@ import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const ACK_FAILED = status(Code.INTERNAL_SERVER_ERROR, 'ack failed: status is abnormal');
 
-export function ackMessage(parts: ProxyDependencies, { call, session }: Caller, request: AckRequest): undefined {
+export function ackMessage(deps: ProxyDependencies, { call, session }: Caller, request: AckRequest): undefined {
   const topic = topicName(request.topic);
   const group = groupName(request.group);
   const { entries } = request;
   if (entries.length === 0) throw new ProxyError(Code.INTERNAL_SERVER_ERROR, 'ack message result is empty');
   const answer = new EntriesAnswer(call, entries.length);
-  const batches = parts.config.enableBatchAck && entries.length > 1 ? new BatchAcks(session.link) : undefined;
-  const now = parts.clock.now();
+  const batches = deps.config.enableBatchAck && entries.length > 1 ? new BatchAcks(session.link) : undefined;
+  const now = deps.clock.now();
   for (let index = 0; index < entries.length; index++) {
     const entry = entries[index]!;
     const ack = new Ack(answer, index, entry);
     try {
       const { liteTopic, messageId, receiptHandle } = entry;
       const handle = readHandle(receiptHandle.toString());
-      const taken = parts.renewal.take(session, { group, topic, messageId, handle, liteTopic });
+      const taken = deps.renewal.take(session, { group, topic, messageId, handle, liteTopic });
       if (taken instanceof Promise) {
-        ack.follow(taken.then(({ held }) => ackHeld(parts, session, held)));
+        ack.follow(taken.then(({ held }) => ackHeld(deps, session, held)));
         continue;
       }
       checkNotExpired(taken.held.handle, now);

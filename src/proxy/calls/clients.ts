@@ -30,13 +30,13 @@ const CONSUMERS: ReadonlySet<number> = new Set([
  * we use the heartbeat's own data.
  */
 export async function heartbeat(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: HeartbeatRequest,
 ): Promise<StatusResponse> {
   const { session } = caller;
   const { settings } = session;
-  checkNamespace(parts, caller, settings);
+  checkNamespace(deps, caller, settings);
   if (settings?.publishing) {
     await session.register({ producers: settings.publishing.topics.map(({ name }) => name), consumer: undefined });
     return { status: OK };
@@ -44,7 +44,7 @@ export async function heartbeat(
   const type = settings?.clientType ?? request.clientType;
   if (CONSUMERS.has(type)) {
     const group = groupName(request.group ?? settings?.subscription?.group);
-    checkGroup(group, await parts.brokers.group(group), type, settings?.subscription);
+    checkGroup(group, await deps.brokers.group(group), type, settings?.subscription);
     await session.register({ producers: [], consumer: membership(group, type, settings?.subscription) });
   } else if (type !== 0 && type !== ClientType.PRODUCER) {
     return { status: status(Code.UNRECOGNIZED_CLIENT_TYPE, typeName(type)) };
@@ -53,19 +53,19 @@ export async function heartbeat(
 }
 
 export async function notifyClientTermination(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   { session }: Caller,
   _request: NotifyClientTerminationRequest,
 ): Promise<StatusResponse> {
   // A broker that misses this forgets the subscriptions by itself, later.
-  await dropLiteSubscriptions(parts, session).catch(() => {});
-  parts.sessions.end(session);
+  await dropLiteSubscriptions(deps, session).catch(() => {});
+  deps.sessions.end(session);
   return { status: OK };
 }
 
 /** Handles one command from a client; `reply` sends to it. @throws ProxyError if the client is refused */
 export async function telemetry(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   command: TelemetryCommand,
   reply: (command: TelemetryCommand) => void,
@@ -76,15 +76,15 @@ export async function telemetry(
     return;
   }
   const isFirst = session.command !== reply;
-  const settings = await accept(parts, session, command.settings);
-  checkNamespace(parts, caller, command.settings);
+  const settings = await accept(deps, session, command.settings);
+  checkNamespace(deps, caller, command.settings);
   session.command = reply;
   reply({ status: OK, settings });
   if (isFirst && mayMissSettings(command.settings)) {
     const repeat = (): void => {
       if (session.command === reply) reply({ status: OK, settings });
     };
-    for (const ms of REPEAT_SETTINGS_MS) parts.clock.after(ms, repeat);
+    for (const ms of REPEAT_SETTINGS_MS) deps.clock.after(ms, repeat);
   }
 }
 
@@ -107,13 +107,13 @@ function checkNamespace({ brokers }: ProxyDependencies, { call }: Caller, settin
 }
 
 /** Registers the client from its settings. Returns the settings that it must use. */
-async function accept(parts: ProxyDependencies, session: ClientSession, settings: Settings): Promise<Settings> {
+async function accept(deps: ProxyDependencies, session: ClientSession, settings: Settings): Promise<Settings> {
   const { publishing, subscription } = settings;
   if (publishing) {
     const producers = publishing.topics.map(topicName);
     if (producers.length > 0) await session.register({ producers, consumer: undefined });
     session.settings = settings;
-    return producerSettings(parts.config, settings);
+    return producerSettings(deps.config, settings);
   }
   if (!subscription) {
     throw new ProxyError(Code.BAD_REQUEST, 'there is no publishing or subscription data in settings');
@@ -124,10 +124,10 @@ async function accept(parts: ProxyDependencies, session: ClientSession, settings
   }
   const group = groupName(subscription.group);
   // The client keeps what it is told now, so a group that was just changed, or deleted and made again, is looked up.
-  const info = checkGroup(group, await parts.brokers.group(group, true), type, subscription);
+  const info = checkGroup(group, await deps.brokers.group(group, true), type, subscription);
   await session.register({ producers: [], consumer: membership(group, type, subscription) });
   session.settings = settings;
-  return consumerSettings(parts.config, settings, info);
+  return consumerSettings(deps.config, settings, info);
 }
 
 /** @throws ProxyError when there is no such group, or it is of the other kind */

@@ -19,7 +19,7 @@ const PARTIAL_ADD = 0;
 const QUOTA_BUFFER = 300;
 
 export async function syncLiteSubscription(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   { session }: Caller,
   request: SyncLiteSubscriptionRequest,
 ): Promise<StatusResponse> {
@@ -28,19 +28,19 @@ export async function syncLiteSubscription(
   const action = ACTIONS[request.action];
   if (action === undefined) throw new ProxyError(Code.BAD_REQUEST, `unknown LiteSubscriptionAction: ${request.action}`);
   const lites = [...new Set(request.liteTopicSet)];
-  if (request.action === PARTIAL_ADD) for (const lite of lites) checkLiteTopic(lite, parts.config.maxLiteTopicSize);
-  const info = await parts.brokers.group(group);
+  if (request.action === PARTIAL_ADD) for (const lite of lites) checkLiteTopic(lite, deps.config.maxLiteTopicSize);
+  const info = await deps.brokers.group(group);
   if (info === undefined) throw new ProxyError(Code.ILLEGAL_CONSUMER_GROUP, `group not found: ${group}`);
   checkBoundTopic(group, info.attributes.get('lite.bind.topic') ?? '', topic);
   const quota = liteQuotaOf(info);
   if (lites.length > quota + QUOTA_BUFFER) {
     throw new ProxyError(Code.LITE_SUBSCRIPTION_QUOTA_EXCEEDED, `lite subscription quota exceeded: ${quota}`);
   }
-  if (request.action === PARTIAL_ADD && !parts.liteAdds.allows()) {
+  if (request.action === PARTIAL_ADD && !deps.liteAdds.allows()) {
     const who = `topic=${topic}, group=${group}, clientId=${session.clientId}`;
     throw new ProxyError(Code.TOO_MANY_REQUESTS, `Too many syncLiteSubscription requests, ${who}`);
   }
-  const wish = {
+  const change = {
     action,
     clientId: session.clientId,
     group,
@@ -50,25 +50,25 @@ export async function syncLiteSubscription(
     ...(request.action === PARTIAL_ADD && request.offsetOption ? { offsetOption: optionOf(request.offsetOption) } : {}),
   };
   session.lite = { group, topic };
-  await tellBrokers(parts, session, topic, wish);
+  await tellBrokers(deps, session, topic, change);
   return { status: OK };
 }
 
 /** Without this, brokers would hold messages of shared lite topics for a client that has gone. */
-export async function dropLiteSubscriptions(parts: ProxyDependencies, session: ClientSession): Promise<void> {
+export async function dropLiteSubscriptions(deps: ProxyDependencies, session: ClientSession): Promise<void> {
   const { clientId, lite } = session;
   if (lite === undefined) return;
-  await tellBrokers(parts, session, lite.topic, { action: 'COMPLETE_REMOVE', clientId, ...lite, liteTopicSet: [] });
+  await tellBrokers(deps, session, lite.topic, { action: 'COMPLETE_REMOVE', clientId, ...lite, liteTopicSet: [] });
 }
 
 async function tellBrokers(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   session: ClientSession,
   topic: string,
-  wish: JsonObject,
+  change: JsonObject,
 ): Promise<void> {
-  const body = toJsonBytes({ subscriptionSet: [wish] });
-  const { queues } = await topicOf(parts, topic);
+  const body = toJsonBytes({ subscriptionSet: [change] });
+  const { queues } = await topicOf(deps, topic);
   // A lite topic may lie at any broker.
   await Promise.all(
     queues.filter(readable).map(async ({ brokerName }) => {

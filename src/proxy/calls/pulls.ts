@@ -27,11 +27,7 @@ const TIMEOUT_MS = 3_000;
 const SUSPEND = 2;
 const WITH_SUBSCRIPTION = 4;
 
-export async function pullMessage(
-  parts: ProxyDependencies,
-  caller: Caller,
-  request: PullMessageRequest,
-): Promise<void> {
+export async function pullMessage(deps: ProxyDependencies, caller: Caller, request: PullMessageRequest): Promise<void> {
   let pulled: RemotingResponse | undefined;
   let outcome = await pull(caller, request).then((response) => {
     if (caller.call.isBackedUp) return status(Code.TOO_MANY_REQUESTS, 'the client does not read its answers');
@@ -48,7 +44,7 @@ export async function pullMessage(
     nextOffset = unreadable.queueOffset;
     if (records.length === 0) {
       outcome = status(Code.MESSAGE_CORRUPTED, `the message at offset ${nextOffset++}: ${unreadable.bodyFault}`);
-      reportUnreadable(parts.brokers, topic, unreadable, 'A pull was refused for it.');
+      reportUnreadable(deps.brokers, topic, unreadable, 'A pull was refused for it.');
     }
   }
   const out = beginWithStatus(outcome);
@@ -103,7 +99,7 @@ function statusOfPull(response: RemotingResponse): Status {
 }
 
 export async function updateOffset(
-  _parts: ProxyDependencies,
+  _deps: ProxyDependencies,
   caller: Caller,
   request: UpdateOffsetRequest,
 ): Promise<StatusResponse> {
@@ -113,7 +109,7 @@ export async function updateOffset(
 }
 
 export async function getOffset(
-  _parts: ProxyDependencies,
+  _deps: ProxyDependencies,
   caller: Caller,
   request: GetOffsetRequest,
 ): Promise<OffsetResponse> {
@@ -126,7 +122,7 @@ export async function getOffset(
 }
 
 export async function queryOffset(
-  _parts: ProxyDependencies,
+  _deps: ProxyDependencies,
   caller: Caller,
   request: QueryOffsetRequest,
 ): Promise<OffsetResponse> {

@@ -12,12 +12,12 @@ import { checkType } from './send-message.ts';
 const TIMEOUT_MS = 2_000;
 
 export async function recallMessage(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   { session }: Caller,
   { recallHandle, topic: resource }: RecallMessageRequest,
 ): Promise<RecallMessageResponse> {
   const topic = topicName(resource);
-  await checkType(parts, topic, 'DELAY');
+  await checkType(deps, topic, 'DELAY');
   const handle = decodeRecallHandle(recallHandle);
   if (handle === undefined) throw new ProxyError(Code.INTERNAL_SERVER_ERROR, 'recall handle is invalid');
   const { brokerName } = handle;

@@ -35,12 +35,12 @@ const ANSWER_MS = 10_000;
 const TAKES_NOTHING = status(Code.TOO_MANY_REQUESTS, 'the client does not take its messages');
 
 export async function receiveMessage(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: ReceiveMessageRequest,
 ): Promise<void> {
-  const nothing = await receive(parts, caller, request).catch(statusOf);
-  if (nothing !== undefined) endStream(parts, caller, beginWithStatus(nothing));
+  const nothing = await receive(deps, caller, request).catch(statusOf);
+  if (nothing !== undefined) endStream(deps, caller, beginWithStatus(nothing));
 }
 
 function endStream({ clock }: ProxyDependencies, { call }: Caller, out: WireWriter): void {
@@ -51,7 +51,7 @@ function endStream({ clock }: ProxyDependencies, { call }: Caller, out: WireWrit
 }
 
 /** What a client asks for, checked. */
-interface Wish {
+interface ReceiveArguments {
   readonly group: string;
   readonly groupInfo: GroupInfo;
   readonly topic: string;
@@ -66,17 +66,21 @@ interface Wish {
 }
 
 /** @throws ProxyError if the request is invalid */
-async function wishOf(parts: ProxyDependencies, caller: Caller, request: ReceiveMessageRequest): Promise<Wish> {
-  const { brokers, config, random } = parts;
+async function argumentsOf(
+  deps: ProxyDependencies,
+  caller: Caller,
+  request: ReceiveMessageRequest,
+): Promise<ReceiveArguments> {
+  const { brokers, config, random } = deps;
   const topic = topicName(request.messageQueue?.topic);
   const group = groupName(request.group);
-  const pollMs = Math.min(pollTimeMs(parts, caller, request), request.autoRenew ? parts.pushPollMs : Infinity);
+  const pollMs = Math.min(pollTimeMs(deps, caller, request), request.autoRenew ? deps.pushPollMs : Infinity);
   const isRenewed = config.enableProxyAutoRenew && request.autoRenew;
   const invisibleMs = isRenewed ? config.defaultInvisibleTimeMills : msOf(request.invisibleDuration);
-  if (!isRenewed) checkInvisibleTime(parts, invisibleMs, config.minInvisibleTimeMillsForRecv);
+  if (!isRenewed) checkInvisibleTime(deps, invisibleMs, config.minInvisibleTimeMillsForRecv);
   const subscription = subscriptionOf(topic, request.filterExpression);
   const groupInfo = (await brokers.group(group)) ?? UNKNOWN_GROUP;
-  const { queues } = await topicOf(parts, topic);
+  const { queues } = await topicOf(deps, topic);
   const brokerName = brokerToRead(queues, request.messageQueue?.broker?.name ?? '', random);
   if (brokerName === undefined) throw new ProxyError(Code.FORBIDDEN, 'no readable queue');
   // The group decides, because after a restart some clients send no settings for minutes.
@@ -93,10 +97,10 @@ function popOf(
   { clock }: ProxyDependencies,
   { call, session }: Caller,
   request: ReceiveMessageRequest,
-  wish: Wish,
+  asked: ReceiveArguments,
 ): BrokerRequest {
-  const { brokerName, group, groupInfo, invisibleMs, pollMs, subscription, topic } = wish;
-  const most = Math.min(Math.max(1, request.batchSize), MAX_POP_MESSAGES);
+  const { brokerName, group, groupInfo, invisibleMs, pollMs, subscription, topic } = asked;
+  const maxMessages = Math.min(Math.max(1, request.batchSize), MAX_POP_MESSAGES);
   const common = {
     consumerGroup: group,
     topic,
@@ -107,13 +111,13 @@ function popOf(
     bname: brokerName,
   };
   const timeoutMs = pollMs + ANSWER_MS;
-  if (wish.isLite) {
-    const ext = { ...common, clientId: session.clientId, maxMsgNum: most };
+  if (asked.isLite) {
+    const ext = { ...common, clientId: session.clientId, maxMsgNum: maxMessages };
     return { brokerName, code: RequestCode.POP_LITE_MESSAGE, ext, timeoutMs, waitsFor: call };
   }
   const ext = Object.assign(common, {
-    queueId: wish.queueId,
-    maxMsgNums: most,
+    queueId: asked.queueId,
+    maxMsgNums: maxMessages,
     initMode: INIT_MAX,
     expType: subscription.expressionType,
     exp: subscription.subString,
@@ -132,35 +136,35 @@ function checkHeldLites({ config, renewal }: ProxyDependencies, { session }: Cal
 
 /** Sends the messages, or returns the reason why there are none. */
 async function receive(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: ReceiveMessageRequest,
 ): Promise<Status | undefined> {
   const { call, session } = caller;
-  const wish = await wishOf(parts, caller, request);
-  if (wish.isLite) checkHeldLites(parts, caller, wish.group);
+  const asked = await argumentsOf(deps, caller, request);
+  if (asked.isLite) checkHeldLites(deps, caller, asked.group);
   if (call.isBackedUp) return TAKES_NOTHING;
-  const response = await session.link.ask(popOf(parts, caller, request, wish));
+  const response = await session.link.ask(popOf(deps, caller, request, asked));
   const nothing = nothingIn(response);
   if (nothing !== undefined) return nothing;
-  const read = wish.isLite ? poppedLiteMessages : poppedMessages;
-  const wanted = read(response, wish.brokerName).filter((one) => isWanted(parts, caller, one, wish));
+  const read = asked.isLite ? poppedLiteMessages : poppedMessages;
+  const wanted = read(response, asked.brokerName).filter((one) => isWanted(deps, caller, one, asked));
   if (wanted.length === 0) return status(Code.MESSAGE_NOT_FOUND, 'no match message');
   if (!call.isOpen || call.isBackedUp) {
     // The client is gone or not reading. Release the messages for others, without counting an attempt.
-    for (const one of wanted) give(parts, caller, heldBy(wish, one));
+    for (const one of wanted) giveBack(deps, caller, heldBy(asked, one));
     return TAKES_NOTHING;
   }
   const out = beginWithStatus(OK);
-  const writer = new MessageWriter(out, wish.topic);
+  const writer = new MessageWriter(out, asked.topic);
   for (const one of wanted) writer.response(one.message, one);
-  endStream(parts, caller, out);
-  if (wish.isRenewed)
-    for (const one of wanted) parts.renewal.add(session, heldBy(wish, one), one.message.reconsumeTimes);
+  endStream(deps, caller, out);
+  if (asked.isRenewed)
+    for (const one of wanted) deps.renewal.add(session, heldBy(asked, one), one.message.reconsumeTimes);
   return undefined;
 }
 
-function heldBy({ group, topic }: Wish, { handles, message, queueOffset }: PoppedMessage): Held {
+function heldBy({ group, topic }: ReceiveArguments, { handles, message, queueOffset }: PoppedMessage): Held {
   const handle = handles.of(queueOffset, message.physicalOffset);
   const liteTopic = message.system[Slot.LITE_TOPIC]?.toString() ?? null;
   return { group, topic, messageId: message.messageId.toString(), handle, liteTopic };
@@ -172,14 +176,14 @@ function pollTimeMs(
   { call, session }: Caller,
   request: ReceiveMessageRequest,
 ): number {
-  const least = config.grpcClientConsumerMinLongPollingTimeoutMillis;
+  const minMs = config.grpcClientConsumerMinLongPollingTimeoutMillis;
   const left = call.deadline - clock.monotonic();
-  const asked = request.longPollingTimeout
+  const askedMs = request.longPollingTimeout
     ? msOf(request.longPollingTimeout)
     : left - msOf(session.settings?.requestTimeout ?? { seconds: 3 }) / 2;
-  const pollMs = Math.min(Math.max(asked, least), config.grpcClientConsumerMaxLongPollingTimeoutMillis);
+  const pollMs = Math.min(Math.max(askedMs, minMs), config.grpcClientConsumerMaxLongPollingTimeoutMillis);
   if (pollMs <= left - RESERVE_MS) return Math.trunc(pollMs);
-  if (left >= least) return Math.trunc(left - RESERVE_MS);
+  if (left >= minMs) return Math.trunc(left - RESERVE_MS);
   const version = String(call.headers['x-mq-client-version'] ?? '');
   const text = 'The deadline time remaining is not enough for polling, please check network condition';
   // RocketMQ: older clients do not know the other code; the versions are compared as texts.
@@ -187,11 +191,11 @@ function pollTimeMs(
 }
 
 /** @throws ProxyError ILLEGAL_INVISIBLE_TIME */
-export function checkInvisibleTime({ config }: ProxyDependencies, ms: number, least: number): void {
-  const most = config.maxInvisibleTimeMills;
-  if (ms < least) throw new ProxyError(Code.ILLEGAL_INVISIBLE_TIME, `the invisibleTime is too small. min is ${least}`);
-  if (most > 0 && ms > most) {
-    throw new ProxyError(Code.ILLEGAL_INVISIBLE_TIME, `the invisibleTime is too large. max is ${most}`);
+export function checkInvisibleTime({ config }: ProxyDependencies, ms: number, minMs: number): void {
+  const maxMs = config.maxInvisibleTimeMills;
+  if (ms < minMs) throw new ProxyError(Code.ILLEGAL_INVISIBLE_TIME, `the invisibleTime is too small. min is ${minMs}`);
+  if (maxMs > 0 && ms > maxMs) {
+    throw new ProxyError(Code.ILLEGAL_INVISIBLE_TIME, `the invisibleTime is too large. max is ${maxMs}`);
   }
 }
 
@@ -227,26 +231,26 @@ function nothingIn(response: RemotingResponse): Status | undefined {
  * can't be decoded, becomes a dead letter. One that is a dead letter already is not copied again: it comes back until it is
  * acknowledged, or is passed over if it can't be decoded.
  */
-function isWanted(parts: ProxyDependencies, caller: Caller, popped: PoppedMessage, wish: Wish): boolean {
+function isWanted(deps: ProxyDependencies, caller: Caller, popped: PoppedMessage, asked: ReceiveArguments): boolean {
   const { message } = popped;
-  const { tagsSet } = wish.subscription;
+  const { tagsSet } = asked.subscription;
   const tag = message.system[Slot.TAGS];
   const isMatch = tagsSet.length === 0 || (tag !== undefined && tagsSet.includes(tag.toString().trim()));
-  const hasAttempts = message.reconsumeTimes < maxAttempts(wish.groupInfo) || isDeadLetterTopic(wish.topic);
+  const hasAttempts = message.reconsumeTimes < maxAttempts(asked.groupInfo) || isDeadLetterTopic(asked.topic);
   if (isMatch && hasAttempts && message.bodyFault === undefined) return true;
-  const held = heldBy(wish, popped);
-  const isForwarded = isMatch && !isDeadLetterTopic(wish.topic);
+  const held = heldBy(asked, popped);
+  const isForwarded = isMatch && !isDeadLetterTopic(asked.topic);
   if (isMatch && message.bodyFault !== undefined) {
-    const outcome = isForwarded ? `It is now a dead letter of ${wish.group}.` : `${wish.group} has passed over it.`;
-    reportUnreadable(parts.brokers, wish.topic, message, outcome);
+    const outcome = isForwarded ? `It is now a dead letter of ${asked.group}.` : `${asked.group} has passed over it.`;
+    reportUnreadable(deps.brokers, asked.topic, message, outcome);
   }
-  const done = (isForwarded ? forwardToDeadLetters : ackMessage)(parts, caller.session, held);
+  const done = (isForwarded ? forwardToDeadLetters : ackMessage)(deps, caller.session, held);
   done.catch((error: unknown) => {
-    parts.logger.warn(`message ${held.messageId} of ${held.group} comes again: ${errorText(error)}`);
+    deps.logger.warn(`message ${held.messageId} of ${held.group} comes again: ${errorText(error)}`);
   });
   return false;
 }
 
-function give(parts: ProxyDependencies, { session }: Caller, held: Held): void {
-  changeInvisibleTime(parts, session, held, parts.config.invisibleTimeMillisWhenClear, true).catch(() => {});
+function giveBack(deps: ProxyDependencies, { session }: Caller, held: Held): void {
+  changeInvisibleTime(deps, session, held, deps.config.invisibleTimeMillisWhenClear, true).catch(() => {});
 }

@@ -25,44 +25,39 @@ const MIN_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 86_400_000;
 
 export async function changeInvisibleDuration(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: ChangeInvisibleDurationRequest,
 ): Promise<ChangeInvisibleDurationResponse> {
   const topic = topicName(request.topic);
   const group = groupName(request.group);
   const asked = msOf(request.invisibleDuration);
-  checkInvisibleTime(parts, asked, 0);
-  const { failures, held } = await newest(parts, caller, group, topic, request);
+  checkInvisibleTime(deps, asked, 0);
+  const { failures, held } = await newest(deps, caller, group, topic, request);
   const suspend = request.suspend === true;
   // Only the messages of push consumers have a count of failures here.
-  const ms = failures === undefined ? asked : Math.max(asked, await leastPauseMs(parts, group, failures, suspend));
-  const receiptHandle = await heldMessages.changeInvisibleTime(parts, caller.session, held, ms, suspend);
+  const ms = failures === undefined ? asked : Math.max(asked, await minPauseMs(deps, group, failures, suspend));
+  const receiptHandle = await heldMessages.changeInvisibleTime(deps, caller.session, held, ms, suspend);
   return { status: OK, receiptHandle };
 }
 
 /** Unlike RocketMQ, the proxy keeps the group's policy itself, because the Node client returns a failed message at once. */
-async function leastPauseMs(
-  parts: ProxyDependencies,
-  group: string,
-  failures: number,
-  suspend: boolean,
-): Promise<number> {
+async function minPauseMs(deps: ProxyDependencies, group: string, failures: number, suspend: boolean): Promise<number> {
   // A suspended message has not failed.
   if (suspend) return MIN_RETRY_MS;
-  const info = (await parts.brokers.group(group).catch(() => undefined)) ?? UNKNOWN_GROUP;
+  const info = (await deps.brokers.group(group).catch(() => undefined)) ?? UNKNOWN_GROUP;
   return Math.max(MIN_RETRY_MS, Math.min(retryDelayMs(info, failures), MAX_RETRY_MS));
 }
 
 export async function forwardMessageToDeadLetterQueue(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: ForwardMessageToDeadLetterQueueRequest,
 ): Promise<StatusResponse> {
   const topic = topicName(request.topic);
   const group = groupName(request.group);
-  const { held } = await newest(parts, caller, group, topic, request);
-  await heldMessages.forwardToDeadLetters(parts, caller.session, held);
+  const { held } = await newest(deps, caller, group, topic, request);
+  await heldMessages.forwardToDeadLetters(deps, caller.session, held);
   return { status: OK };
 }
 

@@ -1,5 +1,6 @@
 // QueryRoute and QueryAssignment tell a client a topic's queues and their endpoints. RocketMQ: RouteActivity.
 
+import { splitAddress } from '../../remoting/index.ts';
 import type { TopicInfo, TopicQueues } from '../brokers/brokers.ts';
 import { readable, WRITE, writable } from '../brokers/queue-choice.ts';
 import { acceptedTypes } from '../messages/message-type.ts';
@@ -21,8 +22,8 @@ import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 export const ANY_QUEUE = -1;
 
 /** The topic from the cache, if it is there. @throws as `lookUpTopic` */
-export async function topicOf(parts: ProxyDependencies, name: string): Promise<TopicInfo> {
-  return parts.brokers.knownTopic(name) ?? (await lookUpTopic(parts, name));
+export async function topicOf(deps: ProxyDependencies, name: string): Promise<TopicInfo> {
+  return deps.brokers.knownTopic(name) ?? (await lookUpTopic(deps, name));
 }
 
 /** @throws ProxyError TOPIC_NOT_FOUND, in the words of a name server; GantryError if nobody can tell */
@@ -34,11 +35,11 @@ export async function lookUpTopic({ brokers }: ProxyDependencies, name: string):
 }
 
 export async function queryRoute(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: QueryRouteRequest,
 ): Promise<QueryRouteResponse> {
-  const { awaitsMaster, messageType, queues } = await lookUpTopic(parts, topicName(request.topic));
+  const { awaitsMaster, messageType, queues } = await lookUpTopic(deps, topicName(request.topic));
   const endpoints = endpointsFor(request.endpoints, caller);
   const acceptMessageTypes = acceptedTypes(messageType);
   // A producer that got no writable queue would not send until its next poll of the route, long after the master is back.
@@ -70,13 +71,13 @@ function queuesOf(
 }
 
 export async function queryAssignment(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: QueryAssignmentRequest,
 ): Promise<QueryAssignmentResponse> {
   const name = topicName(request.topic);
-  const group = await parts.brokers.group(groupName(request.group));
-  const { queues } = await lookUpTopic(parts, name);
+  const group = await deps.brokers.group(groupName(request.group));
+  const { queues } = await lookUpTopic(deps, name);
   const endpoints = endpointsFor(request.endpoints, caller);
   const isByQueue = group?.consumeMessageOrderly === true && !group.attributes.has('lite.bind.topic');
   const assignments = queues
@@ -97,9 +98,7 @@ export async function queryAssignment(
  */
 function endpointsFor(asked: Endpoints | null, { call }: Caller): Endpoints {
   if (asked !== null && asked.addresses.length > 0) return asked;
-  const address = call.peer.localAddress;
-  const colon = address.lastIndexOf(':');
-  const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
+  const { host, port } = splitAddress(call.peer.localAddress);
   const scheme = host.includes(':') ? 2 : 1;
-  return { scheme, addresses: [{ host, port: Number(address.slice(colon + 1)) }] };
+  return { scheme, addresses: [{ host, port }] };
 }

@@ -1,5 +1,6 @@
 // SendMessage, for all types of messages. RocketMQ: SendMessageActivity, ProducerProcessor.
 
+import { decodeOffsetMessageId } from '../../message/index.ts';
 import { type AnswerListener, type ExtFields, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerLink, Queue, TopicInfo } from '../brokers/brokers.ts';
 import { queueToWrite } from '../brokers/queue-choice.ts';
@@ -14,7 +15,6 @@ import { OK, ProxyError, refusalOf, status, statusOf } from '../protocol/proxy-e
 import type { Status } from '../protocol/types.ts';
 import { WireWriter } from '../protocol/wire-writer.ts';
 import { beginWithStatus, EntriesAnswer, endAnswer, type ResultEntry, writeStatus } from './answers.ts';
-import { offsetIn } from './offset-ids.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { lookUpTopic, topicOf } from './routes.ts';
 
@@ -36,7 +36,7 @@ const PROPERTIES = new WireWriter();
 
 /** Returns a promise only if the topic has to be looked up first. `found` is the result of that. */
 export function sendMessage(
-  parts: ProxyDependencies,
+  deps: ProxyDependencies,
   caller: Caller,
   request: SendRequest,
   found?: TopicInfo,
@@ -47,14 +47,14 @@ export function sendMessage(
   const answer = new EntriesAnswer(caller.call, messages.length);
   // Validate all messages before any is stored.
   PROPERTIES.clear();
-  const sends = messages.map((message, index) => new Send(parts, answer, index, message, topic));
-  const info = found ?? parts.brokers.knownTopic(topic);
+  const sends = messages.map((message, index) => new Send(deps, answer, index, message, topic));
+  const info = found ?? deps.brokers.knownTopic(topic);
   // A topic that was waiting for a master may have one by now.
   if (info === undefined || (info.awaitsMaster && found === undefined))
-    return lookUpTopic(parts, topic).then((result) => sendMessage(parts, caller, request, result));
-  if (info.messageType !== sends[0]!.type && isChecked(parts, topic)) expectType(info.messageType, sends[0]!.type);
+    return lookUpTopic(deps, topic).then((result) => sendMessage(deps, caller, request, result));
+  if (info.messageType !== sends[0]!.type && isChecked(deps, topic)) expectType(info.messageType, sends[0]!.type);
   for (const send of sends) {
-    const queue = queueToWrite(parts, topic, info.queues, send.queueKey);
+    const queue = queueToWrite(deps, topic, info.queues, send.queueKey);
     if (queue === undefined) send.failed(noQueue(topic, info));
     else send.start(caller.session.link, topic, queue);
   }
@@ -68,8 +68,8 @@ function noQueue(topic: string, { awaitsMaster }: TopicInfo): ProxyError {
 }
 
 /** @throws ProxyError MESSAGE_PROPERTY_CONFLICT_WITH_TYPE */
-export async function checkType(parts: ProxyDependencies, topic: string, type: MessageTypeName): Promise<void> {
-  if (isChecked(parts, topic)) expectType((await topicOf(parts, topic)).messageType, type);
+export async function checkType(deps: ProxyDependencies, topic: string, type: MessageTypeName): Promise<void> {
+  if (isChecked(deps, topic)) expectType((await topicOf(deps, topic)).messageType, type);
 }
 
 function isChecked({ config }: ProxyDependencies, topic: string): boolean {
@@ -177,7 +177,7 @@ class Send implements AnswerListener, ResultEntry {
       brokerName: this.#brokerName,
       messageId: this.#message.messageId.toString(),
       queueOffset: this.#queueOffset,
-      commitLogOffset: offsetIn(String(ext['msgId'])),
+      commitLogOffset: decodeOffsetMessageId(String(ext['msgId'])).offset,
     });
   }
 }

@@ -16,7 +16,7 @@ const RESOLUTIONS: ReadonlyMap<number, number> = new Map([
 ]);
 
 export async function endTransaction(
-  _parts: ProxyDependencies,
+  _deps: ProxyDependencies,
   { session }: Caller,
   request: EndTransactionRequest,
 ): Promise<StatusResponse> {

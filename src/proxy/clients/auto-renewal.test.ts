@@ -62,7 +62,7 @@ test('a client whose connection has closed gets no renewal, and soon leaves its 
   const clock = new FakeClock();
   const link = { ask: t.mock.fn(), leave: t.mock.fn(), close() {} };
   const brokers = { connect: () => link } as unknown as Brokers;
-  const sessions = new ClientSessions(brokers, defaultProxyConfig(), clock, silentLogger);
+  const sessions = new ClientSessions({ brokers, config: defaultProxyConfig(), clock, logger: silentLogger }, () => {});
   const renewal = new AutoRenewal(defaultProxyConfig(), clock, silentLogger, brokers);
   const call = { headers: { 'x-mq-client-id': 'c' }, peer: {}, isConnected: true };
   const session = sessions.of(call as never);

@@ -15,6 +15,8 @@ const CUT_OFF_MS = 15_000;
 /** Anybody can make up client ids. */
 const MAX_SESSIONS = 100_000;
 
+type SessionsDependencies = { brokers: Brokers; config: ProxyConfig; clock: Clock; logger: Logger };
+
 export class ClientSessions {
   readonly #brokers: Brokers;
   readonly #config: ProxyConfig;
@@ -22,10 +24,11 @@ export class ClientSessions {
   readonly #logger: Logger;
   readonly #sessions = new Map<string, ClientSession>();
   readonly #sweeper: Timer;
-  /** Told of clients that have gone. */
-  onGone: (session: ClientSession) => void = () => {};
+  readonly #gone: (session: ClientSession) => void;
 
-  constructor(brokers: Brokers, config: ProxyConfig, clock: Clock, logger: Logger) {
+  /** `gone` is called for each client that has signed off or is presumed gone. */
+  constructor({ brokers, config, clock, logger }: SessionsDependencies, gone: (session: ClientSession) => void) {
+    this.#gone = gone;
     this.#brokers = brokers;
     this.#config = config;
     this.#clock = clock;
@@ -51,7 +54,7 @@ export class ClientSessions {
   end(session: ClientSession): void {
     if (this.#sessions.get(session.clientId) !== session) return;
     this.#sessions.delete(session.clientId);
-    this.onGone(session);
+    this.#gone(session);
     session.close();
   }
 

@@ -1,10 +1,10 @@
 // Operations on a held message: acknowledge it, change its invisible time, or dead-letter it. Each is one request to
 // the broker in the receipt handle. RocketMQ: ConsumerProcessor, ProducerProcessor.
 
+import type { Clock } from '../../common/index.ts';
 import { realTopicOf } from '../../message/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode } from '../../remoting/index.ts';
 import type { BrokerRequest } from '../brokers/brokers.ts';
-import type { ProxyDependencies } from '../calls/proxy-dependencies.ts';
 import { checkNotExpired, type ProxyHandle, proxyHandleText } from '../messages/receipt-handles.ts';
 import { Code } from '../protocol/codes.ts';
 import { expectSuccess, ProxyError } from '../protocol/proxy-error.ts';
@@ -24,7 +24,7 @@ export interface Held {
   readonly liteTopic: string | null;
 }
 
-type Clocked = Pick<ProxyDependencies, 'clock'>;
+type Clocked = { readonly clock: Clock };
 
 function fieldsOf({ group, handle, liteTopic, topic }: Held): ExtFields {
   return {
@@ -82,13 +82,13 @@ export async function changeInvisibleTime(
 
 /** Copies the message to the group's dead letters and acknowledges it. @throws ProxyError, GantryError REMOTING_... */
 export async function forwardToDeadLetters(
-  parts: Clocked,
+  deps: Clocked,
   session: ClientSession,
   held: Held,
 ): Promise<RemotingResponse> {
   const { group, handle, messageId, topic } = held;
   // If the handle has expired, another consumer may have the message by now.
-  checkNotExpired(handle, parts.clock.now());
+  checkNotExpired(handle, deps.clock.now());
   if (handle.commitLogOffset < 0) throw new ProxyError(Code.INVALID_RECEIPT_HANDLE, 'commit log offset is empty');
   const response = await session.link.ask({
     brokerName: handle.brokerName,
@@ -105,5 +105,5 @@ export async function forwardToDeadLetters(
     timeoutMs: TIMEOUT_MS,
   });
   expectSuccess(response);
-  return ackMessage(parts, session, held);
+  return ackMessage(deps, session, held);
 }

@@ -51,8 +51,8 @@ export function checkBody(config: ProxyConfig, { length }: Uint8Array): void {
   if (config.enableMessageBodyEmptyCheck && length === 0) {
     refuse(Code.MESSAGE_BODY_EMPTY, 'message body cannot be empty');
   }
-  const most = config.maxMessageSize;
-  if (most > 0 && length > most) refuse(Code.MESSAGE_BODY_TOO_LARGE, `message body cannot exceed the max ${most}`);
+  const max = config.maxMessageSize;
+  if (max > 0 && length > max) refuse(Code.MESSAGE_BODY_TOO_LARGE, `message body cannot exceed the max ${max}`);
 }
 
 /** Flags of the record: how the body is encoded, and whether it is half of a transaction. */
@@ -85,9 +85,9 @@ export class PropertiesWriter {
     const start = this.#out.length;
     const { bornHost, deliveryTimestamp, messageId, priority } = message;
     if (!message.hasSystemProperties) refuse(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty');
-    const most = this.#config.maxUserPropertySize;
-    if (this.#userProperties(message) + this.#tag(message.tag) + this.#keys(message.keys) > most) {
-      refuse(Code.MESSAGE_PROPERTIES_TOO_LARGE, `the total size of user property is too large, max is ${most}`);
+    const max = this.#config.maxUserPropertySize;
+    if (this.#userProperties(message) + this.#tag(message.tag) + this.#keys(message.keys) > max) {
+      refuse(Code.MESSAGE_PROPERTIES_TOO_LARGE, `the total size of user property is too large, max is ${max}`);
     }
     if (isBlank(messageId)) refuse(Code.ILLEGAL_MESSAGE_ID, 'message id cannot be empty');
     checkCharacters(messageId, Code.ILLEGAL_MESSAGE_ID, 'message id');
@@ -116,9 +116,8 @@ export class PropertiesWriter {
   /** This and the next two return the bytes that count towards maxUserPropertySize. */
   #userProperties({ userProperties }: SentMessage): number {
     if (userProperties === undefined) return 0;
-    const most = this.#config.userPropertyMaxNum;
-    if (userProperties.size > most)
-      refuse(Code.MESSAGE_PROPERTIES_TOO_LARGE, `too many user properties, max is ${most}`);
+    const max = this.#config.userPropertyMaxNum;
+    if (userProperties.size > max) refuse(Code.MESSAGE_PROPERTIES_TOO_LARGE, `too many user properties, max is ${max}`);
     let bytes = 0;
     for (const [key, { name, value }] of userProperties) {
       if (RESERVED_PROPERTIES.has(key)) refuse(Code.ILLEGAL_MESSAGE_PROPERTY_KEY, `property is used by system: ${key}`);
@@ -159,28 +158,27 @@ export class PropertiesWriter {
   #transaction({ orphanedTransactionRecoveryDuration: recovery }: SentMessage): void {
     this.#add(TRAN_MSG, 'true');
     if (recovery === null) return;
-    const most = this.#config.maxTransactionRecoverySecond;
-    if (most > 0 && recovery.seconds > most) {
-      refuse(Code.BAD_REQUEST, `the max transaction recovery time of message is too large, max is ${most}`);
+    const max = this.#config.maxTransactionRecoverySecond;
+    if (max > 0 && recovery.seconds > max) {
+      refuse(Code.BAD_REQUEST, `the max transaction recovery time of message is too large, max is ${max}`);
     }
     this.#add(CHECK_IMMUNITY_TIME, recovery.seconds);
   }
 
   #delivery(atMs: number): void {
-    const { maxDelayTimeMills: most, messageDelayLevel, useDelayLevel } = this.#config;
+    const { maxDelayTimeMills: max, messageDelayLevel, useDelayLevel } = this.#config;
     const delayMs = atMs - this.#clock.now();
-    if (most > 0 && delayMs > most) {
-      refuse(Code.ILLEGAL_DELIVERY_TIME, `the max delay time of message is too large, max is ${most}`);
+    if (max > 0 && delayMs > max) {
+      refuse(Code.ILLEGAL_DELIVERY_TIME, `the max delay time of message is too large, max is ${max}`);
     }
     if (useDelayLevel) this.#add(DELAY, delayLevelOf(messageDelayLevel, delayMs));
     this.#add(TIMER_DELIVER_MS, atMs);
   }
 
   #messageGroup(group: Text): void {
-    const most = this.#config.maxMessageGroupSize;
+    const max = this.#config.maxMessageGroupSize;
     checkText(group, Code.ILLEGAL_MESSAGE_GROUP, 'message group');
-    if (most > 0 && group.length >= most)
-      refuse(Code.ILLEGAL_MESSAGE_GROUP, `message group exceed the max size ${most}`);
+    if (max > 0 && group.length >= max) refuse(Code.ILLEGAL_MESSAGE_GROUP, `message group exceed the max size ${max}`);
     this.#add(SHARDING_KEY, group);
   }
 

@@ -19,12 +19,6 @@ export function encodeTransactionId({ brokerName, commitLogOffset, messageId, qu
 export function decodeTransactionId(text: string): TransactionId | undefined {
   const match = /^(.+) (\d{1,15}) (\d{1,15}) (\S+)$/.exec(Buffer.from(text, 'base64url').toString('utf8'));
   if (match === null) return undefined;
-  const [, brokerName, commitLogOffset, queueOffset, messageId] = match as unknown as [
-    string,
-    string,
-    string,
-    string,
-    string,
-  ];
+  const [, brokerName = '', commitLogOffset, queueOffset, messageId = ''] = match;
   return { brokerName, messageId, queueOffset: Number(queueOffset), commitLogOffset: Number(commitLogOffset) };
 }

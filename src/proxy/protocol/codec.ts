@@ -1,6 +1,7 @@
 // Turns messages of the protocol into bytes and back, with the protobuf library.
 
 import protobuf from 'protobufjs';
+import { bufferOf } from '../../common/index.ts';
 import { PACKAGE } from './definition.ts';
 import { SCHEMA } from './schema.ts';
 
@@ -28,7 +29,7 @@ export function codecOf<T>(name: string, packageName: string = PACKAGE): Codec<T
   // A new writer would grow its buffer several times for each message.
   let spare: protobuf.Writer | undefined;
   return {
-    decode: (bytes) => type.decode(new NumberReader(asBuffer(bytes))) as unknown as T,
+    decode: (bytes) => type.decode(new NumberReader(bufferOf(bytes))) as unknown as T,
     encode: (message) => {
       const writer = spare ?? new protobuf.BufferWriter();
       spare = undefined;
@@ -37,8 +38,4 @@ export function codecOf<T>(name: string, packageName: string = PACKAGE): Codec<T
       return bytes;
     },
   };
-}
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

@@ -11,7 +11,7 @@ const BYTES = 2;
 const GROUP = 3;
 const GROUP_END = 4;
 const FIXED_32 = 5;
-const DEEPEST_GROUP = 100;
+const MAX_GROUP_DEPTH = 100;
 
 const NAMES = new Repeated((bytes) => checkedText(bytes, 0, bytes.length).toString());
 
@@ -82,7 +82,7 @@ export class WireReader {
   #skip(field: number, type: number, depth: number): void {
     if (type === FIXED_64 || type === FIXED_32) this.#pass(type === FIXED_64 ? 8 : 4);
     else if (type !== GROUP) throw this.#fault(`invalid wire type ${type}`);
-    else if (depth >= DEEPEST_GROUP) throw this.#fault('max depth exceeded');
+    else if (depth >= MAX_GROUP_DEPTH) throw this.#fault('max depth exceeded');
     else for (let tag = this.#uint32(); tag !== 8 * field + GROUP_END; tag = this.#uint32()) this.#read(tag, depth + 1);
     this.field = 0;
   }

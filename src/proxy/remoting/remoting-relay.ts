@@ -84,15 +84,15 @@ const SENDS: ReadonlySet<number> = new Set([
 const SHORT_HEADERS: ReadonlySet<number> = new Set([RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_BATCH_MESSAGE]);
 
 export class RemotingRelay {
-  readonly #parts: RelayDependencies;
+  readonly #deps: RelayDependencies;
   readonly #server: RemotingServer;
   /** Brokers that any client has used or got in a route. Every client is announced to all of them. */
   readonly #brokerNames = new Set<string>();
 
-  constructor(parts: RelayDependencies) {
-    const { access, cluster, own } = parts;
-    this.#parts = parts;
-    this.#server = own?.broker.server ?? new RemotingServer(parts);
+  constructor(deps: RelayDependencies) {
+    const { access, cluster, own } = deps;
+    this.#deps = deps;
+    this.#server = own?.broker.server ?? new RemotingServer(deps);
     if (own === undefined && access.enabled) this.#server.setGuard(new RemotingGuard(access, cluster!.name));
   }
 
@@ -103,7 +103,7 @@ export class RemotingRelay {
 
   /** A broker ends its connections itself, in order. */
   async close(): Promise<void> {
-    if (this.#parts.own === undefined) await this.#server.close(STOP_GRACE_MS);
+    if (this.#deps.own === undefined) await this.#server.close(STOP_GRACE_MS);
   }
 
   /** Returns false to leave a request to the server: to the broker of this process, or to be refused as unknown. */
@@ -120,7 +120,7 @@ export class RemotingRelay {
 
   #handle(client: Client, request: Request): Answer | undefined {
     const { code, header } = request;
-    const { cluster, own } = this.#parts;
+    const { cluster, own } = this.#deps;
     if (code === RequestCode.GET_ROUTEINFO_BY_TOPIC) return this.#route(client, header.get('topic') ?? '');
     if (cluster === undefined) return undefined;
     if (FORWARDED.has(code)) {
@@ -153,7 +153,7 @@ export class RemotingRelay {
   }
 
   #staysHere(brokerName: string | undefined): boolean {
-    const { own } = this.#parts;
+    const { own } = this.#deps;
     if (own === undefined) return false;
     return !brokerName || own.isMasterOf(brokerName) || brokerName.startsWith(LOGIC_BROKER_PREFIX);
   }
@@ -176,7 +176,7 @@ export class RemotingRelay {
 
   /** A broker in this process checks no types on its own port, so its proxy checks none for the other brokers either. */
   async #checkType(topic: string, propertiesText: string): Promise<void> {
-    const { config, own, topics } = this.#parts;
+    const { config, own, topics } = this.#deps;
     if (own !== undefined || !config.enableTopicMessageTypeCheck || !isTyped(topic)) return;
     const properties = parseProperties(propertiesText);
     if (properties.has(TRANSFER_FLAG)) return;
@@ -186,7 +186,7 @@ export class RemotingRelay {
   }
 
   #ask(client: Client, request: KeptRequest, brokerName: string, topic = '', timeoutMs = ANSWER_MS): Answer {
-    return this.#parts.cluster!.ask({ brokerName, topic }, async (address) => {
+    return this.#deps.cluster!.ask({ brokerName, topic }, async (address) => {
       this.#brokerNames.add(brokerName);
       return await this.#connectionsOf(client).ask(address, brokerName, request, timeoutMs);
     });
@@ -196,7 +196,7 @@ export class RemotingRelay {
     const { channel } = client;
     if (!channel.isOpen) throw new ProxyError(Code.BAD_REQUEST, 'the client has gone');
     client.connections ??= new ClientConnections(
-      this.#parts.cluster!.client.settings,
+      this.#deps.cluster!.client.settings,
       ({ body, code, ext, oneway }) =>
         oneway ? void channel.sendOneway(code, ext, body) : channel.invoke(code, ext, body, WAITING_ANSWER_MS),
       () => client.heartbeat,
@@ -207,7 +207,7 @@ export class RemotingRelay {
   /** Clients lock queues only at a master. A slave has a table of its own, and would grant a lock a second time. */
   async #lock(client: Client, request: KeptRequest, brokerName: string | undefined): Answer {
     if (brokerName === undefined) return answerOf(ResponseCode.SYSTEM_ERROR, 'MessageQueue set is empty');
-    await this.#parts.cluster!.client.masterAddress({ topic: brokerName, brokerName, queueId: 0 });
+    await this.#deps.cluster!.client.masterAddress({ topic: brokerName, brokerName, queueId: 0 });
     return await this.#ask(client, request, brokerName);
   }
 
@@ -230,7 +230,7 @@ export class RemotingRelay {
    * A client that is no member, such as mqadmin, finds the brokers by the group's retry topic.
    */
   async #brokersOfGroup({ heartbeat }: Client, group: string): Promise<string[]> {
-    const { cluster, topics } = this.#parts;
+    const { cluster, topics } = this.#deps;
     const subscribed = heartbeat === undefined ? [] : topicsIn(heartbeat.body, group);
     const names = subscribed.length > 0 ? subscribed : [`%RETRY%${group}`];
     const found = await Promise.all(names.map((name) => topics.get(name).catch(() => undefined)));
@@ -242,16 +242,16 @@ export class RemotingRelay {
   async #askOwn({ channel }: Client, request: KeptRequest): Answer {
     const { language, localAddress, remoteAddress } = channel;
     const peer = { language, localAddress, remoteAddress, asked: () => undefined, dropped() {} };
-    const link = new OwnLink(this.#parts.own!, peer);
+    const link = new OwnLink(this.#deps.own!, peer);
     return await link.ask(request).finally(() => link.close());
   }
 
   /** Never rejects. A broker that is slow to answer does not make the client's request time out. */
   async #tellAll(client: Client, request: KeptRequest): Answer {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     let refusal: RemotingResponse | undefined;
     client.heartbeat = request.code === RequestCode.HEART_BEAT ? request : undefined;
-    const told = this.#otherBrokers().map(async (name) => {
+    const requests = this.#otherBrokers().map(async (name) => {
       try {
         const answer = await this.#ask(client, request, name);
         if (answer?.code !== ResponseCode.SUCCESS) refusal ??= answer;
@@ -259,17 +259,17 @@ export class RemotingRelay {
         logger.debug(`${name} was not told of a client: ${errorText(error)}`);
       }
     });
-    await briefly(clock, Promise.all(told));
+    await briefly(clock, Promise.all(requests));
     return refusal ?? answerOf(ResponseCode.SUCCESS, '');
   }
 
   async #route({ channel }: Client, name: string): Answer {
-    const { config, own, topics } = this.#parts;
+    const { config, own, topics } = this.#deps;
     const topic = await topics.fresh(name);
     if (topic === undefined) return answerOf(ResponseCode.TOPIC_NOT_EXIST, noRouteText(name));
     for (const { brokerName } of topic.queues) this.#brokerNames.add(brokerName);
     const host = config.remotingAccessAddr || (own?.broker.context.config.brokerIP1 ?? '');
-    const route = await routeThrough(this.#parts, name, topic, proxyAddress(channel, host));
+    const route = await routeThrough(this.#deps, name, topic, proxyAddress(channel, host));
     return { ...answerOf(ResponseCode.SUCCESS, undefined), body: toJsonBytes(route) };
   }
 }

@@ -1,4 +1,4 @@
-// One gRPC call. What comes in goes to `onMessage`, `onEnd` and `onCancel`; what goes out is `write` and `end`.
+// This is one gRPC call. Its handler takes the client's messages with `readWith`, and answers with `write` and `end`.
 
 import type { Claim } from '../../remoting/index.ts';
 import { escapeStatusText, GrpcStatus, StreamFault, timeoutMs } from '../protocol/grpc-status.ts';
@@ -34,24 +34,29 @@ export interface StatusLine {
 
 const OK: StatusLine = { status: GrpcStatus.OK, text: '' };
 const NO_FRAMES = Buffer.alloc(0);
-const ignore = (): void => {};
 
-/** Gets the message `bytes[start, end)`. These bytes never change. */
-export type MessageHandler = (call: GrpcCall, bytes: Buffer, start: number, end: number) => void;
+/** Takes what the client sends on a call. Unary calls of one method share one such object. */
+export interface CallReader {
+  /** Gets the message `bytes[start, end)`. These bytes never change. */
+  message?(call: GrpcCall, bytes: Buffer, start: number, end: number): void;
+  /** If a reader has this method, the client's bytes are dropped unread, and it is called for each piece. */
+  skipped?(): void;
+  /** Called when the client has sent its last message. */
+  ended?(call: GrpcCall): void;
+}
+
+/** Learns when a call that is still open should end early. */
+export interface CallWatcher {
+  /** Called when the client has gone, or does not want the answer any more. It is not called after `end`. */
+  cancelled?(): void;
+  /** Called when the proxy stops. A call that is only waiting should end. */
+  stopping(): void;
+}
 
 export class GrpcCall {
   readonly id: number;
   readonly headers: Headers;
   readonly peer: GrpcPeer;
-  onMessage: MessageHandler = ignore;
-  /** If this is set, the client's bytes are dropped instead of being read as messages, and it hears of each piece. */
-  onBytes: (() => void) | undefined;
-  /** The client has sent its last message. */
-  onEnd: (call: GrpcCall) => void = ignore;
-  /** The client has gone, or does not want the answer any more. Not called after `end`. */
-  onCancel: () => void = ignore;
-  /** Called when the proxy stops. A call that is only waiting should end. */
-  onStop: () => void = ignore;
 
   /** The length of the longest message. A handler may lower it before the first one arrives. */
   messageLimit = 0;
@@ -79,6 +84,8 @@ export class GrpcCall {
   /** Only for messages that are compressed, or don't come one to a frame. */
   #reader: MessageReader | undefined;
   #open = true;
+  #input: CallReader | undefined;
+  #watcher: CallWatcher | undefined;
 
   constructor(id: number, headers: Headers, peer: GrpcPeer, beganAt: number, window: number, output: CallOutput) {
     this.id = id;
@@ -119,10 +126,19 @@ export class GrpcCall {
     return this.#output.isBackedUp;
   }
 
-  /** From now on, drops what the client sends. */
-  ignoreInput(): void {
-    this.onMessage = ignore;
-    this.onEnd = ignore;
+  /** Hands what the client sends from now on to `reader`. Without a reader it is dropped. */
+  readWith(reader: CallReader | undefined): void {
+    this.#input = reader;
+  }
+
+  /** Sets the one watcher of this call. */
+  watch(watcher: CallWatcher): void {
+    this.#watcher = watcher;
+  }
+
+  /** Tells the watcher that the proxy stops. */
+  stop(): void {
+    this.#watcher?.stopping();
   }
 
   /** Sends one message. */
@@ -149,7 +165,7 @@ export class GrpcCall {
   abort(status: number, text: string): void {
     if (!this.#open) return;
     this.end(undefined, status, text);
-    this.onCancel();
+    this.#watcher?.cancelled?.();
   }
 
   /** Ends the connection that the call came by. */
@@ -160,9 +176,9 @@ export class GrpcCall {
   /** Takes `bytes[start, end)` of the client. */
   input(bytes: Buffer, start: number, end: number): void {
     if (!this.#open || start === end) return;
-    if (this.onBytes !== undefined) this.onBytes();
+    if (this.#input?.skipped !== undefined) this.#input.skipped();
     else if (this.carried === 0 && isOneMessage(bytes, start, end, this.messageLimit))
-      this.onMessage(this, bytes, start + HEAD_BYTES, end);
+      this.#input?.message?.(this, bytes, start + HEAD_BYTES, end);
     else this.#assemble(bytes.subarray(start, end));
   }
 
@@ -171,7 +187,7 @@ export class GrpcCall {
     try {
       this.#reader.read(bytes, (message) => {
         this.claim?.arrived();
-        if (this.#open) this.onMessage(this, message, 0, message.length);
+        if (this.#open) this.#input?.message?.(this, message, 0, message.length);
       });
     } catch (error) {
       if (!(error instanceof StreamFault)) throw error;
@@ -182,7 +198,7 @@ export class GrpcCall {
   /** The client has sent its last byte. */
   endInput(): void {
     if (this.carried > 0) this.abort(GrpcStatus.INTERNAL, 'the request ends in the middle of a message');
-    if (this.#open) this.onEnd(this);
+    if (this.#open) this.#input?.ended?.(this);
   }
 
   /** The client has gone. */
@@ -190,6 +206,6 @@ export class GrpcCall {
     if (!this.#open) return;
     this.#open = false;
     this.#reader = undefined;
-    this.onCancel();
+    this.#watcher?.cancelled?.();
   }
 }

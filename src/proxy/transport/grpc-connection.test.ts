@@ -26,8 +26,10 @@ function connected(t: TestContext, greeting?: Buffer) {
     logger,
     idleMs: IDLE_MS,
     method: () => (call) => {
-      call.onMessage = (_, bytes, start, end) =>
-        call.end(Buffer.from(`${bytes.subarray(start, end)} from ${call.headers['x-mq-client-id']}`));
+      call.readWith({
+        message: (_, bytes, start, end) =>
+          call.end(Buffer.from(`${bytes.subarray(start, end)} from ${call.headers['x-mq-client-id']}`)),
+      });
     },
   });
   t.after(() => server.close());

@@ -125,7 +125,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     if (this.#isEnding) return;
     this.#isEnding = true;
     this.#output.goAway(this.#lastId, Fault.NO_ERROR, '');
-    for (const call of this.calls.values()) call.onStop();
+    for (const call of this.calls.values()) call.stop();
     this.#endIfQuiet();
   }
 
@@ -259,7 +259,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   onSettings(settings: ReadonlyMap<number, number>): void {
     const output = this.#output;
     output.owesTableSize ||= settings.has(SETTING.HEADER_TABLE_SIZE);
-    output.mostFrameBytes = Math.min(settings.get(SETTING.MAX_FRAME_SIZE) ?? output.mostFrameBytes, MAX_FRAME_BYTES);
+    output.maxFrameBytes = Math.min(settings.get(SETTING.MAX_FRAME_SIZE) ?? output.maxFrameBytes, MAX_FRAME_BYTES);
     const more = (settings.get(SETTING.INITIAL_WINDOW_SIZE) ?? this.#callWindow) - this.#callWindow;
     this.#callWindow += more;
     for (const call of more === 0 ? [] : this.calls.values()) {
@@ -354,7 +354,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   /** Sends as much of `bytes[0, length)` as there is room for, and returns how much that was. */
   #sendData(call: GrpcCall, bytes: Uint8Array, length: number): number {
     for (let at = 0; ; ) {
-      const count = Math.min(length - at, this.#window, call.window, this.#output.mostFrameBytes);
+      const count = Math.min(length - at, this.#window, call.window, this.#output.maxFrameBytes);
       if (count <= 0) return at;
       this.#output.frame(FrameType.DATA, 0, call.id, bytes, at, at + count);
       this.#window -= count;

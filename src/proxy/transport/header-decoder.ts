@@ -156,9 +156,9 @@ export class HeaderDecoder {
 
   /** A number whose first bits are the last `bits` of the next byte. */
   #integer(bits: number): number {
-    const most = (1 << bits) - 1;
-    let value = this.#byte() & most;
-    if (value < most) return value;
+    const max = (1 << bits) - 1;
+    let value = this.#byte() & max;
+    if (value < max) return value;
     for (let shift = 0; shift <= 21; shift += 7) {
       const byte = this.#byte();
       value += (byte & 0x7f) << shift;

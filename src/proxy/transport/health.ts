@@ -54,10 +54,9 @@ export class Health {
 
   #serve(call: GrpcCall, handle: (service: string) => Promise<void>): void {
     onRequests(call, REQUEST, ({ service }) => {
-      call.ignoreInput();
+      call.readWith(undefined);
       void handle(service);
     });
-    call.onEnd = () => call.end(undefined, GrpcStatus.INTERNAL, 'Half-closed without a request');
   }
 
   async #check(call: GrpcCall, service: string): Promise<void> {
@@ -67,10 +66,10 @@ export class Health {
   }
 
   async #watch(call: GrpcCall, service: string): Promise<void> {
-    call.onStop = () => call.end(undefined, GrpcStatus.UNAVAILABLE, 'the proxy stops');
+    const stopping = (): void => call.end(undefined, GrpcStatus.UNAVAILABLE, 'the proxy stops');
+    call.watch({ stopping, cancelled: () => this.#watchers.delete(call) });
     if (!isKnown(service)) return call.write(RESPONSE.encode({ status: ServingStatus.SERVICE_UNKNOWN }));
     this.#watchers.set(call, undefined);
-    call.onCancel = () => this.#watchers.delete(call);
     await this.#look();
     this.#tellWatchers();
   }
@@ -91,8 +90,8 @@ export class Health {
 
   #tellWatchers(): void {
     const status = this.#status;
-    for (const [call, told] of this.#watchers) {
-      if (told === status) continue;
+    for (const [call, lastSent] of this.#watchers) {
+      if (lastSent === status) continue;
       this.#watchers.set(call, status);
       call.write(RESPONSE.encode({ status }));
     }

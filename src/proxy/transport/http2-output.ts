@@ -23,7 +23,7 @@ const FIRST_BYTES = 4096;
 const SLABS = new SlabPool(2 * 1024 * 1024);
 
 export class Http2Output {
-  mostFrameBytes: number = DEFAULT_FRAME_BYTES;
+  maxFrameBytes: number = DEFAULT_FRAME_BYTES;
   /** The peer has set the size of our header table. It may insist that the next headers confirm that (RFC 7541, 4.2). */
   owesTableSize = false;
   readonly #socket: Duplex;
@@ -34,7 +34,7 @@ export class Http2Output {
   #hint = FIRST_BYTES;
   #isQueued = false;
   #ends = false;
-  readonly #flushLater = (): void => this.#flush();
+  readonly #flushLater = (): void => this.flush();
 
   constructor(socket: Duplex, clock: Clock, budget: MemoryBudget) {
     this.#budget = budget;
@@ -98,11 +98,6 @@ export class Http2Output {
     this.#queue();
   }
 
-  /** Writes out what there is without waiting for the end of the turn. */
-  flush(): void {
-    this.#flush();
-  }
-
   #headerBlock(flags: number, id: number, block: Buffer): void {
     const payload = this.owesTableSize ? Buffer.concat([NO_TABLE, block]) : block;
     this.owesTableSize = false;
@@ -141,7 +136,8 @@ export class Http2Output {
     this.#clock.soon(this.#flushLater);
   }
 
-  #flush(): void {
+  /** Writes the pending output now. Otherwise that happens at the end of the loop turn. */
+  flush(): void {
     this.#isQueued = false;
     const slab = this.#bytes;
     const bytes = slab.subarray(0, this.#length);

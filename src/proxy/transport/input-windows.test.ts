@@ -25,11 +25,12 @@ function served(t: TestContext) {
   const messages: Buffer[] = [];
   const kept: GrpcCall[] = [];
   const method = (path: string) => (call: GrpcCall) => {
-    call.onMessage = (_, bytes, start, end) => {
+    const message = (_: GrpcCall, bytes: Buffer, start: number, end: number): void => {
       messages.push(bytes.subarray(start, end));
       if (path === '/keep') kept.push(call);
       else call.end();
     };
+    call.readWith({ message });
   };
   const server = new GrpcServer({ clock, logger, budget, method, messageLimit: 8 * MIB, callLimit: 99, idleMs: 1e9 });
   t.after(async () => {

@@ -33,16 +33,15 @@ function hasGrpcType({ 'content-type': type = '' }: Headers): boolean {
 /** Answers with 415, or with 405 if only the method is wrong. */
 export function refuseAsText(call: GrpcCall, output: Http2Output): void {
   const refuse = (): void => {
+    if (!call.isOpen) return;
     output.textHeaders(call.id, hasGrpcType(call.headers) ? 405 : 415);
     call.hasHeaders = true;
     const length = call.headers[':method'] === 'HEAD' ? 0 : BODY.length;
     call.endWith(BODY, length, { status: GrpcStatus.INTERNAL, text: TEXT });
   };
-  call.onBytes = () => {
+  const skipped = (): void => {
     if (call.received > MAX_SKIPPED_BYTES) refuse();
   };
-  call.onEnd = refuse;
-  call.onStop = () => {
-    if (call.isOpen) refuse();
-  };
+  call.readWith({ skipped, ended: refuse });
+  call.watch({ stopping: refuse });
 }

@@ -31,13 +31,13 @@ export class Reflection {
   #files: readonly FileDescriptor[] | undefined;
 
   #serve(call: GrpcCall): void {
-    onRequests(call, REQUEST, (request) => {
+    const respond = (request: ReflectionRequest): void => {
       // An answer can be a thousand times as long as its request.
       if (call.isBackedUp) call.end(undefined, GrpcStatus.RESOURCE_EXHAUSTED, 'the client does not read its answers');
       else call.write(RESPONSE.encode({ validHost: request.host, originalRequest: request, ...this.#answer(request) }));
-    });
-    call.onEnd = () => call.end();
-    call.onStop = () => call.end(undefined, GrpcStatus.UNAVAILABLE, 'the proxy stops');
+    };
+    onRequests(call, REQUEST, respond, () => call.end());
+    call.watch({ stopping: () => call.end(undefined, GrpcStatus.UNAVAILABLE, 'the proxy stops') });
   }
 
   #answer(request: ReflectionRequest): object {

@@ -12,9 +12,14 @@ export type Methods = ReadonlyMap<string, (call: GrpcCall) => void>;
 const MAX_REQUEST_BYTES = 4096;
 
 /** Hands each request of a call to `handle`. A request that can't be read ends the call. */
-export function onRequests<T>(call: GrpcCall, codec: Codec<T>, handle: (request: T) => void): void {
+export function onRequests<T>(
+  call: GrpcCall,
+  codec: Codec<T>,
+  handle: (request: T) => void,
+  ended: (call: GrpcCall) => void = endWithoutRequest,
+): void {
   call.messageLimit = MAX_REQUEST_BYTES;
-  call.onMessage = (_, bytes, start, end) => {
+  const message = (_: GrpcCall, bytes: Buffer, start: number, end: number): void => {
     let request: T;
     try {
       request = codec.decode(bytes.subarray(start, end));
@@ -24,4 +29,10 @@ export function onRequests<T>(call: GrpcCall, codec: Codec<T>, handle: (request:
     }
     handle(request);
   };
+  call.readWith({ message, ended });
+}
+
+/** Ends a call that needs a request, and whose client has sent none. */
+export function endWithoutRequest(call: GrpcCall): void {
+  call.end(undefined, GrpcStatus.INTERNAL, 'Half-closed without a request');
 }
