@@ -19,6 +19,7 @@ import { DoubleWriteCheck } from './doublewrite/double-write-check.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
 import { isBound } from './lite/lite-metadata.ts';
 import { LiteService } from './lite/lite-service.ts';
+import { Arrivals } from './longpolling/arrivals.ts';
 import type { NameServers } from './name-servers.ts';
 import { Beginnings } from './offset/beginnings.ts';
 import { BroadcastOffsetManager } from './offset/broadcast-offset-manager.ts';
@@ -51,6 +52,7 @@ export interface BrokerContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly store: MessageStore;
+  readonly arrivals: Arrivals;
   readonly role: Role;
   /** Requests to name servers and other brokers. */
   readonly reach: NameServers;
@@ -116,6 +118,10 @@ export interface BrokerContextOptions {
    * Called with each topic that a send has created, so that other brokers of the cluster create it too. Default: does nothing.
    */
   readonly spreadTopic?: TopicCreated;
+  /** Registers the broker with the name servers after its role has changed. Default: does nothing. */
+  readonly announce?: () => Promise<void>;
+  /** Whether the log of a slave is known to be a copy of its master's. Default: it is. */
+  readonly isFollowing?: () => boolean;
 }
 
 const NOBODY: NameServers = {
@@ -126,7 +132,7 @@ const NOBODY: NameServers = {
 /** Creates all tables and services. Files are not read yet, and nothing runs. */
 export function createBrokerContext(options: BrokerContextOptions): BrokerContext {
   const { config, fs, clock, random, logger, store, storeHost, tables } = options;
-  const { peerClock = clock, reach = NOBODY } = options;
+  const { peerClock = clock, reach = NOBODY, announce = async () => {}, isFollowing = () => true } = options;
   const { enableLmq } = store.config;
   const environment: ConfigDependencies = {
     fs,
@@ -175,22 +181,10 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const unread = new UnreadRemoved(offsets, clock, logger);
   store.retention.onRemoval((removal) => unread.note(removal));
   const timer = new TimerMessageService(environment, { config, store, storeHost });
-  const pop = new PopState({ config, fs, clock, logger, random, store, timer, storeHost, offsets, topics, groups });
-  const checkPoints = pop.revive;
-  const revive = new PopReviveService({
-    config,
-    store,
-    clock,
-    logger,
-    offsets,
-    topics,
-    groups,
-    timer,
-    storeHost,
-    checkPoints,
-    reach,
-  });
-  revive.onLanded = (ck) => pop.queues.landed(ck.topic, ck.group, ck.queueId, ck.popTime, 1);
+  const arrivals = new Arrivals(store);
+  const shared = { config, clock, peerClock, logger, random, store, topics, groups, offsets, reach };
+  const pop = new PopState({ ...shared, fs, timer, storeHost, arrivals, orders });
+  const revive = new PopReviveService({ ...shared, timer, storeHost, checkPoints: pop.revive, queues: pop.queues });
   for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const parts = {
@@ -219,6 +213,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     schedule,
     transactions,
     timer,
+    arrivals,
     pop,
     revive,
     unread,
@@ -226,7 +221,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     doubleWriteCheck: new DoubleWriteCheck(store, clock, logger),
     broadcasts: new BroadcastOffsetManager(config, clock, consumers, offsets),
     coldData: new ColdDataControl(clock, config, store.config),
-    lite: new LiteService({ config, clock, peerClock, logger, random, store, topics, groups, offsets }),
+    lite: new LiteService(shared),
     stats,
     traffic,
     watch: new Watch(peerClock, store, stats),
@@ -241,5 +236,5 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     brokerAddress,
     storeHost,
   };
-  return { ...parts, role: new Role(parts) };
+  return { ...parts, role: new Role({ ...parts, announce, isFollowing }) };
 }

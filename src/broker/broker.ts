@@ -51,12 +51,9 @@ import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import { type ConfigManager, saveInTurn } from './config-manager.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
 import type { LedgerRole } from './ledger-role.ts';
-import { writeQueues } from './lite/write-queues.ts';
-import { Arrivals } from './longpolling/arrivals.ts';
 import { PullRequestHold } from './longpolling/pull-request-hold.ts';
 import type { NameServers } from './name-servers.ts';
 import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
-import { PopWaits } from './pop/pop-waits.ts';
 import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './pop/queue-level-consumer-manager.ts';
 import { NameServerRegistration } from './register/name-server-registration.ts';
 import { TopicSpread } from './register/topic-spread.ts';
@@ -137,7 +134,6 @@ interface BrokerParts {
   readonly spread: TopicSpread;
   readonly routes: TopicRoutes;
   readonly hold: PullRequestHold;
-  readonly waits: PopWaits;
 }
 
 export class Broker {
@@ -160,7 +156,7 @@ export class Broker {
   #stopSteps = 0;
 
   private constructor(port: number, parts: BrokerParts) {
-    const { context, hold, registration, waits } = parts;
+    const { context, hold, registration } = parts;
     this.context = context;
     this.address = context.brokerAddress;
     this.port = port;
@@ -181,7 +177,7 @@ export class Broker {
       context.lite,
       context.mappingCleaner,
       hold,
-      waits,
+      context.orders,
     ];
   }
 
@@ -237,6 +233,8 @@ export class Broker {
       // Context and registration need each other: the context gets functions that look the registration up when they are called.
       let registration: NameServerRegistration | undefined;
       let spread: TopicSpread | undefined;
+      let replication: Replication | undefined;
+      let ledger: LedgerRole | undefined;
       const nameServers: NameServers = {
         invoke: (...request) => client.invoke(...request),
         nameServers: () => registration?.knownAt() ?? [],
@@ -250,6 +248,8 @@ export class Broker {
         filters,
         ...(options.settings === undefined ? {} : { settings: options.settings }),
         reach: nameServers,
+        announce: async () => registration?.start(),
+        isFollowing: () => (replication?.ha ?? ledger)?.isFollowing ?? true,
         registerTopics: (topics) => void registration?.registerTopics(topics.map((topic) => topic.topicName)),
         spreadTopic: (topic) => {
           if (context.config.gantrySpreadNewTopics) spread?.add(topic);
@@ -263,11 +263,8 @@ export class Broker {
       const lowered = context.offsets.clampTo(store);
       if (lowered > 0) logger.warn(`${lowered} consumer offsets lay beyond their queue's end and were moved to it`);
 
-      let replication: Replication | undefined;
-      let ledger: LedgerRole | undefined;
       undo.push(async () => (replication ?? ledger)?.close());
       registration = createRegistration(context, client, options.namesrvAddrs ?? '', () => replication?.haAddress);
-      context.role.announce = async () => registration?.start();
       if (store.ledger !== undefined) {
         const { LedgerRole } = await import('./ledger-role.ts');
         ledger = new LedgerRole(context, registration, { tls, access: replicaAccess });
@@ -278,7 +275,6 @@ export class Broker {
         await replication.listen(host, options.haPort);
       }
       spread = createTopicSpread(context, nameServers);
-      context.lite.sharding.writeQueues = writeQueues(nameServers);
       const serving = await serveRequests(server, context, nameServers, environment.processId ?? process.pid);
       replication?.register(server);
 
@@ -355,13 +351,14 @@ export class Broker {
   }
 
   async #stop(): Promise<void> {
-    const { client, context, hold, server, waits } = this.#parts;
+    const { client, context, hold, server } = this.#parts;
     this.#parts.replication?.stop();
     this.#parts.ledger?.stop();
     await this.registration.stop();
     this.#stopSteps++;
     hold.stop();
-    waits.stop();
+    context.orders.stop();
+    context.pop.stopWaiting();
     context.lite.hold.stop();
     context.coldData.stop();
     await server.close(STOP_GRACE_MS);
@@ -559,16 +556,14 @@ async function serveRequests(
   context: BrokerContext,
   nameServers: NameServers,
   processId: number,
-): Promise<Pick<BrokerParts, 'routes' | 'hold' | 'waits'>> {
+): Promise<Pick<BrokerParts, 'routes' | 'hold'>> {
   const { clock, config, logger, peerClock, store } = context;
   const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
-  const arrivals = new Arrivals(store);
-  const hold = new PullRequestHold(peerClock, store, arrivals);
+  const hold = new PullRequestHold(peerClock, store, context.arrivals);
   context.topics.onDeleted = (topic) => hold.answer(topic);
-  const waits = new PopWaits(context, arrivals);
-  await registerRequestProcessors(server, context, { hold, waits, routes, processId });
+  await registerRequestProcessors(server, context, { hold, routes, processId });
   connectServer(server, context);
-  return { routes, hold, waits };
+  return { routes, hold };
 }
 
 /** Makes the server hold back heavy senders while the store is behind, and counts connections. */

@@ -38,7 +38,6 @@ export class LedgerRole {
     store.config.brokerRole = 'SLAVE';
     role.isolate();
     const { member } = this.#server;
-    role.isFollowing = () => member.isFollowing;
     parts.watch.ledgerInfo = () => member.replication;
     registration.onMaster = (address) => {
       if (member.isFollowing && address !== parts.brokerAddress) role.follow(address);
@@ -52,6 +51,10 @@ export class LedgerRole {
       },
       pauseMs: () => FIND_MASTER_MS,
     });
+  }
+
+  get isFollowing(): boolean {
+    return this.#server.member.isFollowing;
   }
 
   /** @throws GantryError PORT_TAKEN, ADDRESS */

@@ -11,7 +11,6 @@ import { AckMessageProcessor } from './pop/ack-message.ts';
 import { ChangeInvisibleTimeProcessor } from './pop/change-invisible-time.ts';
 import { NotificationProcessor } from './pop/notification.ts';
 import { PopMessageProcessor } from './pop/pop-message.ts';
-import type { PopWaits } from './pop/pop-waits.ts';
 import { PullMessageProcessor } from './pull/pull-message.ts';
 import { withRoleGuard } from './role/role-guard.ts';
 import { ReplyMessageProcessor } from './send/reply-message.ts';
@@ -23,7 +22,6 @@ import { EndTransactionProcessor } from './transaction/end-transaction.ts';
 /** What some processors need besides the context. */
 export interface ProcessorServices {
   readonly hold: PullRequestHold;
-  readonly waits: PopWaits;
   readonly routes: TopicRoutes;
   /** Part of the message ids that the broker makes. */
   readonly processId: number;
@@ -33,7 +31,7 @@ export interface ProcessorServices {
 export async function registerRequestProcessors(
   server: RemotingServer,
   context: BrokerContext,
-  { hold, waits, routes, processId }: ProcessorServices,
+  { hold, routes, processId }: ProcessorServices,
 ): Promise<void> {
   const { random, store, storeHost } = context;
   const uniqueIds = new UniqueIds(
@@ -45,7 +43,7 @@ export async function registerRequestProcessors(
   const registry = withRoleGuard(server, context);
   registerProcessors(registry, context);
   registerQueryAssignment(server, context, routes);
-  new NotificationProcessor(context, waits).register(registry);
+  new NotificationProcessor(context).register(registry);
   send.register(registry);
   const ends = new EndTransactionProcessor(context);
   ends.register(registry);

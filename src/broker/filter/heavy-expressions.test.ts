@@ -4,11 +4,9 @@ import { setImmediate } from 'node:timers/promises';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { type Answer, BrokerFixture, FakeChannel } from '../broker-fixture.test.support.ts';
 import { registerClientManage } from '../client/client-manage.ts';
-import { Arrivals } from '../longpolling/arrivals.ts';
 import { PullRequestHold } from '../longpolling/pull-request-hold.ts';
 import { NotificationProcessor } from '../pop/notification.ts';
 import { PopMessageProcessor } from '../pop/pop-message.ts';
-import { PopWaits } from '../pop/pop-waits.ts';
 import { PullMessageProcessor } from '../pull/pull-message.ts';
 import { MAX_EXPRESSION_LENGTH } from './expression-filter.ts';
 
@@ -155,7 +153,7 @@ test('a pop, or a notification, with an expression that takes long holds its con
   const broker = await BrokerFixture.open({ broker: { useMessageFilterForNotification: true } });
   const { context } = broker;
   new PopMessageProcessor(context).register(broker);
-  new NotificationProcessor(context, new PopWaits(context, new Arrivals(context.store))).register(broker);
+  new NotificationProcessor(context).register(broker);
   context.topics.createInSend('T', 'TBW102', 'test', 1, 0);
   context.topics.persistIfChanged();
   const ask = async (code: number, exp: string): Promise<HeldChannel> => {

@@ -41,15 +41,14 @@ test('the consistent hash is that of Guava', () => {
 test('lite topics are shared out over the write queues of all brokers, and all are own while no route is known', async () => {
   const clock = new FakeClock();
   const logger = new CollectingLogger();
-  const sharding = new LiteSharding('b0', clock, logger);
-  assert.ok(sharding.isKnown('P') && sharding.isOwn('P', '%LMQ%$P$l'));
   let asked = 0;
   let route: readonly string[] | undefined = ['b0', 'b0', 'b1', 'b1'];
-  sharding.writeQueues = async () => {
+  let ask = async () => {
     asked++;
     return await Promise.resolve(route);
   };
-  assert.ok(!sharding.isKnown('P'));
+  const sharding = new LiteSharding('b0', clock, logger, () => ask());
+  assert.ok(!sharding.isKnown('P') && sharding.isOwn('P', '%LMQ%$P$l'));
   await Promise.all([sharding.know('P'), sharding.know('P')]);
   assert.equal(asked, 1);
   const own = Array.from({ length: 100 }, (_, i) => sharding.isOwn('P', `%LMQ%$P$lite${i}`)).filter(Boolean).length;
@@ -61,15 +60,16 @@ test('lite topics are shared out over the write queues of all brokers, and all a
   await sharding.know('P');
   assert.equal(asked, 2);
   assert.ok(sharding.isOwn('P', '%LMQ%$P$lite1'), 'a topic without a route is at home here');
-  sharding.writeQueues = () => Promise.reject(new Error('nobody answers'));
+  ask = () => Promise.reject(new Error('nobody answers'));
   clock.advance(30_000);
   await sharding.know('P');
   assert.ok(sharding.isKnown('P'), 'a name server that is gone is not asked by every request');
 });
 
 test('routes that are not to be had are forgotten as others are, however many topics are named', async () => {
-  const sharding = new LiteSharding('b0', new FakeClock(), new CollectingLogger());
-  sharding.writeQueues = () => Promise.reject(new Error('nobody answers'));
+  const sharding = new LiteSharding('b0', new FakeClock(), new CollectingLogger(), () =>
+    Promise.reject(new Error('nobody answers')),
+  );
   for (let i = 0; i <= 4096; i++) await sharding.know(`P${i}`);
   assert.deepEqual([sharding.isKnown('P0'), sharding.isKnown('P4096')], [false, true]);
 });

@@ -9,6 +9,7 @@
 import type { Clock, Logger, Random, Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
+import type { NameServers } from '../name-servers.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
@@ -21,6 +22,7 @@ import { LiteOrder } from './lite-order.ts';
 import type { LiteSettings } from './lite-settings.ts';
 import { LiteSharding } from './lite-sharding.ts';
 import { LiteSubscriptions } from './lite-subscriptions.ts';
+import { writeQueues } from './write-queues.ts';
 
 /** Ms between two cleanups of `order`. */
 const ORDER_CLEAN_MS = 5 * 60_000;
@@ -32,6 +34,7 @@ export interface LiteServiceOptions {
   readonly peerClock: Clock;
   readonly logger: Logger;
   readonly random: Random;
+  readonly reach: NameServers;
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly groups: SubscriptionGroupManager;
@@ -53,11 +56,12 @@ export class LiteService {
     const { config, clock, logger, store, offsets } = options;
     this.#options = options;
     const endOf = (queue: string): number => this.endOf(queue);
-    this.sharding = new LiteSharding(config.brokerName, clock, logger);
+    this.sharding = new LiteSharding(config.brokerName, clock, logger, writeQueues(options.reach));
     this.order = new LiteOrder(clock, (queue, group) => this.events.dispatch(group, queue));
     this.subscriptions = new LiteSubscriptions({
       ...options,
       order: this.order,
+      listener: () => this.events,
       isActive: (topic, queue) => this.sharding.isOwn(topic, queue) || endOf(queue) > 0,
       endOf,
     });
@@ -69,7 +73,6 @@ export class LiteService {
       queues: () => topicsOf(store),
       wake: (clientId) => this.hold.wake(clientId),
     });
-    this.subscriptions.listener = this.events;
     this.lags = new LiteLags({
       config,
       offsets,

@@ -23,15 +23,15 @@ interface Known {
 }
 
 export class LiteSharding {
-  /** Set at startup. Until then, all lite topics belong to this broker. */
-  writeQueues: WriteQueues | undefined;
+  readonly #writeQueues: WriteQueues;
   readonly #brokerName: string;
   readonly #clock: Clock;
   readonly #warnings: SeldomWarning;
   readonly #routes = new Map<string, Known>();
   readonly #asked = new Map<string, Promise<void>>();
 
-  constructor(brokerName: string, clock: Clock, logger: Logger) {
+  constructor(brokerName: string, clock: Clock, logger: Logger, writeQueues: WriteQueues) {
+    this.#writeQueues = writeQueues;
     this.#brokerName = brokerName;
     this.#clock = clock;
     this.#warnings = new SeldomWarning(clock, logger);
@@ -47,7 +47,6 @@ export class LiteSharding {
 
   /** Whether the route of a topic is known, so that `know` need not be awaited. */
   isKnown(parent: string): boolean {
-    if (this.writeQueues === undefined) return true;
     const known = this.#routes.get(parent);
     return known !== undefined && this.#clock.now() - known.at < FRESH_MS;
   }
@@ -69,7 +68,7 @@ export class LiteSharding {
     const at = this.#clock.now();
     let brokers: readonly string[] | undefined;
     try {
-      brokers = await this.writeQueues!(parent);
+      brokers = await this.#writeQueues(parent);
     } catch (error) {
       // Keeps the old route.
       brokers = this.#routes.get(parent)?.brokers;

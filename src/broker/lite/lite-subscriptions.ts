@@ -55,6 +55,8 @@ export interface LiteSubscriptionsOptions {
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;
   readonly order: LiteOrder;
+  /** This is a function because the listener needs the subscriptions, and so is constructed after them. */
+  readonly listener: () => SubscriptionListener;
   /** Whether a lite topic belongs to this broker or has messages here. RocketMQ: isSubscriptionActive. */
   readonly isActive: (topic: string, queue: string) => boolean;
   /** Queue offset after the last message. */
@@ -62,7 +64,6 @@ export interface LiteSubscriptionsOptions {
 }
 
 export class LiteSubscriptions {
-  listener: SubscriptionListener | undefined;
   readonly #options: LiteSubscriptionsOptions;
   readonly #channels = new Map<string, Channel>();
   readonly #clients = new Map<string, LiteSubscription>();
@@ -193,7 +194,7 @@ export class LiteSubscriptions {
     if (subscription === undefined) return;
     this.#clients.delete(clientId);
     for (const queue of subscription.queues) this.#unlink(clientId, queue);
-    this.listener?.gone(clientId);
+    this.#options.listener().gone(clientId);
   }
 
   /** Removes the subscriptions to a deleted lite topic. */
@@ -204,7 +205,7 @@ export class LiteSubscriptions {
     for (const { clientId, group } of clients.values()) {
       this.#clients.get(clientId)?.queues.delete(queue);
       this.#count--;
-      this.listener?.unsubscribed(clientId, group, queue);
+      this.#options.listener().unsubscribed(clientId, group, queue);
     }
   }
 
@@ -274,7 +275,7 @@ export class LiteSubscriptions {
     if (clients.has(client.clientId)) return;
     clients.set(client.clientId, client);
     this.#count++;
-    this.listener?.subscribed(client.clientId, client.group, queue);
+    this.#options.listener().subscribed(client.clientId, client.group, queue);
   }
 
   #unlink(clientId: string, queue: string): boolean {
@@ -283,7 +284,7 @@ export class LiteSubscriptions {
     if (clients === undefined || client === undefined) return false;
     clients.delete(clientId);
     this.#count--;
-    this.listener?.unsubscribed(clientId, client.group, queue);
+    this.#options.listener().unsubscribed(clientId, client.group, queue);
     if (clients.size > 0) return true;
     this.#queues.delete(queue);
     // Searches from the end: group names contain no "@", but topic names are chosen by clients.

@@ -7,16 +7,14 @@ import { setImmediate } from 'node:timers/promises';
 import { RequestCode } from '../../remoting/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../broker-fixture.test.support.ts';
-import { Arrivals } from '../longpolling/arrivals.ts';
 import { NotificationProcessor } from './notification.ts';
-import { PopWaits } from './pop-waits.ts';
 
 async function world(config: Partial<BrokerConfig> = {}) {
   const broker = await BrokerFixture.open({ broker: config });
   const { context } = broker;
-  const waits = new PopWaits(context, new Arrivals(context.store));
-  waits.start();
-  new NotificationProcessor(context, waits).register(broker);
+  const waits = context.pop;
+  waits.order.start();
+  new NotificationProcessor(context).register(broker);
   context.topics.createInSend('T', 'TBW102', 'test', 4, 0);
   context.topics.persistIfChanged();
   const ask = async (fields: Record<string, string | number | boolean> = {}): Promise<Answer> =>
@@ -130,7 +128,7 @@ test('who may not wait is told so, and POLLING_INFO counts the pops that do', as
   assert.equal(await has({ pollTime: 1000 }), 'false true');
   const pop = { topic: 'T', group: 'G', queueId: 1, filter: { all: true, codes: new Set<number>() } };
   const held = { ...pop, deadline: broker.clock.now() + 5000, isWanted: true, resume: () => {}, forget: () => {} };
-  waits.pops.polling(held, 5000);
+  waits.waiting.polling(held, 5000);
   const count = async (queueId: number): Promise<unknown> => {
     const fields = { consumerGroup: 'G', topic: 'T', queueId };
     return (await broker.ask(RequestCode.POLLING_INFO, fields)).ext['pollingNum'];

@@ -25,8 +25,7 @@ import { deletedGroup } from '../subscription/subscription-group-manager.ts';
 import { isReadable } from '../topic/topic-config.ts';
 import { illegalQueue, type PopRefusal } from './pop-checks.ts';
 import { PopFilters } from './pop-filters.ts';
-import type { WaitingPop } from './pop-parts.ts';
-import type { PopWaits } from './pop-waits.ts';
+import type { WaitingPop } from './pop-long-polling.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<
@@ -39,13 +38,11 @@ const NOTHING: ExtFields = { hasMsg: false, pollingFull: false };
 
 export class NotificationProcessor {
   readonly #context: Context;
-  readonly #waits: PopWaits;
   readonly #filters: PopFilters;
   readonly #result = new GetResult();
 
-  constructor(context: Context, waits: PopWaits) {
+  constructor(context: Context) {
     this.#context = context;
-    this.#waits = waits;
     this.#filters = new PopFilters(context.clock);
   }
 
@@ -91,7 +88,7 @@ export class NotificationProcessor {
       request.respond(refusal.code, refusal.remark, { pollingNum: 0 });
       return;
     }
-    const pollingNum = this.#waits.pops.sizeOf(topic, group, queueId);
+    const pollingNum = this.#context.pop.waiting.sizeOf(topic, group, queueId);
     request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, { pollingNum });
   }
 
@@ -164,7 +161,7 @@ export class NotificationProcessor {
       this.look(notification);
       return;
     }
-    const held = this.#waits.notifications.polling(notification, notification.pollTimeMs);
+    const held = this.#context.pop.notifications.polling(notification, notification.pollTimeMs);
     if (held === Polling.HELD) return notification.channel.meter?.waits(notification.opaque);
     const pollingFull = held === Polling.FULL;
     notification.answer(ResponseCode.SUCCESS, NO_REMARK_SET, { hasMsg: false, pollingFull });

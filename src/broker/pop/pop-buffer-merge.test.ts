@@ -159,7 +159,7 @@ test('enablePopLog: each step of a pop has its line, and none without it', async
       /: acknowledged 0$/,
       /^G has T queue 0 offset 1 back at \d{13}$/,
       /: its check point is stored$/,
-      /^pop of G from T queue 0: it does not wait$/,
+      /^pop of G from T queue 0: its time is over$/,
     ]) {
       assert.equal(
         lines.some((line) => step.test(line)),

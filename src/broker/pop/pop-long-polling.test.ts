@@ -7,8 +7,8 @@ import { type Clock, FakeClock, queueOffset } from '../../common/index.ts';
 import { buildSubscription, MATCH_ALL, type TagFilter, tagFilterOf } from '../../filter/index.ts';
 import { Arrivals } from '../longpolling/arrivals.ts';
 import { Polling } from '../longpolling/waiting-request.ts';
+import type { WaitingPop } from './pop-long-polling.ts';
 import { PopLongPolling, type PopPollingSettings } from './pop-long-polling.ts';
-import type { WaitingPop } from './pop-parts.ts';
 
 type Listener = Parameters<ConstructorParameters<typeof Arrivals>[0]['onArrival']>[0];
 

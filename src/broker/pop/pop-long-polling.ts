@@ -10,9 +10,21 @@
 
 import type { Clock, QueueOffset, Timer } from '../../common/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../message/index.ts';
+import type { TagFilter } from '../../store/index.ts';
 import type { Arrivals, ArrivalWaiter } from '../longpolling/arrivals.ts';
-import { EARLY_MS, endWait, Polling } from '../longpolling/waiting-request.ts';
-import type { PopWaiting, WaitingPop } from './pop-parts.ts';
+import { EARLY_MS, endWait, Polling, type WaitingRequest } from '../longpolling/waiting-request.ts';
+
+/** A pop that found no message and may wait. */
+export interface WaitingPop extends WaitingRequest {
+  /** The topic that the client asked for. Messages in the group's retry topics wake the pop too. */
+  readonly topic: string;
+  readonly group: string;
+  /** -1: any queue. */
+  readonly queueId: number;
+  readonly filter: TagFilter;
+  /** Wall-clock ms at which the pop is answered even if nothing has arrived. It comes from the client. */
+  readonly deadline: number;
+}
 
 /** Settings of BrokerConfig that are used here. */
 export interface PopPollingSettings {
@@ -72,7 +84,7 @@ interface WaitingTopic {
   readonly retriesOf: Set<WaitingGroup>;
 }
 
-export class PopLongPolling implements PopWaiting, ArrivalWaiter {
+export class PopLongPolling implements ArrivalWaiter {
   readonly #clock: Clock;
   readonly #config: PopPollingSettings;
   readonly #arrivals: Arrivals;

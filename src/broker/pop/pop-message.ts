@@ -2,7 +2,7 @@
 // PopMessageProcessor.
 //
 //   checks ─► stages: [retry topic] queues [retry topic] ─► a visit a queue (pop/queue-visit.ts) ─► answer, when its check points are safe
-//                                                              └ nothing anywhere, and the client may wait ─► held (pop/pop-parts.ts)
+//                                                              └ nothing anywhere, and the client may wait ─► held (pop/pop-long-polling.ts)
 //
 // Allocates one object for each pop and each queue visit, and none for a message.
 

@@ -3,7 +3,7 @@
 import type { Channel, ExtFields } from '../../remoting/index.ts';
 import type { TagFilter } from '../../store/index.ts';
 import { sendAnswer } from '../requests/connection-answers.ts';
-import type { WaitingPop } from './pop-parts.ts';
+import type { WaitingPop } from './pop-long-polling.ts';
 
 /** The fields of the request. */
 export interface PopWants {

@@ -10,7 +10,6 @@ import { addItem, offsetOrderCountItem, queueOrderCountItem } from '../../messag
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readObject, toInteger } from '../json-fields.ts';
 import { Acknowledged, OrderInfo } from './order-info.ts';
-import type { PopOrder } from './pop-parts.ts';
 
 /** RocketMQ: CLEAN_SPAN_FROM_LAST. */
 const KEPT_MS = 24 * 3600 * 1000;
@@ -47,13 +46,12 @@ interface GroupOrder {
 
 type OrderBeans = Map<number, ReturnType<OrderInfo['toBean']>>;
 
-export class QueueLevelConsumerManager extends ConfigManager implements PopOrder {
-  /** Called with `topic@group` whenever that entry changes or is removed. */
-  onChange: (key: string) => void = () => {};
+export class QueueLevelConsumerManager extends ConfigManager {
   readonly #tables: OrderTables;
   /** By `topic@group`. */
   readonly #table = new Map<string, GroupOrder>();
-  #free: QueueFree = () => {};
+  readonly #freeListeners: QueueFree[] = [];
+  readonly #changeListeners: Array<(key: string) => void> = [];
   #running = false;
 
   constructor(environment: ConfigDependencies, tables: OrderTables) {
@@ -61,9 +59,18 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
     this.#tables = tables;
   }
 
-  /** Sets the function that is called when a queue becomes free. */
+  /** Calls `free` whenever a blocked queue becomes free. */
   whenFree(free: QueueFree): void {
-    this.#free = free;
+    this.#freeListeners.push(free);
+  }
+
+  /** Calls `changed` with `topic@group` whenever that entry changes or is removed. */
+  whenChanged(changed: (key: string) => void): void {
+    this.#changeListeners.push(changed);
+  }
+
+  #reportChange(key: string): void {
+    for (const changed of this.#changeListeners) changed(key);
   }
 
   /** Starts reporting queues that become free, including those that were blocked before the start. */
@@ -252,7 +259,7 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
 
   #changedEntry(key: string): void {
     this.markChanged();
-    this.onChange(key);
+    this.#reportChange(key);
   }
 
   #changed(topic: string, group: string, queueId: number, order: QueueOrder, isTold = false): void {
@@ -272,7 +279,7 @@ export class QueueLevelConsumerManager extends ConfigManager implements PopOrder
     if (isTold && freeAt <= now) return;
     order.timer = clock.after(freeAt - now, () => {
       order.timer = undefined;
-      this.#free(topic, group, queueId);
+      for (const free of this.#freeListeners) free(topic, group, queueId);
     });
   }
 }

@@ -6,8 +6,6 @@ import { RequestCode } from '../../remoting/index.ts';
 import { registerResetOffset } from '../admin/reset-offset.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
-import { Arrivals } from '../longpolling/arrivals.ts';
-import { PopWaits } from './pop-waits.ts';
 import { type Fields, type PopAnswer, PopWorld } from './pop-world.test.support.ts';
 
 class Waiting {
@@ -26,8 +24,8 @@ class Waiting {
 
 async function world(broker: Partial<BrokerConfig> = {}, queues = 1) {
   const w = await PopWorld.open({ broker, queues });
-  const waits = new PopWaits(w.context, new Arrivals(w.context.store));
-  waits.start();
+  const waits = w.context.pop;
+  waits.order.start();
   /** Sends a pop that may wait. It is waiting when this resolves. */
   const wait = async (fields: Fields = {}): Promise<Waiting> => {
     const waiting = new Waiting(w.pop({ pollTime: 15_000, ...fields }));
@@ -53,14 +51,14 @@ async function world(broker: Partial<BrokerConfig> = {}, queues = 1) {
 test('a pop that waits is answered with the message that comes, the next with the next', async () => {
   const { w, waits, wait, turns } = await world({}, 4);
   const [first, second] = [await wait(), await wait()];
-  assert.equal(waits.pops.size, 2);
+  assert.equal(waits.waiting.size, 2);
   await w.send(['a'], { queueId: 3 });
   await turns();
   assert.deepEqual([first.bodies, second.bodies], [['a'], undefined]);
   await w.send(['b'], { queueId: 1 });
   await turns();
   assert.deepEqual(second.bodies, ['b']);
-  assert.equal(waits.pops.size, 0);
+  assert.equal(waits.waiting.size, 0);
 });
 
 test('of a burst each that waits gets its share', async () => {
@@ -117,7 +115,7 @@ test('apache/rocketmq#8472: one message in a thousand is for a pop that waits, a
     // Every 800th message, and the reads of what follows.
     assert.ok(looked <= 6, `${looked} looks`);
     assert.equal(waiting.answer, undefined);
-    assert.equal(waits.pops.size, 1);
+    assert.equal(waits.waiting.size, 1);
     await w.send(['rare'], { tag: 'rare' });
     await turns();
     assert.deepEqual(waiting.bodies, ['rare']);
@@ -270,11 +268,11 @@ test('what comes for a client that has gone is for the next', async () => {
       .then((answer) => ({ ...answer, popped: [] })),
   );
   await turns();
-  assert.equal(waits.pops.size, 2);
+  assert.equal(waits.waiting.size, 2);
   await w.send(['a']);
   await turns();
   assert.equal(waiting.answer?.code, 0);
-  assert.equal(waits.pops.size, 0);
+  assert.equal(waits.waiting.size, 0);
 });
 
 test('a client whose clock is ahead waits as long as it asked for', async () => {

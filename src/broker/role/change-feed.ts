@@ -45,9 +45,9 @@ export class ChangeFeed {
     offsets.onChange = (entry) => {
       if (readers.size > 0) for (const reader of readers.values()) reader.offsets.add(entry);
     };
-    orders.onChange = (key) => {
+    orders.whenChanged((key) => {
       if (readers.size > 0) for (const reader of readers.values()) reader.orders.add(key);
-    };
+    });
     offsets.starts.onChange = (group) => {
       for (const reader of readers.values()) reader.starts.add(group);
     };

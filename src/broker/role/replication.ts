@@ -63,7 +63,6 @@ export class Replication {
     if (this.ha instanceof DefaultHAService && !role.isSlave)
       this.#copyBack = new CopyBack(parts, this.ha, registration);
     if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(parts, registration, this);
-    role.isFollowing = () => this.ha.isFollowing;
     registration.onMaster = (masterAddr, haAddress) => void this.follow(masterAddr, haAddress);
     this.#search = new Rounds({
       clock,

@@ -19,18 +19,19 @@ export interface RoleChange {
   readonly epoch?: number;
 }
 
+export interface RoleDependencies extends DutyDependencies, SynchronizeDependencies {
+  /** Registers the broker with the name servers under its present id. */
+  announce(): Promise<void>;
+  isFollowing(): boolean;
+}
+
 export class Role {
-  /** Registers the broker under its present id. Set by the broker. */
-  announce: () => Promise<void> = async () => {};
-  /** Runs when a slave has its final log, before it accepts sends as master. */
-  beforeLeading: () => Promise<void> = async () => {};
-  /** Whether this slave's log is known to be a copy of its master's. Set by whoever copies the log. */
-  isFollowing: () => boolean = () => true;
   /** The group's other brokers by id. Known only with enableSlaveActingMaster or lockInStrictMode. */
   members: ReadonlyMap<number, string> = new Map();
 
-  readonly #parts: DutyDependencies & SynchronizeDependencies;
+  readonly #parts: RoleDependencies;
   readonly #duties: Duties;
+  readonly #beforeLeading: Array<() => Promise<void>> = [];
   #synchronize: SlaveSynchronize | undefined;
   /** The last one that has copied topics. It knows which topics its master never reported. */
   #lastCopy: SlaveSynchronize | undefined;
@@ -39,7 +40,7 @@ export class Role {
   #isActing = false;
   #stopped = false;
 
-  constructor(parts: DutyDependencies & SynchronizeDependencies) {
+  constructor(parts: RoleDependencies) {
     this.#parts = parts;
     this.#duties = new Duties(parts);
     parts.store.watchLog({ cut: (offset) => this.#logCut(offset) });
@@ -73,9 +74,19 @@ export class Role {
     return this.#synchronize?.isReachable === true && this.isFollowing();
   }
 
+  /** Whether this slave's log is known to be a copy of its master's. */
+  isFollowing(): boolean {
+    return this.#parts.isFollowing();
+  }
+
   /** Keeps the broker from registering and from a master's work until `become` is called. Call it before `start`. */
   isolate(): void {
     this.#isOnline = false;
+  }
+
+  /** Runs `prepare` whenever a slave has its final log, before it accepts sends as master. */
+  beforeLeading(prepare: () => Promise<void>): void {
+    this.#beforeLeading.push(prepare);
   }
 
   start(): void {
@@ -96,7 +107,7 @@ export class Role {
       await this.#duties.change(this.#dutySet);
       await step?.();
       if (!toSlave && this.isSlave) {
-        await this.beforeLeading();
+        for (const prepare of this.#beforeLeading) await prepare();
         this.#lastCopy?.restoreTopics();
         this.#lastCopy = undefined;
       }
@@ -108,7 +119,7 @@ export class Role {
       this.follow(change.masterAddr);
       if (change.epoch !== undefined) topics.dataVersion.stateVersion = change.epoch;
       logger.info(`this broker is now ${toSlave ? `slave ${change.brokerId}` : 'the master'} of ${config.brokerName}`);
-      void this.announce();
+      void this.#parts.announce();
     });
   }
 

@@ -92,7 +92,7 @@ export class SendDeduplication {
     const own = new SendDeduplication(context);
     if (!role.isSlave) await own.#readLog();
     // Producers resend to a new master the messages that the old one did not answer.
-    role.beforeLeading = () => own.#readLog();
+    role.beforeLeading(() => own.#readLog());
     store.watchLog({
       cut: (offset) => own.#window.forgetFrom(offset),
       topicDeleted: (topic) => own.#window.forgetTopic(topic),

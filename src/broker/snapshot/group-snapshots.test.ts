@@ -14,7 +14,6 @@ for (const [kind, order, enablePopBufferMerge] of [
   test(`in 1,000 random states of ${kind}, lag is what was sent and not acknowledged`, async () => {
     const world = await PopWorld.open({ queues: 2, broker: { enablePopBufferMerge } });
     const { random, context } = world;
-    context.pop.order = context.orders;
     const inHand: Popped[] = [];
     let lag = 0;
     await world.pop({ order });

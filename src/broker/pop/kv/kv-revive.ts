@@ -142,7 +142,7 @@ export class KvRevive {
     const ck = checkPointOf(row, parts.config.brokerName);
     const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
       counts[count]++;
-      this.#state.onLanded(ck);
+      this.#state.landed(ck);
       this.#state.tell(`${nameOf(ck, [row.offset])} come back no more: ${reason}`);
       return GONE;
     };

@@ -14,7 +14,7 @@
 // that again every second, and a record that can't be parsed or read stops all that follow.
 
 import { errorText, type Timer } from '../../../common/index.ts';
-import { type PopCheckPoint, REVIVE_GROUP, reviveTopic } from '../../../message/index.ts';
+import { REVIVE_GROUP, reviveTopic } from '../../../message/index.ts';
 import type { Removal, RetentionFloor } from '../../../store/index.ts';
 import type { BrokerEvents } from '../../broker-events.ts';
 import { TIMER_TOPIC } from '../../topic/topic-names.ts';
@@ -62,11 +62,6 @@ export class PopReviveService implements RetentionFloor {
 
   get counts(): Readonly<ReviveCounts> {
     return this.#state.counts;
-  }
-
-  /** Called for each message that is revived or no longer exists: it no longer counts as delivered and unacknowledged. */
-  set onLanded(fn: (ck: PopCheckPoint) => void) {
-    this.#state.onLanded = fn;
   }
 
   /** Starts at the saved positions. `mostOpen`: most unfinished pops of one queue. */

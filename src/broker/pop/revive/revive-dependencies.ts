@@ -9,6 +9,7 @@ import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager
 import type { SubscriptionGroupManager } from '../../subscription/subscription-group-manager.ts';
 import type { TimerMessageService } from '../../timer/timer-message-service.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
+import type { PopQueues } from '../pop-queues.ts';
 import type { RevivePut } from '../revive-put.ts';
 
 export interface ReviveDependencies {
@@ -22,6 +23,7 @@ export interface ReviveDependencies {
   readonly timer: TimerMessageService;
   readonly storeHost: Uint8Array;
   readonly checkPoints: RevivePut;
+  readonly queues: Pick<PopQueues, 'landed'>;
   readonly reach: NameServers;
 }
 

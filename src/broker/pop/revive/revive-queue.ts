@@ -289,7 +289,7 @@ export class ReviveQueue {
 
   /** RocketMQ: such messages count as delivered for ever, until the limit blocks their queue. */
   #landed(ck: PopCheckPoint, count: number): void {
-    for (let i = 0; i < count; i++) this.#state.onLanded(ck);
+    for (let i = 0; i < count; i++) this.#state.landed(ck);
   }
 
   /** Returns false if the store accepts nothing at the moment. */

@@ -18,8 +18,6 @@ export class ReviveState {
   readonly seldom: SeldomWarning;
   earlier: EarlierCopies;
   running = false;
-  /** Called for each message that is revived or no longer exists. */
-  onLanded: (ck: PopCheckPoint) => void = () => {};
   #told = 0;
 
   constructor(parts: ReviveDependencies, topic: string) {
@@ -27,6 +25,11 @@ export class ReviveState {
     this.topic = topic;
     this.earlier = new EarlierCopies(parts);
     this.seldom = new SeldomWarning(parts.clock, parts.logger);
+  }
+
+  /** Counts one message of a pop as no longer in flight, because it is revived or no longer exists. */
+  landed(ck: PopCheckPoint): void {
+    this.parts.queues.landed(ck.topic, ck.group, ck.queueId, ck.popTime, 1);
   }
 
   /** Logs something that is given up. */
