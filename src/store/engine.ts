@@ -158,6 +158,7 @@ export class Engine {
       clock,
       logger,
       folder: parts.logFolder,
+      draftPath: config.enableDLegerCommitLog ? `${parts.logFolder}.next` : undefined,
       fileSize: config.mappedFileSizeCommitLog,
       files: parts.files,
       end: parts.report.end,

@@ -42,6 +42,8 @@ export interface CommitLogOptions {
   clock: Clock;
   logger: Logger;
   folder: string;
+  /** Where new files get their length before they are moved into the folder; see `NewFilesOptions`. */
+  draftPath?: string | undefined;
   /** Bytes of each file. */
   fileSize: number;
   files: SegmentFile[];

@@ -5,7 +5,7 @@
 //                                                        └─► drop: it is removed, even if it is still being made
 
 import type { Clock, GantryError, Logger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import type { Done, FileSystem } from '../../io/index.ts';
 import { SegmentFile, type WarmFiles } from '../segment/index.ts';
 
 const RETRY_MS = 1000;
@@ -19,6 +19,11 @@ export interface NewFilesOptions {
   fileSize: number;
   /** Writes zeros into files that are made ahead, so that appends find their blocks. */
   warm?: WarmFiles | undefined;
+  /**
+   * A path outside the folder, where a new file is given its length before it is moved in. Java's DLedger refuses to
+   * start on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing it.
+   */
+  draftPath?: string | undefined;
 }
 
 export class NewFiles {
@@ -90,7 +95,7 @@ export class NewFiles {
   }
 
   #createNext(): void {
-    const { fs, clock, logger, warm } = this.#options;
+    const { clock, logger, warm } = this.#options;
     const file = this.#creating[0];
     if (file === undefined) return;
     if (this.#unwanted.delete(file)) {
@@ -98,13 +103,27 @@ export class NewFiles {
       return this.#createNext();
     }
     if (this.#closed) return;
-    fs.createSized(file.path, file.size, (error) => {
+    this.#createSized(file, (error) => {
       if (error !== undefined && !this.#unwanted.has(file)) {
         if (this.#closed) return;
         logger.error(`${file.path} cannot be created (${error.message}); trying again in 1 s`);
         clock.after(RETRY_MS, () => this.#createNext());
       } else if (warm !== undefined && file === this.#ahead) warm.fill(file, () => this.#created(file));
       else this.#created(file);
+    });
+  }
+
+  #createSized(file: SegmentFile, done: Done): void {
+    const { fs, folder, draftPath } = this.#options;
+    const inPlace = (): void => fs.createSized(file.path, file.size, done);
+    // A draft that a crash has left is never used again: on some disks it could be a second name of a file of the log.
+    if (draftPath === undefined || !succeeds(() => fs.remove(draftPath))) return inPlace();
+    fs.createSized(draftPath, file.size, (error) => {
+      const isMoved = error === undefined && !this.#closed && succeeds(() => fs.rename(draftPath, file.path));
+      if (isMoved) return fs.syncDirectoryLater(folder, done);
+      // No draft can be moved into a folder that is the root of its disk.
+      succeeds(() => fs.remove(draftPath));
+      if (!this.#closed) inPlace();
     });
   }
 
@@ -130,5 +149,14 @@ export class NewFiles {
   #remove(file: SegmentFile): void {
     this.#options.fs.remove(file.path);
     this.#options.fs.syncDirectory(this.#options.folder);
+  }
+}
+
+function succeeds(work: () => void): boolean {
+  try {
+    work();
+    return true;
+  } catch {
+    return false;
   }
 }

@@ -133,14 +133,27 @@ export class EntryIndex {
     const base = baseOf(index);
     const open = this.#files.get(base);
     if (open !== undefined) return open;
-    const file = this.#fs.open(`${this.#folder}/${segmentName(base)}`, 'create');
+    const path = `${this.#folder}/${segmentName(base)}`;
+    if (this.#fs.stat(path)?.size !== FILE_BYTES) this.#create(path);
+    const file = this.#fs.open(path, 'write');
     this.#files.set(base, file);
-    if (file.size() !== FILE_BYTES) {
+    return file;
+  }
+
+  /** A new file gets its length outside the folder, because Java's DLedger refuses to start on a file of another length. */
+  #create(path: string): void {
+    const isNew = this.#fs.stat(path) === undefined;
+    const draft = isNew ? `${this.#folder}.next` : path;
+    if (isNew) this.#fs.remove(draft);
+    const file = this.#fs.open(draft, 'create');
+    try {
       file.truncateSync(FILE_BYTES);
       file.syncSync();
-      this.#fs.syncDirectory(this.#folder);
+    } finally {
+      file.close();
     }
-    return file;
+    if (isNew) this.#fs.rename(draft, path);
+    this.#fs.syncDirectory(this.#folder);
   }
 
   #removeUnusedFiles(): void {
