@@ -1,12 +1,19 @@
-// Writes conf/broker.conf and conf/namesrv.conf from the configuration tables: every honoured key, explained in place.
+// Writes what is derived from the tables of settings: conf/broker.conf and conf/namesrv.conf, which explain every setting
+// that works, and the list in docs/compatibility.md of those that don't.
 // Run it after a change of a table: node dist/scripts/make-conf.js
 
-import { writeFileSync } from 'node:fs';
-import { BROKER_TABLES, NAMESRV_TABLES, type Setting, type SettingTable } from '../src/common/config/index.ts';
+import { readFileSync, writeFileSync } from 'node:fs';
+import {
+  BROKER_TABLES,
+  NAMESRV_TABLES,
+  PROXY_TABLES,
+  type Setting,
+  type SettingTable,
+} from '../src/common/config/index.ts';
 
 const WIDTH = 110;
 
-/** Units in words; the others are in the sentence itself. */
+/** Units in words. A setting with any other unit names it in its own text. */
 const UNITS: Readonly<Record<string, string>> = {
   ms: 'milliseconds',
   s: 'seconds',
@@ -19,7 +26,7 @@ const UNITS: Readonly<Record<string, string>> = {
   'ms since 1970': 'milliseconds since 1970',
 };
 
-/** The files by their path in the repository. */
+/** Returns the texts of the files by their paths in the repository. */
 export function renderConfFiles(): Record<string, string> {
   return {
     'conf/broker.conf': render(BROKER_TABLES, [
@@ -47,7 +54,7 @@ function render(tables: readonly SettingTable[], head: string[]): string {
 }
 
 function describe(setting: Setting): string {
-  const { text, type, min, max, unit, rocketmq, live, guard } = setting;
+  const { text, type, min, max, unit = '', rocketmq, live, guard } = setting;
   const parts = [text];
   if (typeof type !== 'string') parts.push(`One of ${type.filter((name) => guard?.passes(name) ?? true).join(', ')}.`);
   else if (max !== undefined) parts.push(`From ${min} to ${max}.`);
@@ -71,7 +78,34 @@ function comment(text: string): string[] {
   return [...lines, line];
 }
 
+export const COMPATIBILITY_PAGE = 'docs/compatibility.md';
+const GENERATED = /(?<=<!-- scripts\/make-conf\.ts writes from here\. -->\n).*(?=<!-- It writes up to here\. -->)/s;
+
+/** Returns the page with a current list of the missing settings between its two markers. */
+export function withMissingSettings(page: string): string {
+  if (!GENERATED.test(page)) throw new Error(`${COMPATIBILITY_PAGE} lacks the markers for the list of settings`);
+  const tables = [...new Set([...BROKER_TABLES, ...NAMESRV_TABLES, ...PROXY_TABLES])];
+  const count = (state: Setting['state']): number =>
+    tables.flatMap(({ settings }) => settings).filter((setting) => setting.state === state).length;
+  const head = `${count('missing')} of RocketMQ's settings have no effect yet. Another ${count('unneeded')}, such as the sizes of thread pools, are not needed and not listed here.`;
+  return page.replace(GENERATED, () => ['', head, ...tables.flatMap(missingOf), '', ''].join('\n'));
+}
+
+function missingOf({ part, settings }: SettingTable): string[] {
+  const rows = settings
+    .filter(({ state }) => state === 'missing')
+    .map(({ key, text, missing, guard }) => {
+      const refusal = guard === undefined ? '' : ' **Setting it stops the start.**';
+      return `| \`${key}\` | ${text} | ${missing}${refusal} |`;
+    });
+  if (rows.length === 0) return [];
+  const heading = `### ${part[0]!.toUpperCase()}${part.slice(1)}`;
+  return ['', heading, '', '| setting | in RocketMQ | in Gantry |', '|---|---|---|', ...rows];
+}
+
 if (import.meta.filename === process.argv[1]) {
   const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/scripts$/, '');
   for (const [path, text] of Object.entries(renderConfFiles())) writeFileSync(`${root}/${path}`, text);
+  const page = `${root}/${COMPATIBILITY_PAGE}`;
+  writeFileSync(page, withMissingSettings(readFileSync(page, 'utf8')));
 }

@@ -40,7 +40,7 @@ const UNKNOWN_TO: Record<string, string[]> = {
   remoting: ['store', 'filter', 'message', 'io'],
   client: ['store'],
   namesrv: ['store'],
-  store: ['filter', 'common/config'],
+  store: ['filter'],
 };
 /** Reaches for what is to be handed in. */
 const BANNED =

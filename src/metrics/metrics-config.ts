@@ -1,38 +1,12 @@
-// The settings of metrics and health checks. The tables in common/config explain them.
+// The settings of metrics and health checks. The broker's table in src/common/config explains them.
 
+import { BROKER_SETTINGS, type ConfigOf, defaultsOf } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 
-const DEFAULTS = {
-  metricsExporterType: 'DISABLE',
-  metricsPromExporterHost: '',
-  metricsPromExporterPort: 5557,
-  metricsGrpcExporterTarget: '',
-  metricsGrpcExporterHeader: '',
-  metricGrpcExporterTimeOutInMills: 3000,
-  metricGrpcExporterIntervalInMills: 60_000,
-  metricLoggingExporterIntervalInMills: 10_000,
-  metricsLabel: '',
-  metricsInDelta: false,
-  metricsOtelCardinalityLimit: 50_000,
-  metricsExportBatchMaxDataPoints: 1000,
-  enableStatsMetrics: true,
-  enableRequestMetrics: true,
-  enableConnectionMetrics: true,
-  enableLagAndDlqMetrics: true,
-  enableTransactionMetrics: true,
-  enableRemotingMetrics: true,
-  enableMessageStoreMetrics: true,
-  enablePopMetrics: true,
-  liteLagCountMetricsEnable: false,
-  liteLagLatencyMetricsEnable: false,
-  gantryExporterMetricsEnable: false,
-  gantryHealthPort: -1,
-};
-
-export type MetricsConfig = typeof DEFAULTS;
+export interface MetricsConfig extends ConfigOf<typeof BROKER_SETTINGS, 'metrics', 'broker'> {}
 
 export function defaultMetricsConfig(): MetricsConfig {
-  return { ...DEFAULTS };
+  return defaultsOf(BROKER_SETTINGS, 'metrics', 'broker');
 }
 
 /** Reads `name:value,name:value`. The error does not quote the text, which may hold a token. */

@@ -2,8 +2,11 @@
 // These are the keys of RocketMQ's NamesrvConfig that have an effect here; common/config has the whole table.
 
 import {
+  type ConfigOf,
   decodeProperties,
+  defaultsOf,
   editProperties,
+  NAMESRV_SETTINGS,
   NAMESRV_TABLES,
   parseProperties,
   type Settings,
@@ -13,42 +16,11 @@ import { type FileSystem, readWhole, saveDurably } from '../io/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 
 /** The current values. An update changes this object. */
-export interface NamesrvConfig {
-  /** Put the queue layout of ordered topics into routes. */
-  orderMessageEnable: boolean;
-  /** Answer a registration with the table of ordered topics. */
-  returnOrderTopicConfigToBroker: boolean;
-  /** Ms between two searches for brokers that no longer send heartbeats. */
-  scanNotActiveBrokerInterval: number;
-  /** Show the smallest slave as master while a group has none. */
-  supportActingMaster: boolean;
-  enableAllTopicList: boolean;
-  enableTopicList: boolean;
-  /** Tell a group when its smallest broker id changes. */
-  notifyMinBrokerIdChanged: boolean;
-  /** Answer no route before `waitSecondsForService` seconds have passed. */
-  needWaitForService: boolean;
-  waitSecondsForService: number;
-  deleteTopicWithBrokerRegistration: boolean;
-  /** Keys with semicolons that cannot be changed at run time. */
-  configBlackList: string;
-}
+export interface NamesrvConfig extends ConfigOf<typeof NAMESRV_SETTINGS, 'namesrv'> {}
 
-/** RocketMQ's defaults. */
+/** Returns RocketMQ's defaults. */
 export function defaultNamesrvConfig(): NamesrvConfig {
-  return {
-    orderMessageEnable: false,
-    returnOrderTopicConfigToBroker: true,
-    scanNotActiveBrokerInterval: 5_000,
-    supportActingMaster: false,
-    enableAllTopicList: true,
-    enableTopicList: true,
-    notifyMinBrokerIdChanged: false,
-    needWaitForService: false,
-    waitSecondsForService: 45,
-    deleteTopicWithBrokerRegistration: false,
-    configBlackList: 'configBlackList;configStorePath;kvConfigPath',
-  };
+  return defaultsOf(NAMESRV_SETTINGS, 'namesrv');
 }
 
 /** Keys that can never be changed at run time. */

@@ -1,5 +1,6 @@
 // The settings that a store was written with. Most of them show in its files, so the tools need no configuration.
 
+import { BROKER_SETTINGS, defaultsOf, STORE_SETTINGS } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 import { defaultStoreConfig, isLightQueue, type MessageStoreConfig } from '../store/index.ts';
 import { layoutOf } from '../tables/index.ts';
@@ -18,14 +19,14 @@ export type StoreSettings = MessageStoreConfig &
   TimerSettings & { configManagerVersion: string; useSingleRocksDBForAllConfigs: boolean };
 
 export function defaultSettings(root: string): StoreSettings {
-  return {
-    ...defaultStoreConfig(root),
-    timerPrecisionMs: 1000,
-    timerRollWindowSlot: 172_800,
-    mappedFileSizeTimerLog: 104_857_600,
-    configManagerVersion: 'v1',
-    useSingleRocksDBForAllConfigs: false,
-  };
+  const { timerPrecisionMs, timerRollWindowSlot, mappedFileSizeTimerLog } = defaultsOf(
+    STORE_SETTINGS,
+    'broker',
+    'store',
+  );
+  const { configManagerVersion, useSingleRocksDBForAllConfigs } = defaultsOf(BROKER_SETTINGS, 'broker');
+  const timer = { timerPrecisionMs, timerRollWindowSlot, mappedFileSizeTimerLog };
+  return { ...defaultStoreConfig(root), ...timer, configManagerVersion, useSingleRocksDBForAllConfigs };
 }
 
 /** What the user has stated, else what the files show, else RocketMQ's default. */

@@ -16,8 +16,8 @@ export interface ExplainOptions {
 
 const STATES: Readonly<Record<Setting['state'], string>> = {
   honoured: 'yes',
-  later: 'not supported yet, ignored',
-  moot: 'only RocketMQ needs it, ignored',
+  missing: 'not supported yet, ignored',
+  unneeded: 'only RocketMQ needs it, ignored',
 };
 
 /** With a file, the question is about that file, unless a running server is named too. */
@@ -72,6 +72,7 @@ export async function explain(key: string, options: ExplainOptions): Promise<str
     honoured: STATES[setting.state],
     changeable: setting.live === true ? 'while running' : 'at a start',
     meaning: setting.text,
+    ...(setting.missing !== undefined && { instead: setting.missing }),
   };
   if (options.json === true) return `${JSON.stringify(facts)}\n`;
   return Object.entries(facts)

@@ -1,9 +1,9 @@
-// conf/*.conf are made from the tables; this says when they were forgotten.
+// conf/*.conf and a part of the manual are made from the tables of settings. These tests fail if they are out of date.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { renderConfFiles } from '../../scripts/make-conf.ts';
+import { COMPATIBILITY_PAGE, renderConfFiles, withMissingSettings } from '../../scripts/make-conf.ts';
 import { readBrokerSettings, readNamesrvSettings } from '../../src/common/config/index.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/conf$/, '');
@@ -21,3 +21,9 @@ for (const [path, text] of Object.entries(renderConfFiles())) {
     }
   });
 }
+
+test(`${COMPATIBILITY_PAGE} lists the missing settings (node dist/scripts/make-conf.js makes the list anew)`, () => {
+  const page = readFileSync(`${root}/${COMPATIBILITY_PAGE}`, 'utf8');
+  assert.equal(page, withMissingSettings(page));
+  assert.match(page, /^\| `messageStorePlugIn` \|.*stops the start/m);
+});

@@ -23,7 +23,12 @@ async function open(t: TestContext, settings: Partial<MetricsConfig> = {}) {
   const lines: string[] = [];
   const note = (text: string): void => void lines.push(text);
   const logger: Logger = { ...silentLogger, info: note, warn: note, error: note };
-  const config = { ...defaultMetricsConfig(), metricsExporterType: 'PROM', metricsPromExporterPort: 0, ...settings };
+  const config = {
+    ...defaultMetricsConfig(),
+    metricsExporterType: 'PROM' as const,
+    metricsPromExporterPort: 0,
+    ...settings,
+  };
   const monitoring = new Monitoring(config, systemClock, logger);
   t.after(() => monitoring.close());
   await monitoring.listen('127.0.0.1');

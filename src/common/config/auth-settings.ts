@@ -1,180 +1,215 @@
-// RocketMQ: AuthConfig. A broker keeps all users in memory, so the cache settings have no effect.
+// The settings of access control. RocketMQ calls them AuthConfig. A broker keeps all users in memory, so the settings
+// of caches have no effect.
 
-import { honoured, moot, type SettingTable } from './setting.ts';
+import { type SettingTable, table } from './setting.ts';
 
-const REPLICA_CERTIFICATES = [
-  honoured(
-    'gantryHaTrustedSubjects',
-    'text',
-    null,
-    '',
-    'Under mutual TLS, the subjects of the certificates that may replicate, such as CN=broker-0;CN=broker-1,O=Shop.',
-  ),
-  honoured(
-    'gantryHaTrustCertPath',
-    'text',
-    null,
-    '',
-    'Under mutual TLS, a PEM file with the certificates that may replicate, or with the authority that has issued them.',
-  ),
-];
+const REPLICA_CERTIFICATES = {
+  gantryHaTrustedSubjects: {
+    type: 'text',
+    default: null,
+    text: 'Under mutual TLS, the subjects of the certificates that may replicate, such as CN=broker-0;CN=broker-1,O=Shop.',
+  },
+  gantryHaTrustCertPath: {
+    type: 'text',
+    default: null,
+    text: 'Under mutual TLS, a PEM file with the certificates that may replicate, or with the authority that has issued them.',
+  },
+} as const;
 
-/** Gantry's own, for name servers and controllers. */
-export const SIGNATURE_SETTINGS: SettingTable = {
-  part: 'signatures',
-  settings: [
-    honoured(
-      'gantrySignatureRequired',
-      'bool',
-      false,
-      '',
-      'Whether every request that changes something must be signed by one of the two users below.',
-    ),
-    honoured(
-      'innerClientAuthenticationCredentials',
-      'text',
-      null,
-      '',
-      'The user with which brokers, controllers and name servers sign their requests: {"accessKey":"NAME","secretKey":"PASSWORD"}.',
-      { secret: true },
-    ),
-    honoured(
-      'initAuthenticationUser',
-      'text',
-      null,
-      '',
-      'The user with which administrators sign their requests: {"username":"NAME","password":"PASSWORD"}.',
-      { secret: true },
-    ),
-    ...REPLICA_CERTIFICATES,
-  ],
-};
+/** These settings are Gantry's own, for name servers and controllers. */
+export const SIGNATURE_SETTINGS: SettingTable = table('signatures', {
+  gantrySignatureRequired: {
+    type: 'bool',
+    default: false,
+    text: 'Whether every request that changes something must be signed by one of the two users below.',
+  },
+  innerClientAuthenticationCredentials: {
+    type: 'text',
+    default: null,
+    secret: true,
+    text: 'The user with which brokers, controllers and name servers sign their requests: {"accessKey":"NAME","secretKey":"PASSWORD"}.',
+  },
+  initAuthenticationUser: {
+    type: 'text',
+    default: null,
+    secret: true,
+    text: 'The user with which administrators sign their requests: {"username":"NAME","password":"PASSWORD"}.',
+  },
+  ...REPLICA_CERTIFICATES,
+});
 
-export const AUTH_SETTINGS: SettingTable = {
-  part: 'access control',
-  settings: [
-    honoured('authenticationEnabled', 'bool', false, '', 'Whether clients must prove who they are.'),
-    honoured('authorizationEnabled', 'bool', false, '', 'Whether clients may do only what they were allowed to.'),
-    honoured(
-      'initAuthenticationUser',
-      'text',
-      null,
-      '',
-      'A super user that is created if it does not exist: {"username":"NAME","password":"PASSWORD"}.',
-      { secret: true },
-    ),
-    honoured(
-      'innerClientAuthenticationCredentials',
-      'text',
-      null,
-      '',
-      'The super user with which brokers and proxies sign their requests: {"accessKey":"NAME","secretKey":"PASSWORD"}.',
-      { secret: true },
-    ),
-    honoured('enableACL', 'bool', false, '', 'The switch of older proxies. It works like aclEnable.'),
-    honoured('migrateAuthFromV1Enabled', 'bool', false, '', 'Whether each start adds the new users of plain_acl.yml.'),
-    honoured(
-      'gantryPlainAclDir',
-      'text',
-      null,
-      '',
-      'Folder of plain_acl.yml. Default: conf in ROCKETMQ_HOME, or else the folder of this file.',
-    ),
-    honoured('authenticationWhitelist', 'text', null, '', 'Request codes and gRPC requests that need no signature.'),
-    honoured('authorizationWhitelist', 'text', null, '', 'Request codes and gRPC requests that need no permission.'),
-    honoured(
-      'authenticationStrategy',
-      'text',
-      null,
-      '',
-      'By default every signature is checked. StatefulAuthenticationStrategy trusts a connection after a good one.',
-    ),
-    honoured('statefulAuthenticationCacheExpiredSecond', 'int', 60, 's', 'How long it trusts that connection.', {
-      min: 0,
-    }),
-    honoured(
-      'gantrySignatureMaxAgeSecond',
-      'int',
-      0,
-      's',
-      'Refuses gRPC calls whose signed time is further from ours than this. 0 accepts any time, like RocketMQ.',
-      { min: 0 },
-    ),
-    honoured(
-      'gantryTrustedProxies',
-      'text',
-      null,
-      '',
-      'Addresses or ranges of load balancers. With access control, only their PROXY headers are believed.',
-    ),
-    honoured(
-      'authenticationMetadataProvider',
-      'text',
-      null,
-      '',
-      "Not needed. Naming RocketMQ's class makes a broker keep users even while access control is off.",
-    ),
-    honoured(
-      'gantryHaAllowedAddresses',
-      'text',
-      null,
-      '',
-      'Addresses or ranges that may connect to haListenPort and to the port of DLedger. Default: all.',
-    ),
-    honoured(
-      'gantryHaLoginRequired',
-      'bool',
-      null,
-      '',
-      'Whether replicas must prove that they have innerClientAuthenticationCredentials, which Java brokers cannot do. Default: with both access control and mutual TLS.',
-    ),
-    ...REPLICA_CERTIFICATES,
-    honoured(
-      'gantryHaTlsEnable',
-      'bool',
-      null,
-      '',
-      'Whether replication requires TLS, which Java brokers cannot do. Default: if tls.server.mode is enforcing.',
-    ),
-    honoured('authenticationProvider', 'text', null, '', "Not needed. Only RocketMQ's own class is accepted."),
-    honoured('authorizationProvider', 'text', null, '', "Not needed. Only RocketMQ's own class is accepted."),
-    honoured(
-      'authorizationMetadataProvider',
-      'text',
-      null,
-      '',
-      "Not needed. Only RocketMQ's own classes are accepted.",
-    ),
-    honoured('authorizationStrategy', 'text', null, '', "Not needed. Only RocketMQ's own classes are accepted."),
-    moot('authConfigPath', 'text', null, '', 'RocketMQ replaces it with the folder config of the store.'),
-    moot('configName', 'text', null, '', 'RocketMQ replaces it with the name of the broker.'),
-    moot('clusterName', 'text', null, '', 'RocketMQ replaces it with the name of the cluster.'),
-    moot('userCacheMaxNum', 'int', 1000, 'users', 'How many users are kept in memory.'),
-    moot('userCacheExpiredSecond', 'int', 600, 's', 'How long an unused user is kept in memory.'),
-    moot('userCacheRefreshSecond', 'int', 60, 's', 'Time after which a user in memory is read again.'),
-    moot('aclCacheMaxNum', 'int', 1000, 'users', 'For how many users permissions are kept in memory.'),
-    moot('aclCacheExpiredSecond', 'int', 600, 's', 'How long unused permissions are kept in memory.'),
-    moot('aclCacheRefreshSecond', 'int', 60, 's', 'Time after which permissions in memory are read again.'),
-    moot(
-      'statefulAuthenticationCacheMaxNum',
-      'int',
-      10_000,
-      'connections',
-      'For how many connections the result of the user check is kept in memory.',
-    ),
-    moot(
-      'statefulAuthorizationCacheMaxNum',
-      'int',
-      10_000,
-      'connections',
-      'For how many connections the result of the permission check is kept in memory.',
-    ),
-    moot(
-      'statefulAuthorizationCacheExpiredSecond',
-      'int',
-      60,
-      's',
-      'How long the result of the permission check of a connection is kept in memory.',
-    ),
-  ],
-};
+export const AUTH_SETTINGS: SettingTable = table('access control', {
+  authenticationEnabled: { type: 'bool', default: false, text: 'Whether clients must prove who they are.' },
+  authorizationEnabled: {
+    type: 'bool',
+    default: false,
+    text: 'Whether clients may do only what they were allowed to.',
+  },
+  initAuthenticationUser: {
+    type: 'text',
+    default: null,
+    secret: true,
+    text: 'A super user that is created if it does not exist: {"username":"NAME","password":"PASSWORD"}.',
+  },
+  innerClientAuthenticationCredentials: {
+    type: 'text',
+    default: null,
+    secret: true,
+    text: 'The super user with which brokers and proxies sign their requests: {"accessKey":"NAME","secretKey":"PASSWORD"}.',
+  },
+  enableACL: { type: 'bool', default: false, text: 'The switch of older proxies. It works like aclEnable.' },
+  migrateAuthFromV1Enabled: {
+    type: 'bool',
+    default: false,
+    text: 'Whether each start adds the new users of plain_acl.yml.',
+  },
+  gantryPlainAclDir: {
+    type: 'text',
+    default: null,
+    text: 'Folder of plain_acl.yml. Default: conf in ROCKETMQ_HOME, or else the folder of this file.',
+  },
+  authenticationWhitelist: {
+    type: 'text',
+    default: null,
+    text: 'Request codes and gRPC requests that need no signature.',
+  },
+  authorizationWhitelist: {
+    type: 'text',
+    default: null,
+    text: 'Request codes and gRPC requests that need no permission.',
+  },
+  authenticationStrategy: {
+    type: 'text',
+    default: null,
+    text: 'By default every signature is checked. StatefulAuthenticationStrategy trusts a connection after a good one.',
+  },
+  statefulAuthenticationCacheExpiredSecond: {
+    type: 'int',
+    default: 60,
+    unit: 's',
+    min: 0,
+    text: 'How long it trusts that connection.',
+  },
+  gantrySignatureMaxAgeSecond: {
+    type: 'int',
+    default: 0,
+    unit: 's',
+    min: 0,
+    text: 'Refuses gRPC calls whose signed time is further from ours than this. 0 accepts any time, like RocketMQ.',
+  },
+  gantryTrustedProxies: {
+    type: 'text',
+    default: null,
+    text: 'Addresses or ranges of load balancers. With access control, only their PROXY headers are believed.',
+  },
+  authenticationMetadataProvider: {
+    type: 'text',
+    default: null,
+    text: "Not needed. Naming RocketMQ's class makes a broker keep users even while access control is off.",
+  },
+  gantryHaAllowedAddresses: {
+    type: 'text',
+    default: null,
+    text: 'Addresses or ranges that may connect to haListenPort and to the port of DLedger. Default: all.',
+  },
+  gantryHaLoginRequired: {
+    type: 'bool',
+    default: null,
+    text: 'Whether replicas must prove that they have innerClientAuthenticationCredentials, which Java brokers cannot do. Default: with both access control and mutual TLS.',
+  },
+  ...REPLICA_CERTIFICATES,
+  gantryHaTlsEnable: {
+    type: 'bool',
+    default: null,
+    text: 'Whether replication requires TLS, which Java brokers cannot do. Default: if tls.server.mode is enforcing.',
+  },
+  authenticationProvider: { type: 'text', default: null, text: "Not needed. Only RocketMQ's own class is accepted." },
+  authorizationProvider: { type: 'text', default: null, text: "Not needed. Only RocketMQ's own class is accepted." },
+  authorizationMetadataProvider: {
+    type: 'text',
+    default: null,
+    text: "Not needed. Only RocketMQ's own classes are accepted.",
+  },
+  authorizationStrategy: { type: 'text', default: null, text: "Not needed. Only RocketMQ's own classes are accepted." },
+  authConfigPath: {
+    type: 'text',
+    default: null,
+    unneeded: true,
+    text: 'RocketMQ replaces it with the folder config of the store.',
+  },
+  configName: {
+    type: 'text',
+    default: null,
+    unneeded: true,
+    text: 'RocketMQ replaces it with the name of the broker.',
+  },
+  clusterName: {
+    type: 'text',
+    default: null,
+    unneeded: true,
+    text: 'RocketMQ replaces it with the name of the cluster.',
+  },
+  userCacheMaxNum: {
+    type: 'int',
+    default: 1000,
+    unit: 'users',
+    unneeded: true,
+    text: 'How many users are kept in memory.',
+  },
+  userCacheExpiredSecond: {
+    type: 'int',
+    default: 600,
+    unit: 's',
+    unneeded: true,
+    text: 'How long an unused user is kept in memory.',
+  },
+  userCacheRefreshSecond: {
+    type: 'int',
+    default: 60,
+    unit: 's',
+    unneeded: true,
+    text: 'Time after which a user in memory is read again.',
+  },
+  aclCacheMaxNum: {
+    type: 'int',
+    default: 1000,
+    unit: 'users',
+    unneeded: true,
+    text: 'For how many users permissions are kept in memory.',
+  },
+  aclCacheExpiredSecond: {
+    type: 'int',
+    default: 600,
+    unit: 's',
+    unneeded: true,
+    text: 'How long unused permissions are kept in memory.',
+  },
+  aclCacheRefreshSecond: {
+    type: 'int',
+    default: 60,
+    unit: 's',
+    unneeded: true,
+    text: 'Time after which permissions in memory are read again.',
+  },
+  statefulAuthenticationCacheMaxNum: {
+    type: 'int',
+    default: 10_000,
+    unit: 'connections',
+    unneeded: true,
+    text: 'For how many connections the result of the user check is kept in memory.',
+  },
+  statefulAuthorizationCacheMaxNum: {
+    type: 'int',
+    default: 10_000,
+    unit: 'connections',
+    unneeded: true,
+    text: 'For how many connections the result of the permission check is kept in memory.',
+  },
+  statefulAuthorizationCacheExpiredSecond: {
+    type: 'int',
+    default: 60,
+    unit: 's',
+    unneeded: true,
+    text: 'How long the result of the permission check of a connection is kept in memory.',
+  },
+});

@@ -1,30 +1,24 @@
-import { honoured, type SettingTable } from './setting.ts';
+// The settings of the broker's web page.
 
-export const DASHBOARD_SETTINGS: SettingTable = {
-  part: 'Dashboard',
-  settings: [
-    honoured('gantryDashboardEnable', 'bool', true, '', 'Whether the broker may serve its web page.'),
-    honoured(
-      'gantryDashboardPort',
-      'int',
-      8082,
-      '',
-      'Port of the web page; 0 takes a free one. "gantry broker" serves the page only if this is set.',
-      { min: 0, max: 65_535 },
-    ),
-    honoured(
-      'gantryDashboardHost',
-      'text',
-      null,
-      '',
-      'Address on which the web page listens. Default: that of --host, otherwise 127.0.0.1.',
-    ),
-    honoured(
-      'gantryDashboardHostNames',
-      'text',
-      null,
-      '',
-      "Host names for the web page, with commas. IP addresses, localhost and this machine's name always work.",
-    ),
-  ],
-};
+import { type SettingTable, table } from './setting.ts';
+
+export const DASHBOARD_SETTINGS: SettingTable = table('Dashboard', {
+  gantryDashboardEnable: { type: 'bool', default: true, text: 'Whether the broker may serve its web page.' },
+  gantryDashboardPort: {
+    type: 'int',
+    default: 8082,
+    min: 0,
+    max: 65_535,
+    text: 'Port of the web page; 0 takes a free one. "gantry broker" serves the page only if this is set.',
+  },
+  gantryDashboardHost: {
+    type: 'text',
+    default: null,
+    text: 'Address on which the web page listens. Default: that of --host, otherwise 127.0.0.1.',
+  },
+  gantryDashboardHostNames: {
+    type: 'text',
+    default: null,
+    text: "Host names for the web page, with commas. IP addresses, localhost and this machine's name always work.",
+  },
+});

@@ -3,8 +3,8 @@
 const KINDS = {
   unknown: 'unknown settings, ignored',
   outdated: 'old settings, ignored by RocketMQ 5 too',
-  later: 'not supported yet, ignored',
-  moot: 'only RocketMQ needs them, ignored',
+  missing: 'not supported yet, ignored',
+  unneeded: 'only RocketMQ needs them, ignored',
   repeated: 'given more than once, the last one counts',
   empty: 'without a value, the default counts',
   remark: 'remarks behind a value, which RocketMQ does not understand: put them on lines of their own',

@@ -1,8 +1,14 @@
-// The configuration tables of all roles. This entry point is separate from common's, so library users don't load them.
+// The tables of settings, and the reading of configuration files. This entry point is separate from that of `common`,
+// so that a client doesn't load the tables.
 
 export { nearestName } from '../index.ts';
+export type { LITE_TOPICS } from './broker-lite-settings.ts';
+export { BROKER_SETTINGS } from './broker-settings.ts';
+export { type ConfigOf, defaultsOf, type FieldsOf } from './config-of.ts';
+export { NAMESRV_SETTINGS } from './namesrv-settings.ts';
 export { parsePeers } from './peers.ts';
 export { decodeProperties, editProperties, escapeValue, type PropertyEntry, parseProperties } from './properties.ts';
+export { PROXY_SETTINGS } from './proxy-settings.ts';
 export { TLS_SETTINGS } from './remoting-settings.ts';
 export {
   BROKER_TABLES,
@@ -15,4 +21,5 @@ export {
 } from './roles.ts';
 export type { Guard, Setting, SettingState, SettingTable, SettingType, SettingValue } from './setting.ts';
 export { type Override, Settings, type SettingsFile, type SettingsInput } from './settings.ts';
+export { STORE_SETTINGS } from './store-settings.ts';
 export { allowedValues, parseValue } from './value.ts';

@@ -3,9 +3,10 @@
 import { GantryError } from '../index.ts';
 import { AUTH_SETTINGS, SIGNATURE_SETTINGS } from './auth-settings.ts';
 import { BROKER_SETTINGS } from './broker-settings.ts';
+import { CONTROLLER_SETTINGS } from './controller-settings.ts';
 import { DASHBOARD_SETTINGS } from './dashboard-settings.ts';
-import { checkDLedger } from './dledger-settings.ts';
-import { CONTROLLER_SETTINGS, NAMESRV_SETTINGS } from './namesrv-settings.ts';
+import { checkDLedger } from './dledger-checks.ts';
+import { NAMESRV_SETTINGS } from './namesrv-settings.ts';
 import { PROXY_SETTINGS } from './proxy-settings.ts';
 import { CLIENT_SETTINGS, SERVER_SETTINGS, TLS_SETTINGS } from './remoting-settings.ts';
 import { checkReplication } from './replication-checks.ts';

@@ -1,104 +1,110 @@
-// What a configuration table is made of. One table per role lists every key that RocketMQ 5.5.0 knows there, with type, default,
-// unit and a sentence, and says what this broker does with it. Parsing, checks, help and conf/*.conf all come from the tables.
+// What a table of settings is made of. The tables list every key of RocketMQ 5.5.0 and Gantry's own, each in one row.
+// Everything else comes from that row:
+//
+//   - parsing, checks and `gantry config explain` read it as a `Setting`;
+//   - `ConfigOf` makes it a field of a type such as MessageStoreConfig, and `defaultsOf` gives that field its default;
+//   - scripts/make-conf.ts writes it into conf/ or, if it is missing, into docs/compatibility.md.
+//
+// To add a setting, add a row. To make a missing one work, remove `missing` from its row. Then read the new field in
+// the code, and run scripts/make-conf.ts.
 
 /** A typed value. `null` means that the setting has no value, or one that is worked out at the start. */
 export type SettingValue = string | number | boolean | null;
 
-/** A list is an enumeration: these spellings and no others. */
+/** A list is an enumeration: these spellings are allowed, and no others. */
 export type SettingType = 'bool' | 'int' | 'long' | 'double' | 'text' | readonly string[];
 
-/**
- * `honoured`: read and obeyed. `later`: not supported yet. `moot`: not needed in Gantry, such as thread pools. Changing
- * one of the last two kinds gives a warning.
- */
-export type SettingState = 'honoured' | 'later' | 'moot';
+/** The objects from which the code reads settings as plain fields, such as MessageStoreConfig for `store`. */
+export type ConfigName = 'store' | 'broker' | 'metrics' | 'namesrv' | 'proxy';
 
-/** One key of a configuration file. */
-export interface Setting {
-  readonly key: string;
+/** A setting as it is written in a table. Gantry obeys it, unless the row has `missing` or `unneeded`. */
+export interface Row {
   readonly type: SettingType;
-  /** Our default. */
   readonly default: SettingValue;
   /** RocketMQ's default, where ours differs. */
   readonly rocketmq?: SettingValue;
-  /** Unit of a number: ms, s, h, bytes, %, pages, ... Empty for a plain count or a text. */
-  readonly unit: string;
-  /** What it does, in sentences that an operator understands alone: the effect, what the default means, when to change it. */
-  readonly text: string;
-  readonly state: SettingState;
-  /** Least and greatest value of a number. */
+  /** The unit of a number, such as ms, s, h, bytes or %. */
+  readonly unit?: string;
   readonly min?: number;
   readonly max?: number;
+  /** Whether the setting may be changed while the server runs. */
+  readonly live?: boolean;
+  /** Whether the option `-m` prints the setting. That option lists only the most important ones. */
+  readonly important?: boolean;
+  /** Whether the value holds a password. Such a value is never listed. */
+  readonly secret?: boolean;
   /**
-   * Set for settings that control write access, connections, durability or data location. A value that fails the guard
-   * prevents startup, because ignoring it would mislead the operator.
+   * The object that gets the setting as a field, if it is not the one that the table is named after. With `none`, the
+   * code asks `Settings` for the value by its key.
+   */
+  readonly config?: ConfigName | 'none';
+  /** Marks a setting that only RocketMQ needs, such as the size of a thread pool. */
+  readonly unneeded?: true;
+  /** Tells an operator what the setting does, what its default means, and when to change it. */
+  readonly text: string;
+  /** Marks a setting that Gantry doesn't support yet, and says what happens instead. */
+  readonly missing?: string;
+  /**
+   * Protects write access, connections, durability or the place of data. A value that fails the guard prevents the
+   * start, because ignoring it would mislead the operator.
    */
   readonly guard?: Guard;
-  /** May be changed while the broker runs. */
-  readonly live?: boolean;
-  /** Of the few that `-m` prints. */
-  readonly important?: boolean;
-  /** Holds a password, so it is never listed. */
-  readonly secret?: boolean;
+}
+
+/** Rows by their keys. Write them with `as const`, so that the compiler knows the type of each setting. */
+export type Rows = Readonly<Record<string, Row>>;
+
+/** Giving a value to a setting that is `missing` or `unneeded` causes a warning. */
+export type SettingState = 'honoured' | 'missing' | 'unneeded';
+
+/** A row together with its key. */
+export interface Setting extends Row {
+  readonly key: string;
+  readonly state: SettingState;
 }
 
 export interface Guard {
   readonly passes: (value: SettingValue) => boolean;
-  /** Completes "KEY=VALUE is not supported: ...". */
+  /** Completes the sentence "KEY=VALUE is not supported: ...". */
   readonly why: string;
-  /** What the operator can do. */
+  /** Says what the operator can do. */
   readonly instead: string;
 }
 
-/** The keys of one RocketMQ configuration class. */
-export interface SettingTable {
-  /** Name of the part, for headings. */
+/** The keys of one of RocketMQ's configuration classes. */
+export interface SettingTable<Groups extends readonly Rows[] = readonly Rows[]> {
+  /** The heading of the table in conf/. */
   readonly part: string;
+  /** The rows as they were written, from which `ConfigOf` takes their types. */
+  readonly groups: Groups;
   readonly settings: readonly Setting[];
 }
 
-type Extra = Partial<Pick<Setting, 'rocketmq' | 'min' | 'max' | 'guard' | 'live' | 'important' | 'secret'>>;
-type Row = (
-  key: string,
-  type: SettingType,
-  defaultValue: SettingValue,
-  unit: string,
-  text: string,
-  extra?: Extra,
-) => Setting;
-
-function row(state: SettingState): Row {
-  return (key, type, defaultValue, unit, text, extra) => ({
-    key,
-    type,
-    default: defaultValue,
-    unit,
-    text,
-    state,
-    ...extra,
-  });
+export function table<Groups extends readonly Rows[]>(part: string, ...groups: Groups): SettingTable<Groups> {
+  const settings = groups
+    .flatMap((rows) => Object.entries(rows))
+    .map(([key, row]) => ({ key, state: stateOf(row), ...row }));
+  return { part, groups, settings };
 }
 
-/** A setting that is read and obeyed. */
-export const honoured: Row = row('honoured');
-/** A RocketMQ setting that is not implemented yet. */
-export const later: Row = row('later');
-/** A RocketMQ setting that Gantry doesn't need. */
-export const moot: Row = row('moot');
+function stateOf(row: Row): SettingState {
+  if (row.missing !== undefined) return 'missing';
+  return row.unneeded ? 'unneeded' : 'honoured';
+}
 
 const REMOVE = 'remove this setting, or keep RocketMQ for this broker';
 
-/** A guard. `why` completes "KEY=VALUE is not supported: ...", `instead` says what the operator can do. */
-export function must(passes: Guard['passes'], why: string, instead: string = REMOVE): Extra {
-  return { guard: { passes, why, instead } };
+/** Makes a guard. In a row, write `as Guard` behind the call: `isolatedDeclarations` infers no type from a call. */
+export function must(passes: Guard['passes'], why: string, instead: string = REMOVE): Guard {
+  return { passes, why, instead };
 }
 
-/** A guard that lets only `false` (or no value) pass. */
-export function mustBeOff(why: string, instead?: string): Extra {
+/** Makes a guard that lets only `false`, or no value, pass. */
+export function mustBeOff(why: string, instead?: string): Guard {
   return must((value) => value !== true, why, instead);
 }
 
-/** A guard that lets only an empty value pass. */
-export function mustBeEmpty(why: string, instead?: string): Extra {
+/** Makes a guard that lets only an empty value pass. */
+export function mustBeEmpty(why: string, instead?: string): Guard {
   return must((value) => value === null || value === '', why, instead);
 }

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { BROKER_TABLES, NAMESRV_TABLES, readBrokerSettings } from './roles.ts';
+import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES, readBrokerSettings } from './roles.ts';
 import type { Setting } from './setting.ts';
+import { parseValue } from './value.ts';
 
 // dist/src/common/config and .build/NAME/src/common/config alike: the fixtures lie in the sources.
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
@@ -42,13 +43,12 @@ test('the tables know every key of RocketMQ 5.5.0 with its type and default', ()
       continue;
     const standard = settings.map((s) => (s.rocketmq === undefined ? s.default : s.rocketmq));
     const parsed = value === 'null' ? null : type === 'String' || type.includes('|') ? value : JSON.parse(value);
-    // RocketMQ: namesrvAddr and the like come from the environment, and these are worked out later.
     assert.ok(standard.includes(parsed), `${where} has the default ${standard}, not ${value}`);
   }
 });
 
 test('every row is whole, and no table has a key twice', () => {
-  for (const { part, settings } of [...BROKER_TABLES, ...NAMESRV_TABLES]) {
+  for (const { part, settings } of [...BROKER_TABLES, ...NAMESRV_TABLES, ...PROXY_TABLES]) {
     const keys = settings.map((setting) => setting.key);
     assert.equal(new Set(keys).size, keys.length, part);
     for (const { key, text, state, live, guard, default: value } of settings) {
@@ -56,6 +56,17 @@ test('every row is whole, and no table has a key twice', () => {
       assert.ok(!(live === true && state !== 'honoured'), `${key} is live but not honoured`);
       if (guard !== undefined) assert.ok(guard.passes(value), `${key} refuses its own default`);
     }
+  }
+});
+
+// The compiler checks neither: `as const` allows any further field, and `default` may have any type of value.
+test('no row has a misspelt field, or a default that its own type and limits refuse', () => {
+  const fields =
+    /^(key|state|type|default|rocketmq|unit|min|max|live|important|secret|config|unneeded|text|missing|guard)$/;
+  for (const setting of [...BROKER_TABLES, ...NAMESRV_TABLES, ...PROXY_TABLES].flatMap((table) => table.settings)) {
+    for (const field of Object.keys(setting)) assert.match(field, fields, setting.key);
+    if (setting.state !== 'honoured' || setting.default === null) continue;
+    assert.equal(parseValue(setting, String(setting.default)), setting.default, setting.key);
   }
 });
 

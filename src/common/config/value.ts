@@ -14,7 +14,7 @@ export function allowedValues(setting: Setting): string {
   const high = max ?? (type === 'int' ? INT_MAX : type === 'long' ? Number.MAX_SAFE_INTEGER : undefined);
   const below = high === undefined ? '' : ` up to ${high}`;
   const range = min === undefined ? below : high === undefined ? ` of at least ${min}` : ` from ${min} to ${high}`;
-  return `${kind}${range}${unit === '' ? '' : ` (${unit})`}`;
+  return `${kind}${range}${unit === undefined ? '' : ` (${unit})`}`;
 }
 
 function oneOf(names: readonly string[]): string {

@@ -1,36 +1,8 @@
-// The settings of a DLedger group, and what they must agree on.
+// Checks that the settings of a DLedger group agree with each other.
 
 import { GantryError } from '../index.ts';
 import { parsePeers } from './peers.ts';
-import { honoured, moot, type Setting } from './setting.ts';
 import type { Settings } from './settings.ts';
-
-export const DLEDGER_SETTINGS: readonly Setting[] = [
-  honoured(
-    'enableDLegerCommitLog',
-    'bool',
-    false,
-    '',
-    'Form a group of brokers that elect their master. A send succeeds once a majority has it.',
-  ),
-  honoured('dLegerGroup', 'text', null, '', 'Name of the DLedger group, usually the brokerName.'),
-  honoured(
-    'dLegerPeers',
-    'text',
-    null,
-    '',
-    'All members of the DLedger group, as in n0-host:40911;n1-host:40911;n2-host:40911.',
-  ),
-  honoured('dLegerSelfId', 'text', null, '', 'Name of this broker in dLegerPeers: a letter and a number.'),
-  honoured(
-    'preferredLeaderId',
-    'text',
-    null,
-    '',
-    'Members of the DLedger group that get the lead once they are up to date. Separate them with a semicolon.',
-  ),
-  moot('enableBatchPush', 'bool', false, '', 'Whether DLedger sends several entries together. Gantry always does.'),
-];
 
 /** RocketMQ's DLedger log has no property CRC, and the group replaces a lost master by itself. */
 const EXCLUDED = ['enabledAppendPropCRC', 'forceVerifyPropCRC', 'enableSlaveActingMaster', 'lockInStrictMode'];

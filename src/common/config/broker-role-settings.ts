@@ -1,0 +1,164 @@
+// Settings of the broker: its role among several brokers, and how it shares queues among clients.
+
+import { type Guard, mustBeEmpty } from './setting.ts';
+
+export const ROLES = {
+  // Roles of several brokers.
+  controllerAddr: { type: 'text', default: '', text: 'Addresses of the controllers, separated by semicolons.' },
+  fetchControllerAddrByDnsLookup: {
+    type: 'bool',
+    default: false,
+    text: 'Whether controllerAddr is one host name that stands for the addresses of all controllers.',
+  },
+  controllerHeartBeatTimeoutMills: {
+    type: 'long',
+    default: 10_000,
+    unit: 'ms',
+    min: 1,
+    text: 'How long a controller keeps a broker that sends no heartbeats.',
+  },
+  syncBrokerMetadataPeriod: {
+    type: 'long',
+    default: 5000,
+    unit: 'ms',
+    min: 1,
+    text: 'Time between two requests in which the broker asks the controller for its role.',
+  },
+  syncControllerMetadataPeriod: {
+    type: 'long',
+    default: 10_000,
+    unit: 'ms',
+    min: 1,
+    text: 'Time between two requests in which the broker asks which controller is the leader.',
+  },
+  checkSyncStateSetPeriod: {
+    type: 'long',
+    default: 5000,
+    unit: 'ms',
+    unneeded: true,
+    text: 'Time between two checks in which RocketMQ looks which replicas are up to date. Gantry does that all the time.',
+  },
+  brokerElectionPriority: {
+    type: 'int',
+    default: 2_147_483_647,
+    text: 'Rank of this broker when a controller chooses a master. The broker with the smallest number comes first.',
+  },
+  enableSlaveActingMaster: {
+    type: 'bool',
+    default: false,
+    text: 'Whether a slave does some work of its master while the master is away.',
+  },
+  gantrySlaveSyncInterval: {
+    type: 'int',
+    default: 3000,
+    unit: 'ms',
+    min: 10,
+    live: true,
+    text: 'Time between two copies of topics and groups from the master, and of the offsets of a Java master. Those of a Gantry master are copied five times a second.',
+  },
+  enableRemoteEscape: {
+    type: 'bool',
+    default: false,
+    text: 'Whether a slave that stands in for its master writes messages to other brokers.',
+  },
+  syncBrokerMemberGroupPeriod: {
+    type: 'int',
+    default: 1000,
+    unit: 'ms',
+    min: 1,
+    text: 'Time between two requests in which the broker asks who belongs to its group.',
+  },
+  forwardTimeout: {
+    type: 'long',
+    default: 3000,
+    unit: 'ms',
+    live: true,
+    text: 'How long a request for a static topic waits when another broker has to answer it.',
+  },
+  messageStorePlugIn: {
+    type: 'text',
+    default: '',
+    text: 'Java classes that change how messages are stored, such as tiered storage.',
+    missing: 'All messages stay in the local store.',
+    guard: mustBeEmpty(
+      'Gantry cannot load Java classes',
+      'remove this setting if all messages are in the local store, or keep RocketMQ for this broker',
+    ) as Guard,
+  },
+  brokerConfigPaths: {
+    type: 'text',
+    default: null,
+    text: 'Configuration files of several brokers that run in one process.',
+    missing: 'A process runs one broker.',
+    guard: mustBeEmpty(
+      'Gantry runs one broker in a process',
+      'start gantry broker once with each of these files',
+    ) as Guard,
+  },
+  isBrokerContainer: {
+    type: 'bool',
+    default: false,
+    text: 'Whether the process runs several brokers. RocketMQ fills it in by itself.',
+    missing: 'A process runs one broker.',
+  },
+  isInBrokerContainer: {
+    type: 'bool',
+    default: false,
+    text: 'Whether this broker shares its process with other brokers. RocketMQ fills it in by itself.',
+    missing: 'A process runs one broker.',
+  },
+  inBrokerContainer: {
+    type: 'bool',
+    default: false,
+    text: 'Whether this broker shares its process with other brokers. RocketMQ reads isInBrokerContainer under this name.',
+    missing: 'A process runs one broker.',
+  },
+  recoverConcurrently: {
+    type: 'bool',
+    default: false,
+    important: true,
+    unneeded: true,
+    text: 'Whether RocketMQ checks consume queues with several threads at a start. Gantry does not need it: it checks only the end of each queue.',
+  },
+  isolateLogEnable: {
+    type: 'bool',
+    default: false,
+    text: 'Whether each broker of a process writes its own log files.',
+    missing: 'A process runs one broker.',
+  },
+
+  // Load balancing by the broker.
+  serverLoadBalancerEnable: {
+    type: 'bool',
+    default: true,
+    live: true,
+    text: 'Let the broker share out the queues of a topic among the consumers of a group. It applies to clients that ask the broker to do so. With false such a client gets all queues.',
+  },
+  loadBalancePollNameServerInterval: {
+    type: 'long',
+    default: 30_000,
+    unit: 'ms',
+    min: 1000,
+    text: 'Time between two requests for routes, which the broker needs to share out queues among consumers.',
+  },
+  cleanOfflineBrokerInterval: {
+    type: 'int',
+    default: 30_000,
+    unit: 'ms',
+    text: 'Time between two clean-ups of routes to brokers that are gone.',
+    missing: 'There is no separate clean-up of routes.',
+  },
+  defaultMessageRequestMode: {
+    type: ['PULL', 'POP'],
+    default: 'PULL',
+    live: true,
+    text: 'How consumers fetch messages if they let the broker share out the queues. In PULL each queue belongs to one consumer. In POP consumers share queues.',
+  },
+  defaultPopShareQueueNum: {
+    type: 'int',
+    default: -1,
+    unit: 'clients',
+    live: true,
+    text: 'With how many other consumers a consumer shares its queues in POP mode. 0 or less means that every consumer may read every queue.',
+  },
+} as const;
