@@ -102,8 +102,7 @@ export function rebuiltOffsets(store: StoreDirectory, wishes: OffsetWishes, prog
 function tracesInLog({ log }: StoreDirectory, progress?: Progress): { readers: Set<string>; popped: GroupOffset[] } {
   const readers = new Set<string>();
   const popped = new Map<string, GroupOffset>();
-  const cursor = new LogCursor(log);
-  cursor.progress = progress;
+  const cursor = new LogCursor(log, log.start, { progress });
   while (cursor.next()) {
     const stored = cursor.topic;
     if (!stored.startsWith(RETRY) && !isInternalTopic(stored)) continue;

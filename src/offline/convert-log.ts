@@ -57,8 +57,7 @@ export function compareLogs(
 
 /** Leaves out the records of deleted topics. */
 function* recordsOf({ log, marks }: StoreDirectory, progress: Progress | undefined): Generator<LogCursor, undefined> {
-  const cursor = new LogCursor(log);
-  cursor.onDamage = (damage) => refuseDamage(log, damage);
+  const cursor = new LogCursor(log, log.start, { onDamage: (damage) => refuseDamage(log, damage) });
   for (let count = 0; cursor.next(); count++) {
     if (count % 1024 === 0) progress?.(cursor.position - log.start, log.limit - log.start);
     if (marks.deleted.isEmpty || cursor.record.physicalOffset >= marks.deleted.endOf(cursor.topic)) yield cursor;

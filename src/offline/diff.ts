@@ -5,7 +5,7 @@ import { Fifo } from '../common/index.ts';
 import { CRC_PROPERTY_NAME, isCounted, type StoredMessage, toMessage } from '../message/index.ts';
 import type { FinderOptions } from './select.ts';
 import { isInternalTopic, type StoreDirectory } from './store-directory.ts';
-import { LogCursor } from './verify/index.ts';
+import { type Damage, LogCursor } from './verify/index.ts';
 
 const CONTENT = [
   'flag',
@@ -57,9 +57,10 @@ class Side {
     this.only = only;
     this.#store = store;
     this.#options = options;
-    this.cursor = new LogCursor(store.log);
+    const onDamage = ({ start, reason }: Damage): void => options.onFault(store.log.faultAt(start, reason));
+    const progress = only === 'onlyLeft' ? options.progress : undefined;
+    this.cursor = new LogCursor(store.log, store.log.start, { onDamage, progress });
     this.lookup = new LogCursor(store.log);
-    this.cursor.onDamage = ({ start, reason }) => options.onFault(store.log.faultAt(start, reason));
     this.advance();
   }
 
@@ -81,7 +82,6 @@ class Side {
 
 export function diffStores(leftStore: StoreDirectory, rightStore: StoreDirectory, options: DiffOptions): DiffCounts {
   const [left, right] = [new Side('onlyLeft', leftStore, options), new Side('onlyRight', rightStore, options)];
-  left.cursor.progress = options.progress;
   const pairing = new Pairing(options);
   while (left.topic !== undefined || right.topic !== undefined) {
     const [side, other] = left.time <= right.time ? [left, right] : [right, left];

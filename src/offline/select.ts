@@ -5,7 +5,7 @@ import { innerMessages, isInnerBatch, PropertyName, type StoredMessage, SysFlag,
 import { furtherPlaces, isLightQueue } from '../store/index.ts';
 import { type Range, SearchPlan } from './search-plan.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
-import { type Fault, LogCursor } from './verify/index.ts';
+import { type Damage, type Fault, LogCursor } from './verify/index.ts';
 
 const FIRST_TAIL_BYTES = 64 * 1024;
 const MAX_TAIL_BYTES = 16 * 1024 * 1024;
@@ -111,12 +111,11 @@ export class MessageFinder {
   *#within(whole: Range): Generator<StoredMessage> {
     const { log, marks } = this.#store;
     const { onFault, progress } = this.#options;
-    const cursor = new LogCursor(log, whole[0]);
-    cursor.progress = progress;
-    cursor.onDamage = ({ start, reason, isTail }) => {
+    const onDamage = ({ start, reason, isTail }: Damage): void => {
       // A running broker may be in the middle of its last record.
       if (!isTail || marks.isClean || start < marks.knownEnd) onFault(log.faultAt(start, reason));
     };
+    const cursor = new LogCursor(log, whole[0], { progress, onDamage });
     this.position = whole[0];
     for (const [from, to] of this.#plan.ranges(whole)) {
       const isWrong = to === from + 1 && (from < this.position || !cursor.at(from));

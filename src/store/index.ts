@@ -85,6 +85,7 @@ export * from './rows/index.ts';
 export { openRowDatabase } from './rows/row-database.ts';
 export { openTimedInRows } from './rows/timed-in-rows.ts';
 export { ROW_HALF_TOPIC } from './rows/trans-rows.ts';
+export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from './scan/log-reader.ts';
 export type { DamagedRun } from './scan/resync.ts';
 export { ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {

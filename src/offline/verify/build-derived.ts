@@ -223,12 +223,10 @@ async function dispatchAll(
   onDamage: LogCursor['onDamage'],
 ): Promise<number> {
   const { fs, clock, config, log, progress } = input;
-  const cursor = new LogCursor(log);
-  const thread = startCrcThread(fs, config.storePathRootDir, log, cursor.total);
+  const thread = startCrcThread(fs, config.storePathRootDir, log, new LogCursor(log).total);
   try {
-    if (thread !== undefined) cursor.verify = Verify.STRUCTURE;
-    cursor.onDamage = onDamage;
-    cursor.progress = progress;
+    const verify = thread === undefined ? Verify.BODY_CRC : Verify.STRUCTURE;
+    const cursor = new LogCursor(log, log.start, { verify, onDamage, progress });
     let records = 0;
     for (let count = -1; count !== 0; records += count) {
       count = dispatchSlice(cursor, dispatcher);

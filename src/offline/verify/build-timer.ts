@@ -101,10 +101,8 @@ function survey(input: BuildInput): {
 
 /** The messages of the timer's topic, and their delivered copies. */
 function* timedMessages({ log, progress }: BuildInput): Generator<StoredMessage> {
-  const cursor = new LogCursor(log);
+  const cursor = new LogCursor(log, log.start, { progress, onDamage: (damage) => refuseDamage(log, damage) });
   const name = Buffer.from(PropertyName.TIMER_OUT_MS);
-  cursor.onDamage = (damage) => refuseDamage(log, damage);
-  cursor.progress = progress;
   while (cursor.next()) {
     const { bytes, record } = cursor;
     if (!bytes.subarray(record.propertiesStart, record.propertiesEnd).includes(name)) continue;

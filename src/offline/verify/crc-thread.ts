@@ -25,9 +25,8 @@ export interface CrcThread {
 }
 
 export function checkCrcs(log: LogFiles): CrcResult {
-  const cursor = new LogCursor(log);
   const damage: Damage[] = [];
-  cursor.onDamage = (found) => damage.push(found);
+  const cursor = new LogCursor(log, log.start, { onDamage: (found) => damage.push(found) });
   let records = 0;
   while (cursor.next()) records++;
   return { damage, records, end: cursor.position };

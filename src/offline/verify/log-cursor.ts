@@ -1,16 +1,7 @@
 // Reads the sound records of a log in order, and steps over whatever lies between them.
 
-import { peekI64, viewOf } from '../../common/index.ts';
-import {
-  BLANK_BYTES,
-  CRC_PROPERTY_BYTES,
-  MAGIC_BLANK,
-  PHYSICAL_OFFSET_AT,
-  RecordOutcome,
-  RecordView,
-  readRecord,
-  Verify,
-} from '../../message/index.ts';
+import { BLANK_BYTES, CRC_PROPERTY_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from '../../store/index.ts';
 import type { LogFiles } from './log-files.ts';
 
 const FIRST_WINDOW_BYTES = 4096;
@@ -21,10 +12,8 @@ const MAX_RECORD_BYTES = 128 * 1024 * 1024;
 /** So many zeros in a row end the log, unless it is known to go on. Twice the largest message by default. */
 const END_ZEROS = 8 * 1024 * 1024;
 const STEP_BYTES = 64 * 1024;
-const RECORD_MAGIC = Buffer.from([0xda, 0xa3, 0x20]);
 /** `__CR`, the beginning of the property CRC. */
 const CRC_NAME = 0x5f5f4352;
-const ZEROS = 'zeros';
 const FILLER = 'filler';
 
 /** Bytes of the log that are no record. */
@@ -36,26 +25,28 @@ export interface Damage {
   readonly isTail: boolean;
 }
 
+type CursorOptions = { [Key in 'verify' | 'onDamage' | 'progress']?: LogCursor[Key] | undefined };
+
 export class LogCursor {
   /** The record that `next` has found. Its ranges point into `bytes`. Both are used again by the next call. */
   readonly record: RecordView = new RecordView();
   bytes: Buffer = Buffer.alloc(0);
   /** Behind the last record. At the end of the log this is where the next one will be appended. */
   position: number;
-  verify: Verify = Verify.BODY_CRC;
-  onDamage: (damage: Damage) => void = () => {};
+  verify: Verify;
+  onDamage: (damage: Damage) => void;
   /** Called periodically during long reads with the number of log bytes done. */
   progress: ((done: number, total: number) => void) | undefined;
   readonly #log: LogFiles;
-  #view = viewOf(this.bytes);
-  /** `bytes` hold the log from `#from` on, for `#have` bytes. */
-  #from = 0;
-  #have = 0;
+  readonly #reader = new LogReader();
   #total: number | undefined;
   #hadPropertyCrc = false;
 
   /** `from` must be the start of a file, or the start or end of a record. */
-  constructor(log: LogFiles, from: number = log.start) {
+  constructor(log: LogFiles, from: number = log.start, options: CursorOptions = {}) {
+    this.verify = options.verify ?? Verify.BODY_CRC;
+    this.onDamage = options.onDamage ?? (() => {});
+    this.progress = options.progress;
     this.#log = log;
     this.position = from;
   }
@@ -112,17 +103,20 @@ export class LogCursor {
   /** Why there is no sound record at an offset; undefined if there is one. */
   #read(offset: number): string | undefined {
     const { record } = this;
-    if (offset < this.#from || offset + BLANK_BYTES > this.#from + this.#have) this.#fill(offset, 0);
-    let outcome = readRecord(this.bytes, this.#view, (offset - this.#from) | 0, this.#have, this.verify, record);
-    if (outcome === RecordOutcome.SHORT) {
-      const rest = this.#restOfFile(offset);
-      const size = rest < BLANK_BYTES ? BLANK_BYTES : this.#view.getInt32(offset - this.#from);
-      if (size > Math.min(rest, MAX_RECORD_BYTES)) return `a record of ${size} bytes is too long for its place`;
+    const reader = this.#reader;
+    if (offset < reader.start || offset + BLANK_BYTES > reader.start + reader.length) this.#fill(offset, 0);
+    reader.position = offset;
+    let found = reader.next(this.verify, record);
+    if (found === Found.TOO_FEW_BYTES) {
+      const size = reader.wantedBytes;
+      if (size > Math.min(this.#restOfFile(offset), MAX_RECORD_BYTES))
+        return `a record of ${size} bytes is too long for its place`;
       this.#fill(offset, size);
-      outcome = readRecord(this.bytes, this.#view, 0, this.#have, this.verify, record);
+      found = reader.next(this.verify, record);
     }
-    if (outcome === RecordOutcome.BLANK) return `a filler of ${record.totalSize} bytes does not end with its file`;
-    if (outcome !== RecordOutcome.RECORD) return record.reason;
+    if (found !== Found.RECORD)
+      return found === Found.FILE_END ? 'a filler lies where a record should be' : reader.reason;
+    // The reader also accepts the start of a DLedger entry, but `offset` must be that of the record itself.
     if (record.physicalOffset !== offset) return `the record says that it lies at ${record.physicalOffset}`;
     if (record.queueId < 0 || record.queueOffset < 0 || record.queueOffset > 2 ** 48)
       return `no queue has the id ${record.queueId} and the offset ${record.queueOffset}`;
@@ -139,25 +133,23 @@ export class LogCursor {
     // A copied message may carry the CRC of its original, so the CRC counts only if the previous record's was right.
     const isExpected = this.#hadPropertyCrc;
     this.#hadPropertyCrc = false;
-    if (end - start < CRC_PROPERTY_BYTES || this.#view.getInt32(end - CRC_PROPERTY_BYTES) !== CRC_NAME)
+    if (end - start < CRC_PROPERTY_BYTES || this.#reader.view.getInt32(end - CRC_PROPERTY_BYTES) !== CRC_NAME)
       return undefined;
-    const outcome = readRecord(this.bytes, this.#view, end - totalSize, end, Verify.PROPERTY_CRC, this.record);
+    const outcome = readRecord(this.bytes, this.#reader.view, end - totalSize, end, Verify.PROPERTY_CRC, this.record);
     this.#hadPropertyCrc = isExpected || outcome === RecordOutcome.RECORD;
     return isExpected && outcome !== RecordOutcome.RECORD ? 'the property CRC is wrong' : undefined;
   }
 
   /** Reads larger blocks while access is sequential, and small ones after a jump. */
-  #fill(offset: number, atLeast: number): void {
-    if (this.#have >= WINDOW_BYTES) this.progress?.(Math.min(offset - this.#log.start, this.total), this.total);
-    const goesOn = offset >= this.#from && offset <= this.#from + this.#have + FIRST_WINDOW_BYTES;
-    const wanted = Math.max(atLeast, FIRST_WINDOW_BYTES, goesOn ? Math.min(WINDOW_BYTES, 2 * this.#have) : 0);
-    if (wanted > this.bytes.length) {
-      this.bytes = Buffer.allocUnsafeSlow(wanted);
-      this.#view = viewOf(this.bytes);
-    }
-    this.#from = offset;
-    this.#have = Math.min(wanted, this.#restOfFile(offset)) | 0;
-    this.#log.read(offset, this.bytes.subarray(0, this.#have));
+  #fill(offset: number, minBytes: number): void {
+    const { start, length } = this.#reader;
+    if (length >= WINDOW_BYTES) this.progress?.(Math.min(offset - this.#log.start, this.total), this.total);
+    const goesOn = offset >= start && offset <= start + length + FIRST_WINDOW_BYTES;
+    const wanted = Math.max(minBytes, FIRST_WINDOW_BYTES, goesOn ? Math.min(WINDOW_BYTES, 2 * length) : 0);
+    if (wanted > this.bytes.length) this.bytes = Buffer.allocUnsafeSlow(wanted);
+    const rest = this.#restOfFile(offset);
+    const got = this.#log.read(offset, this.bytes.subarray(0, Math.min(wanted, rest))).length;
+    this.#reader.setWindow(this.bytes, offset, got, offset + rest);
   }
 
   #restOfFile(offset: number): number {
@@ -167,12 +159,10 @@ export class LogCursor {
   /** As `#read` for the present position, but from fresh bytes: a running broker may have written since. */
   #judge(): string | undefined {
     const { position } = this;
-    const head = this.#log.read(position, Buffer.alloc(BLANK_BYTES));
-    const [first, second, rest] = [head.readInt32BE(0), head.readInt32BE(4), this.#restOfFile(position)];
-    const headBytes = this.#log.headBytesAt(position);
-    if (headBytes === 0 ? first === rest && second === MAGIC_BLANK : first === -1 && second === rest) return FILLER;
-    this.#have = 0;
-    return this.#read(position + headBytes);
+    this.#reader.length = 0;
+    this.#fill(position, 0);
+    if (this.#reader.next(Verify.STRUCTURE, this.record) === Found.FILE_END) return FILLER;
+    return this.#read(position + this.#log.headBytesAt(position));
   }
 
   /** Moves over a filler or damaged bytes. False if the log ends here. */
@@ -203,27 +193,21 @@ export class LogCursor {
   }
 
   /**
-   * Returns the first valid record in [from, to), or -1. Past `known`, it gives up after `mostZeros` consecutive zeros.
+   * Returns the first valid record in [from, to), or -1. Past `known`, it gives up after `maxZeros` consecutive zeros.
    * All bytes seen past `usedTo` are zeros.
    */
-  #search(from: number, to: number, known: number, mostZeros: number): { found: number; usedTo: number } {
+  #search(from: number, to: number, known: number, maxZeros: number): { found: number; usedTo: number } {
     const log = this.#log;
-    const step = Buffer.alloc(STEP_BYTES + PHYSICAL_OFFSET_AT + 8);
+    const step = Buffer.alloc(STEP_BYTES + RECORD_HEAD_BYTES);
     const zeros = Buffer.alloc(step.length);
     let usedTo = from;
     for (const { base, size } of log.files) {
       const end = Math.min(to, base + Math.min(size, log.fileBytes));
       for (let at = Math.max(from, base); at < end; at += STEP_BYTES) {
-        if (at - Math.max(usedTo, known) >= mostZeros) return { found: -1, usedTo };
+        if (at - Math.max(usedTo, known) >= maxZeros) return { found: -1, usedTo };
         if (log.read(at, step).equals(zeros)) continue;
-        for (
-          let i = step.indexOf(RECORD_MAGIC, 4);
-          i >= 0 && i - 4 < STEP_BYTES;
-          i = step.indexOf(RECORD_MAGIC, i + 1)
-        ) {
-          const found = at + i - 4;
-          const namesItself = peekI64(viewOf(step), i - 4 + PHYSICAL_OFFSET_AT) === found;
-          if (namesItself && found < end && this.#read(found) === undefined) return { found, usedTo };
+        for (const found of recordStarts(step, at)) {
+          if (found < Math.min(end, at + STEP_BYTES) && this.#read(found) === undefined) return { found, usedTo };
         }
         usedTo = Math.min(end, at + step.findLastIndex((byte) => byte !== 0) + 1);
       }

@@ -65,8 +65,7 @@ export class LogTimes {
   }
 
   #read(order: TimeOrder, from: number, to: number): TimeOrder {
-    const cursor = new LogCursor(this.#log, from);
-    cursor.verify = Verify.STRUCTURE;
+    const cursor = new LogCursor(this.#log, from, { verify: Verify.STRUCTURE });
     const { record } = cursor;
     while (cursor.next() && record.physicalOffset < to) order.note(record.physicalOffset, record.storeTimestamp);
     return order;

@@ -1,6 +1,6 @@
 // The progress saved in a store's small files.
 
-import { FakeClock, silentLogger } from '../../common/index.ts';
+import { silentLogger, systemClock } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import {
   DeletedTopics,
@@ -30,7 +30,7 @@ export function readBounds(fs: FileSystem, root: string, marks: SavedMarks): Que
 
 export function readMarks(fs: FileSystem, root: string): SavedMarks {
   const checkpoint = StoreCheckpoint.load(fs, `${root}/checkpoint`);
-  const { found } = DurableMark.load(fs, new FakeClock(), root, checkpoint.isAbsent ? undefined : checkpoint.values);
+  const { found } = DurableMark.load(fs, systemClock, root, checkpoint.isAbsent ? undefined : checkpoint.values);
   const timer = new TimerCheckpoint(fs, root);
   timer.load();
   return {

@@ -111,16 +111,15 @@ async function walk(
   check: RecordCheck,
   options: VerifyOptions,
 ): Promise<CrcResult> {
-  const cursor = new LogCursor(log);
-  const thread = startCrcThread(real, root, log, cursor.total);
+  const thread = startCrcThread(real, root, log, new LogCursor(log).total);
   try {
-    if (thread !== undefined) cursor.verify = Verify.STRUCTURE;
+    const verify = thread === undefined ? Verify.BODY_CRC : Verify.STRUCTURE;
     const damage: Damage[] = [];
-    cursor.progress = options.progress;
-    cursor.onDamage = (found) => {
+    const onDamage = (found: Damage): void => {
       damage.push(found);
       check.damage(found);
     };
+    const cursor = new LogCursor(log, log.start, { verify, onDamage, progress: options.progress });
     check.begin();
     let records = 0;
     for (; cursor.next(); records++) check.record(cursor.bytes, cursor.record);

@@ -1,23 +1,13 @@
 // Reads records back from the disk for dispatch. That is needed when they were confirmed long after they were
 // written, or in an earlier run.
 
-import { type Clock, type Logger, peekI64, SeldomWarning, viewOf } from '../../common/index.ts';
-import {
-  BLANK_BYTES,
-  frameSizeAt,
-  headBytesAt,
-  PHYSICAL_OFFSET_AT,
-  RecordOutcome,
-  RecordView,
-  readFrame,
-  Verify,
-} from '../../message/index.ts';
+import { type Clock, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
+import { BLANK_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
+import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-reader.ts';
 import type { Chunk } from '../segment/index.ts';
 
 const WINDOW_BYTES = 1024 * 1024;
-/** Damage is searched for the next record in windows that overlap by the head of a record. */
-const HEAD_BYTES = 36;
 const RETRY_MS = 500;
 
 /** Whole, sound records. If `used` is 0, the bytes from `start` to `damagedTo` hold no record. */
@@ -31,6 +21,7 @@ export class LogWindow {
   readonly #seldom: SeldomWarning;
   readonly #onRead: () => void;
   readonly #record = new RecordView();
+  readonly #reader = new LogReader();
   #records: Records | undefined;
   #cuts = 0;
   #reading = false;
@@ -72,12 +63,14 @@ export class LogWindow {
         this.#clock.after(RETRY_MS, end);
         return;
       }
-      const records: Records = { start, used: this.#soundBytes(bytes, view, start, room), bytes, view };
+      const records: Records = { start, used: this.#soundBytes(bytes, start, start + room), bytes, view };
       if (records.used === 0) {
-        const size =
-          bytes.length >= BLANK_BYTES && namesPlace(view, headBytesAt(view, 0), start) ? frameSizeAt(view, 0) : 0;
+        const [found, next] = recordStarts(bytes, start);
+        // A record that is longer than the window is read again. Its size counts only if its head is sound.
+        const size = found !== undefined && found === start + headBytesAt(view, 0) ? this.#reader.wantedBytes : 0;
         if (size > bytes.length && size <= most) return this.#read(log, start, size);
-        records.damagedTo = start + nextHead(view, start, bytes.length === most);
+        const searched = start + bytes.length - (bytes.length === most ? 0 : RECORD_HEAD_BYTES);
+        records.damagedTo = (found === start ? next : found) ?? Math.max(start + 1, searched);
         this.#logger.error(`the log is damaged from ${start} to ${records.damagedTo}: these bytes go to no queue`);
       }
       this.#records = records;
@@ -85,25 +78,14 @@ export class LogWindow {
     });
   }
 
-  /** Length of the sound records at the front. `room` is the distance to the end of the file. */
-  #soundBytes(bytes: Uint8Array, view: DataView, start: number, room: number): number {
-    const record = this.#record;
-    for (let at = 0; ; at += record.frameSize) {
-      const outcome = readFrame(bytes, view, at, bytes.length, Verify.STRUCTURE, record);
-      if (outcome === RecordOutcome.BLANK && record.totalSize === room - at) return at + BLANK_BYTES;
-      if (outcome !== RecordOutcome.RECORD || record.frameOffset !== start + at) return at;
+  /** The length of the sound records at the front of `bytes`, and of the filler if one follows them. */
+  #soundBytes(bytes: Uint8Array, start: number, fileEnd: number): number {
+    const reader = this.#reader;
+    reader.setWindow(bytes, start, bytes.length, fileEnd);
+    for (;;) {
+      const at = reader.position - start;
+      const found = reader.next(Verify.STRUCTURE, this.#record);
+      if (found !== Found.RECORD) return found === Found.FILE_END ? at + BLANK_BYTES : at;
     }
   }
-}
-
-/** Whether the bytes at `at` name their own place in the log, as every record does. */
-function namesPlace(view: DataView, at: number, start: number): boolean {
-  return at + HEAD_BYTES <= view.byteLength && peekI64(view, at + PHYSICAL_OFFSET_AT) === start + at;
-}
-
-function nextHead(view: DataView, start: number, isLast: boolean): number {
-  const end = isLast ? view.byteLength : view.byteLength - HEAD_BYTES;
-  let at = 1;
-  while (at < end && !namesPlace(view, at, start)) at++;
-  return at;
 }

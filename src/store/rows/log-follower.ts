@@ -2,10 +2,11 @@
 // no row without its record, and rows that it has taken are made again from the position that was written with them.
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
-import { RecordOutcome, RecordView, readFrame, Verify } from '../../message/index.ts';
+import { RecordView, Verify } from '../../message/index.ts';
 import { type Database, WriteBatch } from '../../rocksdb/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { LogWindow, type Records } from '../dispatch/log-window.ts';
+import { Found, LogReader } from '../scan/log-reader.ts';
 
 /** What index and transactions need of the store. */
 export interface RowDependencies {
@@ -117,6 +118,7 @@ class LogWalk {
   readonly #log: CommitLog;
   readonly #window: LogWindow;
   readonly #record = new RecordView();
+  readonly #reader = new LogReader();
   #onRead: () => void = () => {};
 
   constructor({ log, clock, logger }: RowDependencies) {
@@ -138,16 +140,17 @@ class LogWalk {
     }
   }
 
-  #visit({ start, used, bytes, view }: Records, from: number, end: number, visit: Visit): number {
-    const record = this.#record;
-    let at = from - start;
-    for (; at < used && start + at < end; at += record.frameSize) {
-      const outcome = readFrame(bytes, view, at, used, Verify.STRUCTURE, record);
-      if (outcome === RecordOutcome.BLANK) return start + at + record.frameSize;
-      if (outcome !== RecordOutcome.RECORD) throw new GantryError('IO', `no record begins at ${start + at} of the log`);
-      if (start + at + record.frameSize > end) break;
-      visit(bytes, record);
+  #visit({ start, used, bytes }: Records, from: number, end: number, visit: Visit): number {
+    const [reader, { fileSize }] = [this.#reader, this.#log];
+    reader.setWindow(bytes, start, used, from - (from % fileSize) + fileSize);
+    reader.position = from;
+    for (let at = from; at < Math.min(start + used, end); at = reader.position) {
+      const found = reader.next(Verify.STRUCTURE, this.#record);
+      if (found === Found.FILE_END) break;
+      if (found !== Found.RECORD) throw new GantryError('IO', `no record begins at ${at} of the log`);
+      if (reader.position > end) return at;
+      visit(bytes, this.#record);
     }
-    return start + at;
+    return reader.position;
   }
 }

@@ -1,9 +1,11 @@
-// Reads the CommitLog from a given record on and checks every record. Only this file decides where the log ends, and which bytes
-// are no record. RocketMQ: CommitLog#recoverNormally and #recoverAbnormally.
+// Reads the CommitLog of a starting store from a given record on, and decides where the log ends. RocketMQ does this in
+// CommitLog#recoverNormally and #recoverAbnormally.
 
-import { type Clock, type Logger, viewOf } from '../../common/index.ts';
-import { frameSizeAt, isFillerAt, RecordOutcome, RecordView, readFrame, Verify } from '../../message/index.ts';
+import type { Clock, Logger } from '../../common/index.ts';
+import { BLANK_BYTES, RecordView, Verify } from '../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
+import { Found, LogReader, ZEROS } from './log-reader.ts';
+import { frameAt, isFiller } from './resync.ts';
 import { SharesScan } from './scan-shares.ts';
 import type { ShareParser } from './share-parser.ts';
 import { looksTorn, propertyCrcHolds } from './torn-records.ts';
@@ -89,10 +91,7 @@ function mib(bytes: number): string {
   return `${(bytes / 1024 / 1024).toFixed(0)} MiB`;
 }
 
-/**
- * Reads records up to the end of the log. The next window is read while the present one is checked. A record that names another
- * position than its own also ends the log: old bytes of an earlier writer may be valid in all else.
- */
+/** Reads records up to the end of the log. The next window is read while the present one is checked. */
 export async function scanLog(options: ScanOptions): Promise<ScanResult> {
   const { parser, files, first, from, to } = options;
   const end = Math.min(to ?? Number.POSITIVE_INFINITY, files.at(-1)?.end ?? 0);
@@ -118,22 +117,16 @@ function addTo(progress: NonNullable<ScanOptions['progress']>, bytes: number): N
 }
 
 /** Why the loop over a window stops. */
-const Pause = { SHORT: 0, FILE_ENDS: 1, LOG_ENDS: 2 } as const;
+const Pause = { WINDOW_ENDS: 0, FILE_ENDS: 1, LOG_ENDS: 2 } as const;
 type Pause = (typeof Pause)[keyof typeof Pause];
 
 class LogScan {
   readonly #options: ScanOptions;
   readonly #result: ScanResult;
+  readonly #reader = new LogReader();
   #fileIndex: number;
   #file: SegmentFile;
-
-  /** `#window[i]` is byte `#origin + i` of the file. The bytes in [#at, #have) are still to be checked. */
-  #window: Uint8Array = new Uint8Array(0);
-  #view: DataView = new DataView(this.#window.buffer);
-  #origin = 0;
-  #at = 0;
-  #have = 0;
-  /** The running read of the bytes behind the window. */
+  /** The running read of the bytes behind the window. It puts them into `#aheadBytes`, behind `CARRY_BYTES` of room. */
   #ahead: Promise<number> | undefined;
   #aheadBytes: Uint8Array = new Uint8Array(0);
 
@@ -158,10 +151,9 @@ class LogScan {
 
   async run(): Promise<ScanResult> {
     const { files, progress } = this.#options;
-    let position = this.#result.end - (this.#file?.base ?? 0);
-    for (; this.#fileIndex < files.length; this.#fileIndex++, position = 0) {
+    for (const { first } = this.#options; this.#fileIndex < files.length; this.#fileIndex++) {
       this.#file = files[this.#fileIndex]!;
-      this.#fill(position, 0);
+      this.#fill(this.#fileIndex === first ? this.#result.end : this.#file.base, 0);
       for (;;) {
         this.#readAhead();
         const waits = progress?.(this.#result.scannedBytes);
@@ -183,65 +175,55 @@ class LogScan {
 
   /** Visits all records that are completely in the window. */
   #lookAtWindow(): Pause {
-    const { verify, checkedTo = 0, to = Number.POSITIVE_INFINITY } = this.#options;
-    const { base } = this.#file;
-    const window = this.#window;
-    const view = this.#view;
-    const have = this.#have;
-    const origin = this.#origin;
+    const { files, verify, checkedTo = 0, to = Number.POSITIVE_INFINITY } = this.#options;
+    const reader = this.#reader;
     const result = this.#result;
-    let at = this.#at;
     for (;;) {
       const record = this.#record;
-      const position = origin + at;
-      if (base + position >= to) {
-        this.#at = at;
-        result.end = base + position;
-        if (this.#isPending) this.#settlePending();
-        return Pause.LOG_ENDS;
-      }
-      const closely = base + position < checkedTo ? Verify.STRUCTURE : verify;
-      const outcome = readFrame(window, view, at, have, closely, record);
-      if (outcome === RecordOutcome.RECORD && record.frameOffset === base + position) {
-        const before = this.#pending;
-        if (this.#isPending && !this.#visit(before)) return Pause.LOG_ENDS;
-        this.#record = before;
+      const { position } = reader;
+      const found = position < to ? reader.next(position < checkedTo ? Verify.STRUCTURE : verify, record) : undefined;
+      if (found === Found.RECORD) {
+        if (this.#isPending && !this.#visit(this.#pending)) return Pause.LOG_ENDS;
+        this.#record = this.#pending;
         this.#pending = record;
         this.#isPending = true;
-        at += record.frameSize;
-        result.end = base + origin + at;
         continue;
       }
-      this.#at = at;
-      if (this.#isPending && !this.#settlePending()) return Pause.LOG_ENDS;
-      if (outcome === RecordOutcome.SHORT) return Pause.SHORT;
-      return this.#notARecord(outcome, position);
+      result.end = position;
+      if ((this.#isPending && !this.#settlePending()) || found === undefined) return Pause.LOG_ENDS;
+      if (found === Found.TOO_FEW_BYTES) return Pause.WINDOW_ENDS;
+      if (found === Found.DAMAGE) {
+        result.damage = reader.reason === ZEROS ? undefined : reader.reason;
+        return Pause.LOG_ENDS;
+      }
+      // As RocketMQ does, a start keeps no filler if no file follows it. The next record is appended in its place.
+      if (this.#fileIndex + 1 < files.length) result.end = reader.position;
+      return Pause.FILE_ENDS;
     }
   }
 
   /** Visits the pending record, or ends the log before it if it is torn. */
   #settlePending(): boolean {
     const { tornTail, tornFrom = 0, files, verify } = this.#options;
+    const { bytes, view, start, length } = this.#reader;
     const record = this.#pending;
-    const result = this.#result;
+    const offset = record.physicalOffset;
     this.#isPending = false;
-    const start = this.#at - record.totalSize;
-    if (tornTail && record.physicalOffset >= tornFrom && looksTorn(this.#window, record, start, this.#origin + start)) {
-      const sound =
-        propertyCrcHolds(this.#window, this.#view, start, this.#have) ||
-        soundFollows(files, this.#fileIndex, this.#origin + this.#at, verify);
-      if (!sound) {
-        result.end = record.frameOffset;
-        result.damage = 'the last record has zeros in its topic or properties: it was written in part';
-        return false;
-      }
-    }
-    return this.#visit(record);
+    const isTorn =
+      tornTail &&
+      offset >= tornFrom &&
+      looksTorn(bytes, record, offset - start, offset - this.#file.base) &&
+      !propertyCrcHolds(bytes, view, offset - start, length) &&
+      !soundFollows(files, this.#fileIndex, offset + record.totalSize, verify);
+    if (!isTorn) return this.#visit(record);
+    this.#result.end = record.frameOffset;
+    this.#result.damage = 'the last record has zeros in its topic or properties: it was written in part';
+    return false;
   }
 
   #visit(record: RecordView): boolean {
     const result = this.#result;
-    if (this.#options.visit(this.#window, record) === false) {
+    if (this.#options.visit(this.#reader.bytes, record) === false) {
       result.end = record.frameOffset;
       return false;
     }
@@ -250,83 +232,45 @@ class LogScan {
     return true;
   }
 
-  #notARecord(outcome: RecordOutcome, position: number): Pause {
-    const { files } = this.#options;
-    const file = this.#file;
-    const record = this.#record;
-    const result = this.#result;
-    result.end = file.base + position;
-    if (outcome === RecordOutcome.BAD) {
-      result.damage = record.reason === 'zeros' ? undefined : record.reason;
-      return Pause.LOG_ENDS;
-    }
-    if (outcome === RecordOutcome.RECORD) {
-      result.damage = `the record says that it lies at ${record.physicalOffset}`;
-      return Pause.LOG_ENDS;
-    }
-    if (record.totalSize !== file.size - position) {
-      result.damage = `a filler of ${record.totalSize} bytes where ${file.size - position} are left`;
-      return Pause.LOG_ENDS;
-    }
-    // RocketMQ does not keep a filler if no file follows. The next record is appended in its place.
-    if (this.#fileIndex + 1 < files.length) result.end = file.end;
-    return Pause.FILE_ENDS;
-  }
-
-  /** Moves the window so that it begins with the record at `#at`. Returns false if the log ends there. */
+  /** Moves the window on to the record at the reader's position. Returns false if the log ends there. */
   async #nextWindow(): Promise<boolean> {
-    const file = this.#file;
-    const position = this.#origin + this.#at;
-    const rest = file.size - position;
-    const left = this.#have - this.#at;
-    const wanted = left >= 8 ? frameSizeAt(this.#view, this.#at) : 8;
-    if (wanted > rest) return this.#endsAt(position, wanted, rest);
-    const ahead = this.#ahead;
-    if (ahead !== undefined && left <= CARRY_BYTES && wanted <= left + WINDOW_BYTES) {
-      const got = await ahead;
-      const bytes = this.#aheadBytes;
-      bytes.set(this.#window.subarray(this.#at, this.#have), CARRY_BYTES - left);
-      this.#aheadBytes = this.#window;
-      this.#take(bytes, position - (CARRY_BYTES - left), CARRY_BYTES - left, CARRY_BYTES + got);
-      this.#result.scannedBytes += got;
+    const reader = this.#reader;
+    const { position, bytesLeft, wantedBytes, bytes, length } = reader;
+    const { end, path } = this.#file;
+    if (wantedBytes <= end - position) {
+      const got = await this.#ahead;
       this.#ahead = undefined;
-    } else {
-      await ahead;
-      this.#ahead = undefined;
-      this.#fill(position, wanted);
+      if (got !== undefined && bytesLeft <= CARRY_BYTES && wantedBytes <= bytesLeft + WINDOW_BYTES) {
+        // The beginning of the record is copied in front of the bytes that were read ahead, and the buffers swap roles.
+        const at = CARRY_BYTES - bytesLeft;
+        this.#aheadBytes.set(bytes.subarray(length - bytesLeft, length), at);
+        reader.setWindow(this.#aheadBytes, position - at, CARRY_BYTES + got, end);
+        reader.position = position;
+        this.#aheadBytes = bytes;
+        this.#result.scannedBytes += got;
+      } else this.#fill(position, wantedBytes);
+      if (reader.bytesLeft >= wantedBytes) return true;
     }
-    return this.#have - this.#at >= wanted || this.#endsAt(position, wanted, rest);
-  }
-
-  #endsAt(position: number, wanted: number, rest: number): false {
-    this.#result.end = this.#file.base + position;
-    if (rest >= 8) this.#result.damage = `a record of ${wanted} bytes runs past the end of ${this.#file.path}`;
+    if (end - position >= BLANK_BYTES)
+      this.#result.damage = `a record of ${wantedBytes} bytes runs past the end of ${path}`;
     return false;
   }
 
-  /** Reads a window from a position of the file on, of `atLeast` bytes if the file has them. */
-  #fill(position: number, atLeast: number): void {
+  /** Reads a window from a physical offset on, of `minBytes` if the file has them. */
+  #fill(offset: number, minBytes: number): void {
     const file = this.#file;
-    const length = Math.min(file.size - position, Math.max(WINDOW_BYTES, atLeast));
-    let bytes = this.#window;
-    if (bytes.length < length) bytes = new Uint8Array(file.size - position > length ? CARRY_BYTES + length : length);
-    const got = file.handle().readSync(bytes, 0, length, position);
-    this.#take(bytes, position, 0, got);
+    const length = Math.min(file.end - offset, Math.max(WINDOW_BYTES, minBytes));
+    let { bytes } = this.#reader;
+    if (bytes.length < length) bytes = new Uint8Array(file.end - offset > length ? CARRY_BYTES + length : length);
+    const got = file.handle().readSync(bytes, 0, length, offset - file.base);
+    this.#reader.setWindow(bytes, offset, got, file.end);
     this.#result.scannedBytes += got;
-  }
-
-  #take(bytes: Uint8Array, origin: number, at: number, have: number): void {
-    if (this.#window !== bytes) this.#view = viewOf(bytes);
-    this.#window = bytes;
-    this.#origin = origin;
-    this.#at = at;
-    this.#have = have;
   }
 
   /** Starts to read the bytes behind the window, if there are any. */
   #readAhead(): void {
     const file = this.#file;
-    const position = this.#origin + this.#have;
+    const position = this.#reader.start + this.#reader.length - file.base;
     const length = Math.min(file.size - position, WINDOW_BYTES);
     if (length <= 0) return;
     if (this.#aheadBytes.length < CARRY_BYTES + WINDOW_BYTES) {
@@ -349,19 +293,9 @@ class LogScan {
   }
 }
 
-/** Whether a sound record stands at a position of a file. Behind a filler, the start of the next file counts. */
-function soundFollows(files: readonly SegmentFile[], index: number, position: number, verify: Verify): boolean {
-  const file = files[index];
-  if (file === undefined) return false;
-  const head = new Uint8Array(8);
-  if (file.handle().readSync(head, 0, 8, position) < 8) return false;
-  const view = viewOf(head);
-  const size = frameSizeAt(view, 0);
-  if (isFillerAt(view, 0)) return size === file.size - position && soundFollows(files, index + 1, 0, verify);
-  if (size < 8 || size > file.size - position) return false;
-  const bytes = new Uint8Array(size);
-  file.handle().readSync(bytes, 0, size, position);
-  const record = new RecordView();
-  const outcome = readFrame(bytes, viewOf(bytes), 0, size, verify, record);
-  return outcome === RecordOutcome.RECORD && record.frameOffset === file.base + position;
+/** Whether a sound record lies at a physical offset in `files[index]`. Behind a filler, the next file is asked. */
+function soundFollows(files: readonly SegmentFile[], index: number, offset: number, verify: Verify): boolean {
+  const next = files[index + 1];
+  if (!isFiller(files[index]!, offset)) return frameAt(files[index]!, offset, verify) !== undefined;
+  return next !== undefined && soundFollows(files, index + 1, next.base, verify);
 }

@@ -6,7 +6,8 @@
 //   floats   4 for each record: its 64-bit fields
 
 import { viewOf } from '../../common/index.ts';
-import { MIN_RECORD_BYTES, RecordOutcome, RecordView, readRecord, type Verify } from '../../message/index.ts';
+import { MIN_RECORD_BYTES, RecordView, type Verify } from '../../message/index.ts';
+import { Found, LogReader } from './log-reader.ts';
 
 export const SHARE_BYTES: number = 4 * 1024 * 1024;
 const INTS = 12;
@@ -44,13 +45,10 @@ export class Share {
   /** Parses the records up to the first that is not sound. */
   parse(): void {
     const record = new RecordView();
-    const { bytes, view, length, verify, base } = this;
+    const reader = new LogReader();
+    reader.setWindow(this.bytes, this.base, this.length, Number.POSITIVE_INFINITY);
     this.count = 0;
-    for (let at = 0; at < length; at += record.totalSize) {
-      const outcome = readRecord(bytes, view, at, length, verify, record);
-      if (outcome !== RecordOutcome.RECORD || record.physicalOffset !== base + at) return;
-      this.#note(record);
-    }
+    while (reader.next(this.verify, record) === Found.RECORD) this.#note(record);
   }
 
   /** Whether all records are sound. */
