@@ -2,7 +2,7 @@
 
 import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import { readNamesrvSettings, type Settings } from '../common/config/index.ts';
-import { type Clock, errorText, type Logger, type Timer } from '../common/index.ts';
+import { type Clock, errorText, guardedClock, type Logger, type Timer, withFailStop } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import {
   addressText,
@@ -63,7 +63,9 @@ export class NameServer {
 
   /** Starts a name server. @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE if the KV configuration cannot be read. */
   static async start(options: NameServerOptions): Promise<NameServer> {
-    const { fs, clock, logger } = options.deps;
+    const { fs } = options.deps;
+    const logger = withFailStop(options.deps.logger);
+    const clock = guardedClock(logger, options.deps.clock);
     const given = settingsOf(options);
     const settings = new NamesrvSettings(given, fs, logger);
     const kvConfigPath = settings.path('kvConfigPath') ?? options.kvConfigPath;

@@ -3,10 +3,12 @@ export { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 
 import type { Broker } from '../broker/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
-import type { ClusterOptions } from './brokers/proxy-brokers.ts';
+import type { ClusterOptions, OpenRelay } from './brokers/proxy-brokers.ts';
 
 /** As RocketMQ: topicRouteServiceCacheRefreshSeconds. */
 const REFRESH_MS = 20_000;
+
+const openRelay: OpenRelay = async (deps) => new (await import('./remoting/remoting-relay.ts')).RemotingRelay(deps);
 
 /**
  * The broker of this process and all others that its name servers know, for `ProxyOptions.brokers`.
@@ -35,11 +37,11 @@ export async function localBrokers(
     logger,
     ...others,
   };
-  return new ProxyBrokers(options, new OwnBroker(broker, createTopics));
+  return new ProxyBrokers(options, openRelay, new OwnBroker(broker, createTopics));
 }
 
 /** All brokers that the name servers know, for a proxy that has no broker in its process. */
 export async function clusterBrokers(options: ClusterOptions): Promise<Brokers> {
   const { ProxyBrokers } = await import('./brokers/proxy-brokers.ts');
-  return new ProxyBrokers(options);
+  return new ProxyBrokers(options, openRelay);
 }

@@ -1,7 +1,7 @@
 // Maps each gRPC method to its decoder, handler and encoder. RocketMQ: GrpcMessagingApplication.
 
 import { GrpcGuard } from '../auth/index.ts';
-import { errorText } from '../common/index.ts';
+import { errorText, reportBroken } from '../common/index.ts';
 import { ackMessage } from './calls/ack-message.ts';
 import { beginWithStatus, endAnswer } from './calls/answers.ts';
 import { heartbeat, notifyClientTermination, telemetry } from './calls/clients.ts';
@@ -76,13 +76,15 @@ export class MessagingService {
   }
 
   #callerOf(call: GrpcCall): Caller {
+    const failure = this.#deps.logger.failStop?.failure;
+    if (failure !== undefined) throw failure;
     const session = this.#deps.sessions.of(call);
     session.lastCall = call;
     return { call, session };
   }
 
   #statusOf(error: unknown, call: GrpcCall): Status {
-    if (isUnexpected(error)) {
+    if (isUnexpected(error) && !reportBroken(this.#deps.logger, error)) {
       const stack = error instanceof Error ? error.stack : undefined;
       this.#deps.logger.error(`a gRPC call failed: ${errorText(error)}`, { peer: call.peer.remoteAddress, stack });
     }

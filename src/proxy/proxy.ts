@@ -4,7 +4,15 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { type Clock, errorText, GantryError, type Logger, type Random } from '../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  guardedClock,
+  type Logger,
+  type Random,
+  withFailStop,
+} from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import { Preamble, plainIp, TLS_HELLO, type Tls } from '../remoting/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
@@ -66,7 +74,8 @@ export class GrpcProxy {
     const tls = withOwnCertificate(options.tls ?? tlsOf(undefined, { ...options, fs: nodeFileSystem }), config);
     const server = newServer();
     const port = await listen(server, options.host, options.port ?? config.grpcServerPort);
-    return new GrpcProxy(options, config, tls, server, port);
+    const logger = withFailStop(options.logger);
+    return new GrpcProxy({ ...options, logger, clock: guardedClock(logger, options.clock) }, config, tls, server, port);
   }
 
   /** Opens `remotingListenPort`, and returns the port. @throws GantryError PORT_TAKEN or ADDRESS */

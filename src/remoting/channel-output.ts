@@ -87,7 +87,7 @@ export class ChannelOutput {
 
   /** Appends whole frames. If they lie in a pooled `slab`, it returns to the pool after use. */
   send(bytes: Uint8Array, slab: Buffer | undefined): void {
-    assert(!this.#writer.isOpen, 'bytes are sent in the middle of a frame');
+    assert(!this.#writer.isOpen, 'bytes are sent in the middle of a frame', this.#hub.logger);
     const isFirst = this.#pieces.length === 0 && this.#writer.length === 0;
     if (bytes.length > COPY_LIMIT || (isFirst && slab !== undefined && bytes.length >= OWN_PIECE_BYTES)) {
       this.#piece(bytes);
@@ -102,7 +102,7 @@ export class ChannelOutput {
    * Writes the turn's output in one piece, or drops it if it can't be delivered. Returns whether anything was written.
    */
   flush(isWanted: boolean): boolean {
-    assert(!this.#writer.isOpen, 'a frame is left unfinished at the end of a turn');
+    assert(!this.#writer.isOpen, 'a frame is left unfinished at the end of a turn', this.#hub.logger);
     this.#seal();
     const pieces = this.#pieces;
     if (pieces.length === 0) return false;

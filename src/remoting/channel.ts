@@ -2,7 +2,7 @@
 // our own requests are matched by `opaque`. Output is in channel-output.ts.
 
 import type { Socket } from 'node:net';
-import { errorText, GantryError, reportBroken } from '../common/index.ts';
+import { errorText, GantryError, guarded, reportBroken } from '../common/index.ts';
 import { addressText, hostBytes, plainIp } from './address.ts';
 import { encodeBinaryFrame } from './binary-header.ts';
 import { ChannelOutput } from './channel-output.ts';
@@ -580,7 +580,7 @@ export class SocketChannel implements ServedChannel {
     this.#open = false;
     this.#gone = true;
     this.#output.abandon();
-    this.#reader.abandon();
+    guarded(this.#hub.logger, () => this.#reader.abandon())();
     this.#calls.fail(earlyCloseText(this.#socket, this.#error));
     for (const fn of this.#closeListeners.splice(0)) fn();
     this.#hub.remove(this);

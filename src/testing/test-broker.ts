@@ -45,7 +45,7 @@ export interface WaitOptions {
 }
 
 /** @internal What a TestBroker is made of. */
-export interface TestBrokerParts {
+export interface TestBrokerDependencies {
   readonly broker: Broker;
   readonly proxy: GrpcProxy;
   readonly nameServer: NameServer | undefined;
@@ -78,7 +78,7 @@ export class TestBroker {
   readonly nameServer: NameServer | undefined;
   /** The injected faults. They can be changed at any time. */
   readonly faults: FaultSwitches;
-  readonly #deps: TestBrokerParts;
+  readonly #deps: TestBrokerDependencies;
   #broker: Broker;
   readonly #proxy: GrpcProxy;
   #disk: MemoryFileSystem | undefined;
@@ -91,7 +91,7 @@ export class TestBroker {
   readonly #waiting = new Set<() => void>();
 
   /** @internal */
-  constructor(deps: TestBrokerParts) {
+  constructor(deps: TestBrokerDependencies) {
     this.#deps = deps;
     this.#broker = deps.broker;
     this.#proxy = deps.proxy;

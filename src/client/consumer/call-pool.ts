@@ -1,17 +1,19 @@
 // Runs the listener calls of a consumer, at most `limit` at once. The others wait in their order.
 
-import { Fifo } from '../../common/index.ts';
+import { errorText, Fifo, type Logger, reportBroken } from '../../common/index.ts';
 
 export class CallPool<T> {
   readonly #limit: number;
+  readonly #logger: Logger;
   readonly #call: (task: T) => Promise<void>;
   readonly #waiting = new Fifo<T>();
   #running = 0;
   #stopped = false;
   #idle: Array<() => void> = [];
 
-  /** `call` must not reject. */
-  constructor(limit: number, call: (task: T) => Promise<void>) {
+  /** `call` rejects only for a bug of ours. After a broken invariant, no further call begins. */
+  constructor(limit: number, logger: Logger, call: (task: T) => Promise<void>) {
+    this.#logger = logger;
     this.#limit = limit;
     this.#call = call;
   }
@@ -36,11 +38,14 @@ export class CallPool<T> {
   }
 
   #pump(): void {
-    while (this.#running < this.#limit) {
+    while (this.#running < this.#limit && this.#logger.failStop?.failure === undefined) {
       const task = this.#waiting.shift();
       if (task === undefined) return;
       this.#running++;
-      void this.#call(task).finally(() => {
+      const call = this.#call(task).catch((error: unknown) => {
+        if (!reportBroken(this.#logger, error)) this.#logger.error(`a listener call failed: ${errorText(error)}`);
+      });
+      void call.finally(() => {
         this.#running--;
         this.#pump();
         if (this.#running === 0) for (const resolve of this.#idle.splice(0)) resolve();

@@ -62,7 +62,7 @@ export class ConsumeService {
 
   constructor(options: ConsumeServiceOptions) {
     this.#options = options;
-    this.#pool = new CallPool(options.concurrency, (task) => this.#run(task));
+    this.#pool = new CallPool(options.concurrency, options.logger, (task) => this.#run(task));
     this.#calls = new ListenerCalls({
       ...options,
       success: 'CONSUME_SUCCESS',

@@ -73,7 +73,7 @@ export class OrderlyService {
 
   constructor(options: OrderlyServiceOptions) {
     this.#options = options;
-    this.#pool = new CallPool(options.concurrency, (taken) => this.#turn(taken));
+    this.#pool = new CallPool(options.concurrency, options.logger, (taken) => this.#turn(taken));
     this.#calls = new ListenerCalls({
       ...options,
       success: 'SUCCESS',

@@ -4,6 +4,7 @@ import { MemoryFileSystem } from '../../io/index.ts';
 import { parseProperties } from '../../message/index.ts';
 import { parseJson, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { FakeCluster, record } from '../fake-cluster.test.support.ts';
+import { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { queueMap } from '../message/queue-json.ts';
 import type { ConsumeStatus, MessageListener } from './consume-service.ts';
@@ -503,6 +504,20 @@ test('a close that a listener starts but does not await resolves only when all i
   assert.equal(await saved, 1);
 });
 
+test('offsets out of order fail the consumer, which then saves nothing, and throw nothing into the program', async (t) => {
+  const { listener, open, release } = gated();
+  const { cluster, consumer } = await rig(t, { listener, before: ({ broker }) => void broker.append('T', 0, 'm0') });
+  await cluster.until('it runs', () => open.size === 1);
+  cluster.broker.append('T', 0, 'm1');
+  await cluster.until('both run', () => open.size === 2, 100);
+  t.mock.getter(ProcessQueue.prototype, 'firstOffset', () => 99);
+  release();
+  await cluster.until('it has failed', () => consumer.client.logger.failStop!.failure !== undefined);
+  await consumer.close();
+  assert.match(cluster.logger.texts('error').join(), /broken invariant: the offsets that a consumer holds/);
+  assert.equal(cluster.broker.offsets.get('G@T@0') ?? 0, 0);
+});
+
 test('broadcast: all queues, offsets in a file, no retry', async (t) => {
   const fs = new MemoryFileSystem();
   const options: Partial<PushConsumerOptions> = {
@@ -561,6 +576,7 @@ test('a topic that appears later is found, and one that is unsubscribed is given
   await cluster.until('it', () => got.length === 1, 100);
   consumer.unsubscribe('Later');
   await cluster.until('gone', () => consumer.assignment.every((queue) => queue.topic !== 'Later'));
+  await cluster.until('saved', () => cluster.broker.offsets.has('G@Later@0'));
   assert.equal(cluster.broker.offsets.get('G@Later@0'), 1);
 });
 

@@ -4,7 +4,7 @@
 //
 //   Pulled 10 to 14, consumed 11 and 13: held are 10, 12 and 14. Then `remove(10)` returns 12.
 
-import type { Clock } from '../../common/index.ts';
+import { assert, type Clock, type Logger } from '../../common/index.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 
@@ -41,8 +41,12 @@ export class ProcessQueue {
   readonly #held = new Map<number, Held>();
   #bytes = 0;
   #lastOffset = -1;
+  /** All messages below this offset have left the queue. It only grows. */
+  #doneBelow = 0;
+  readonly #logger: Logger;
 
-  constructor(queue: MessageQueue, nextOffset: number, clock: Clock) {
+  constructor(queue: MessageQueue, nextOffset: number, { clock, logger }: { clock: Clock; logger: Logger }) {
+    this.#logger = logger;
     this.queue = queue;
     this.nextOffset = nextOffset;
     this.lastPullAt = clock.monotonic();
@@ -86,6 +90,7 @@ export class ProcessQueue {
       this.#lastOffset = offset;
       fresh.push(message);
     }
+    this.#checkOrder();
     return fresh;
   }
 
@@ -116,6 +121,7 @@ export class ProcessQueue {
       if (!this.#held.delete(message.queueOffset)) continue;
       this.#bytes -= message.storedBody.length;
     }
+    this.#checkOrder();
     // Messages after the last one may have been pulled and filtered out. They are done too.
     return this.#held.size === 0 ? Math.max(this.#lastOffset + 1, this.nextOffset) : this.firstOffset;
   }
@@ -128,6 +134,17 @@ export class ProcessQueue {
       messages.push(held.message);
     }
     return messages;
+  }
+
+  /**
+   * Asserts that the lowest offset never steps back, and never passes a message that has not been pulled. The order of
+   * delivery and the saved offset rest on this. A broker cannot trip it, because `put` drops repeated offsets.
+   */
+  #checkOrder(): void {
+    const lowest = this.#held.size === 0 ? this.#lastOffset + 1 : this.firstOffset;
+    const isInOrder = this.#doneBelow <= lowest && lowest <= this.#lastOffset + 1;
+    assert(isInOrder, 'the offsets that a consumer holds are out of order', this.#logger);
+    this.#doneBelow = lowest;
   }
 
   clear(): void {

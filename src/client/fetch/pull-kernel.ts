@@ -1,6 +1,6 @@
 // Sends one pull and reads its answer. RocketMQ: PullAPIWrapper.
 
-import type { Logger } from '../../common/index.ts';
+import { GantryError, type Logger } from '../../common/index.ts';
 import { decodeMessages, innerMessages, isInnerBatch, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError } from '../connection/client-errors.ts';
@@ -121,6 +121,7 @@ export function readPullResult(
   const stored = decodeMessages(response.body);
   // Only for static topics: the difference between offsets of the logic queue and those in the records.
   const delta = Number(response.ext['offsetDelta'] ?? 0);
+  if (!Number.isSafeInteger(delta)) throw new GantryError('HEADER', `bad offsetDelta for ${queueText(request.queue)}`);
   const minOffset = String(result.minOffset);
   const maxOffset = String(result.maxOffset);
   let bytes = 0;

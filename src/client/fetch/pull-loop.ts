@@ -1,7 +1,7 @@
 // Pulls from a queue as long as the consumer has it. The broker holds a pull until a message comes.
 // RocketMQ: DefaultMQPushConsumerImpl#pullMessage.
 
-import { errorText, GantryError, is, type Rules } from '../../common/index.ts';
+import { errorText, GantryError, is, type Rules, reportBroken } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isResponse } from '../connection/client-errors.ts';
@@ -98,6 +98,7 @@ export class PullLoop {
     try {
       while (this.#goesOn(taken)) await this.#turn(taken);
     } catch (error) {
+      if (reportBroken(this.#client.logger, error)) return;
       this.#client.logger.error(`the pull loop of ${queueText(taken.queue)} ended: ${errorText(error)}`);
     }
   }

@@ -56,6 +56,7 @@ export class BrokerOffsetStore implements OffsetStore {
   }
 
   async persist(queues: Iterable<MessageQueue>, confirm: boolean): Promise<void> {
+    if (this.#client.logger.failStop?.failure !== undefined) return;
     const saves: Array<Promise<void>> = [];
     for (const queue of queues) {
       this.#forgetChange(queue);

@@ -51,6 +51,7 @@ export class LocalOffsetStore implements OffsetStore {
   }
 
   async persist(queues: Iterable<MessageQueue>, _confirm: boolean): Promise<void> {
+    if (this.#logger.failStop?.failure !== undefined) return;
     try {
       this.#load();
       for (const queue of queues) {

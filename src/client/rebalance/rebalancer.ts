@@ -96,7 +96,7 @@ export class Rebalancer {
   /** Reads a queue from another offset on. A lock on it stays. */
   restart(taken: ProcessQueue, offset: number): void {
     taken.dropped = true;
-    const fresh = new ProcessQueue(taken.queue, offset, this.#client.clock);
+    const fresh = new ProcessQueue(taken.queue, offset, this.#client);
     fresh.locked = taken.locked;
     fresh.lastLockAt = taken.lastLockAt;
     taken.locked = false;
@@ -212,7 +212,7 @@ export class Rebalancer {
       return undefined;
     }
     this.#client.repeated.clear(this.#subject(queueKey(queue)));
-    const taken = new ProcessQueue(queue, offset, this.#client.clock);
+    const taken = new ProcessQueue(queue, offset, this.#client);
     if (this.#owner.lockQueue !== undefined) {
       taken.locked = true;
       taken.lastLockAt = lockedAt;

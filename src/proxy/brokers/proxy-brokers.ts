@@ -38,6 +38,16 @@ export interface ClusterOptions extends ClusterReach {
   readonly heartbeatMs: number;
 }
 
+export interface RelayDependencies extends LinkDependencies {
+  readonly access: AccessControl;
+  readonly budget: MemoryBudget;
+  readonly config: ProxyConfig;
+  readonly logger: Logger;
+}
+
+/** Loads and opens the relay for clients of the remoting protocol. */
+export type OpenRelay = (deps: RelayDependencies) => Promise<RemotingService>;
+
 /** A finding about credentials stands for this long after the last refusal. */
 const DENIED_MS = 300_000;
 
@@ -47,12 +57,14 @@ export class ProxyBrokers implements Brokers {
   readonly #tables: ClusterTables | undefined;
   readonly #deps: LinkDependencies;
   readonly #logger: Logger;
+  readonly #openRelay: OpenRelay;
   readonly #groups: Remembered<GroupInfo> | undefined;
   readonly #hasCredentials: boolean;
   readonly #findingsTimer: Timer | undefined;
 
   /** `options.namesrvAddr` may be empty only if there is a broker `own`. That one's users and permissions count then. */
-  constructor(options: ClusterOptions, own?: OwnBroker) {
+  constructor(options: ClusterOptions, openRelay: OpenRelay, own?: OwnBroker) {
+    this.#openRelay = openRelay;
     const { clock, heartbeatMs, namesrvAddr, refreshMs } = options;
     const logger = withFindings(options.logger, clock);
     const cluster = own !== undefined && namesrvAddr === '' ? undefined : new Cluster(options);
@@ -134,15 +146,8 @@ export class ProxyBrokers implements Brokers {
     return new ClientLink(this.#deps, client);
   }
 
-  async openRemoting(config: ProxyConfig): Promise<RemotingService> {
-    const { RemotingRelay } = await import('../remoting/remoting-relay.ts');
-    return new RemotingRelay({
-      ...this.#deps,
-      access: this.access,
-      budget: this.budget,
-      config,
-      logger: this.#logger,
-    });
+  openRemoting(config: ProxyConfig): Promise<RemotingService> {
+    return this.#openRelay({ ...this.#deps, access: this.access, budget: this.budget, config, logger: this.#logger });
   }
 
   async close(): Promise<void> {

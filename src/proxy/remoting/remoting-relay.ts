@@ -6,12 +6,11 @@
 // the requests that concern other brokers are diverted to here.
 
 import type { Socket } from 'node:net';
-import { type AccessControl, RemotingGuard } from '../../auth/index.ts';
-import { errorText, GantryError, type Logger } from '../../common/index.ts';
+import { RemotingGuard } from '../../auth/index.ts';
+import { errorText, GantryError } from '../../common/index.ts';
 import { parseProperties } from '../../message/index.ts';
 import {
   type Channel,
-  type MemoryBudget,
   parseJson,
   type RemotingResponse,
   RemotingServer,
@@ -23,20 +22,12 @@ import {
 } from '../../remoting/index.ts';
 import { briefly } from '../brokers/briefly.ts';
 import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
-import type { LinkDependencies } from '../brokers/client-link.ts';
 import { OwnLink } from '../brokers/own-broker.ts';
+import type { RelayDependencies } from '../brokers/proxy-brokers.ts';
 import { expectType, isTyped, typeOf } from '../messages/message-type.ts';
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
-import type { ProxyConfig } from '../proxy-config.ts';
 import { noRouteText, proxyAddress, routeThrough } from './routes.ts';
-
-export interface RelayDependencies extends LinkDependencies {
-  readonly access: AccessControl;
-  readonly budget: MemoryBudget;
-  readonly config: ProxyConfig;
-  readonly logger: Logger;
-}
 
 interface Client {
   readonly channel: Channel;

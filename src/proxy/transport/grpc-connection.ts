@@ -2,7 +2,7 @@
 // write. We don't use node:http2, or grpc-js on top of it: with it a send cost 64 µs of CPU.
 
 import type { Duplex } from 'node:stream';
-import { type Clock, IdTable } from '../../common/index.ts';
+import { type Clock, guarded, IdTable, type Logger } from '../../common/index.ts';
 import type { MemoryBudget } from '../../remoting/index.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
 import { RateLimit } from '../rate-limit.ts';
@@ -28,6 +28,7 @@ import { HTTP1_REFUSAL, isGrpc, refuseAsText } from './not-grpc.ts';
 
 export interface ConnectionOptions {
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly budget: MemoryBudget;
   readonly messageLimit: number;
   readonly callLimit: number;
@@ -85,7 +86,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   #pong: (() => void) | undefined;
 
   constructor(socket: Duplex, peer: GrpcPeer, options: ConnectionOptions, owner: ConnectionOwner) {
-    const { budget, clock } = options;
+    const { budget, clock, logger } = options;
     this.peer = peer;
     this.#options = options;
     this.#owner = owner;
@@ -96,14 +97,15 @@ export class GrpcConnection implements CallOutput, FrameListener {
     this.windows = new InputWindows(budget, this.#output, (reason) =>
       owner.complain(`refused a gRPC call of ${peer.remoteAddress}: ${reason}`),
     );
-    socket.on('data', (chunk: Buffer) => this.#onChunk(chunk));
+    const onChunk = guarded(logger, (chunk: Buffer) => this.#onChunk(chunk));
+    socket.on('data', onChunk);
     socket.on('drain', () => socket.resume());
     // The socket was paused when its first bytes were inspected.
     socket.resume();
     socket.on('end', () => socket.end());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
-      this.#cancelAll();
+      guarded(logger, () => this.#cancelAll())();
       owner.gone();
     });
   }

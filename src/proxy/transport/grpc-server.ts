@@ -2,7 +2,7 @@
 // RocketMQ: GrpcServer, ProxyAndTlsProtocolNegotiator.
 
 import type { Socket } from 'node:net';
-import type { Logger, Timer } from '../../common/index.ts';
+import type { Timer } from '../../common/index.ts';
 import { addressText, MemoryBudget, plainIp } from '../../remoting/index.ts';
 import { RateLimit } from '../rate-limit.ts';
 import { ConnectionWatch, SWEEP_MS, type WatchOptions } from './connection-watch.ts';
@@ -11,7 +11,6 @@ import { Health } from './health.ts';
 import { Reflection } from './reflection.ts';
 
 export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget'> {
-  readonly logger: Logger;
   /** The budget of another server of this process, to share it. Default: a budget of its own. */
   readonly budget?: MemoryBudget;
   /** Tells whether the start is over, for health checks. It must not reject. Default: it is. */
