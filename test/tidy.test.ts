@@ -12,6 +12,7 @@ const LAYERS = [
   'common/config',
   'io',
   'rocksdb',
+  'protocol',
   'message',
   'filter',
   'store',

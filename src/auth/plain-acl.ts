@@ -5,6 +5,7 @@ import { parseDocument } from 'yaml';
 import { decodeProperties } from '../common/config/index.ts';
 import { errorText, GantryError, type Logger, lineAt } from '../common/index.ts';
 import { type FileSystem, readWhole } from '../io/index.ts';
+import { TRACE_TOPIC, withoutRetryPrefix } from '../protocol/index.ts';
 import { Account } from './account.ts';
 import { choice, readUserInfo } from './account-info.ts';
 import type { AccountStore } from './account-store.ts';
@@ -19,7 +20,6 @@ const PERMISSIONS = new Map<string, Action[]>([
   ['ANY', ['Pub', 'Sub']],
   ['DENY', ['All']],
 ]);
-const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
 const ACCOUNT_KEYS = /^(accessKey|secretKey|whiteRemoteAddress|admin|default(Topic|Group)Perm|(topic|group)Perms)$/;
 
 /**
@@ -118,7 +118,7 @@ function readAccount(account: Fields): Account {
   const custom = types.flatMap((type) =>
     textsIn(account, `${type.toLowerCase()}Perms`).map((line) => {
       const [, name, permission] = /^\s*([^=\s]+)\s*=(.*)$/.exec(line) ?? refuse(`"${line}" is not NAME=PERMISSION`);
-      const bare = type === 'Group' ? name!.replace(/^%RETRY%/, '') : name!;
+      const bare = type === 'Group' ? withoutRetryPrefix(name!) : name!;
       return entryOf('Custom', { type, pattern: 'LITERAL', name: bare }, permission!);
     }),
   );

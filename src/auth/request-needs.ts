@@ -1,6 +1,7 @@
 // Which permissions each remoting request needs. RocketMQ: DefaultAuthorizationContextBuilder and the annotations of
 // its headers. RocketMQ lets every user send a request that it has no rule for; here that needs Update on the cluster.
 
+import { isRetryTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
 import { RequestCode } from '../remoting/index.ts';
 import { type Fields, objectsIn, textIn } from './fields.ts';
 import type { Action, Need } from './model.ts';
@@ -16,7 +17,6 @@ export interface RequestFacts {
 type Rule = (request: RequestFacts) => Need[];
 type Actions = readonly Action[];
 
-const RETRY = '%RETRY%';
 const PUB: Actions = ['Pub'];
 const SUB: Actions = ['Sub'];
 const GET: Actions = ['Get'];
@@ -25,15 +25,15 @@ const CREATE: Actions = ['Create'];
 const UPDATE: Actions = ['Update'];
 
 export function groupNeed(name: string, actions: Actions): Need {
-  return { type: 'Group', name: name.startsWith(RETRY) ? name.slice(RETRY.length) : name, actions };
+  return { type: 'Group', name: withoutRetryPrefix(name), actions };
 }
 
 /** A retry topic belongs to its group. `group` is the group that the request names, if any. */
 export function topicNeed(name: string, actions: Actions, group = ''): Need {
-  if (!name.startsWith(RETRY)) return { type: 'Topic', name, actions };
+  if (!isRetryTopic(name)) return { type: 'Topic', name, actions };
   // Pop consumers have a retry topic for each topic: %RETRY%group_topic or %RETRY%group+topic.
-  const end = RETRY.length + group.length;
-  const isPopRetry = group !== '' && name.startsWith(group, RETRY.length) && (name[end] === '_' || name[end] === '+');
+  const end = retryTopic(group).length;
+  const isPopRetry = group !== '' && name.startsWith(retryTopic(group)) && (name[end] === '_' || name[end] === '+');
   if (isPopRetry) return { type: 'Topic', name: name.slice(end + 1), actions };
   return groupNeed(
     name,

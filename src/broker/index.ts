@@ -1,3 +1,4 @@
+export { topicNames } from '../protocol/index.ts';
 export type { DoubleWriteReport } from './admin/double-write-admin.ts';
 export { runtimeTable } from './admin/runtime-info.ts';
 export { Broker, type BrokerDependencies, type BrokerOptions } from './broker.ts';
@@ -12,4 +13,3 @@ export { registerProcessors } from './simple-processors.ts';
 export * from './snapshot/index.ts';
 export { copyLater, messagesOf, selectLater } from './store-reads.ts';
 export { isWriteable } from './topic/topic-config.ts';
-export * as topicNames from './topic/topic-names.ts';

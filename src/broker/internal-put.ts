@@ -3,8 +3,8 @@
 // the message.
 
 import { hostField, isCounted, PropertyName, propertiesTextInJavaOrder, type StoredMessage } from '../message/index.ts';
+import { SCHEDULE_TOPIC } from '../protocol/index.ts';
 import { type MessageStore, PutMessageStatus, PutRequest, PutResult } from '../store/index.ts';
-import { SCHEDULE_TOPIC } from './topic/topic-names.ts';
 
 /** Properties that request a delivery time. */
 const TIMER_WISHES = [PropertyName.TIMER_DELIVER_MS, PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS];

@@ -1,9 +1,9 @@
 // The remarks of refusals that a setting causes. Each begins with RocketMQ's text, which tools and people search for, and
 // goes on with the setting that would allow the request.
 
+import { groupNameFault } from '../protocol/index.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import type { TopicConfig } from './topic/topic-config.ts';
-import { groupNameFault } from './topic/topic-names.ts';
 
 export function byBrokerPermission(text: string, { brokerPermission }: BrokerConfig): string {
   return `${text} (brokerPermission is ${brokerPermission})`;

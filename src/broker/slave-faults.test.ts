@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { readBrokerSettings } from '../common/config/index.ts';
 import { encodeBatch } from '../message/index.ts';
+import { TRANS_HALF_TOPIC } from '../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { Broker } from './broker.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './role/group.test.support.ts';
 import { TopicConfig } from './topic/topic-config.ts';
-import { TRANS_HALF_TOPIC } from './topic/topic-names.ts';
 
 const ACTING = { enableSlaveActingMaster: true, enableRemoteEscape: true, totalReplicas: 2 };
 const BATCH = { '+queue.type': 'BatchCQ' };

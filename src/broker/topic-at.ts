@@ -1,9 +1,7 @@
 import { decodeMessages, PHYSICAL_OFFSET_AT, PropertyName } from '../message/index.ts';
+import { isWaitingTopic } from '../protocol/index.ts';
 import type { MessageStore } from '../store/index.ts';
 
-/** Where messages wait. Only there is REAL_TOPIC set by the broker, and not by a producer. */
-const WAITING =
-  /^(SCHEDULE_TOPIC_XXXX|rmq_sys_wheel_timer|RMQ_SYS_(ROCKSDB_)?TRANS_HALF_TOPIC|TRANS_CHECK_MAX_TIME_TOPIC)$/;
 /** The first bytes of the magic number, in both versions of a record. */
 const MAGIC = Buffer.from('daa320', 'hex');
 const MAGIC_AT = 4;
@@ -13,7 +11,8 @@ export async function topicAt(store: MessageStore, offset: number): Promise<stri
   const record = await store.recordAt(offset);
   if (record === undefined || coversAnotherRecord(record, offset)) return undefined;
   const [message] = decodeMessages(record);
-  if (message === undefined || !WAITING.test(message.topic)) return message?.topic;
+  // In any other topic, REAL_TOPIC was set by a producer and can't be trusted.
+  if (message === undefined || !isWaitingTopic(message.topic)) return message?.topic;
   return message.properties.get(PropertyName.REAL_TOPIC) ?? message.topic;
 }
 

@@ -6,9 +6,9 @@
 // there: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and COMMERCIAL_...
 
 import type { Clock, Timer } from '../common/index.ts';
+import { LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
 import { InTurns } from './in-turns.ts';
-import { SCHEDULE_TOPIC } from './topic/topic-names.ts';
 
 /** Totals since startup. */
 export class TrafficCount {
@@ -20,8 +20,6 @@ export class TrafficCount {
 
 /** The group under which deliveries from delay levels are counted. RocketMQ: MixAll.SCHEDULE_CONSUMER_GROUP. */
 const SCHEDULE_CONSUMER = 'SCHEDULE_CONSUMER';
-/** Common key of all light queues (LMQ) and their groups while `enableLmqStats` is off. RocketMQ: MixAll.LMQ_PREFIX. */
-const LIGHT_QUEUES = '%LMQ%';
 /** RocketMQ: idle statistics are shown for at least half an hour. */
 const MIN_IDLE_MINUTES = 10;
 const MIN_IDLE_KEPT_MINUTES = 30;
@@ -302,7 +300,7 @@ export class TrafficStats {
   }
 
   #shown(name: string): string {
-    return !this.#source.config.enableLmqStats && isLightQueue(name) ? LIGHT_QUEUES : name;
+    return !this.#source.config.enableLmqStats && isLightQueue(name) ? LIGHT_QUEUE_PREFIX : name;
   }
 
   /** Counts a message stored for a delay level. */
@@ -328,7 +326,8 @@ export class TrafficStats {
   acknowledged(topic: string, group: string, messages: number): void {
     const key = this.groupKey(topic, group);
     // Clients can name any group, so unknown ones get no key.
-    if (this.acks.has(key) || key.includes(LIGHT_QUEUES) || this.#source.hasOffsets(key)) this.acks.add(key, messages);
+    if (this.acks.has(key) || key.includes(LIGHT_QUEUE_PREFIX) || this.#source.hasOffsets(key))
+      this.acks.add(key, messages);
     this.#brokerAcks.add(this.#source.clusterName, messages);
   }
 
@@ -374,7 +373,8 @@ export class TrafficStats {
     if (config.autoDeleteUnusedStats) {
       yield* this.puts.keep(hasTopic);
       const keptApart = `${SCHEDULE_TOPIC}@${SCHEDULE_CONSUMER}`;
-      const isThere = (key: string): boolean => key === keptApart || key.includes(LIGHT_QUEUES) || hasOffsets(key);
+      const isThere = (key: string): boolean =>
+        key === keptApart || key.includes(LIGHT_QUEUE_PREFIX) || hasOffsets(key);
       for (const set of [this.gets, this.sendBacks]) yield* set.keep(isThere);
       for (const set of [this.acks, this.checkPoints]) {
         yield* set.keep((key) => hasTopic(key.slice(0, key.lastIndexOf('@'))));

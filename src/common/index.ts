@@ -35,7 +35,7 @@ export {
   prettyJson,
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
-export { BUILT_IN_GROUP, type Lag, NOT_READ_MS, totalLag } from './lag.ts';
+export { type Lag, NOT_READ_MS, totalLag } from './lag.ts';
 export { CollectingLogger, guardedLogger, type Logger, silentLogger } from './logger.ts';
 export { nearestName } from './nearest.ts';
 export { advance, type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';

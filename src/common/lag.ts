@@ -14,10 +14,6 @@ export interface Lag {
   readonly readyMs: number | undefined;
 }
 
-/** The groups of brokers and tools. Their lag means nothing to a user. */
-export const BUILT_IN_GROUP: RegExp =
-  /^(gantry-replay-|CID_RMQ_SYS_|CID_ONS(API_|-HTTP)|(TOOLS_CONSUMER|FILTERSRV_CONSUMER|SELF_TEST_C_GROUP)$)/;
-
 /** A queue is not being read if nobody has asked for a message of this age. Clients look for new queues this often. */
 export const NOT_READ_MS = 30_000;
 

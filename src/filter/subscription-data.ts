@@ -2,9 +2,7 @@
 // SubscriptionData, FilterAPI, ExpressionType.
 
 import { GantryError, javaStringHash } from '../common/index.ts';
-
-/** The expression that takes everything. */
-export const SUB_ALL = '*';
+import { isOnlyBars, SUB_ALL, tagsOf } from '../protocol/index.ts';
 
 export interface SubscriptionData {
   readonly topic: string;
@@ -37,8 +35,9 @@ export function buildSubscription(
 ): SubscriptionData {
   const isTags = isTagType(expressionType);
   const subString = expression || (isTags ? SUB_ALL : '');
+  if (isTags && isOnlyBars(subString))
+    throw new GantryError('SUBSCRIPTION', 'subString split error', { responseCode: 23 });
   const tagsSet = isTags && subString !== SUB_ALL ? tagsOf(subString) : [];
-  if (tagsSet === undefined) throw new GantryError('SUBSCRIPTION', 'subString split error', { responseCode: 23 });
   const codeSet = tagsSet.map(javaStringHash);
   return {
     topic,
@@ -49,11 +48,4 @@ export function buildSubscription(
     codeSet,
     expressionType: isTags ? 'TAG' : expressionType!,
   };
-}
-
-/** The different tags of an expression. Undefined if it consists of separators alone, which RocketMQ refuses. */
-function tagsOf(expression: string): string[] | undefined {
-  const parts = expression.split('||');
-  if (parts.every((part) => part.length === 0)) return undefined;
-  return [...new Set(parts.map((part) => part.trim()).filter((part) => part.length > 0))];
 }

@@ -1,7 +1,8 @@
 // Filters messages by the tag hash in their ConsumeQueue unit. Tags can share a hash, so the client compares the tags
 // again. RocketMQ: ExpressionMessageFilter#isMatchedByConsumeQueue.
 
-import { SUB_ALL, type SubscriptionData } from './subscription-data.ts';
+import { SUB_ALL } from '../protocol/index.ts';
+import type { SubscriptionData } from './subscription-data.ts';
 
 /** The filter that the store applies to a record: to its ext unit's filter bits, and to its property text. */
 export interface RecordFilter {

@@ -43,6 +43,7 @@ export {
   UniqueIds,
   writeHexWord,
 } from './message-id.ts';
+export * from './message-type.ts';
 export * from './pop/index.ts';
 export {
   type NameBytes,

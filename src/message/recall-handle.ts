@@ -1,6 +1,7 @@
 // The handle with which a sender cancels a timer message: base64url of `v1 TOPIC BROKER TIME UNIQ_KEY`. TIME is 1 ms
 // after the slot's start. RocketMQ: RecallMessageHandle.
 
+import { isRetryTopic } from '../protocol/index.ts';
 import { PropertyName } from './property-names.ts';
 
 export interface RecallHandle {
@@ -31,8 +32,7 @@ export function decodeRecallHandle(text: string): RecallHandle | undefined {
 export function recallHandleOf(properties: ReadonlyMap<string, string>, brokerName: string): string | undefined {
   const out = properties.get(PropertyName.TIMER_OUT_MS);
   const topic = properties.get(PropertyName.REAL_TOPIC);
-  if (out === undefined || topic === undefined || topic.startsWith('%RETRY%') || !/^\d{1,15}$/.test(out))
-    return undefined;
+  if (out === undefined || topic === undefined || isRetryTopic(topic) || !/^\d{1,15}$/.test(out)) return undefined;
   const messageId = properties.get(PropertyName.UNIQ_KEY) ?? '';
   return encodeRecallHandle({ topic, brokerName, timestamp: String(Number(out) + 1), messageId });
 }

@@ -2,6 +2,7 @@
 // N events. Counters of a topic or group therefore begin at 0 as soon as that topic or group exists.
 
 import { type BrokerContext, type GroupSnapshot, topicNames } from '../broker/index.ts';
+import { topicTypeOf } from '../message/index.ts';
 import type { EventCounts } from './event-counts.ts';
 
 /** The topics that the users' groups read, without retry topics. */
@@ -15,7 +16,7 @@ export function subscriptions(groups: readonly GroupSnapshot[]): Array<{ group: 
 export function startCounters(events: EventCounts, { topics }: BrokerContext, groups: readonly GroupSnapshot[]): void {
   for (const { topicName, attributes } of topics.all()) {
     if (topicName.startsWith('%') || topics.systemTopics.isSystem(topicName)) continue;
-    const type = attributes.get('message.type') ?? 'NORMAL';
+    const type = topicTypeOf(attributes);
     if (type === 'TRANSACTION') {
       // As in RocketMQ, messages that wait are counted for the system topic in which they wait.
       events.sends.of(topicNames.TRANS_HALF_TOPIC, 'normal');

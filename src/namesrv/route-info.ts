@@ -1,6 +1,7 @@
 // The route tables: the addresses of the brokers, and their queues of each topic. RocketMQ: RouteInfoManager.
 // It has no socket, clock or log: callers pass the time in, and get back which channels to close and which brokers to tell.
 
+import { SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
 import {
   addresses,
   type BrokerGroup,
@@ -28,9 +29,6 @@ import {
 
 /** Ms without a heartbeat until a broker counts as gone, unless it names a time of its own. */
 export const DEFAULT_BROKER_TIMEOUT_MS = 120_000;
-
-/** Routes of these topics never show an acting master: brokers use them to find their own group. */
-const SYNC_BROKER_MEMBER_PREFIX = 'rmq_sys_SYNC_BROKER_MEMBER_';
 
 const UNIT_FLAG = 1;
 const UNIT_SUB_FLAG = 2;
@@ -248,6 +246,7 @@ export class RouteInfo {
       if (group !== undefined) groups.push(group);
     }
     if (groups.length === 0) return undefined;
+    // Brokers find their own group by the route of the member topic, so that route never shows an acting master.
     const actingMasters = this.#settings.supportActingMaster && !topic.startsWith(SYNC_BROKER_MEMBER_PREFIX);
     const route: TopicRouteData = { brokerDatas: [], filterServerTable: {}, queueDatas: [] };
     for (const group of groups) {

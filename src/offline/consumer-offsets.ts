@@ -1,10 +1,11 @@
 // The saved progress of consumer groups, and what the log can tell of it.
 
 import { GantryError } from '../common/index.ts';
-import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, REVIVE_GROUP, toMessage } from '../message/index.ts';
+import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
+import { isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetryPrefix } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
 import { withTable } from './config-files.ts';
-import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+import type { Progress, StoreDirectory } from './store-directory.ts';
 import { LogCursor, type QueueFiles } from './verify/index.ts';
 
 export interface GroupOffset {
@@ -20,8 +21,6 @@ export interface OffsetWishes {
   /** A group whose offset is unknown goes on with the messages stored since then. The default is the oldest one. */
   since?: number | undefined;
 }
-
-const RETRY = '%RETRY%';
 
 export function offsetsPath({ tables }: StoreDirectory): string {
   return tables.pathOf('consumerOffsets');
@@ -105,11 +104,11 @@ function tracesInLog({ log }: StoreDirectory, progress?: Progress): { readers: S
   const cursor = new LogCursor(log, log.start, { progress });
   while (cursor.next()) {
     const stored = cursor.topic;
-    if (!stored.startsWith(RETRY) && !isInternalTopic(stored)) continue;
+    if (!isRetryTopic(stored) && !isInternalTopic(stored)) continue;
     const { properties, body } = toMessage(cursor.bytes, cursor.record);
     const origin = properties.get(PropertyName.RETRY_TOPIC);
-    if (stored.startsWith(RETRY) && origin !== undefined) {
-      for (const topic of [origin, stored]) readers.add(`${topic}@${stored.slice(RETRY.length)}`);
+    if (isRetryTopic(stored) && origin !== undefined) {
+      for (const topic of [origin, stored]) readers.add(`${topic}@${withoutRetryPrefix(stored)}`);
     }
     const isCheckPoint =
       isInternalTopic(properties.get(PropertyName.REAL_TOPIC) ?? stored) &&

@@ -16,6 +16,7 @@ import {
   sysFlagWithHosts,
   writeRecord,
 } from '../message/index.ts';
+import { isInternalTopic } from '../protocol/index.ts';
 import { furtherPlaces, isLightQueue, mayNameLightQueues } from '../store/index.ts';
 import { checkStore } from './check.ts';
 import { topicsWith } from './config-files.ts';
@@ -25,7 +26,7 @@ import { type CopiedMessage, hostBytes, offsetsTaken } from './message-json.ts';
 import type { MessageSource } from './message-sources.ts';
 import { checkCanBuild, dropOwnMarks, type Part, rebuild } from './rebuild.ts';
 import { type StoreSettings, settingsOf } from './settings.ts';
-import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+import type { Progress, StoreDirectory } from './store-directory.ts';
 import { fillerBytes } from './verify/index.ts';
 
 const WRITE_BYTES = 8 * 1024 * 1024;

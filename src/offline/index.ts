@@ -13,5 +13,5 @@ export { buildInto, checkCanBuild, PARTS, type Part, rebuild, requireLogFiles } 
 export { applyRepair, moveDerivedAside, planRepair, type RepairPlan } from './repair.ts';
 export { MessageFinder, type Selection } from './select.ts';
 export { defaultSettings, type StoreSettings } from './settings.ts';
-export { isInternalTopic, type Progress, StoreDirectory } from './store-directory.ts';
+export { type Progress, StoreDirectory } from './store-directory.ts';
 export { type Fault, KIND_NAMES, type QueueKind, STORE_TYPES, type StoreReport } from './verify/index.ts';

@@ -1,6 +1,7 @@
 // What a store holds, from the ends of its files. The time it takes does not grow with the length of the log.
 
 import type { FileStat } from '../io/index.ts';
+import { isSystemGroup } from '../protocol/index.ts';
 import type { TableLayout } from '../tables/index.ts';
 import { fileFaults } from './check.ts';
 import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
@@ -143,7 +144,7 @@ function groupsOf(store: StoreDirectory): Inspection['groups'] {
   const groups = new Map<string, { group: string; topic: string; lag: number }>();
   for (const { topic, group, queueId, offset } of savedOffsets(store)) {
     const queue = queues.get(topic)?.get(queueId);
-    if (queue === undefined || group.startsWith('CID_RMQ_SYS_')) continue;
+    if (queue === undefined || isSystemGroup(group)) continue;
     const lag = offset >= queue.maxOffset ? 0 : queue.maxOffset - Math.max(offset, queue.minOffset(store.log.start));
     const key = `${topic}@${group}`;
     groups.set(key, { group, topic, lag: lag + (groups.get(key)?.lag ?? 0) });

@@ -3,9 +3,10 @@
 import { ENCODING_BYTES, errorText, GantryError, type JsonObject, textEncoding } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { isCounted, type StoredMessage } from '../message/index.ts';
+import { isInternalTopic } from '../protocol/index.ts';
 import { type CopiedMessage, messageFromJson } from './message-json.ts';
 import { type FinderOptions, MessageFinder, type Selection } from './select.ts';
-import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+import type { Progress, StoreDirectory } from './store-directory.ts';
 import { readAt } from './verify/index.ts';
 
 const BLOCK_BYTES = 256 * 1024;

@@ -4,6 +4,7 @@
 // ones, and only then swapped for them. All of it goes through the journal.
 
 import { countOf, GantryError } from '../common/index.ts';
+import { SCHEDULE_TOPIC } from '../protocol/index.ts';
 import { isLightQueue, queueName } from '../store/index.ts';
 import { layoutOf, layoutsIn, TABLE_NAMES, type TableLayout } from '../tables/index.ts';
 import { isObject } from './config-files.ts';
@@ -14,7 +15,6 @@ import { type Progress, StoreDirectory } from './store-directory.ts';
 import { byName, differences, type QueueFiles, type QueueKind, STORE_TYPES } from './verify/index.ts';
 
 const COMMAND = 'migrate';
-const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX';
 
 export interface MigrateOptions {
   readonly to: QueueKind;

@@ -1,8 +1,9 @@
 // The RocksDB databases beside queues and tables: `rocksdbstore` (index, timer, transactions) and `kvStore` (pops under way).
 
 import { errorText, GantryError, peekI64, viewOf, writeI64 } from '../common/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC } from '../protocol/index.ts';
 import { type Database, isDatabase, openDatabase, WriteBatch } from '../rocksdb/index.ts';
-import { holdsRows, openRowDatabase, ROW_HALF_TOPIC, ROWS_FOLDER } from '../store/index.ts';
+import { holdsRows, openRowDatabase, ROWS_FOLDER } from '../store/index.ts';
 import type { StoreDirectory } from './store-directory.ts';
 import { type Fault, isLibraryMissing } from './verify/index.ts';
 
@@ -44,7 +45,7 @@ async function reading(store: StoreDirectory, path: string, read: (database: Dat
 
 /** The record of a transaction's end names its half message by the physical offset. @throws GantryError */
 export function requireNoRowTransactions({ queues, log, root }: StoreDirectory): void {
-  if (!queues.some(({ topic, physicalEnd }) => topic === ROW_HALF_TOPIC && physicalEnd > log.start)) return;
+  if (!queues.some(({ topic, physicalEnd }) => topic === ROCKSDB_TRANS_HALF_TOPIC && physicalEnd > log.start)) return;
   const advice = 'set transWriteOriginTransHalfEnable=true, and wait until their messages have expired';
   throw new GantryError(
     'CONFIG_UNSUPPORTED',

@@ -3,6 +3,7 @@
 
 import { countOf, viewOf, writeI64 } from '../common/index.ts';
 import { readWhole } from '../io/index.ts';
+import { isInternalTopic } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
 import { TABLE_NAMES, tablePaths } from '../tables/index.ts';
 import { readConfigFile, readConfigFiles, topicsWith } from './config-files.ts';
@@ -12,7 +13,7 @@ import { logObstacle, logSteps, type Step, setAsideStep } from './log-repair.ts'
 import { otherDatabases } from './other-databases.ts';
 import { checkCanBuild, dropOwnMarks, type Part, rebuild } from './rebuild.ts';
 import { settingsOf } from './settings.ts';
-import { isInternalTopic, type Progress, type StoreDirectory } from './store-directory.ts';
+import type { Progress, StoreDirectory } from './store-directory.ts';
 import { type Fault, IS_FOLDER, repairStore, type StoreReport } from './verify/index.ts';
 
 export interface RepairPlan {

@@ -3,6 +3,7 @@
 
 import { type Clock, GantryError, type JsonObject, systemClock } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
+import { isInternalTopic } from '../protocol/index.ts';
 import { isLightQueue, sharedFolders, withTopicFolders } from '../store/index.ts';
 import { isObject } from './config-files.ts';
 import type { StoreSettings } from './settings.ts';
@@ -23,11 +24,6 @@ import {
 } from './verify/index.ts';
 
 export type Progress = (done: number, total: number) => void;
-
-/** Topics in which a broker keeps messages that wait, and its own records. */
-export function isInternalTopic(topic: string): boolean {
-  return /^(rmq_sys_|RMQ_SYS_\w*HALF_TOPIC$|SCHEDULE_TOPIC_XXXX$)/.test(topic);
-}
 
 export class StoreDirectory {
   readonly root: string;

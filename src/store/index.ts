@@ -1,3 +1,4 @@
+export { ROCKSDB_TRANS_HALF_TOPIC as ROW_HALF_TOPIC } from '../protocol/index.ts';
 export { DurableMark, StoreCheckpoint } from './checkpoint/index.ts';
 export { CompactionUnit, UNIT_BYTES } from './compaction/compaction-format.ts';
 export { type CompactionFault, type CompactionReport, isBlankKey, verifyCompaction } from './compaction/index.ts';
@@ -41,7 +42,7 @@ export {
   unitSize,
   unitTag,
 } from './consume-queue/index.ts';
-export { delayLevel, deliveryTime, parseDelayLevels, SCHEDULE_TOPIC } from './dispatch/delay-levels.ts';
+export { delayLevel, deliveryTime, parseDelayLevels } from './dispatch/delay-levels.ts';
 export type { ArrivalListener, FilterBits } from './dispatch/dispatcher.ts';
 export { LogDispatcher } from './dispatch/dispatcher.ts';
 export { furtherPlaces, innerRange, mayGoFurther, mayNameLightQueues } from './dispatch/multi-dispatch.ts';
@@ -84,7 +85,6 @@ export { isTimeToDelete } from './retention/index.ts';
 export * from './rows/index.ts';
 export { openRowDatabase } from './rows/row-database.ts';
 export { openTimedInRows } from './rows/timed-in-rows.ts';
-export { ROW_HALF_TOPIC } from './rows/trans-rows.ts';
 export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from './scan/log-reader.ts';
 export type { DamagedRun } from './scan/resync.ts';
 export { ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';

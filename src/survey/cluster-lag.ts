@@ -4,7 +4,8 @@
 // other broker that has it, too: with all its messages, if the group has no position there.
 
 import type { BrokerReport, GroupSnapshot, QueueLag, TopicLag } from '../broker/index.ts';
-import { BUILT_IN_GROUP, totalLag } from '../common/index.ts';
+import { totalLag } from '../common/index.ts';
+import { BUILT_IN_GROUP, isRetryTopic } from '../protocol/index.ts';
 import type { AdminRequests, QueueProgress, QueueRange } from './requests.ts';
 
 /** The groups on one broker. */
@@ -138,7 +139,7 @@ function queueOfJava(queueId: number, { brokerOffset, consumerOffset, pullOffset
 }
 
 function topicLag(topic: string, queues: QueueLag[]): TopicLag {
-  const isRetry = topic.startsWith('%RETRY%');
+  const isRetry = isRetryTopic(topic);
   return { topic, isRetry, retryOf: undefined, messagesOut: 0, rateOut: 0, queues, ...totalLag(queues) };
 }
 

@@ -3,9 +3,9 @@
 import { type Broker, messagesOf, selectLater } from '../broker/index.ts';
 import { ReceivedMessage } from '../client/index.ts';
 import { systemClock } from '../common/index.ts';
-import { PropertyName, popRetryTopicV1, popRetryTopicV2 } from '../message/index.ts';
+import { PropertyName } from '../message/index.ts';
+import { isRetryTopic, popRetryTopicV1, popRetryTopicV2, retryTopic, SCHEDULE_TOPIC } from '../protocol/index.ts';
 
-const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX';
 /** Most loop turns to wait for dispatch, so a stuck store doesn't hang the test. */
 const MAX_TURNS = 10_000;
 const MESSAGES = 256;
@@ -78,12 +78,11 @@ export function restOf(broker: Broker, group: string, topic: string): Rest {
 /** The given topic, or else the group's topics, plus their retry topics. Empty if none is given or known. */
 export function topicsOf(broker: Broker, group: string, topic?: string): string[] {
   const { consumers, offsets, topics } = broker.context;
-  const isRetry = (name: string): boolean => name.startsWith('%RETRY%');
   const known = [...(consumers.find(group)?.subscriptions.keys() ?? []), ...offsets.topicsOf(group)];
-  const wanted = topic === undefined ? known.filter((name) => !isRetry(name)) : [topic];
+  const wanted = topic === undefined ? known.filter((name) => !isRetryTopic(name)) : [topic];
   if (wanted.length === 0) return [];
   const retries = wanted.flatMap((name) => [popRetryTopicV1(name, group), popRetryTopicV2(name, group)]);
-  return [...new Set([...wanted, ...[`%RETRY%${group}`, ...retries].filter((name) => topics.has(name))])];
+  return [...new Set([...wanted, ...[retryTopic(group), ...retries].filter((name) => topics.has(name))])];
 }
 
 /** Messages of a group that wait for their next try. */
@@ -93,7 +92,7 @@ export async function waitingRetries(broker: Broker, group: string): Promise<num
   for (const queueId of queuesOf(broker, SCHEDULE_TOPIC)) {
     const waiting = await read(broker, SCHEDULE_TOPIC, queueId, schedule.offsets.of(queueId + 1));
     for (const { properties } of waiting) {
-      if (properties.get(PropertyName.REAL_TOPIC)?.startsWith(`%RETRY%${group}`)) count++;
+      if (properties.get(PropertyName.REAL_TOPIC)?.startsWith(retryTopic(group))) count++;
     }
   }
   return count;

@@ -3,12 +3,12 @@
 
 import type { Broker } from '../broker/index.ts';
 import type { NameServer } from '../namesrv/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic } from '../protocol/index.ts';
 import { RequestCode } from '../remoting/index.ts';
 
 const READ_AND_WRITE = 6;
 /** The number of queues that a topic gets when a producer's first send creates it. */
 const QUEUES = 4;
-const EXAMPLE = 'TBW102';
 
 /**
  * With several brokers this does nothing: the first send then creates the topic on all of them.
@@ -33,7 +33,7 @@ export function makeTopicsReady(nameServer: NameServer, broker: () => Broker): v
 function create({ context }: Broker, topic: string): boolean {
   const { topics } = context;
   if (topics.has(topic)) return false;
-  if (topic.startsWith('%RETRY%')) topics.createInSendBack(topic, 1, READ_AND_WRITE, false, 0);
-  else if (/^[\w-]+$/.test(topic)) topics.createInSend(topic, EXAMPLE, 'a test', QUEUES, 0);
+  if (isRetryTopic(topic)) topics.createInSendBack(topic, 1, READ_AND_WRITE, false, 0);
+  else if (/^[\w-]+$/.test(topic)) topics.createInSend(topic, AUTO_CREATE_TOPIC_KEY_TOPIC, 'a test', QUEUES, 0);
   return topics.has(topic);
 }

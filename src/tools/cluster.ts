@@ -3,6 +3,7 @@
 import { AdminClient, ClientInstance, type MessageQueue, ReceivedMessage } from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
+import { TOOLS_GROUP } from '../protocol/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 import {
   AdminRequests,
@@ -35,7 +36,7 @@ const PULL_ANSWERS: readonly number[] = [
 ];
 /** The flag 4 says that the subscription comes with the pull. Nothing is committed. */
 const PULL = {
-  consumerGroup: 'TOOLS_CONSUMER',
+  consumerGroup: TOOLS_GROUP,
   sysFlag: 4,
   commitOffset: 0,
   suspendTimeoutMillis: 0,

@@ -10,6 +10,13 @@ import {
   STORE_TYPES,
   type StoreDirectory,
 } from '../offline/index.ts';
+import {
+  DLQ_GROUP_TOPIC_PREFIX,
+  RETRY_GROUP_TOPIC_PREFIX,
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  TRANS_HALF_TOPIC,
+} from '../protocol/index.ts';
 import { isDatabase } from '../rocksdb/index.ts';
 import { queueLayout } from '../store/index.ts';
 import { layoutOf, PLACES } from '../tables/index.ts';
@@ -25,11 +32,11 @@ export interface MigrationCheck {
 
 /** State that lives in system topics, by the beginning of their names. */
 const IN_TOPICS = {
-  SCHEDULE_TOPIC_XXXX: 'delayed messages',
-  rmq_sys_wheel_timer: 'timer messages and pops under way',
-  RMQ_SYS_TRANS_HALF_TOPIC: 'open transactions',
-  '%RETRY%': 'retries',
-  '%DLQ%': 'dead letters',
+  [SCHEDULE_TOPIC]: 'delayed messages',
+  [TIMER_TOPIC]: 'timer messages and pops under way',
+  [TRANS_HALF_TOPIC]: 'open transactions',
+  [RETRY_GROUP_TOPIC_PREFIX]: 'retries',
+  [DLQ_GROUP_TOPIC_PREFIX]: 'dead letters',
 };
 
 export async function checkMigration(

@@ -5,16 +5,18 @@
 import { AdminClient, clientSecurity } from '../client/index.ts';
 import { systemClock } from '../common/index.ts';
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../message/index.ts';
+import {
+  ROCKSDB_TRANS_HALF_TOPIC,
+  ROCKSDB_TRANS_OP_HALF_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+  TRANS_GROUP,
+  TRANS_HALF_TOPIC,
+  TRANS_OP_HALF_TOPIC,
+} from '../protocol/index.ts';
 import { type ExtFields, RemotingClient, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { clientAddress, quietLogger, withHints } from './client-side.ts';
 import { CommandFailure, ExitCode } from './exit.ts';
 
-const GROUP = 'CID_RMQ_SYS_TRANS';
-const HALF_TOPIC = 'RMQ_SYS_TRANS_HALF_TOPIC';
-const OP_TOPIC = 'RMQ_SYS_TRANS_OP_HALF_TOPIC';
-const ROW_HALF_TOPIC = 'RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC';
-const ROW_OP_TOPIC = 'RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC';
-const PARKED_TOPIC = 'TRANS_CHECK_MAX_TIME_TOPIC';
 /** The subscription comes along with a pull. */
 const FLAG_SUBSCRIPTION = 4;
 const REQUEST_TIMEOUT_MS = 5000;
@@ -116,7 +118,10 @@ function print({ broker, message, parked }: Found, json: boolean): void {
     queueId: Number(properties.get(PropertyName.REAL_QID) ?? -1),
     group: properties.get(PropertyName.PGROUP) ?? null,
     // The count in a row of RocksDB can't be asked for.
-    checks: message.topic === ROW_HALF_TOPIC ? null : Number(properties.get(PropertyName.TRANSACTION_CHECK_TIMES) ?? 0),
+    checks:
+      message.topic === ROCKSDB_TRANS_HALF_TOPIC
+        ? null
+        : Number(properties.get(PropertyName.TRANSACTION_CHECK_TIMES) ?? 0),
     born: new Date(message.bornTimestamp).toISOString(),
     bornHost: message.bornHost,
     bytes: message.body.length,
@@ -139,12 +144,12 @@ class Asker {
   /** Half messages without an end record. Older copies of renewed ones are left out. */
   async open(): Promise<Found[]> {
     const ended = new Set<number>();
-    for (const record of await this.#all(OP_TOPIC, await this.#position(OP_TOPIC))) {
+    for (const record of await this.#all(TRANS_OP_HALF_TOPIC, await this.#position(TRANS_OP_HALF_TOPIC))) {
       for (const text of Buffer.from(record.body).toString('latin1').split(',')) {
         if (/^\d{1,15}$/.test(text)) ended.add(Number(text));
       }
     }
-    const halves = await this.#all(HALF_TOPIC, await this.#position(HALF_TOPIC));
+    const halves = await this.#all(TRANS_HALF_TOPIC, await this.#position(TRANS_HALF_TOPIC));
     return halves
       .filter(({ queueOffset }) => !ended.has(queueOffset))
       .filter(({ properties }) => !ended.has(Number(properties.get(PropertyName.TRAN_PREPARED_QUEUE_OFFSET) ?? -1)))
@@ -154,17 +159,17 @@ class Asker {
 
   /** The same for transactions in RocksDB, whose ends name physical offsets. */
   async #openInRows(): Promise<StoredMessage[]> {
-    const halves = await this.#all(ROW_HALF_TOPIC, await this.#position(ROW_HALF_TOPIC));
+    const halves = await this.#all(ROCKSDB_TRANS_HALF_TOPIC, await this.#position(ROCKSDB_TRANS_HALF_TOPIC));
     if (halves[0] === undefined) return [];
-    const since = { topic: ROW_OP_TOPIC, queueId: 0, timestamp: halves[0].storeTimestamp };
+    const since = { topic: ROCKSDB_TRANS_OP_HALF_TOPIC, queueId: 0, timestamp: halves[0].storeTimestamp };
     const { ext } = await this.ask(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, since);
-    const ends = await this.#all(ROW_OP_TOPIC, Number(ext['offset']));
+    const ends = await this.#all(ROCKSDB_TRANS_OP_HALF_TOPIC, Number(ext['offset']));
     const ended = new Set(ends.map(({ properties }) => Number(properties.get(PropertyName.TRANS_OFFSET))));
     return halves.filter(({ physicalOffset }) => !ended.has(physicalOffset));
   }
 
   async parked(): Promise<Found[]> {
-    const messages = await this.#all(PARKED_TOPIC, 0);
+    const messages = await this.#all(TRANS_CHECK_MAX_TIME_TOPIC, 0);
     return messages.map((message) => ({ broker: this.#broker, message, parked: true }));
   }
 
@@ -182,7 +187,11 @@ class Asker {
   }
 
   async #position(topic: string): Promise<number> {
-    const saved = await this.#invoke(RequestCode.QUERY_CONSUMER_OFFSET, { consumerGroup: GROUP, topic, queueId: 0 });
+    const saved = await this.#invoke(RequestCode.QUERY_CONSUMER_OFFSET, {
+      consumerGroup: TRANS_GROUP,
+      topic,
+      queueId: 0,
+    });
     return saved.code === ResponseCode.SUCCESS ? Number(saved.ext['offset']) : 0;
   }
 
@@ -191,7 +200,7 @@ class Asker {
     const all: StoredMessage[] = [];
     for (let offset = from; ; ) {
       const answer = await this.#invoke(RequestCode.PULL_MESSAGE, {
-        consumerGroup: GROUP,
+        consumerGroup: TRANS_GROUP,
         topic,
         queueId: 0,
         queueOffset: offset,

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { ReviveWorld, ROUNDS_MS } from '../../src/broker/pop/revive/revive-world.test.support.ts';
 import { FakeClock } from '../../src/common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../src/io/index.ts';
-import { REVIVE_GROUP } from '../../src/message/index.ts';
+import { REVIVE_GROUP } from '../../src/protocol/index.ts';
 import { goldenFiles, goldenManifest, unpack } from './golden.ts';
 import { storeConfig } from './open-store.ts';
 

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BrokerFixture } from '../../src/broker/broker-fixture.test.support.ts';
-import { TIMER_TOPIC } from '../../src/broker/topic/topic-names.ts';
 import { FakeClock, javaStringHash } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/memory-file-system.ts';
+import { TIMER_TOPIC } from '../../src/protocol/index.ts';
 import { rollSlot, rollWindow, TimerMagic, TimerSlot, TimerUnit } from '../../src/store/index.ts';
 import { TimerLog } from '../../src/store/timer/timer-log.ts';
 import { TimerWheel } from '../../src/store/timer/timer-wheel.ts';

@@ -9,7 +9,8 @@
 import assert from 'node:assert/strict';
 import type { Popped } from '../../src/broker/pop/pop-world.test.support.ts';
 import { SeededRandom } from '../../src/common/index.ts';
-import { parseReceiptHandle, popRetryTopicV1, popRetryTopicV2, REVIVE_GROUP } from '../../src/message/index.ts';
+import { parseReceiptHandle } from '../../src/message/index.ts';
+import { popRetryTopicV1, popRetryTopicV2, REVIVE_GROUP } from '../../src/protocol/index.ts';
 import type { FlushDiskType } from '../../src/store/index.ts';
 import { PopSimWorld } from './pop-world.ts';
 

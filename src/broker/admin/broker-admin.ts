@@ -2,6 +2,7 @@
 
 import { javaStringHash } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
 import { GetMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -9,7 +10,6 @@ import { forEachInTurns } from '../in-turns.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import type { GroupSource, SnapshotSource } from '../snapshot/index.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
-import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 import { type DoubleWriteContext, registerDoubleWriteAdmin, saveQueueLayout } from './double-write-admin.ts';
 import { getRuntimeInfo } from './runtime-info.ts';
 

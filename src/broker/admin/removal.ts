@@ -1,18 +1,19 @@
 // Deletes a topic or a consumer group together with everything that the broker keeps for it.
 
 import { errorText, type JsonObject } from '../../common/index.ts';
+import {
+  dlqTopic,
+  isRetryTopic,
+  popRetryTopicV1,
+  popRetryTopicV2,
+  RETRY_GROUP_TOPIC_PREFIX,
+  retryTopic,
+} from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bindTopicOf, isLiteTopic } from '../lite/lite-metadata.ts';
 import { brokerAddresses, brokerNames, refused, topicRoute } from '../name-servers.ts';
 import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
-import {
-  dlqTopic,
-  popRetryTopicV1,
-  popRetryTopicV2,
-  RETRY_GROUP_TOPIC_PREFIX,
-  retryTopic,
-} from '../topic/topic-names.ts';
 
 export type TopicRemovalContext = Pick<
   BrokerContext,
@@ -94,7 +95,7 @@ export async function removeGroup(
   context.coldData.removeThreshold(group);
   context.unordered.groupDeleted(group);
   if (forgetsOffsets) context.broadcasts.removeGroup(group);
-  offsets.removeGroup(group, (topic) => forgetsOffsets || topic.startsWith(RETRY_GROUP_TOPIC_PREFIX));
+  offsets.removeGroup(group, (topic) => forgetsOffsets || isRetryTopic(topic));
   context.requestModes.removeGroup(group);
 
   const deadLetters = countMessages(context, dlqTopic(group));

@@ -6,6 +6,7 @@
 //   223 ─► GET_CONSUMER_STATUS_FROM_CLIENT (221) to one client or all, their answers in one body
 
 import { errorText, GantryError } from '../../common/index.ts';
+import type { MessageQueue } from '../../protocol/index.ts';
 import {
   type JsonValue,
   PeerVersion,
@@ -19,7 +20,6 @@ import {
 import type { BrokerContext } from '../broker-context.ts';
 import type { ClientChannelInfo } from '../client/consumer-group-info.ts';
 import { messageQueue } from '../client/message-queues.ts';
-import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 
 type Context = Pick<

@@ -1,9 +1,9 @@
 // Admin requests for queue sizes and the progress of groups. RocketMQ: AdminBrokerProcessor.
 
+import type { MessageQueue } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { messageQueue } from '../client/message-queues.ts';
-import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
 type Context = Pick<

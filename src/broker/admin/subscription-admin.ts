@@ -1,5 +1,6 @@
 // Consumer groups as administrators see them: create, change, delete, show. RocketMQ: AdminBrokerProcessor.
 
+import { groupNameFault } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import { readText } from '../json-fields.ts';
@@ -11,7 +12,6 @@ import {
 } from '../subscription/subscription-group-config.ts';
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { queueNumsFault } from '../topic/topic-config.ts';
-import { groupNameFault } from '../topic/topic-names.ts';
 import { type GroupRemovalContext as Context, removeGroup } from './removal.ts';
 import { pageStart } from './topic-admin.ts';
 

@@ -1,6 +1,7 @@
 // Topics as administrators see them: create, change, delete, show. RocketMQ: AdminBrokerProcessor.
 
 import { GantryError } from '../../common/index.ts';
+import { topicNameFault } from '../../protocol/index.ts';
 import { parseJson, type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import type { DataVersion } from '../data-version.ts';
@@ -11,7 +12,6 @@ import { detailFields } from '../statictopic/topic-queue-mapping.ts';
 import { parseAttributes } from '../topic/attributes.ts';
 import { queueNumsFault, TopicConfig } from '../topic/topic-config.ts';
 import { readTopicConfig, topicFields } from '../topic/topic-json.ts';
-import { topicNameFault } from '../topic/topic-names.ts';
 import { type TopicRemovalContext as Context, removeTopic } from './removal.ts';
 
 export function registerTopicAdmin(registry: HandlerRegistry, context: Context): void {

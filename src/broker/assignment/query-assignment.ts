@@ -1,15 +1,14 @@
 // Tells clients which queues to consume, and whether to pull or pop them. RocketMQ: QueryAssignmentProcessor.
 
 import { GantryError } from '../../common/index.ts';
+import type { MessageQueue } from '../../protocol/index.ts';
+import { allocateForPop, compareQueues, isRetryTopic, STRATEGIES } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject } from '../client/heartbeat-data.ts';
-import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
 import { readText } from '../json-fields.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
-import { RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
-import { allocateForPop, compareQueues, STRATEGIES } from './allocate.ts';
 import { type RequestModeSetting, readRequestMode } from './message-request-mode-manager.ts';
 import type { TopicRoutes } from './topic-routes.ts';
 
@@ -85,7 +84,7 @@ function lightQueue({ config }: Context, topic: string): MessageQueue[] {
 function modeOf({ config, requestModes }: Context, { topic, group }: AssignmentRequest): RequestModeSetting {
   const set = requestModes.find(topic, group);
   if (set !== undefined) return set;
-  const mode = topic.startsWith(RETRY_GROUP_TOPIC_PREFIX) ? 'PULL' : config.defaultMessageRequestMode;
+  const mode = isRetryTopic(topic) ? 'PULL' : config.defaultMessageRequestMode;
   const popShareQueueNum = mode === 'POP' ? config.defaultPopShareQueueNum : 0;
   return { topic, consumerGroup: group, mode, popShareQueueNum };
 }
@@ -112,7 +111,7 @@ function assigned(
 function setMessageRequestMode({ topics, groups, requestModes }: Context, request: Request): void {
   const setting = readRequestMode(bodyObject(request.bodyCopy()));
   const { topic, consumerGroup } = setting;
-  if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) {
+  if (isRetryTopic(topic)) {
     request.respond(ResponseCode.NO_PERMISSION, 'retry topic is not allowed to set mode');
     return;
   }

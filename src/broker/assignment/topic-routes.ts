@@ -3,12 +3,12 @@
 // TopicRouteInfoManager.
 
 import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '../../common/index.ts';
+import type { MessageQueue } from '../../protocol/index.ts';
+import { isRetryTopic } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';
-import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
 import { readInteger, readList, readText } from '../json-fields.ts';
 import { MAX_QUEUES, type NameServers, topicRoute } from '../name-servers.ts';
 import { isReadable } from '../topic/topic-config.ts';
-import { RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 
 /** After this many rounds without a request, a topic is no longer looked up. */
 const UNUSED_ROUNDS = 4;
@@ -72,7 +72,7 @@ export class TopicRoutes {
       const route = await topicRoute(this.#deps, topic);
       if (route === undefined) {
         // RocketMQ: keeps the known queues of a retry topic.
-        if (!topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) this.#known.delete(topic);
+        if (!isRetryTopic(topic)) this.#known.delete(topic);
         return undefined;
       }
       const queues = readableQueues(topic, route);

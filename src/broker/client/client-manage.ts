@@ -3,6 +3,7 @@
 
 import { errorText } from '../../common/index.ts';
 import { isTagType } from '../../filter/index.ts';
+import { retryTopic } from '../../protocol/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { compileExpression } from '../filter/expression-filter.ts';
@@ -11,7 +12,6 @@ import { readObject, readText } from '../json-fields.ts';
 import { noPropertyFilter } from '../refusal-remarks.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { buildTopicSysFlag, Perm } from '../topic/topic-config.ts';
-import { retryTopic } from '../topic/topic-names.ts';
 import type { ClientChannelInfo } from './consumer-group-info.ts';
 import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
 import { takeHeartbeatFindings } from './heartbeat-findings.ts';

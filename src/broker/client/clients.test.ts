@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../filter/index.ts';
+import type { MessageQueue } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from '../broker-config.ts';
 import { FakeChannel } from '../broker-fixture.test.support.ts';
@@ -9,7 +10,7 @@ import type { ClientChannelInfo, ConsumeBehaviour } from './consumer-group-info.
 import { ConsumerManager } from './consumer-manager.ts';
 import { readHeartbeat } from './heartbeat-data.ts';
 import { ProducerManager } from './producer-manager.ts';
-import { type MessageQueue, RebalanceLockManager } from './rebalance-lock-manager.ts';
+import { RebalanceLockManager } from './rebalance-lock-manager.ts';
 
 const CLUSTERING: ConsumeBehaviour = {
   consumeType: 'CONSUME_PASSIVELY',

@@ -2,13 +2,13 @@
 // so that it outlasts a change of the master. RocketMQ: AdminBrokerProcessor#lockBatchMQ, #unlockBatchMQ.
 
 import { GantryError } from '../../common/index.ts';
+import type { MessageQueue } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { readBoolean, readText } from '../json-fields.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { bodyObject } from './heartbeat-data.ts';
 import { readMessageQueues } from './message-queues.ts';
-import type { MessageQueue } from './rebalance-lock-manager.ts';
 
 type Dependencies = Pick<BrokerContext, 'config' | 'locks' | 'reach' | 'role'>;
 

@@ -1,9 +1,9 @@
 // RocketMQ: MessageQueue, as it stands in bodies: a value in lists, and a key in maps (raw, see remoting's toJson).
 
+import type { MessageQueue } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';
 import { readInteger, readText } from '../json-fields.ts';
 import { objects } from './heartbeat-data.ts';
-import type { MessageQueue } from './rebalance-lock-manager.ts';
 
 export function messageQueue(topic: string, brokerName: string, queueId: number): MessageQueue {
   return { brokerName, queueId, topic };

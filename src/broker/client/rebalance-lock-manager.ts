@@ -2,13 +2,7 @@
 // lock every 20 s; it expires after a minute. RocketMQ: RebalanceLockManager.
 
 import type { Clock, Logger } from '../../common/index.ts';
-
-/** RocketMQ: MessageQueue. */
-export interface MessageQueue {
-  readonly topic: string;
-  readonly brokerName: string;
-  readonly queueId: number;
-}
+import type { MessageQueue } from '../../protocol/index.ts';
 
 interface Lock {
   clientId: string;

@@ -9,10 +9,10 @@
 // RocketMQ: ColdDataCgCtrService, ColdDataPullRequestHoldService, PIDAdaptiveColdCtrStrategy, SimpleColdCtrStrategy.
 
 import type { Clock, Timer } from '../../common/index.ts';
+import { isSystemPullGroup } from '../../protocol/index.ts';
 import type { MessageStoreConfig } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { WaitingRequest } from '../longpolling/waiting-request.ts';
-import { isSystemPullGroup } from '../topic/topic-names.ts';
 
 /** RocketMQ: length of a window, and time after which a group without cold reads is removed. */
 const WINDOW_MS = 5000;

@@ -2,6 +2,7 @@
 
 import { errorText, GantryError, javaStringHash, viewOf } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
+import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import {
   type ConsumeQueue,
   CQ_UNIT_BYTES,
@@ -15,7 +16,6 @@ import {
   unitTag,
 } from '../../store/index.ts';
 import { messageAt } from '../store-reads.ts';
-import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 
 /** A queue is sampled in so many runs of units, from its first unit to its last. */
 const SAMPLES = 16;

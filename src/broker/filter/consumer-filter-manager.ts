@@ -20,10 +20,10 @@ import {
   setBits,
   type TagFilter,
 } from '../../filter/index.ts';
+import { isRetryTopic, RETRY_GROUP_TOPIC_PREFIX } from '../../protocol/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readInteger, readList, readObject, readText, toInteger } from '../json-fields.ts';
-import { RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 import { compileExpression, ExpressionFilter, type Prepared, preparedKey, RetryFilter } from './expression-filter.ts';
 
 /** After a restart, a group that was alive counts as silent for this long. */
@@ -79,7 +79,7 @@ export class ConsumerFilterManager extends ConfigManager {
    * filter for their original topic.
    */
   retryFilterOf(topic: string, own: TagFilter): TagFilter {
-    if (!topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) return own;
+    if (!isRetryTopic(topic)) return own;
     const group = topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
     return new RetryFilter(own, (retried) => this.find(retried, group)?.filter);
   }

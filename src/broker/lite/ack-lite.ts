@@ -3,9 +3,9 @@
 // ChangeInvisibleTimeProcessor#processChangeInvisibleTimeForLite.
 
 import { isOrderHandle, parseReceiptHandle } from '../../message/index.ts';
+import { lightQueueOf } from '../../protocol/index.ts';
 import { type HeaderView, type Request, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { lightQueueOf } from '../topic/topic-names.ts';
 import { bindTopicOf } from './lite-metadata.ts';
 import { Acked } from './lite-order.ts';
 

@@ -1,6 +1,7 @@
 // Requests of administrators about lite topics (200074 to 200079). In mqadmin: getBrokerLiteInfo, getParentTopicInfo,
 // getLiteTopicInfo, getLiteClientInfo, getLiteGroupInfo, triggerLiteDispatch. RocketMQ: LiteManagerProcessor.
 
+import { lightQueueOf } from '../../protocol/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -8,7 +9,6 @@ import { forEachInTurns } from '../in-turns.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
-import { lightQueueOf } from '../topic/topic-names.ts';
 import { bindTopicOf, boundGroups, isLiteTopic, isWildcardGroup, liteExpiration, topicTtls } from './lite-metadata.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'store' | 'topics'>;

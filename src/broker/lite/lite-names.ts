@@ -6,9 +6,9 @@
 // RocketMQ: LiteUtil accepts any text as a lite topic, but some can't work: "/" is not possible in a folder name, "," separates
 // names in INNER_MULTI_DISPATCH, and another "$" hides the parent.
 
-import { lightQueueOf } from '../topic/topic-names.ts';
+import { LIGHT_QUEUE_PREFIX, lightQueueOf } from '../../protocol/index.ts';
 
-const PREFIX = '%LMQ%$';
+const PREFIX = `${LIGHT_QUEUE_PREFIX}$`;
 const SEPARATOR = '$';
 /** Longest folder name, in bytes, that all file systems accept. */
 const MAX_BYTES = 255;

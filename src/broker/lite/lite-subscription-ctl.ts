@@ -1,12 +1,12 @@
 // Handles LITE_SUBSCRIPTION_CTL (200071): a proxy reports which lite topics its clients subscribe to. It sends changes at once,
 // and the complete list from time to time. RocketMQ: LiteSubscriptionCtlProcessor.
 
+import { lightQueueOf } from '../../protocol/index.ts';
 import { type JsonObject, type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject, objects } from '../client/heartbeat-data.ts';
 import { readInteger, readList, readObject, readText } from '../json-fields.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
-import { lightQueueOf } from '../topic/topic-names.ts';
 import { isWildcardGroup } from './lite-metadata.ts';
 import { liteTopicFault } from './lite-names.ts';
 import type { OffsetOption } from './lite-subscriptions.ts';

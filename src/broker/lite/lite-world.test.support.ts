@@ -6,6 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import type { FakeClock } from '../../common/index.ts';
 import type { MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { lightQueueOf } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -16,7 +17,6 @@ import { Sender } from '../send/sender.test.support.ts';
 import { registerProcessors } from '../simple-processors.ts';
 import { defaultGroupConfig } from '../subscription/subscription-group-config.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
-import { lightQueueOf } from '../topic/topic-names.ts';
 
 export type Fields = Record<string, string | number | boolean>;
 

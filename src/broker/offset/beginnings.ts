@@ -5,13 +5,13 @@
 // There, a group skips what was sent to a new queue or broker before its client noticed that.
 
 import { type Clock, errorText, type JsonObject, type Logger, SeldomWarning } from '../../common/index.ts';
+import { isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue, type MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { brokerAddresses, brokerNames, type NameServers, refused, topicRoute } from '../name-servers.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
-import { isSystemPullGroup, RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
 /** With this field in QUERY_CONSUMER_OFFSET a broker asks how many ms ago the group began. The answer has it too. */
@@ -67,7 +67,7 @@ export class Beginnings {
   async firstOffset(group: string, topic: string, queueId: number, isReading: boolean): Promise<number | undefined> {
     const { offsets, store } = this.#parts;
     let sinceMs: number | undefined;
-    if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) {
+    if (isRetryTopic(topic)) {
       // A retry topic outlives a deleted group if another group uses it too. The next group of that name skips the old retries.
       const deletedMs = offsets.starts.deletedMs(group);
       sinceMs = deletedMs < 0 ? undefined : deletedMs;
@@ -85,7 +85,7 @@ export class Beginnings {
   /** Retry topics and light queues are read from their start. The queues of a static topic move with their offsets. */
   #hasBeginning(group: string, topic: string): boolean {
     const { mappings, topics } = this.#parts;
-    if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX) || isLightQueue(topic) || isSystemPullGroup(group)) return false;
+    if (isRetryTopic(topic) || isLightQueue(topic) || isSystemPullGroup(group)) return false;
     return topics.has(topic) && mappings.find(topic) === undefined;
   }
 

@@ -1,11 +1,11 @@
 // Consumer requests for group members, consumer offsets and queue bounds. RocketMQ: ConsumerManageProcessor, and the
 // offset look-ups of AdminBrokerProcessor.
 
+import { isRetryTopic, lightQueueOf } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { isYoungQueue } from '../store-reads.ts';
-import { lightQueueOf, RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 import { BEGAN_MS_AGO } from './beginnings.ts';
 import { ToldEnds } from './told-ends.ts';
 
@@ -115,7 +115,7 @@ function queryConsumerOffset(context: Context, toldEnds: ToldEnds, request: Requ
     const first = await beginnings.firstOffset(group, topic, queueId, consumers.find(group) !== undefined);
     const min = store.minOffsetInQueue(topic, queueId);
     // All messages came after the group began, or the earlier ones are the retries of a deleted group.
-    const isDecided = first !== undefined && end > min && (first <= min || topic.startsWith(RETRY_GROUP_TOPIC_PREFIX));
+    const isDecided = first !== undefined && end > min && (first <= min || isRetryTopic(topic));
     if (isDecided) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first, min) });
     // As RocketMQ, a new group gets all of a queue whose first message is recent.
     const mayBeYoung = config.gantryYoungQueueFromZero && min === 0 && end > 0;

@@ -10,6 +10,7 @@
 // RocketMQ: ConsumerOffsetManager, LmqConsumerOffsetManager.
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
+import { isRetryTopic } from '../../protocol/index.ts';
 import { isLightQueue, type MessageStore } from '../../store/index.ts';
 import { BROADCAST_SUFFIX, groupAt, tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -17,7 +18,6 @@ import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSourc
 import { DataVersion } from '../data-version.ts';
 import { mapPieces } from '../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../json-fields.ts';
-import { RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 import type { TrafficCount } from '../traffic-stats.ts';
 import { GroupStarts } from './group-starts.ts';
 
@@ -256,7 +256,7 @@ export class ConsumerOffsetManager extends ConfigManager {
       const queues = new Set([...committed.keys(), ...pulled.keys(), ...(resets?.keys() ?? [])]);
       const staleQueues = readers.includes(group) ? [...queues] : [];
       // A group reads a retry topic from its start anyway.
-      const isNeeded = staleQueues.length > 0 || !topic.startsWith(RETRY_GROUP_TOPIC_PREFIX);
+      const isNeeded = staleQueues.length > 0 || !isRetryTopic(topic);
       if (isNeeded) this.starts.topicDeleted(group, topic, staleQueues);
     }
     this.removeTopic(topic);

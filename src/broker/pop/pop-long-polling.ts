@@ -9,7 +9,7 @@
 // waiting pop.
 
 import type { Clock, QueueOffset, Timer } from '../../common/index.ts';
-import { popRetryTopicV1, popRetryTopicV2 } from '../../message/index.ts';
+import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 import type { TagFilter } from '../../store/index.ts';
 import type { Arrivals, ArrivalWaiter } from '../longpolling/arrivals.ts';
 import { EARLY_MS, endWait, Polling, type WaitingRequest } from '../longpolling/waiting-request.ts';

@@ -18,6 +18,7 @@ import {
   startOffsetItem,
   Verify,
 } from '../../message/index.ts';
+import { isRetryTopic } from '../../protocol/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
@@ -33,7 +34,6 @@ type Context = Pick<
 
 /** Upper limit for the bytes of one read. */
 const MAX_BYTES = 128 * 1024 * 1024;
-const RETRY_PREFIX = '%RETRY%';
 
 /** What a visit needs from the pop processor. */
 export interface VisitDependencies {
@@ -133,7 +133,7 @@ export class QueueVisit {
     const queue = this.#queue;
     const { group, topic, queueId } = queue;
     const min = store.minOffsetInQueue(topic, queueId);
-    const isRetry = topic.startsWith(RETRY_PREFIX);
+    const isRetry = isRetryTopic(topic);
     const wantsAll = isRetry ? offsets.starts.deletedMs(group) < 0 : this.#pop.wants.initMode === INIT_MIN;
     if (wantsAll || min === store.maxOffsetInQueue(topic, queueId)) {
       beginnings.noteReading(group, topic);

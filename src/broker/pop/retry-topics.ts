@@ -1,6 +1,6 @@
 // Which retry topics hold the messages that a group has popped from a topic and not acknowledged.
 
-import { popRetryTopicV1, popRetryTopicV2 } from '../../message/index.ts';
+import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 
 /**

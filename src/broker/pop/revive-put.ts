@@ -22,13 +22,13 @@ import {
   reviveTimeOf,
   reviveTopic,
 } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type MessageStore, PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { BrokerEvents } from '../broker-events.ts';
 import { OwnLog } from '../own-log.ts';
 import type { TimerMessageService } from '../timer/timer-message-service.ts';
 import { timerSlotOf } from '../timer/timer-put.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import type { PopWants } from './pop.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 

@@ -1,12 +1,12 @@
 // Checks whether a group may pull from a queue. A waiting pull is checked again when it is woken, so a group that was
 // suspended meanwhile gets nothing more. RocketMQ: PullMessageProcessor.
 
+import { isSystemPullGroup } from '../../protocol/index.ts';
 import { type Channel, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
-import { isSystemPullGroup } from '../topic/topic-names.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'topics'>;
 

@@ -1,7 +1,8 @@
 // Finds the filter of a pull: the expression in the request, or else the group's subscription. A waiting pull looks it
 // up again when it is woken. RocketMQ: PullMessageProcessor.
 
-import { isTagType, MATCH_ALL, SUB_ALL } from '../../filter/index.ts';
+import { isTagType, MATCH_ALL } from '../../filter/index.ts';
+import { SUB_ALL } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import type { TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';

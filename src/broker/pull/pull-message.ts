@@ -7,6 +7,7 @@
 // One object per pull, none per message.
 
 import type { GantryError } from '../../common/index.ts';
+import { lightQueueOf } from '../../protocol/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -29,7 +30,6 @@ import { logicQueueOf, staticTopicOf } from '../statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { isYoungQueue } from '../store-reads.ts';
 import { deletedGroup } from '../subscription/subscription-group-manager.ts';
-import { lightQueueOf } from '../topic/topic-names.ts';
 import { PullChecks, type PullRefusal } from './pull-checks.ts';
 import { pullCode } from './pull-code.ts';
 import { PullFilters } from './pull-filters.ts';

@@ -9,11 +9,11 @@
 // administrator creates it on others.
 
 import { errorText, SeldomWarning } from '../../common/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';
 import { readInteger, readList, readObject, readText } from '../json-fields.ts';
 import { topicRoute } from '../name-servers.ts';
 import { isWriteable, type TopicConfig } from '../topic/topic-config.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../topic/topic-names.ts';
 import { type SpreadDependencies, SpreadPeer, type TopicNow } from './spread-peer.ts';
 import { MAX_WAITING, TwoTries } from './two-tries.ts';
 

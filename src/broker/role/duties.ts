@@ -2,8 +2,8 @@
 // messages. Only one broker of a group may run them. RocketMQ: changeSpecialServiceStatus.
 
 import { errorText } from '../../common/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import type { Escape } from './escape.ts';
 import { escapeHalves } from './escape-halves.ts';
 import { type EscapeDependencies, EscapeSender } from './escape-sender.ts';

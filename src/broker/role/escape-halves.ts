@@ -2,10 +2,10 @@
 // asks the producer.
 
 import type { StoredMessage } from '../../message/index.ts';
+import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
-import { TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
-import { originOf, TRANS_GROUP } from '../transaction/half-message.ts';
+import { originOf } from '../transaction/half-message.ts';
 import { offsetsIn } from '../transaction/op-batches.ts';
 import type { EscapeSender } from './escape-sender.ts';
 import { Rounds } from './rounds.ts';

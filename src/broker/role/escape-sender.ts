@@ -2,6 +2,7 @@
 
 import { GantryError, type JsonObject, javaStringHash } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, propertiesTextInJavaOrder, reviveTopic, SysFlag } from '../../message/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic, TIMER_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import type { InternalMessage } from '../internal-put.ts';
@@ -9,7 +10,6 @@ import { readInteger, readList, readText } from '../json-fields.ts';
 import { brokerAddresses, refused, topicRoute } from '../name-servers.ts';
 import { timerPrecision } from '../timer/timer-put.ts';
 import { isWriteable } from '../topic/topic-config.ts';
-import * as names from '../topic/topic-names.ts';
 
 export type EscapeDependencies = Pick<BrokerContext, 'config' | 'peerClock' | 'reach'>;
 
@@ -69,7 +69,7 @@ export class EscapeSender {
       producerGroup:
         properties.get(PropertyName.PGROUP) ?? `InnerProducerGroup_${config.brokerName}_${config.brokerId}`,
       topic,
-      defaultTopic: names.AUTO_CREATE_TOPIC_KEY_TOPIC,
+      defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
       defaultTopicQueueNums: queues,
       queueId,
       sysFlag,
@@ -89,7 +89,7 @@ export class EscapeSender {
   async targetsOf(topic: string, group?: string): Promise<Target[]> {
     let targets = await this.#route(topic);
     // A broker creates a retry topic with the first send. So the retries of a pop can go wherever their own topic is.
-    if (targets.length === 0 && group !== undefined && topic.startsWith(names.RETRY_GROUP_TOPIC_PREFIX)) {
+    if (targets.length === 0 && group !== undefined && isRetryTopic(topic)) {
       targets = (await this.#route(normalTopicOf(topic, group))).map((target) => ({ ...target, queues: 1 }));
     }
     if (targets.length === 0) throw new GantryError('RESPONSE', `no other master has the topic ${topic}`);
@@ -100,19 +100,19 @@ export class EscapeSender {
   #asSent(message: EscapedMessage): EscapedMessage {
     const properties = new Map(message.properties);
     let { topic, sysFlag } = message;
-    if (topic === names.TIMER_TOPIC) {
+    if (topic === TIMER_TOPIC) {
       const slotEnd = Number(properties.get(PropertyName.TIMER_OUT_MS)) + timerPrecision(this.#parts.config);
       properties.set(PropertyName.TIMER_DELIVER_MS, String(slotEnd));
       properties.delete(PropertyName.TIMER_OUT_MS);
       properties.delete(PropertyName.TIMER_DELAY_MS);
       properties.delete(PropertyName.TIMER_DELAY_SEC);
     }
-    if (topic === names.TRANS_HALF_TOPIC) {
+    if (topic === TRANS_HALF_TOPIC) {
       sysFlag |= SysFlag.TRANSACTION_PREPARED;
       properties.set(PropertyName.TRAN_MSG, 'true');
       properties.delete(PropertyName.TRAN_PREPARED_QUEUE_OFFSET);
     } else properties.delete(PropertyName.TRAN_MSG);
-    if (topic === names.TIMER_TOPIC || topic === names.TRANS_HALF_TOPIC) {
+    if (topic === TIMER_TOPIC || topic === TRANS_HALF_TOPIC) {
       topic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
     }
     properties.delete(PropertyName.DELAY);

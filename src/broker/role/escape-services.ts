@@ -1,9 +1,9 @@
 // Connects the services of a slave that acts as master to the other masters.
 
 import { reviveTopic } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import type { OwnLog } from '../own-log.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { Escape, type EscapeOptions } from './escape.ts';
 import type { EscapeDependencies, EscapeSender } from './escape-sender.ts';
 

@@ -4,6 +4,7 @@
 
 import { GantryError, type Timer } from '../../common/index.ts';
 import { type AutoSwitchHAService, DefaultHAService } from '../../ha/index.ts';
+import { SYNC_BROKER_MEMBER_PREFIX } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { brokerAddresses, type NameServers, topicRoute } from '../name-servers.ts';
@@ -145,7 +146,7 @@ export class MemberGroup {
     const all = (): string[] => this.#registration.states().map(({ address }) => address);
     const servers: NameServers = role.isOnline ? reach : { invoke: reach.invoke, nameServers: all };
     if (config.compatibleWithOldNameSrv) {
-      return brokerAddresses((await topicRoute(servers, `rmq_sys_SYNC_BROKER_MEMBER_${brokerName}`)) ?? {}, brokerName);
+      return brokerAddresses((await topicRoute(servers, SYNC_BROKER_MEMBER_PREFIX + brokerName)) ?? {}, brokerName);
     }
     return await registeredMembers(servers, config, TIMEOUT_MS);
   }

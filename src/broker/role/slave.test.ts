@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TIMER_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { Broker } from '../broker.ts';
 import { decodeProgress } from '../timer/peer-progress.ts';
-import { TIMER_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './group.test.support.ts';
 
 const RETRY = `%RETRY%${GROUP}_${TOPIC}`;

@@ -2,12 +2,12 @@
 // (I5). So a power failure repeats deliveries of the last seconds and loses none.
 
 import type { JsonObject, PrettyDocument } from '../../common/index.ts';
+import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Adoption, type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readIntegerMap } from '../json-fields.ts';
-import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 
 export class DelayOffsets extends ConfigManager {
   readonly dataVersion: DataVersion;

@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { SeededRandom } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
+import { SCHEDULE_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { parseJson } from '../../remoting/index.ts';
 import { type MessageStoreConfig, parseDelayLevels } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
 import { ClockWorld, numbered } from '../clock-world.test.support.ts';
 import { applyDelayLevel } from '../internal-put.ts';
-import { SCHEDULE_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 
 const FILE = '/store/config/delayOffset.json';
 /** Longer than the store needs to notice a full disk. */

@@ -27,6 +27,7 @@ import {
   toMessage,
   Verify,
 } from '../../message/index.ts';
+import { isHalfTopic, isRetryTopic, SCHEDULE_TOPIC, topicNameFault } from '../../protocol/index.ts';
 import {
   GetMessageStatus,
   GetResult,
@@ -46,7 +47,6 @@ import type { BrokerStats } from '../broker-stats.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { copyOf, parseJavaInt, toPutRequest } from '../internal-put.ts';
 import { OwnLog } from '../own-log.ts';
-import { isHalfTopic, RETRY_GROUP_TOPIC_PREFIX, SCHEDULE_TOPIC, topicNameFault } from '../topic/topic-names.ts';
 import type { TrafficStats } from '../traffic-stats.ts';
 import { DelayOffsets } from './delay-offsets.ts';
 
@@ -555,7 +555,7 @@ export class ScheduleMessageService implements RetentionFloor {
       this.#environment.logger.error(`${name} is set aside: it belongs into ${place}`);
       return 0;
     }
-    if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX) && message.physicalOffset < this.#parts.store.deletedBelow(topic)) {
+    if (isRetryTopic(topic) && message.physicalOffset < this.#parts.store.deletedBelow(topic)) {
       this.#seldom.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
       return 0;
     }

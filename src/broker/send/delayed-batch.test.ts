@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type BatchInput, encodeBatch, UniqueIds } from '../../message/index.ts';
+import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { type Answer, BrokerFixture } from '../broker-fixture.test.support.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
-import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 import { SendMessageProcessor } from './send-message.ts';
 
 const member = (properties: string): BatchInput => ({

@@ -2,11 +2,11 @@
 // real topic and queue are kept in properties. RocketMQ: TransactionalMessageBridge#parseHalfMessageInner.
 
 import { copy, type NameBytes, nameBytes, PropertyName, type PropertyTable, SysFlag } from '../../message/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import type { PutRequest } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { parseDelayLevel } from '../internal-put.ts';
-import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import type { Refusal } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'store'>;

@@ -7,11 +7,11 @@
 
 import { holdsAnyName } from '../../io/index.ts';
 import { nameBytes, PropertyName, type PropertyTable } from '../../message/index.ts';
+import { lightQueueOf } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue, mayNameLightQueues } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { liteTopicFault } from '../lite/lite-names.ts';
-import { lightQueueOf } from '../topic/topic-names.ts';
 import type { Refusal } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'store'>;

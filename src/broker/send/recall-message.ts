@@ -11,6 +11,7 @@ import {
   type RecallHandle,
   type StoredMessage,
 } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
 import { PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -18,7 +19,6 @@ import { type InternalMessage, putInternal } from '../internal-put.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { deleteKey, toTimerTopic } from '../timer/timer-put.ts';
 import { isWriteable } from '../topic/topic-config.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer' | 'topics'>;
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { StoredMessage } from '../../message/index.ts';
+import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../broker-fixture.test.support.ts';
 import type { InternalMessage } from '../internal-put.ts';
 import { registerProcessors } from '../simple-processors.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 import { defaultGroupConfig } from '../subscription/subscription-group-config.ts';
-import { SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 import { Sender } from './sender.test.support.ts';
 
 class World {

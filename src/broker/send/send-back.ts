@@ -2,6 +2,7 @@
 // its dead-letter topic. RocketMQ: AbstractSendMessageProcessor#consumerSendMsgBack.
 
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import { dlqTopic, retryTopic, SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import { PeerVersion, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { PutMessageStatus, type PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -11,7 +12,6 @@ import { answerLater, type HandlerRegistry } from '../requests/handler-registry.
 import { messageAt } from '../store-reads.ts';
 import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
 import { buildTopicSysFlag, isWriteable, Perm } from '../topic/topic-config.ts';
-import { dlqTopic, retryTopic, SCHEDULE_TOPIC } from '../topic/topic-names.ts';
 
 type Context = Pick<
   BrokerContext,

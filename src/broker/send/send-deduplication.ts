@@ -19,12 +19,19 @@ import {
   recallHandleOf,
   SysFlag,
 } from '../../message/index.ts';
+import {
+  DLQ_GROUP_TOPIC_PREFIX,
+  isRetryTopic,
+  ROCKSDB_TRANS_HALF_TOPIC,
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  TRANS_HALF_TOPIC,
+} from '../../protocol/index.ts';
 import type { Request, Responder } from '../../remoting/index.ts';
 import { PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { logicPlaceOf } from '../statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
-import * as names from '../topic/topic-names.ts';
 import type { SendHeader } from './send-header.ts';
 import { answerPut, refuseStatus } from './send-outcome.ts';
 import type { SendTopic } from './send-topics.ts';
@@ -33,12 +40,7 @@ import { type FirstSend, SendWindow } from './send-window.ts';
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'random' | 'role' | 'stats' | 'store' | 'storeHost'>;
 
 /** System topics whose messages wait to be stored in another topic. */
-const WAITING_TOPICS: readonly string[] = [
-  names.SCHEDULE_TOPIC,
-  names.TIMER_TOPIC,
-  names.TRANS_HALF_TOPIC,
-  names.ROCKSDB_TRANS_HALF_TOPIC,
-];
+const WAITING_TOPICS: readonly string[] = [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, ROCKSDB_TRANS_HALF_TOPIC];
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS];
 /** This bit is set for both commits and rollbacks. */
 const TRANSACTION_ENDED = SysFlag.TRANSACTION_COMMIT & SysFlag.TRANSACTION_ROLLBACK;
@@ -386,5 +388,5 @@ export class SendDeduplication {
 }
 
 function isLeftOut(topic: string): boolean {
-  return topic.startsWith(names.RETRY_GROUP_TOPIC_PREFIX) || topic.startsWith(names.DLQ_GROUP_TOPIC_PREFIX);
+  return isRetryTopic(topic) || topic.startsWith(DLQ_GROUP_TOPIC_PREFIX);
 }

@@ -14,6 +14,7 @@ import {
   delayFault,
   delayWish,
   MAX_PROPERTIES_BYTES,
+  messageTypeIn,
   nameBytes,
   PropertyName,
   PropertyTable,
@@ -22,6 +23,7 @@ import {
   SysFlag,
   type UniqueIds,
 } from '../../message/index.ts';
+import { isHalfTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -40,9 +42,7 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { type LogicQueue, logicQueueOf, notLeaderText } from '../statictopic/mapping-context.ts';
 import { looseLogicOffset } from '../statictopic/topic-queue-mapping.ts';
-import { messageTypeIn } from '../topic/message-type.ts';
 import { isWriteable } from '../topic/topic-config.ts';
-import { isHalfTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../topic/topic-names.ts';
 import { BatchAnswer } from './batch-answer.ts';
 import { withBatchProperties } from './batch-properties.ts';
 import { HeldSends } from './held-sends.ts';

@@ -13,6 +13,7 @@
 // Most messages need only the common steps, which allocate nothing. RocketMQ: SendMessageProcessor, HookUtils.
 
 import {
+  messageTypeIn,
   type NameBytes,
   nameBytes,
   PropertyName,
@@ -23,15 +24,15 @@ import {
   SysFlag,
   type UniqueIds,
 } from '../../message/index.ts';
+import { dlqTopic, RETRY_GROUP_TOPIC_PREFIX, retryTopic } from '../../protocol/index.ts';
 import { PeerVersion, type Request, ResponseCode } from '../../remoting/index.ts';
 import type { PutRequest } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { applyDelayLevel, parseDelayLevel } from '../internal-put.ts';
 import { byMissingGroup } from '../refusal-remarks.ts';
 import { applyTimer } from '../timer/timer-put.ts';
-import { messageTypeIn, parsePriority } from '../topic/message-type.ts';
+import { parsePriority } from '../topic/message-type.ts';
 import { Perm } from '../topic/topic-config.ts';
-import * as names from '../topic/topic-names.ts';
 import { HalfSends } from './half-sends.ts';
 import type { HeldSends } from './held-sends.ts';
 import { lightRefusal, nameLightQueue } from './light-sends.ts';
@@ -209,9 +210,9 @@ export class SendRules {
   /** RocketMQ: handleRetryAndDLQ: a client's own send to a retry topic. False if it was answered or is held. */
   #buryIfDead(request: Request, header: SendHeader, topic: string, put: PutRequest, table: PropertyTable): boolean {
     const { groups, topics, locks } = this.#context;
-    const groupName = topic.slice(names.RETRY_GROUP_TOPIC_PREFIX.length);
+    const groupName = topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
     // RocketMQ: takes %RETRY%group_topic, the retry topic of pops, for that of a new group.
-    const popsIt = (reader: string): boolean => topic.startsWith(`${names.retryTopic(reader)}_`);
+    const popsIt = (reader: string): boolean => topic.startsWith(`${retryTopic(reader)}_`);
     if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
     // A retry of a pop that an acting slave hands over must not become a dead letter of a group that shares the topic.
     const named = table.get(ORIGIN_GROUP);
@@ -225,7 +226,7 @@ export class SendRules {
     const ownMax = request.header.version >= PeerVersion.V3_4_9 ? header.maxReconsumeTimes : undefined;
     const max = ownMax ?? group.retryMaxTimes;
     if (header.reconsumeTimes <= max && !locks.hasLiveLock(groupName)) return true;
-    const deadLetters = names.dlqTopic(groupName);
+    const deadLetters = dlqTopic(groupName);
     topics.createInSendBack(deadLetters, 1, Perm.READ | Perm.WRITE, false, 0);
     if (topics.isUnsaved(deadLetters)) {
       this.#unsaved.hold(deadLetters, request);

@@ -3,13 +3,13 @@
 
 import { ByteTable, copyBytes } from '../../common/index.ts';
 import { copy } from '../../message/index.ts';
+import { isNotAllowedSendTopic, isRetryTopic, topicNameFault } from '../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../remoting/index.ts';
 import { type ConsumeQueue, isLightQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import type { TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { expectedType } from '../topic/message-type.ts';
 import { Perm, type TopicConfig } from '../topic/topic-config.ts';
-import * as names from '../topic/topic-names.ts';
 import { TrafficCount } from '../traffic-stats.ts';
 import type { SendHeader } from './send-header.ts';
 
@@ -90,7 +90,7 @@ export class SendTopics {
       isSlow: false,
       bytes: own,
       name,
-      isRetry: name.startsWith(names.RETRY_GROUP_TOPIC_PREFIX),
+      isRetry: isRetryTopic(name),
     };
     // Every name of a light queue exists.
     const isKept = topic.fault === undefined && !isLightQueue(name) && this.#context.topics.has(name);
@@ -149,9 +149,9 @@ function diskFault(remark: string | undefined): SendTopic['fault'] {
 }
 
 function nameFault(name: string): SendTopic['fault'] {
-  const fault = names.topicNameFault(name);
+  const fault = topicNameFault(name);
   if (fault !== undefined) return { code: ResponseCode.INVALID_PARAMETER, remark: fault };
-  if (names.isNotAllowedSendTopic(name)) {
+  if (isNotAllowedSendTopic(name)) {
     return { code: ResponseCode.NO_PERMISSION, remark: `Sending message to topic[${name}] is forbidden.` };
   }
   return undefined;

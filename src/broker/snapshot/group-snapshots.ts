@@ -6,13 +6,12 @@
 // A pop moves the consumer offset at once, so the messages in flight are counted apart.
 
 import { NOT_READ_MS, totalLag } from '../../common/index.ts';
-import { popRetryTopicV1, popRetryTopicV2 } from '../../message/index.ts';
+import { dlqTopic, isSystemPullGroup, popRetryTopicV1, popRetryTopicV2, retryTopic } from '../../protocol/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { forEachInTurns } from '../in-turns.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
-import { dlqTopic, isSystemPullGroup, retryTopic } from '../topic/topic-names.ts';
 import { topicSnapshot } from './topic-snapshots.ts';
 import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
 import { ageOf } from './waiting-messages.ts';

@@ -1,7 +1,7 @@
+import { isDeadLetterTopic, isRetryTopic } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { forEachInTurns } from '../in-turns.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
-import { DLQ_GROUP_TOPIC_PREFIX, RETRY_GROUP_TOPIC_PREFIX } from '../topic/topic-names.ts';
 import type { TopicSnapshot } from './types.ts';
 
 type TopicSource = Pick<BrokerContext, 'clock' | 'store' | 'topics' | 'traffic'>;
@@ -36,7 +36,7 @@ export function topicSnapshot(context: TopicSource, config: TopicConfig): TopicS
 }
 
 function kindOf({ topics }: TopicSource, topic: string): TopicSnapshot['kind'] {
-  if (topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) return 'retry';
-  if (topic.startsWith(DLQ_GROUP_TOPIC_PREFIX)) return 'deadLetter';
+  if (isRetryTopic(topic)) return 'retry';
+  if (isDeadLetterTopic(topic)) return 'deadLetter';
   return topics.systemTopics.isSystem(topic) ? 'system' : 'normal';
 }

@@ -1,9 +1,15 @@
 // The state of messages that wait in system topics: delayed, timed and transactional ones.
 
-import { PropertyName, REVIVE_TOPIC_PREFIX, type StoredMessage } from '../../message/index.ts';
+import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import {
+  REVIVE_TOPIC_PREFIX,
+  SCHEDULE_TOPIC,
+  SCHEDULE_TOPIC_QUEUES,
+  TIMER_TOPIC,
+  TRANS_HALF_TOPIC,
+} from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
-import { SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES, TIMER_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { immunityOf } from '../transaction/half-message.ts';
 import type { DelayLevelState, TimerState, TransactionState } from './types.ts';
 

@@ -6,8 +6,8 @@
 
 import { type Logger, raiseFinding } from '../../common/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../message/index.ts';
+import { isRetryTopic, RETRY_GROUP_TOPIC_PREFIX, retryTopic } from '../../protocol/index.ts';
 import type { RecordFilter, TagFilter } from '../../store/index.ts';
-import { RETRY_GROUP_TOPIC_PREFIX, retryTopic } from '../topic/topic-names.ts';
 import type { SubscriptionGroupManager } from './subscription-group-manager.ts';
 
 const ORIGIN_GROUP = nameBytes(PropertyName.ORIGIN_GROUP);
@@ -29,7 +29,7 @@ export function mayBeRetryTopicOf(topic: string, group: string): boolean {
 
 /** Narrows the filter of a pull or pop to the group's own records. Other topics, and readers such as tools, keep their filter. */
 export function ownRetries(parts: Dependencies, topic: string, group: string, filter: TagFilter): TagFilter {
-  const isAmbiguous = topic.startsWith(RETRY_GROUP_TOPIC_PREFIX) && topic.includes('_');
+  const isAmbiguous = isRetryTopic(topic) && topic.includes('_');
   return isAmbiguous && mayBeRetryTopicOf(topic, group) ? new OwnRetries(parts, topic, group, filter) : filter;
 }
 

@@ -6,6 +6,7 @@
 
 import { type JsonObject, type PrettyDocument, PrettyTable, raiseFinding } from '../../common/index.ts';
 import { ANY_NAME, holdsAnyName, type NameRules, nameFault } from '../../io/index.ts';
+import { groupNameFault, isSystemGroup, PREDEFINED_GROUPS, retryTopic } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import { tableFileName } from '../../tables/index.ts';
@@ -14,24 +15,12 @@ import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { readDataVersion, readInteger, readObject, readTable } from '../json-fields.ts';
 import { alterAttributes, GROUP_ATTRIBUTES } from '../topic/attributes.ts';
-import { groupNameFault, isSystemGroup, retryTopic } from '../topic/topic-names.ts';
 import {
   defaultGroupConfig,
   groupFields,
   readGroupConfig,
   type SubscriptionGroupConfig,
 } from './subscription-group-config.ts';
-
-const PREDEFINED = [
-  'TOOLS_CONSUMER',
-  'FILTERSRV_CONSUMER',
-  'SELF_TEST_C_GROUP',
-  'CID_ONS-HTTP-PROXY',
-  'CID_ONSAPI_PULL',
-  'CID_ONSAPI_PERMISSION',
-  'CID_ONSAPI_OWNER',
-  'CID_RMQ_SYS_TRANS',
-];
 
 /** Number of the bit that forbids a group to read a topic. RocketMQ: PermName.INDEX_PERM_READ. */
 export const FORBIDDEN_READ = 2;
@@ -55,7 +44,7 @@ export class SubscriptionGroupManager extends ConfigManager {
     super(environment, tableFileName('subscriptionGroups'), { name: 'subscriptionGroups', check: readGroups });
     this.#config = config;
     this.dataVersion = new DataVersion(environment.clock.now());
-    for (const group of PREDEFINED) this.#table.set(group, defaultGroupConfig(group));
+    for (const group of PREDEFINED_GROUPS) this.#table.set(group, defaultGroupConfig(group));
   }
 
   find(group: string): SubscriptionGroupConfig | undefined {

@@ -2,6 +2,7 @@
 // a group that its first consumer has created gets the messages of one message group side by side. RocketMQ says nothing.
 
 import { type Clock, clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
+import { topicTypeOf } from '../../message/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
@@ -86,5 +87,5 @@ export class UnorderedReaders {
 }
 
 function isFifo(topic: TopicConfig): boolean {
-  return topic.attributes.get('message.type') === 'FIFO';
+  return topicTypeOf(topic.attributes) === 'FIFO';
 }

@@ -4,8 +4,8 @@
 // RocketMQ: TimerMessageRocksDBStore and Timeline are a second timer, which delivers early and also runs on slaves.
 
 import { nameBytes, PropertyName } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type MessageRows, type RecoveredTimer, TimerMagic, TimerUnit } from '../../store/index.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { DueUnits } from './due-units.ts';
 import { firstFrom, RowSlots } from './row-slots.ts';
 import type { TimerRecord } from './timer-record.ts';

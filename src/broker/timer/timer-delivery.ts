@@ -3,8 +3,8 @@
 
 import { copyBytes } from '../../common/index.ts';
 import { type NameBytes, nameBytes, PropertyName } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../store/index.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TIMER_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
 import { numbered } from '../clock-world.test.support.ts';
 import { applyDelayLevel } from '../internal-put.ts';
 import { registerProcessors } from '../simple-processors.ts';
-import { TIMER_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 test('deliveries that the log could not write are made again, none twice', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { PutMessageStatus } from '../../store/index.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
 import { numbered } from '../clock-world.test.support.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 test('a timer message arrives in its topic when its time has come, with the properties that RocketMQ leaves', async () => {

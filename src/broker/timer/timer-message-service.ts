@@ -17,10 +17,10 @@
 
 import { errorText, GantryError, type JsonObject, SeldomWarning, type Timer } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../store/index.ts';
 import type { Adoption, ConfigDependencies } from '../config-manager.ts';
 import { OwnLog } from '../own-log.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { MetricsRevision } from './metrics-revision.ts';
 import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
 import { RecallOrders } from './recall-orders.ts';

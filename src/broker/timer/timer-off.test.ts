@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import type { Removal } from '../../store/index.ts';
 import { numbered } from '../clock-world.test.support.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 /** The removal of the whole log. */

@@ -3,10 +3,10 @@
 
 import type { Clock, Random } from '../../common/index.ts';
 import { isCounted, PropertyName } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { PutMessageStatus } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Destination, delayLevelOf } from '../internal-put.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 
 const { TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS, TIMER_DEL_UNIQKEY, TIMER_OUT_MS } = PropertyName;
 const PRECISIONS = [1000, 500, 200];

@@ -3,8 +3,8 @@
 import { errorText, type Timer } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { GetMessageStatus, GetResult, type RecoveredTimer } from '../../store/index.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { NO_TOPIC, type SlotMessage, TimerRecord } from './timer-record.ts';
 import type { TimerSlots } from './timer-slots.ts';

@@ -13,7 +13,7 @@ import {
   toMessage,
   Verify,
 } from '../../message/index.ts';
-import { isNotAllowedSendTopic, TIMER_TOPIC, topicNameFault } from '../topic/topic-names.ts';
+import { isNotAllowedSendTopic, TIMER_TOPIC, topicNameFault } from '../../protocol/index.ts';
 
 /** Most digits of a time. */
 const MAX_DIGITS = 15;

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, viewOf, writeI64 } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { numbered } from '../clock-world.test.support.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 const CHECK = '/store/config/timercheck';

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { viewOf } from '../../common/index.ts';
 import { decodeRecallHandle, encodeRecallHandle } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { Answer } from '../broker-fixture.test.support.ts';
 import { Sender } from '../send/sender.test.support.ts';
 import { registerProcessors } from '../simple-processors.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 async function world(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}): Promise<TimerWorld> {

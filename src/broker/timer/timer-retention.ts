@@ -2,8 +2,8 @@
 // timer is switched off, since a later start may switch it on again.
 
 import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type TimerLog, TimerUnit } from '../../store/index.ts';
-import { TIMER_TOPIC } from '../topic/topic-names.ts';
 
 /** Ms for which a count of the same file stays valid. */
 const COUNT_MS = 60_000;

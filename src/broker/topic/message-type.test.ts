@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PropertyTable } from '../../message/index.ts';
+import { messageTypeIn, PropertyTable } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Answer, BrokerFixture } from '../broker-fixture.test.support.ts';
 import { Sender } from '../send/sender.test.support.ts';
 import { registerProcessors } from '../simple-processors.ts';
-import { messageTypeIn, parsePriority } from './message-type.ts';
+import { parsePriority } from './message-type.ts';
 import { TopicConfig } from './topic-config.ts';
 
 const TYPES = ['UNSPECIFIED', 'NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'PRIORITY', 'LITE', 'MIXED'];

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, GantryError } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
+import { groupNameFault, topicNameFault } from '../../protocol/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from '../broker-config.ts';
 import { Perm, TopicConfig } from './topic-config.ts';
 import { TopicConfigManager } from './topic-config-manager.ts';
-import { groupNameFault, topicNameFault } from './topic-names.ts';
 
 interface World {
   fs: MemoryFileSystem;

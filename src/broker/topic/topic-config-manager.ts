@@ -9,6 +9,24 @@
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import { ANY_NAME, type NameRules, nameFault } from '../../io/index.ts';
+import {
+  AUTO_CREATE_TOPIC_KEY_TOPIC,
+  BENCHMARK_TOPIC,
+  DLQ_GROUP_TOPIC_PREFIX,
+  isRetryTopic,
+  OFFSET_MOVED_EVENT_TOPIC,
+  REVIVE_TOPIC_PREFIX,
+  ROCKSDB_TRANS_HALF_TOPIC,
+  ROCKSDB_TRANS_OP_HALF_TOPIC,
+  SCHEDULE_TOPIC,
+  SCHEDULE_TOPIC_QUEUES,
+  SELF_TEST_TOPIC,
+  SYNC_BROKER_MEMBER_PREFIX,
+  SystemTopics,
+  TIMER_TOPIC,
+  TRANS_HALF_TOPIC,
+  TRANS_OP_HALF_TOPIC,
+} from '../../protocol/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -19,7 +37,6 @@ import { asIoError } from '../sliced-save.ts';
 import { alterAttributes, TOPIC_ATTRIBUTES } from './attributes.ts';
 import { isInherited, Perm, TopicConfig } from './topic-config.ts';
 import { readTopicConfig, topicFields } from './topic-json.ts';
-import * as names from './topic-names.ts';
 
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 };
 
@@ -34,7 +51,7 @@ export type TopicSaved = (failure: GantryError | undefined) => void;
 
 export class TopicConfigManager extends ConfigManager {
   readonly dataVersion: DataVersion;
-  readonly systemTopics: names.SystemTopics = new names.SystemTopics();
+  readonly systemTopics: SystemTopics = new SystemTopics();
   /** Increases with every change of any topic. Cached lookups from an older version are out of date. */
   version = 0;
   /**
@@ -155,8 +172,7 @@ export class TopicConfigManager extends ConfigManager {
     }
     // The file may contain a TBW102 from an earlier run that had autoCreateTopicEnable.
     const mayInherit =
-      isInherited(example.perm) &&
-      (defaultTopic !== names.AUTO_CREATE_TOPIC_KEY_TOPIC || this.#config.autoCreateTopicEnable);
+      isInherited(example.perm) && (defaultTopic !== AUTO_CREATE_TOPIC_KEY_TOPIC || this.#config.autoCreateTopicEnable);
     if (!mayInherit) {
       this.environment.logger.warn(
         `topic ${topic} is not created: its default topic ${defaultTopic} may not be inherited from (producer ${producerAddress})`,
@@ -174,17 +190,13 @@ export class TopicConfigManager extends ConfigManager {
     this.environment.logger.info(`topic ${topic} is created with ${queues} queues, for producer ${producerAddress}`);
     this.#put(created);
     // A producer that names another template may do so for certain brokers only; such a topic stays on this one.
-    if (defaultTopic === names.AUTO_CREATE_TOPIC_KEY_TOPIC && !this.#belongsHere(topic)) this.#created?.(created);
+    if (defaultTopic === AUTO_CREATE_TOPIC_KEY_TOPIC && !this.#belongsHere(topic)) this.#created?.(created);
     return created;
   }
 
   /** Whether a topic belongs to this broker alone, not to the whole cluster. */
   #belongsHere(topic: string): boolean {
-    return (
-      topic.startsWith(names.RETRY_GROUP_TOPIC_PREFIX) ||
-      topic.startsWith(names.DLQ_GROUP_TOPIC_PREFIX) ||
-      this.systemTopics.isSystem(topic)
-    );
+    return isRetryTopic(topic) || topic.startsWith(DLQ_GROUP_TOPIC_PREFIX) || this.systemTopics.isSystem(topic);
   }
 
   /**
@@ -366,24 +378,24 @@ export class TopicConfigManager extends ConfigManager {
       this.#table.set(topic, new TopicConfig(topic, { readQueueNums: queues, writeQueueNums: queues, perm }));
     };
     const ownPerm = (enabled: boolean): number => Perm.INHERIT | (enabled ? Perm.READ | Perm.WRITE : 0);
-    add(names.SELF_TEST_TOPIC, 1);
+    add(SELF_TEST_TOPIC, 1);
     if (config.autoCreateTopicEnable) {
-      add(names.AUTO_CREATE_TOPIC_KEY_TOPIC, config.defaultTopicQueueNums, Perm.INHERIT | Perm.READ | Perm.WRITE);
+      add(AUTO_CREATE_TOPIC_KEY_TOPIC, config.defaultTopicQueueNums, Perm.INHERIT | Perm.READ | Perm.WRITE);
     }
-    add(names.BENCHMARK_TOPIC, 1024);
+    add(BENCHMARK_TOPIC, 1024);
     add(config.brokerClusterName, 16, ownPerm(config.clusterTopicEnable));
     add(config.brokerName, 1, ownPerm(config.brokerTopicEnable));
-    add(names.OFFSET_MOVED_EVENT_TOPIC, 1);
-    add(names.SCHEDULE_TOPIC, names.SCHEDULE_TOPIC_QUEUES);
+    add(OFFSET_MOVED_EVENT_TOPIC, 1);
+    add(SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES);
     if (config.traceTopicEnable) add(config.msgTraceTopicName, 1);
     add(`${config.brokerClusterName}_REPLY_TOPIC`, 1);
-    add(`rmq_sys_REVIVE_LOG_${config.brokerClusterName}`, config.reviveQueueNum);
-    add(`rmq_sys_SYNC_BROKER_MEMBER_${config.brokerName}`, 1, Perm.INHERIT);
-    add(names.TRANS_HALF_TOPIC, 1);
-    add(names.TRANS_OP_HALF_TOPIC, 1);
-    add(names.ROCKSDB_TRANS_HALF_TOPIC, 1);
-    add(names.ROCKSDB_TRANS_OP_HALF_TOPIC, 1);
-    if (config.timerWheelEnable) add(names.TIMER_TOPIC, 1);
+    add(REVIVE_TOPIC_PREFIX + config.brokerClusterName, config.reviveQueueNum);
+    add(SYNC_BROKER_MEMBER_PREFIX + config.brokerName, 1, Perm.INHERIT);
+    add(TRANS_HALF_TOPIC, 1);
+    add(TRANS_OP_HALF_TOPIC, 1);
+    add(ROCKSDB_TRANS_HALF_TOPIC, 1);
+    add(ROCKSDB_TRANS_OP_HALF_TOPIC, 1);
+    if (config.timerWheelEnable) add(TIMER_TOPIC, 1);
   }
 }
 

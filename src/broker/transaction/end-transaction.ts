@@ -17,6 +17,7 @@ import {
   RecordView,
   SysFlag,
 } from '../../message/index.ts';
+import { TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { isStored, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -24,7 +25,6 @@ import { ConnectionAnswersPool } from '../requests/connection-answers.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { type SendTopic, SendTopics } from '../send/send-topics.ts';
-import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { refusalOf } from './end-outcome.ts';
 import { isListed } from './half-listing.ts';
 import { type End, SlowEnds } from './slow-ends.ts';

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
-import { TRANS_GROUP } from './half-message.ts';
+import { TRANS_GROUP, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { COMMIT, World } from './transaction.test.support.ts';
 
 test('the late end of the producer and its answer to a check deliver once', async () => {

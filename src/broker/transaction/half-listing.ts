@@ -1,9 +1,9 @@
 // A producer can send a body that looks like a half message for any topic, and then commit its offset. Only a real
 // half message is listed in the half topic's queue.
 
+import { TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type MessageStore, QueueUnits } from '../../store/index.ts';
 import { repeated } from '../store-reads.ts';
-import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 
 interface Place {
   /** Default: RMQ_SYS_TRANS_HALF_TOPIC. */

@@ -4,11 +4,8 @@
 // RocketMQ: TransactionalMessageBridge, EndTransactionProcessor#endMessageTransaction, DefaultTransactionalMessageCheckListener.
 
 import { PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
+import { isHalfTopic, TRANS_CHECK_MAX_TIME_TOPIC } from '../../protocol/index.ts';
 import { applyDelayLevel, copyOf, type InternalMessage } from '../internal-put.ts';
-import { isHalfTopic, TRANS_CHECK_MAX_TIME_TOPIC } from '../topic/topic-names.ts';
-
-/** The group whose consumer offsets hold the progress in the half queues and op queues. */
-export const TRANS_GROUP = 'CID_RMQ_SYS_TRANS';
 
 /** The destination and the producer group of a half message. */
 export interface HalfOrigin {

@@ -7,10 +7,10 @@
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import { PropertyName, propertiesTextInJavaOrder } from '../../message/index.ts';
+import { TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { type MessageStore, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type InternalMessage, toPutRequest } from '../internal-put.ts';
-import { TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
 
 export const REMOVE_TAG = 'd';
 const SEPARATOR = ',';

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { createOffsetMessageId } from '../../message/index.ts';
+import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
-import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
 import { COMMIT, type Half, ROLLBACK, ROUNDS, World } from './transaction.test.support.ts';
 
 test('ends are gathered: one record for all of 3 s, or when a record is full', async () => {

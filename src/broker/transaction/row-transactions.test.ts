@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
+import {
+  ROCKSDB_TRANS_HALF_TOPIC,
+  ROCKSDB_TRANS_OP_HALF_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+} from '../../protocol/index.ts';
 import { readRows } from '../../rocksdb/rows.test.support.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
 import { transactionState } from '../snapshot/waiting-messages.ts';
-import * as names from '../topic/topic-names.ts';
 import { originOf } from './half-message.ts';
 import { COMMIT, ROLLBACK, ROUNDS, World } from './transaction.test.support.ts';
 
@@ -32,12 +36,12 @@ test('each transaction ends once, and an open one keeps its row', async () => {
   assert.deepEqual([await w.delivered(), w.asked], [['a'], ['open']]);
   const { open, oldest } = await transactionState(w.broker.context);
   assert.deepEqual([open, oldest?.group, w.broker.context.transactions.metrics.count('T')], [1, 'PG', 1]);
-  const ends = await w.all(names.ROCKSDB_TRANS_OP_HALF_TOPIC);
+  const ends = await w.all(ROCKSDB_TRANS_OP_HALF_TOPIC);
   assert.deepEqual(
     ends.map(({ properties }) => Number(properties.get('TRANS_OFFSET'))),
     [a.offset, b.offset],
   );
-  const { physicalOffset, storeSize } = (await w.all(names.ROCKSDB_TRANS_HALF_TOPIC)).at(-1)!;
+  const { physicalOffset, storeSize } = (await w.all(ROCKSDB_TRANS_HALF_TOPIC)).at(-1)!;
   await w.stop();
   const offset = physicalOffset.toString(16).padStart(16, '0');
   assert.deepEqual((await readRows(w.fs, DB))['trans'], [
@@ -56,7 +60,7 @@ test('checks are counted across a restart, and the last one parks the message', 
   await w.start();
   assert.deepEqual([await askedNext(w), await askedNext(w), await askedNext(w)], [['a'], [], []]);
   assert.deepEqual(
-    (await w.all(names.TRANS_CHECK_MAX_TIME_TOPIC)).map(({ messageId }) => messageId),
+    (await w.all(TRANS_CHECK_MAX_TIME_TOPIC)).map(({ messageId }) => messageId),
     ['a'],
   );
 });
@@ -123,7 +127,7 @@ test('after power cuts, each half message that is left ends once', async () => {
     }
     for (const [i, id] of (await askedNext(w)).entries()) await w.answer(i, outcomeOf(id));
     // A half message with torn properties is parked, unless its commit has survived.
-    const halves = await w.all(names.ROCKSDB_TRANS_HALF_TOPIC);
+    const halves = await w.all(ROCKSDB_TRANS_HALF_TOPIC);
     const whole = halves.filter(originOf).map(({ messageId }) => messageId);
     const delivered = await w.delivered();
     const lost = whole.filter((id) => outcomeOf(id) === COMMIT && !delivered.includes(id));

@@ -4,10 +4,10 @@
 
 import { errorText, SeldomWarning } from '../../common/index.ts';
 import { PropertyName, type StoredMessage, UniqueIds } from '../../message/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { PutMessageStatus, PutResult, type TransRows } from '../../store/index.ts';
 import { copyOf, toPutRequest } from '../internal-put.ts';
 import { messageAt } from '../store-reads.ts';
-import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
 import { type OpDependencies, opMessage, REMOVE_TAG } from './op-batches.ts';
 import type { TransactionCheck } from './transaction-check.ts';
 

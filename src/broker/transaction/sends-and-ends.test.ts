@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, viewOf } from '../../common/index.ts';
 import { propertiesTextInJavaOrder, RecordView, readRecord, Verify } from '../../message/index.ts';
+import { TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
-import { TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { COMMIT, endFields, UNKNOWN, World } from './transaction.test.support.ts';
 
 test('a half message waits aside with its origin, and a commit stores what RocketMQ stores', async () => {

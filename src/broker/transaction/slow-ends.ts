@@ -2,13 +2,13 @@
 // needed, decodes it, and reports problems. RocketMQ: EndTransactionProcessor.
 
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../remoting/index.ts';
 import { isStored, PutMessageStatus, putStatusName } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { putInternal } from '../internal-put.ts';
 import { answerLater, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
-import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../topic/topic-names.ts';
 import { refusalOf } from './end-outcome.ts';
 import { isListedLater } from './half-listing.ts';
 import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';

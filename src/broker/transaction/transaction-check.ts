@@ -15,12 +15,12 @@
 
 import { errorText } from '../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { GetMessageStatus, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
 import type { ProducerManager } from '../client/producer-manager.ts';
 import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
-import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
 import { checkBody } from './check-body.ts';
 import { checkTimesOf, immunityOf, nameOf, originOf, parked, renewed } from './half-message.ts';
 import type { HalfQueue } from './half-queue.ts';

@@ -7,6 +7,13 @@
 
 import { errorText, type Timer } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import {
+  ROCKSDB_TRANS_HALF_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+  TRANS_GROUP,
+  TRANS_HALF_TOPIC,
+  TRANS_OP_HALF_TOPIC,
+} from '../../protocol/index.ts';
 import { type MessageStore, PutMessageStatus, type Removal, type RetentionFloor } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ProducerManager } from '../client/producer-manager.ts';
@@ -16,13 +23,7 @@ import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts
 import { OwnLog } from '../own-log.ts';
 import { Perm } from '../topic/topic-config.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
-import {
-  ROCKSDB_TRANS_HALF_TOPIC,
-  TRANS_CHECK_MAX_TIME_TOPIC,
-  TRANS_HALF_TOPIC,
-  TRANS_OP_HALF_TOPIC,
-} from '../topic/topic-names.ts';
-import { originOf, renewed, TRANS_GROUP } from './half-message.ts';
+import { originOf, renewed } from './half-message.ts';
 import { HalfQueue } from './half-queue.ts';
 import { OpBatches } from './op-batches.ts';
 import { type EndedTransactions, PendingEnds } from './pending-ends.ts';

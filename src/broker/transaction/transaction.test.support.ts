@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeOffsetMessageId, propertiesText, type StoredMessage, SysFlag, UniqueIds } from '../../message/index.ts';
+import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { type ExtFields, RequestCode } from '../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -11,9 +12,7 @@ import { type Answer, BrokerFixture, FakeChannel } from '../broker-fixture.test.
 import { SendMessageProcessor } from '../send/send-message.ts';
 import { registerProcessors } from '../simple-processors.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
-import { TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../topic/topic-names.ts';
 import { EndTransactionProcessor } from './end-transaction.ts';
-import { TRANS_GROUP } from './half-message.ts';
 
 export const COMMIT: number = SysFlag.TRANSACTION_COMMIT;
 export const ROLLBACK: number = SysFlag.TRANSACTION_ROLLBACK;

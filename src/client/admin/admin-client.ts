@@ -11,6 +11,7 @@ import {
   type Rules,
 } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, retryTopic } from '../../protocol/index.ts';
 import {
   type ExtFields,
   type JsonValue,
@@ -23,13 +24,11 @@ import {
 import { BrokerError, expectSuccess, isResponse } from '../connection/client-errors.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import { MASTER_ID, type TopicRoute } from '../connection/route.ts';
-import { retryTopic } from '../consumer/send-back.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup, checkTopic, QUEUE } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
-import { AUTO_CREATE_TOPIC } from '../producer/send-kernel.ts';
 import {
   type ClusterInfo,
   type ConsumerConnection,
@@ -186,7 +185,7 @@ export class AdminClient extends Closable {
     const attributes = Object.entries(settings.attributes ?? {}).map(([name, value]) => `+${name}=${value}`);
     const header = {
       topic,
-      defaultTopic: AUTO_CREATE_TOPIC,
+      defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
       readQueueNums: settings.readQueueNums ?? 8,
       writeQueueNums: settings.writeQueueNums ?? 8,
       perm: settings.perm ?? 6,

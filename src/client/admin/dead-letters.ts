@@ -3,10 +3,11 @@
 
 import { checkArgument, GantryError, is, type Rules } from '../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../message/index.ts';
+import { INNER_PRODUCER_GROUP, isRetryTopic, retryTopic } from '../../protocol/index.ts';
 import { CLIENT_RULES, type ClientOptions, clientOptionsIn } from '../connection/client-options.ts';
 import { checkOptions } from '../connection/closable.ts';
 import { PullConsumer } from '../consumer/pull-consumer.ts';
-import { copyOf, deadLetterTopic, INNER_PRODUCER_GROUP, retryTopic } from '../consumer/send-back.ts';
+import { copyOf, deadLetterTopic } from '../consumer/send-back.ts';
 import type { EncodedMessage } from '../message/message-encoder.ts';
 import { RECEIVED_ITSELF, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
@@ -150,7 +151,7 @@ export function deadLetterCopy(message: ReceivedMessage, topic: string): Encoded
   checkArgument('topic', topic, is.text);
   const properties = new Map(message.properties);
   for (const name of DELIVERY_PROPERTIES) properties.delete(name);
-  if (!topic.startsWith('%RETRY%')) properties.delete(PropertyName.RETRY_TOPIC);
+  if (!isRetryTopic(topic)) properties.delete(PropertyName.RETRY_TOPIC);
   // Two groups can share a retry topic of pops. The broker tells their messages apart by this.
   else if (message.queue.topic.startsWith(DEAD))
     properties.set(PropertyName.ORIGIN_GROUP, message.queue.topic.slice(DEAD.length));

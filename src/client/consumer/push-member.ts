@@ -5,7 +5,8 @@
 // With `clientRebalance=false` a broker shares the queues out, and PopService pops from some of them.
 
 import { type Clock, errorText, type Timer } from '../../common/index.ts';
-import { PropertyName, popRetryTopicV1, type StoredMessage } from '../../message/index.ts';
+import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import { isRetryTopic, popRetryTopicV1, retryTopic } from '../../protocol/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
 import { endsWithin } from '../connection/waiter.ts';
@@ -13,7 +14,6 @@ import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { originalTopic } from '../fetch/pull-loop.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
-import { isRetryTopic } from '../message/queues.ts';
 import type { MessageSelector } from '../message/subscription.ts';
 import { MessageTrace } from '../producer/message-trace.ts';
 import { queryAssignment } from '../rebalance/assignment.ts';
@@ -25,7 +25,7 @@ import { type OrderlyListener, OrderlyService, type OrderlyStatus } from './orde
 import { PopService } from './pop-service.ts';
 import type { PushConsumerOptions } from './push-consumer.ts';
 import { QueueMember } from './queue-member.ts';
-import { deadLetterTopic, retryTopic, SendBack } from './send-back.ts';
+import { deadLetterTopic, SendBack } from './send-back.ts';
 
 const MINUTE_MS = 60_000;
 /** RocketMQ: DefaultMQPushConsumerImpl.BROKER_SUSPEND_MAX_TIME_MILLIS. */

@@ -3,6 +3,7 @@
 
 import { checkArgument, errorText, GantryError, is } from '../../common/index.ts';
 import { PropertyName, SysFlag } from '../../message/index.ts';
+import { dlqTopic, INNER_PRODUCER_GROUP, retryTopic } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -13,21 +14,15 @@ import { queueText } from '../message/queues.ts';
 import { SendKernel } from '../producer/send-kernel.ts';
 
 const TIMEOUT_MS = 5000;
-/** RocketMQ: MixAll.CLIENT_INNER_PRODUCER_GROUP. */
-export const INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER';
 /** These bits say how the body is compressed. A copy keeps no others. */
 const KEPT_FLAGS = SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK;
 /** Set by this client when it received the message. RocketMQ: copies keep them. */
 const NOTED_HERE = [PropertyName.MIN_OFFSET, PropertyName.MAX_OFFSET, PropertyName.CONSUME_START_TIME];
 const UNKNOWN_HOST_PREFIX = '0.0.0.0:';
 
-export function retryTopic(group: string): string {
-  return `%RETRY%${group}`;
-}
-
 /** The topic of messages that a group has given up. */
 export function deadLetterTopic(group: string): string {
-  return `%DLQ%${checkArgument('group', group, is.text)}`;
+  return dlqTopic(checkArgument('group', group, is.text));
 }
 
 export class SendBack {

@@ -3,12 +3,13 @@
 
 import { errorText, GantryError, is, type Rules, reportBroken } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { isRetryTopic } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Waiter } from '../connection/waiter.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
-import { isRetryTopic, type MessageQueue, queueText } from '../message/queues.ts';
+import { type MessageQueue, queueText } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
 import { maxOffset } from '../offsets/initial-offset.ts';
 import type { ProcessQueue } from './process-queue.ts';

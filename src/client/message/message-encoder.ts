@@ -12,6 +12,7 @@ import {
   PropertyName,
   propertiesTextInJavaOrder,
 } from '../../message/index.ts';
+import { isRetryTopic } from '../../protocol/index.ts';
 import type { ExtFields } from '../../remoting/index.ts';
 import { stderrLogger } from '../stderr-logger.ts';
 import { COMPRESSED_ZLIB, compressBody } from './compression.ts';
@@ -185,7 +186,7 @@ export function encodeBatchMessage(
   const first = messages[0];
   if (first === undefined) throw new GantryError('MESSAGE', 'the batch is empty');
   checkSendTopic(first.topic);
-  if (first.topic.startsWith('%RETRY%')) throw new GantryError('MESSAGE', 'a batch cannot go to a retry topic');
+  if (isRetryTopic(first.topic)) throw new GantryError('MESSAGE', 'a batch cannot go to a retry topic');
   const wait = first.waitStoreMsgOK ?? true;
   const ids: string[] = [];
   const members: BatchInput[] = [];

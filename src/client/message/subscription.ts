@@ -2,6 +2,7 @@
 // since two tags may have the same hash. RocketMQ: SubscriptionData, FilterAPI, MessageSelector.
 
 import { checkArgument, GantryError, is, isRecord, javaStringHash, type Rule } from '../../common/index.ts';
+import { SUB_ALL, tagsOf } from '../../protocol/index.ts';
 
 /**
  * Which messages of a topic are wanted.
@@ -69,15 +70,15 @@ export function parseSubscription(
       topic,
     };
   }
-  const all = expression === '*' || expression.trim() === '';
-  const tags = all ? [] : [...new Set(splitTags(expression))];
+  const all = expression === SUB_ALL || expression.trim() === '';
+  const tags = all ? [] : tagsOf(expression);
   if (!all && tags.length === 0)
     throw new GantryError('CONFIG_VALUE', `the subscription "${expression}" of ${topic} names no tag`);
   return {
     classFilterMode: false,
     codeSet: [...new Set(tags.map(javaStringHash))],
     expressionType: 'TAG',
-    subString: all ? '*' : expression,
+    subString: all ? SUB_ALL : expression,
     subVersion: version,
     tagsSet: tags,
     topic,
@@ -88,13 +89,6 @@ export function parseSubscription(
 function isSql(selector: MessageSelector): boolean {
   const type: unknown = selector.expressionType ?? (selector as { type?: unknown }).type;
   return type === 2 || (typeof type === 'string' && /^SQL(92)?$/i.test(type));
-}
-
-function splitTags(expression: string): string[] {
-  return expression
-    .split('||')
-    .map((tag) => tag.trim())
-    .filter((tag) => tag !== '');
 }
 
 export function wantsTag(subscription: SubscriptionData, tags: string | undefined): boolean {

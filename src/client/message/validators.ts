@@ -2,23 +2,7 @@
 
 import { checkArgument, GantryError, is, isRecord, type Rule } from '../../common/index.ts';
 import { RESERVED_PROPERTIES } from '../../message/index.ts';
-
-const NAME = /^[%|a-zA-Z0-9_-]+$/;
-const TOPIC_MAX = 127;
-const RETRY_TOPIC_MAX = 255;
-const GROUP_MAX = 120;
-
-/** Only brokers write to these topics. */
-const FORBIDDEN_TOPICS: ReadonlySet<string> = new Set([
-  'SCHEDULE_TOPIC_XXXX',
-  'RMQ_SYS_TRANS_HALF_TOPIC',
-  'RMQ_SYS_TRANS_OP_HALF_TOPIC',
-  'RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC',
-  'RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC',
-  'TRANS_CHECK_MAX_TIME_TOPIC',
-  'SELF_TEST_TOPIC',
-  'OFFSET_MOVED_EVENT',
-]);
+import { isNotAllowedSendTopic, LEGAL_NAME, MAX_GROUP_LENGTH, maxTopicLength } from '../../protocol/index.ts';
 
 export const QUEUE: Rule = {
   allowed: 'a queue: { topic: string, brokerName: string, queueId: number }',
@@ -35,10 +19,13 @@ export const QUEUE: Rule = {
 export function checkGroup(group: string): void {
   checkArgument('group', group, is.text);
   if (group.trim() === '') throw new GantryError('CONFIG_VALUE', 'a group name is needed');
-  if (group.length > GROUP_MAX) {
-    throw new GantryError('CONFIG_VALUE', `the group name has ${group.length} characters, ${GROUP_MAX} are allowed`);
+  if (group.length > MAX_GROUP_LENGTH) {
+    throw new GantryError(
+      'CONFIG_VALUE',
+      `the group name has ${group.length} characters, ${MAX_GROUP_LENGTH} are allowed`,
+    );
   }
-  if (!NAME.test(group))
+  if (!LEGAL_NAME.test(group))
     throw new GantryError('CONFIG_VALUE', `the group name "${group}" may only hold % | a-z A-Z 0-9 _ -`);
 }
 
@@ -46,17 +33,18 @@ export function checkGroup(group: string): void {
 export function checkTopic(topic: string): void {
   checkArgument('topic', topic, is.text, undefined, 'MESSAGE');
   if (topic.trim() === '') throw new GantryError('MESSAGE', 'a topic is needed');
-  const limit = topic.startsWith('%RETRY%') || topic.startsWith('%DLQ%') ? RETRY_TOPIC_MAX : TOPIC_MAX;
+  const limit = maxTopicLength(topic);
   if (topic.length > limit) {
     throw new GantryError('MESSAGE', `the topic has ${topic.length} characters, ${limit} are allowed`);
   }
-  if (!NAME.test(topic)) throw new GantryError('MESSAGE', `the topic "${topic}" may only hold % | a-z A-Z 0-9 _ -`);
+  if (!LEGAL_NAME.test(topic))
+    throw new GantryError('MESSAGE', `the topic "${topic}" may only hold % | a-z A-Z 0-9 _ -`);
 }
 
 /** @throws GantryError MESSAGE for a topic that only brokers write to. */
 export function checkSendTopic(topic: string): void {
   checkTopic(topic);
-  if (FORBIDDEN_TOPICS.has(topic)) throw new GantryError('MESSAGE', `nobody may send to the system topic ${topic}`);
+  if (isNotAllowedSendTopic(topic)) throw new GantryError('MESSAGE', `nobody may send to the system topic ${topic}`);
 }
 
 /** @throws GantryError MESSAGE */

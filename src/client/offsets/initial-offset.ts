@@ -1,11 +1,12 @@
 // Where a group begins in a queue. RocketMQ: RebalancePushImpl#computePullFromWhere.
 
 import { checkArgument, GantryError, is } from '../../common/index.ts';
+import { isRetryTopic } from '../../protocol/index.ts';
 import { type ExtFields, RequestCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
-import { isRetryTopic, type MessageQueue, queueText } from '../message/queues.ts';
+import { type MessageQueue, queueText } from '../message/queues.ts';
 import { QUEUE } from '../message/validators.ts';
 import type { OffsetStore } from './offset-store.ts';
 

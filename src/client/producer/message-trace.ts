@@ -9,6 +9,7 @@
 
 import { errorText, is, type Rules, type Timer } from '../../common/index.ts';
 import { PropertyName, parseProperties } from '../../message/index.ts';
+import { TRACE_TOPIC } from '../../protocol/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
@@ -38,7 +39,6 @@ export interface TracedCall {
 
 /** RocketMQ: the ordinals of MessageType. */
 const MESSAGE_TYPE = { NORMAL: 0, HALF: 1, COMMIT: 2, DELAY: 3 } as const;
-const DEFAULT_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
 const DEFAULT_REGION = 'DefaultRegion';
 const FLUSH_MS = 5000;
 const BATCH = 10;
@@ -88,7 +88,7 @@ export class MessageTrace {
     options: TraceOptions,
   ): MessageTrace | undefined {
     if (options.enableMsgTrace !== true) return undefined;
-    return new MessageTrace(client, group, kind, options.customizedTraceTopic ?? DEFAULT_TOPIC);
+    return new MessageTrace(client, group, kind, options.customizedTraceTopic ?? TRACE_TOPIC);
   }
 
   /** Notes a message that was stored. `since`: wall clock time when the send began. */

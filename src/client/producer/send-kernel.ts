@@ -1,6 +1,7 @@
 // Chooses a queue for an encoded message, sends it, and tries another broker after a failure. RocketMQ: DefaultMQProducerImpl.
 
 import { errorText, GantryError } from '../../common/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { type AbortSignalLike, throwIfAborted } from '../connection/abort.ts';
 import { BrokerError, isMasterAway, isResponse } from '../connection/client-errors.ts';
@@ -11,9 +12,6 @@ import type { SendResult, SendStatus } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
 import { BrokerFaults } from './broker-faults.ts';
 import type { MessageTrace } from './message-trace.ts';
-
-/** Brokers that create topics on demand have this topic. RocketMQ: TopicValidator.AUTO_CREATE_TOPIC_KEY_TOPIC. */
-export const AUTO_CREATE_TOPIC = 'TBW102';
 
 /** After these answers another try may succeed. RocketMQ: DefaultMQProducer.retryResponseCodes. */
 const RETRY_CODES: ReadonlySet<number> = new Set([
@@ -78,7 +76,7 @@ export class SendKernel {
     this.#timeoutMsPerTry = positive(options.sendMsgMaxTimeoutPerRequest);
     this.#retryNotStoreOK = options.retryAnotherBrokerWhenNotStoreOK ?? false;
     this.#faults = options.sendLatencyEnable === true ? new BrokerFaults(client.clock) : undefined;
-    this.#createTopicKey = options.createTopicKey ?? AUTO_CREATE_TOPIC;
+    this.#createTopicKey = options.createTopicKey ?? AUTO_CREATE_TOPIC_KEY_TOPIC;
     this.#defaultQueueNums = options.defaultTopicQueueNums ?? 4;
   }
 

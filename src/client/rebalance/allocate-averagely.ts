@@ -2,6 +2,7 @@
 // so all must get the same result, Java clients too. RocketMQ: AllocateMessageQueueAveragely.
 
 import { checkArgument, is } from '../../common/index.ts';
+import { averagely } from '../../protocol/index.ts';
 import { compareQueues, compareText, type MessageQueue } from '../message/queues.ts';
 import { QUEUE } from '../message/validators.ts';
 
@@ -16,12 +17,5 @@ export function allocateAveragely(
   checkArgument('clientId', clientId, is.text);
   checkArgument('queues', queues, is.listOf(QUEUE));
   checkArgument('clientIds', clientIds, is.listOf(is.text));
-  const sortedIds = [...clientIds].sort(compareText);
-  const sortedQueues = [...queues].sort(compareQueues);
-  const index = sortedIds.indexOf(clientId);
-  if (index < 0) return [];
-  const share = Math.floor(sortedQueues.length / sortedIds.length);
-  const rest = sortedQueues.length % sortedIds.length;
-  const start = index * share + Math.min(index, rest);
-  return sortedQueues.slice(start, start + share + (index < rest ? 1 : 0));
+  return averagely(clientId, queues.toSorted(compareQueues), clientIds.toSorted(compareText));
 }

@@ -2,13 +2,14 @@
 // (allocate-averagely.ts), drops the queues that belong to others now and takes new ones. RocketMQ: RebalanceImpl.
 
 import { errorText } from '../../common/index.ts';
+import { isRetryTopic } from '../../protocol/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import { ProcessQueue } from '../fetch/process-queue.ts';
 import { jsonField } from '../message/queue-json.ts';
-import { isRetryTopic, type MessageQueue, queueKey, queueText } from '../message/queues.ts';
+import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { allocateAveragely } from './allocate-averagely.ts';
 
 /** A queue that was not pulled from for this long has lost its pull loop and is taken again. RocketMQ: pull.pullMaxIdleTime. */

@@ -1,7 +1,8 @@
 // Delayed, timed and half messages: how many wait, and some of them.
 
 import { brokerSnapshot, topicNames } from '../../broker/index.ts';
-import { PropertyName, REVIVE_TOPIC_PREFIX, type StoredMessage } from '../../message/index.ts';
+import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import { REVIVE_TOPIC_PREFIX } from '../../protocol/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { Place, Waiting, WaitingMessage } from '../api.ts';
 import type { Call } from './call.ts';

@@ -4,6 +4,7 @@
 import { javaStringHash } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
 import { PropertyName, type StoredMessage, toMessage } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import {
   openTimedInRows,
   rollSlot,
@@ -17,7 +18,6 @@ import {
 } from '../../store/index.ts';
 import { type BuildInput, refuseDamage } from './build-derived.ts';
 import { LogCursor } from './log-cursor.ts';
-import { TIMER_TOPIC } from './timer-check.ts';
 
 const FLUSH_UNITS = 100_000;
 /** Without a checkpoint, the timer goes back so far before its last delivery. A repeat is better than a loss. */

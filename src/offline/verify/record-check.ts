@@ -7,10 +7,10 @@ import {
   MAX_PROPERTIES_BYTES,
   PropertyName,
   parsePropertyBytes,
-  REVIVE_TOPIC_PREFIX,
   type RecordView,
   SysFlag,
 } from '../../message/index.ts';
+import { REVIVE_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
 import {
   canBeFolder,
   delayLevel,
@@ -21,7 +21,6 @@ import {
   mayGoFurther,
   parseDelayLevels,
   RecordProperties,
-  SCHEDULE_TOPIC,
   type TopicSeeds,
   topicSeeds,
   verifyCompaction,
@@ -37,7 +36,7 @@ import { popFault } from './pop-check.ts';
 import { QueueCheck } from './queue-check.ts';
 import type { SavedMarks } from './saved-marks.ts';
 import type { SavedQueues } from './saved-queues.ts';
-import { TIMER_TOPIC, TimerCheck } from './timer-check.ts';
+import { TimerCheck } from './timer-check.ts';
 import { UnitOf } from './unit-of.ts';
 import type { StoreReport, VerifyOptions } from './verify-store.ts';
 

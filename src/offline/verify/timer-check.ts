@@ -13,6 +13,7 @@ import {
   readRecord,
   Verify,
 } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import {
   CQ_UNIT_BYTES,
   FILLER_BYTES,
@@ -32,7 +33,6 @@ import type { DamagedRuns, Fault } from './fault.ts';
 import { FileBytes } from './file-bytes.ts';
 import { compareWheel } from './wheel-check.ts';
 
-export const TIMER_TOPIC = 'rmq_sys_wheel_timer';
 /** Faults that are named. */
 const MAX_FAULTS = 100;
 const RECORDS_BYTES = 256 * 1024;

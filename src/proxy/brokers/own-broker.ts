@@ -4,6 +4,7 @@
 import type { Broker } from '../../broker/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import {
   type AnswerListener,
   hostBytes,
@@ -73,7 +74,7 @@ export class OwnBroker {
   createTopic(name: string): boolean {
     if (!this.createsTopics || !this.isMaster) return false;
     const { topics } = this.broker.context;
-    if (topics.createInSend(name, 'TBW102', 'a gRPC client', QUEUES, 0) !== undefined) return true;
+    if (topics.createInSend(name, AUTO_CREATE_TOPIC_KEY_TOPIC, 'a gRPC client', QUEUES, 0) !== undefined) return true;
     const fault = topics.diskFault(name);
     if (fault !== undefined) throw new ProxyError(Code.ILLEGAL_TOPIC, fault);
     return false;

@@ -4,13 +4,13 @@
 import { errorText, GantryError } from '../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../filter/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
+import { isDeadLetterTopic } from '../../protocol/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
 import { brokerToRead } from '../brokers/queue-choice.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
 import { ackMessage, changeInvisibleTime, forwardToDeadLetters, type Held } from '../clients/held-messages.ts';
 import { maxAttempts } from '../clients/retry-policy.ts';
-import { isDeadLetterTopic } from '../messages/message-type.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { type PoppedMessage, poppedLiteMessages, poppedMessages } from '../messages/popped-messages.ts';
 import { MessageWriter, writeTime } from '../messages/received-message.ts';

@@ -1,10 +1,11 @@
 // SendMessage, for all types of messages. RocketMQ: SendMessageActivity, ProducerProcessor.
 
-import { decodeOffsetMessageId } from '../../message/index.ts';
+import { decodeOffsetMessageId, type MessageTypeName } from '../../message/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryOrDeadLetterTopic } from '../../protocol/index.ts';
 import { type AnswerListener, type ExtFields, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerLink, Queue, TopicInfo } from '../brokers/brokers.ts';
 import { queueToWrite } from '../brokers/queue-choice.ts';
-import { expectType, isTyped, type MessageTypeName } from '../messages/message-type.ts';
+import { expectType } from '../messages/message-type.ts';
 import { topicName } from '../messages/names.ts';
 import { checkBody, PropertiesWriter, sysFlagOf } from '../messages/sent-message.ts';
 import { msOf } from '../messages/times.ts';
@@ -19,8 +20,6 @@ import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { lookUpTopic, topicOf } from './routes.ts';
 
 const SEND_TIMEOUT_MS = 3_000;
-/** RocketMQ: the template for new topics. The proxy's sends never create a topic. */
-const DEFAULT_TOPIC = 'TBW102';
 
 const notSafe = (code: number, name: string): Status => status(code, `send message failed, sendStatus=${name}`);
 /** The answers of brokers that have stored the message. */
@@ -73,7 +72,7 @@ export async function checkType(deps: ProxyDependencies, topic: string, type: Me
 }
 
 function isChecked({ config }: ProxyDependencies, topic: string): boolean {
-  return config.enableTopicMessageTypeCheck && isTyped(topic);
+  return config.enableTopicMessageTypeCheck && !isRetryOrDeadLetterTopic(topic);
 }
 
 /** One message on its way to a broker, and then its SendResultEntry. */
@@ -120,7 +119,7 @@ class Send implements AnswerListener, ResultEntry {
     const ext = {
       a: topic,
       b: topic,
-      c: DEFAULT_TOPIC,
+      c: AUTO_CREATE_TOPIC_KEY_TOPIC,
       d: 4,
       e: queueId,
       f: sysFlagOf(message),

@@ -1,8 +1,8 @@
 // Reads the messages of a pop's answer and builds their receipt handles. RocketMQ: MQClientAPIImpl#processPopResponse.
 
 import { parseNumberInfo, parseReceiptHandle, retryFlagOf } from '../../message/index.ts';
+import { isDeadLetterTopic } from '../../protocol/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
-import { isDeadLetterTopic } from './message-type.ts';
 import { QueueHandles } from './receipt-handles.ts';
 import { Slot, type StoredRecord, storedRecords } from './stored-records.ts';
 

@@ -4,12 +4,12 @@
 import { hash } from 'node:crypto';
 import { indexOfByte } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
+import { typeOfBits } from '../../message/index.ts';
 import { codecOf } from '../protocol/codec.ts';
 import { DigestType, Encoding, MessageType } from '../protocol/codes.ts';
 import { Text } from '../protocol/text.ts';
 import type { Message } from '../protocol/types.ts';
 import { WireWriter } from '../protocol/wire-writer.ts';
-import { typeOfSigns } from './message-type.ts';
 import type { PoppedMessage } from './popped-messages.ts';
 import { Slot, StoredRecord } from './stored-records.ts';
 import { timeOf } from './times.ts';
@@ -71,7 +71,7 @@ function writeSystemProperties(out: WireWriter, record: StoredRecord, popped: Po
   writeDigest(out, 4, record.body);
   // A body that could not be decoded has no encoding. Only the commands of the telemetry stream can carry one.
   if (record.bodyFault === undefined) out.int(5, record.isGzip ? Encoding.GZIP : Encoding.IDENTITY);
-  out.int(6, MessageType[typeOfSigns(record.signs)]);
+  out.int(6, MessageType[typeOfBits(record.signs)]);
   writeTime(out, 7, record.bornTimestamp);
   out.text(8, record.bornHost);
   writeTime(out, 9, record.storeTimestamp);

@@ -2,7 +2,7 @@
 // also keep the separator characters out of properties.
 
 import { type Clock, indexOfByte } from '../../common/index.ts';
-import { PropertyName, SysFlag } from '../../message/index.ts';
+import { type MessageTypeName, PropertyName, SysFlag, typeBitOf, typeOfBits } from '../../message/index.ts';
 import { Code, Encoding, MessageType } from '../protocol/codes.ts';
 import type { SentMessage } from '../protocol/hot-requests.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
@@ -10,7 +10,6 @@ import { Text } from '../protocol/text.ts';
 import type { WireWriter } from '../protocol/wire-writer.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import { delayLevelOf } from './delay-levels.ts';
-import { type MessageTypeName, signOf, typeOfSigns } from './message-type.ts';
 import { checkLiteTopic } from './names.ts';
 import { RESERVED_PROPERTIES } from './reserved-properties.ts';
 import { msOf } from './times.ts';
@@ -25,7 +24,7 @@ interface Name {
   readonly sign: number;
 }
 
-const named = (name: string): Name => ({ text: Text.of(name), sign: signOf(name) });
+const named = (name: string): Name => ({ text: Text.of(name), sign: typeBitOf(name) });
 const TAGS = named(PropertyName.TAGS);
 const KEYS = named(PropertyName.KEYS);
 const UNIQ_KEY = named(PropertyName.UNIQ_KEY);
@@ -77,7 +76,7 @@ export class PropertiesWriter {
 
   /** The type that the written properties show. */
   get type(): MessageTypeName {
-    return typeOfSigns(this.#signs);
+    return typeOfBits(this.#signs);
   }
 
   /** Returns their text. `remoteAddress` is the born host if the client names none. @throws ProxyError */
@@ -123,7 +122,7 @@ export class PropertiesWriter {
       if (RESERVED_PROPERTIES.has(key)) refuse(Code.ILLEGAL_MESSAGE_PROPERTY_KEY, `property is used by system: ${key}`);
       checkCharacters(name, Code.ILLEGAL_MESSAGE_PROPERTY_KEY, 'the key of property');
       checkCharacters(value, Code.ILLEGAL_MESSAGE_PROPERTY_KEY, 'the value of property');
-      this.#add({ text: name, sign: signOf(key, value) }, value);
+      this.#add({ text: name, sign: typeBitOf(key, value) }, value);
       bytes += name.length + value.length;
     }
     return bytes;

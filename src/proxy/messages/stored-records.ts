@@ -14,11 +14,11 @@ import {
   type StoredMessage,
   SysFlag,
   toMessage,
+  typeBitOf,
   Verify,
 } from '../../message/index.ts';
 import { NO_TEXT, Repeated, Text } from '../protocol/text.ts';
 import { isGzipped, plainBody } from './bodies.ts';
-import { signOf } from './message-type.ts';
 import { HIDDEN_PROPERTIES, RESERVED_PROPERTIES } from './reserved-properties.ts';
 
 const NAME_END = 0x01;
@@ -49,7 +49,7 @@ const SLOT_NAMES = Object.keys(Slot).map((key) => STORED_NAMES[key as keyof type
 const ROLES = new Repeated((bytes) => {
   const name = bytes.toString();
   const isUsers = !RESERVED_PROPERTIES.has(name) && !HIDDEN_PROPERTIES.has(name);
-  return { name, isUsers, slot: SLOT_NAMES.indexOf(name), showsType: signOf(name) !== 0 };
+  return { name, isUsers, slot: SLOT_NAMES.indexOf(name), showsType: typeBitOf(name) !== 0 };
 });
 const TOPICS = new Repeated(String);
 const HOSTS = new Repeated((bytes) => Text.of(hostText(bytes)));
@@ -148,7 +148,7 @@ export class StoredRecord {
     const value = new Text(bytes, nameEnd + 1, end);
     if (isUsers) this.user.push(new Text(bytes, start, nameEnd), value);
     if (slot >= 0) this.system[slot] = value;
-    if (showsType) this.signs |= signOf(name, value);
+    if (showsType) this.signs |= typeBitOf(name, value);
   }
 }
 

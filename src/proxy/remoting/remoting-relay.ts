@@ -5,29 +5,20 @@
 // If there is a broker in this process, its server takes the client's connection, and serves it as on its own port. Only
 // the requests that concern other brokers are diverted to here.
 
-import type { Socket } from 'node:net';
 import { RemotingGuard } from '../../auth/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';
-import { parseProperties } from '../../message/index.ts';
-import {
-  type Channel,
-  parseJson,
-  type RemotingResponse,
-  RemotingServer,
-  type Request,
-  RequestCode,
-  type Responder,
-  ResponseCode,
-  toJsonBytes,
-} from '../../remoting/index.ts';
+import { messageTypeOf, parseProperties } from '../../message/index.ts';
+import { isRetryTopic, retryTopic, isRetryOrDeadLetterTopic } from '../../protocol/index.ts';
+import { type Responder, toJsonBytes, type Request, type Channel, ResponseCode, parseJson, type RemotingResponse, RemotingServer, RequestCode } from '../../remoting/index.ts';
 import { briefly } from '../brokers/briefly.ts';
-import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
+import { keptRequest, type KeptRequest, ClientConnections } from '../brokers/client-connections.ts';
 import { OwnLink } from '../brokers/own-broker.ts';
 import type { RelayDependencies } from '../brokers/proxy-brokers.ts';
-import { expectType, isTyped, typeOf } from '../messages/message-type.ts';
+import { expectType } from '../messages/message-type.ts';
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
-import { noRouteText, proxyAddress, routeThrough } from './routes.ts';
+import { routeThrough, noRouteText, proxyAddress } from './routes.ts';
+import type { Socket } from 'node:net';
 
 interface Client {
   readonly channel: Channel;
@@ -168,12 +159,12 @@ export class RemotingRelay {
   /** A broker in this process checks no types on its own port, so its proxy checks none for the other brokers either. */
   async #checkType(topic: string, propertiesText: string): Promise<void> {
     const { config, own, topics } = this.#deps;
-    if (own !== undefined || !config.enableTopicMessageTypeCheck || !isTyped(topic)) return;
+    if (own !== undefined || !config.enableTopicMessageTypeCheck || isRetryOrDeadLetterTopic(topic)) return;
     const properties = parseProperties(propertiesText);
     if (properties.has(TRANSFER_FLAG)) return;
     // The topic may not exist yet; a broker may create it.
     const type = (await topics.get(topic))?.messageType;
-    if (type !== undefined) expectType(type, typeOf(properties));
+    if (type !== undefined) expectType(type, messageTypeOf(properties));
   }
 
   #ask(client: Client, request: KeptRequest, brokerName: string, topic = '', timeoutMs = ANSWER_MS): Answer {
@@ -223,7 +214,7 @@ export class RemotingRelay {
   async #brokersOfGroup({ heartbeat }: Client, group: string): Promise<string[]> {
     const { cluster, topics } = this.#deps;
     const subscribed = heartbeat === undefined ? [] : topicsIn(heartbeat.body, group);
-    const names = subscribed.length > 0 ? subscribed : [`%RETRY%${group}`];
+    const names = subscribed.length > 0 ? subscribed : [retryTopic(group)];
     const found = await Promise.all(names.map((name) => topics.get(name).catch(() => undefined)));
     const ofGroup = found.flatMap((topic) => topic?.queues.map(({ brokerName }) => brokerName) ?? []);
     const isAway = (name: string): number => Number(!this.#staysHere(name) && cluster!.presenceOf(name) !== 'here');
@@ -271,7 +262,7 @@ function topicsIn(heartbeat: Uint8Array, group: string): string[] {
     consumerDataSet?: Array<{ groupName?: string; subscriptionDataSet?: Array<{ topic?: string }> }>;
   };
   const subscriptions = consumerDataSet?.find(({ groupName }) => groupName === group)?.subscriptionDataSet ?? [];
-  return subscriptions.map(({ topic }) => String(topic)).filter((topic) => !topic.startsWith('%RETRY%'));
+  return subscriptions.map(({ topic }) => String(topic)).filter((topic) => !isRetryTopic(topic));
 }
 
 function answerOf(code: number, remark: string | undefined): RemotingResponse {

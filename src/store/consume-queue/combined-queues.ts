@@ -4,11 +4,11 @@
 // older ones. A twin that is level gets each new unit at once. back-fill.ts brings the others up to that.
 
 import type { Done } from '../../io/index.ts';
+import { isLightQueue } from '../../protocol/index.ts';
 import type { Ready } from '../segment/index.ts';
 import { BackFill, type FillProgress } from './back-fill.ts';
 import { type ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueStore } from './consume-queue-store.ts';
-import { isLightQueue } from './queue-kinds.ts';
 import { FILES, otherSide, type QueueLayout, type QueueSide } from './queue-layout.ts';
 import type { QueueStore, TopicQueues } from './queue-store.ts';
 import type { RocksDbQueues } from './rocksdb-queues.ts';

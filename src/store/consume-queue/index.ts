@@ -1,3 +1,4 @@
+export { isLightQueue } from '../../protocol/index.ts';
 export {
   BATCH_UNIT_BYTES,
   type BatchQueue,
@@ -18,7 +19,7 @@ export {
 } from './consume-queue-ext.ts';
 export { ConsumeQueueStore } from './consume-queue-store.ts';
 export * from './queue-database.ts';
-export { type AnyQueue, isLightQueue, isOneLightName, QueueKinds } from './queue-kinds.ts';
+export { type AnyQueue, isOneLightName, QueueKinds } from './queue-kinds.ts';
 export * from './queue-layout.ts';
 export * from './queue-rows.ts';
 export type { QueueStore, TopicQueues } from './queue-store.ts';

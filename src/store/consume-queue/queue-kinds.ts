@@ -4,6 +4,7 @@
 // its files decide, or its first record. Light queues (%LMQ%) are plain.
 
 import { GantryError, sameBytes } from '../../common/index.ts';
+import { isLightQueue, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
 import type { BatchQueue, BatchQueueStore } from './batch-queue.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
@@ -12,15 +13,7 @@ import type { QueueStore } from './queue-store.ts';
 
 export type AnyQueue = ConsumeQueue | BatchQueue;
 
-/** RocketMQ: MixAll.LMQ_PREFIX. */
-const LMQ_PREFIX = '%LMQ%';
-
-/** Whether this is the name of a light queue. A light queue has the queueId 0. */
-export function isLightQueue(topic: string): boolean {
-  return topic.startsWith(LMQ_PREFIX);
-}
-
-const LMQ_BYTES = Buffer.from(LMQ_PREFIX);
+const LMQ_BYTES = Buffer.from(LIGHT_QUEUE_PREFIX);
 const COMMA = 0x2c;
 const SPACE = 0x20;
 

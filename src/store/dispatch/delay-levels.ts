@@ -2,8 +2,6 @@
 
 import { GantryError } from '../../common/index.ts';
 
-export const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX';
-
 const UNIT_MS: Record<string, number> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /**

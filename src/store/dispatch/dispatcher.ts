@@ -29,6 +29,7 @@ import {
   SysFlag,
   Verify,
 } from '../../message/index.ts';
+import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
   type AnyQueue,
@@ -44,7 +45,7 @@ import {
 } from '../consume-queue/index.ts';
 import { keyHash, topicSeeds } from '../index-file/index.ts';
 import { TimeOrder } from '../time-order/index.ts';
-import { delayLevel, deliveryTime, SCHEDULE_TOPIC } from './delay-levels.ts';
+import { delayLevel, deliveryTime } from './delay-levels.ts';
 import { LogWindow } from './log-window.ts';
 import { furtherPlaces, innerRange, mayGoFurther } from './multi-dispatch.ts';
 import { RecordProperties } from './record-properties.ts';

@@ -8,8 +8,8 @@
 // Clients can set these properties. Values that make no sense are left out, and dispatch goes on.
 
 import { PropertyName } from '../../message/index.ts';
+import { isDeadLetterTopic, isRetryTopic, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX } from '../../protocol/index.ts';
 import { isLightQueue } from '../consume-queue/index.ts';
-import { SCHEDULE_TOPIC } from './delay-levels.ts';
 
 /** RocketMQ: MixAll.LMQ_DISPATCH_SEPARATOR. */
 export const DISPATCH_SEPARATOR = ',';
@@ -24,12 +24,12 @@ export interface FurtherPlace {
 
 /** Whether records of a topic may also go to light queues. RocketMQ: isNeedHandleMultiDispatch. */
 export function mayGoFurther(topic: string): boolean {
-  return !topic.startsWith('%RETRY%') && !topic.startsWith('rmq_sys_') && topic !== SCHEDULE_TOPIC;
+  return !isRetryTopic(topic) && !topic.startsWith(SYSTEM_TOPIC_PREFIX) && topic !== SCHEDULE_TOPIC;
 }
 
 /** Whether a put to a topic may name light queues. RocketMQ: MixAll#topicAllowsLMQ. */
 export function mayNameLightQueues(topic: string): boolean {
-  return mayGoFurther(topic) && !topic.startsWith('%DLQ%');
+  return mayGoFurther(topic) && !isDeadLetterTopic(topic);
 }
 
 /** Splits a value of INNER_MULTI_DISPATCH as Java does: empty names at the end don't count. */

@@ -9,6 +9,7 @@ import {
   writeEntryHead,
   writeRecord,
 } from '../../message/index.ts';
+import { SYSTEM_TOPIC_PREFIX } from '../../protocol/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { BatchEncoder } from '../put/batch-encoder.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
@@ -17,7 +18,7 @@ import type { EntryIndex } from './entry-index.ts';
 
 /** A Java member cannot store a longer entry, and would stop following at it. */
 export const MAX_ENTRY_BYTES: number = 4 * 1024 * 1024;
-const TERM_TOPIC = 'rmq_sys_GANTRY_TERM';
+const TERM_TOPIC = `${SYSTEM_TOPIC_PREFIX}GANTRY_TERM`;
 
 export class EntryWriter {
   term = -1;

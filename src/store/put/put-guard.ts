@@ -2,6 +2,7 @@
 // RocketMQ: checkBeforePutMessage, with its order of checks.
 
 import type { Clock } from '../../common/index.ts';
+import { isRetryTopic, MAX_RETRY_TOPIC_LENGTH, MAX_TOPIC_LENGTH } from '../../protocol/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { DiskGuard } from '../flush/disk-guard.ts';
@@ -10,7 +11,6 @@ import type { ReplicaState } from '../replication/replica-state.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from './put.ts';
 
-const MAX_TOPIC_BYTES = 127;
 /** The store is pressed when more bytes wait to be written, or are held in memory until they are dispatched. */
 const PRESSED_UNCOMMITTED_BYTES = 2 * 1024 * 1024;
 const PRESSED_HELD_BYTES = 32 * 1024 * 1024;
@@ -144,7 +144,7 @@ export class PutGuard {
       return this.#refuse('tooFewReplicas', result, shortage, PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH);
     }
     const topicBytes = request.topicBytes.length;
-    if (topicBytes === 0 || (topicBytes > MAX_TOPIC_BYTES && topicBytes > topicLimit(request.topic))) {
+    if (topicBytes === 0 || (topicBytes > MAX_TOPIC_LENGTH && topicBytes > topicLimit(request.topic))) {
       result.reason = `the topic has ${topicBytes} bytes, the limit is ${topicLimit(request.topic)}`;
       return PutMessageStatus.MESSAGE_ILLEGAL;
     }
@@ -173,5 +173,5 @@ export class PutGuard {
 }
 
 function topicLimit(topic: string): number {
-  return topic.startsWith('%RETRY%') ? 255 : MAX_TOPIC_BYTES;
+  return isRetryTopic(topic) ? MAX_RETRY_TOPIC_LENGTH : MAX_TOPIC_LENGTH;
 }

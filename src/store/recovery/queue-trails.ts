@@ -4,6 +4,7 @@
 
 import { viewOf } from '../../common/index.ts';
 import { isCounted, type RecordView } from '../../message/index.ts';
+import { isLightQueue } from '../../protocol/index.ts';
 import {
   type ConsumeQueue,
   CQ_UNIT_BYTES,
@@ -198,5 +199,5 @@ export function keyOf(topic: string, queueId: number): string {
 
 /** A record may be in light queues as well. The unit of its own queue comes first. */
 function preference(unit: LostUnit): number {
-  return unit.topic.startsWith('%LMQ%') ? 1 : 0;
+  return isLightQueue(unit.topic) ? 1 : 0;
 }

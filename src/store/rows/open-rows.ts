@@ -1,13 +1,12 @@
 // Opens `rocksdbstore/` at a start. It is also opened after its settings were turned off, since messages may wait in it.
 
 import { GantryError } from '../../common/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
 import { isDamage } from '../../rocksdb/index.ts';
 import type { Engine } from '../engine.ts';
 import type { StoreParts } from '../load-store.ts';
 import { DAMAGE_NOTE, MessageRows } from './message-rows.ts';
 import { holdsRows, openRowDatabase, ROWS_FOLDER } from './row-database.ts';
-import { TIMER_TOPIC } from './timer-rows.ts';
-import { ROW_HALF_TOPIC } from './trans-rows.ts';
 
 const SETTINGS = ['indexRocksDBEnable', 'timerRocksDBEnable', 'transRocksDBEnable'] as const;
 
@@ -25,7 +24,7 @@ export async function openRows(parts: StoreParts, engine: Engine): Promise<Messa
 
 async function loadLeftOver(parts: StoreParts, engine: Engine): Promise<MessageRows | undefined> {
   const { fs, config, kinds, logger } = parts;
-  const hasHalves = (kinds.find(ROW_HALF_TOPIC, 0)?.maxPhysicalEnd ?? 0) > engine.log.minimum;
+  const hasHalves = (kinds.find(ROCKSDB_TRANS_HALF_TOPIC, 0)?.maxPhysicalEnd ?? 0) > engine.log.minimum;
   if (!hasHalves && !holdsRows(fs, config.storePathRootDir)) return undefined;
   try {
     return await loadOrReplace(parts, engine, `the folder ${ROWS_FOLDER}`);

@@ -2,6 +2,7 @@
 // records: a recall or a newer copy that a power cut takes away must not have taken the row with it.
 
 import { viewOf, writeI64 } from '../../common/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
 import { type RowDependencies, syncLog } from './log-follower.ts';
@@ -9,7 +10,6 @@ import { badRow, END_OF_ROWS, keyOf, numberAt, readPosition } from './row-databa
 
 const QUEUE_OFFSET = Buffer.from('sys_topic_scan_offset_checkpoint');
 const DONE_MS = Buffer.from('timeline_checkpoint');
-export const TIMER_TOPIC = 'rmq_sys_wheel_timer';
 const VALUE_BYTES = 12;
 /** Delivered rows stay so long, as in RocketMQ. A slave's timer may be set back by a new master. */
 const KEPT_MS = 1_800_000;

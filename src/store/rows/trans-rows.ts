@@ -3,15 +3,14 @@
 
 import { sameBytes } from '../../common/index.ts';
 import { decodeMessages, nameBytes, PropertyName, PropertyTable, type RecordView } from '../../message/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
 import { LogFollower, type RowDependencies, type RowMaker } from './log-follower.ts';
 import { badRow, END_OF_ROWS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';
 
-export const ROW_HALF_TOPIC = 'RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC';
-export const ROW_OP_TOPIC = 'RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC';
-const HALF_BYTES = Buffer.from(ROW_HALF_TOPIC);
-const OP_BYTES = Buffer.from(ROW_OP_TOPIC);
+const HALF_BYTES = Buffer.from(ROCKSDB_TRANS_HALF_TOPIC);
+const OP_BYTES = Buffer.from(ROCKSDB_TRANS_OP_HALF_TOPIC);
 const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const TRANSACTION_ID = nameBytes(PropertyName.TRANSACTION_ID);
 const TRANS_OFFSET = nameBytes(PropertyName.TRANS_OFFSET);
@@ -52,7 +51,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   }
 
   get lastEnd(): number {
-    return Math.max(this.#endOf(ROW_HALF_TOPIC), this.#endOf(ROW_OP_TOPIC));
+    return Math.max(this.#endOf(ROCKSDB_TRANS_HALF_TOPIC), this.#endOf(ROCKSDB_TRANS_OP_HALF_TOPIC));
   }
 
   async load(wasClean: boolean): Promise<void> {
@@ -81,7 +80,7 @@ export class TransRows implements RowMaker, RetentionFloor {
     // Java writes rows ahead of the log's sync, so it may have removed some for ends that are lost.
     if (!wasClean && offset !== taken) return undefined;
     const [last] = decodeMessages((await recordAt(offset)) ?? new Uint8Array());
-    if (last?.topic !== ROW_HALF_TOPIC && last?.topic !== ROW_OP_TOPIC) return undefined;
+    if (last?.topic !== ROCKSDB_TRANS_HALF_TOPIC && last?.topic !== ROCKSDB_TRANS_OP_HALF_TOPIC) return undefined;
     if (offset === taken && last.storeTimestamp !== readPosition(db, this.#own, TAKEN_TIME)) return undefined;
     this.#takenOffset = offset;
     return offset + last.storeSize;
@@ -125,7 +124,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   }
 
   needed({ start, end, moves }: Removal): number {
-    const halves = moves.find(({ topic }) => topic === ROW_HALF_TOPIC);
+    const halves = moves.find(({ topic }) => topic === ROCKSDB_TRANS_HALF_TOPIC);
     if (halves === undefined) return 0;
     if (this.follower.position < end) return halves.to - halves.from;
     return [...this.open.keys()].filter((offset) => offset >= start && offset < end).length;

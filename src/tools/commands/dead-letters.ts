@@ -1,12 +1,11 @@
 import type { Command } from 'commander';
 import { timeText } from '../../common/index.ts';
+import { DLQ_GROUP_TOPIC_PREFIX, dlqTopic, isDeadLetterTopic } from '../../protocol/index.ts';
 import { printMessages } from '../output/messages.ts';
 import { type Cluster, clusterCommand, figure, onCluster, printRows } from './cluster-command.ts';
 import { command, type Ends, wholeNumber } from './frame.ts';
 import { addReplay } from './replay.ts';
 import { topicSizes, topicsAt } from './topics.ts';
-
-const PREFIX = '%DLQ%';
 
 export function addDeadLetters(program: Command, ends: Ends): void {
   const dead = command(program, 'dead-letters', 'List, read and resend messages that consumers gave up.').alias('dlq');
@@ -23,11 +22,11 @@ export function addDeadLetters(program: Command, ends: Ends): void {
 
 async function list(cluster: Cluster): Promise<void> {
   const sizes = await topicSizes(cluster, async (address) =>
-    (await topicsAt(cluster, address)).filter((topic) => topic.startsWith(PREFIX)),
+    (await topicsAt(cluster, address)).filter(isDeadLetterTopic),
   );
   const rows = sizes
     .filter(({ messages }) => messages > 0)
-    .map(({ topic, messages, lastMs }) => ({ group: topic.slice(PREFIX.length), messages, lastMs }));
+    .map(({ topic, messages, lastMs }) => ({ group: topic.slice(DLQ_GROUP_TOPIC_PREFIX.length), messages, lastMs }));
   printRows(cluster, rows, 'No dead letters.', [
     { title: 'GROUP', text: (row) => row.group },
     figure('DEAD LETTERS', (row) => row.messages),
@@ -36,7 +35,7 @@ async function list(cluster: Cluster): Promise<void> {
 }
 
 async function read(cluster: Cluster, group: string, { count }: { count: number }): Promise<void> {
-  const queues = await cluster.fromMasters((address) => cluster.queuesAt(address, PREFIX + group));
+  const queues = await cluster.fromMasters((address) => cluster.queuesAt(address, dlqTopic(group)));
   if (queues.length === 0) await cluster.mastersOf(group);
   const ends = await Promise.all(
     queues.map((queue) => cluster.read(queue, Math.max(queue.minOffset, queue.maxOffset - count), queue.maxOffset)),

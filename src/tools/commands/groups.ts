@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { BUILT_IN_GROUP } from '../../common/index.ts';
+import { BUILT_IN_GROUP } from '../../protocol/index.ts';
 import { facts, print, printJson, table } from '../output/index.ts';
 import {
   type Cluster,

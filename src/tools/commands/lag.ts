@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { GroupSnapshot } from '../../broker/index.ts';
 import { durationText } from '../../common/index.ts';
+import { isRetryTopic } from '../../protocol/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { CommandFailure } from '../exit.ts';
 import { type Column, safeText } from '../output/index.ts';
@@ -40,7 +41,7 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   }
   const all = brokers.flatMap(({ brokerName, groups }) => lagRows({ broker: { name: brokerName }, groups }, byQueue));
   const chosen = all.filter((row) =>
-    topic === undefined ? row.lag > 0 || !row.topic.startsWith('%RETRY%') : row.topic === topic,
+    topic === undefined ? row.lag > 0 || !isRetryTopic(row.topic) : row.topic === topic,
   );
   const rows = byQueue ? chosen : grouped(chosen, (row) => `${row.group} ${row.topic}`).map(total);
   printRows(

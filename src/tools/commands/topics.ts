@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import { timeText } from '../../common/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryOrDeadLetterTopic, SYSTEM_TOPIC_PREFIX } from '../../protocol/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { Progress } from '../output/index.ts';
 import {
@@ -39,7 +40,6 @@ const NEW_TOPIC = {
   topicSysFlag: 0,
   order: false,
 };
-const INTERNAL = /^(%RETRY%|%DLQ%|rmq_sys_)/;
 const REQUESTS_AT_ONCE = 64;
 
 export function addTopics(program: Command): void {
@@ -104,7 +104,9 @@ async function list(cluster: Cluster, { all }: { all?: boolean }): Promise<void>
   const rows = await topicSizes(cluster, async (address) => {
     const system = await cluster.json<{ topicList: string[] }>(address, 'GET_SYSTEM_TOPIC_LIST_FROM_BROKER');
     return (await topicsAt(cluster, address)).filter(
-      (name) => all || !(INTERNAL.test(name) || system?.topicList.includes(name)),
+      (name) =>
+        all ||
+        !(isRetryOrDeadLetterTopic(name) || name.startsWith(SYSTEM_TOPIC_PREFIX) || system?.topicList.includes(name)),
     );
   });
   printRows(cluster, rows, 'No topics yet. "gantry topics create NAME" makes one.', [
@@ -146,7 +148,7 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
     const old = (await cluster.json<typeof NEW_TOPIC>(address, 'GET_TOPIC_CONFIG', { topic })) ?? NEW_TOPIC;
     await cluster.ask(address, 'UPDATE_AND_CREATE_TOPIC', {
       topic,
-      defaultTopic: 'TBW102',
+      defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
       readQueueNums: options.readQueues ?? options.queues ?? old.readQueueNums,
       writeQueueNums: options.writeQueues ?? options.queues ?? old.writeQueueNums,
       perm: options.perm ?? old.perm,

@@ -14,10 +14,10 @@
 // that again every second, and a record that can't be parsed or read stops all that follow.
 
 import { errorText, type Timer } from '../../../common/index.ts';
-import { REVIVE_GROUP, reviveTopic } from '../../../message/index.ts';
+import { reviveTopic } from '../../../message/index.ts';
+import { REVIVE_GROUP, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { Removal, RetentionFloor } from '../../../store/index.ts';
 import type { BrokerEvents } from '../../broker-events.ts';
-import { TIMER_TOPIC } from '../../topic/topic-names.ts';
 import { KvPut } from '../kv/kv-put.ts';
 import { KvRevive } from '../kv/kv-revive.ts';
 import { EarlierCopies } from './earlier-copies.ts';

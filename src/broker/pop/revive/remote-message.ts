@@ -3,14 +3,13 @@
 
 import { GantryError } from '../../../common/index.ts';
 import { decodeMessages, type PopCheckPoint, type StoredMessage } from '../../../message/index.ts';
+import { TOOLS_GROUP } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { brokerAddresses, type NameServers, refused, topicRoute } from '../../name-servers.ts';
 
 const TIMEOUT_MS = 3000;
 /** The pull carries its own subscription. */
 const WITH_SUBSCRIPTION = 4;
-/** A group that every broker has. */
-const GROUP = 'TOOLS_CONSUMER';
 
 /** Returns undefined if the message no longer exists. @throws GantryError if its broker can't tell that now. */
 export async function remoteMessage(
@@ -21,7 +20,7 @@ export async function remoteMessage(
   const [address] = brokerAddresses((await topicRoute(reach, topic)) ?? {}, brokerName).values();
   if (address === undefined) throw new GantryError('RESPONSE', `no broker of ${brokerName} has the topic ${topic}`);
   const header = {
-    consumerGroup: GROUP,
+    consumerGroup: TOOLS_GROUP,
     topic,
     queueId,
     queueOffset,

@@ -20,10 +20,10 @@ import {
   type StoredMessage,
   SysFlag,
 } from '../../../message/index.ts';
+import { isRetryTopic } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
 import { copyOf, type InternalMessage, toPutRequest } from '../../internal-put.ts';
 import { TopicConfig } from '../../topic/topic-config.ts';
-import { RETRY_GROUP_TOPIC_PREFIX } from '../../topic/topic-names.ts';
 import type { ReviveState } from './revive-state.ts';
 
 /** Results in place of the record's end: the store accepts nothing at the moment, or it will never accept this record. */
@@ -120,7 +120,7 @@ export class RetryPut {
    * topic, because several groups may share the V1 topic.
    */
   retryTopicOf(ck: PopCheckPoint, message?: StoredMessage): string {
-    if (ck.topic.startsWith(RETRY_GROUP_TOPIC_PREFIX)) return ck.topic;
+    if (isRetryTopic(ck.topic)) return ck.topic;
     const hasRoom = message === undefined || this.#markedProperties(ck, message) !== undefined;
     const isV2 = this.#state.parts.config.enableRetryTopicV2 || !hasRoom;
     return popRetryTopic(ck.topic, ck.group, isV2);

@@ -12,11 +12,11 @@ import {
   encodeCheckPoint,
   type PopCheckPoint,
   popRetryTopic,
-  REVIVE_GROUP,
   reviveTimeOf,
   reviveTopic,
   type StoredMessage,
 } from '../../../message/index.ts';
+import { REVIVE_GROUP } from '../../../protocol/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';

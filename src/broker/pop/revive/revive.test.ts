@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ackUniqueId, encodeAckMsg, encodeCheckPoint, REVIVE_GROUP } from '../../../message/index.ts';
+import { ackUniqueId, encodeAckMsg, encodeCheckPoint } from '../../../message/index.ts';
+import { REVIVE_GROUP } from '../../../protocol/index.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { EarlierCopies } from './earlier-copies.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';

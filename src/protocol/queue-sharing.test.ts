@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
-import { type AllocateStrategy, allocateForPop, averagely, averagelyByCircle, compareQueues } from './allocate.ts';
+import type { MessageQueue } from './queue-sharing.ts';
+import { type AllocateStrategy, allocateForPop, averagely, averagelyByCircle, compareQueues } from './queue-sharing.ts';
 
 function queues(count: number, brokers = ['a']): MessageQueue[] {
   return brokers.flatMap((brokerName) =>

@@ -1,16 +1,30 @@
-// Divides the queues of a topic among the clients of a group, by the strategy that a client names. RocketMQ:
-// AllocateMessageQueueAveragely, AllocateMessageQueueAveragelyByCircle, QueryAssignmentProcessor#allocate4Pop.
+// How the members of a consumer group share the queues of a topic. Each client works out its own share, or asks a
+// broker to. All must come to the same result, Java clients too, so the order of queues and clients is part of the rule.
+// RocketMQ has these rules in AllocateMessageQueueAveragely, its ByCircle variant, and QueryAssignmentProcessor.
 
-import type { MessageQueue } from '../client/rebalance-lock-manager.ts';
+export interface MessageQueue {
+  readonly topic: string;
+  readonly brokerName: string;
+  readonly queueId: number;
+}
 
-/** Returns the queues of `clientId`. Both lists must be sorted. Returns none if the client doesn't belong to the group. */
+/** Orders strings by UTF-16 units, as Java does. localeCompare would give another order. */
+export function compareText(a: string, b: string): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+export function compareQueues(a: MessageQueue, b: MessageQueue): number {
+  return compareText(a.topic, b.topic) || compareText(a.brokerName, b.brokerName) || a.queueId - b.queueId;
+}
+
+/** Returns the queues of `clientId`, or none if it is not among `clientIds`. Both lists must be sorted. */
 export type AllocateStrategy = (
   clientId: string,
   queues: readonly MessageQueue[],
   clientIds: readonly string[],
 ) => MessageQueue[];
 
-/** Each client gets neighbouring queues. */
+/** Each client gets neighbouring queues. The first clients get one more if the queues don't divide evenly. */
 export const averagely: AllocateStrategy = (clientId, queues, clientIds) => {
   const index = clientIds.indexOf(clientId);
   if (index < 0) return [];
@@ -26,13 +40,13 @@ export const averagelyByCircle: AllocateStrategy = (clientId, queues, clientIds)
   return index < 0 ? [] : queues.filter((_, i) => i % clientIds.length === index);
 };
 
-/** By the names in requests. */
+/** Requests name a strategy by these keys. */
 export const STRATEGIES: ReadonlyMap<string, AllocateStrategy> = new Map([
   ['AVG', averagely],
   ['AVG_BY_CIRCLE', averagelyByCircle],
 ]);
 
-/** As a queue id: any queue of the broker. */
+/** This queue id stands for any queue of the broker. */
 export const ANY_QUEUE = -1;
 
 /**
@@ -59,11 +73,4 @@ export function allocateForPop(
     for (const queue of strategy(clientIds[(index + i) % clientIds.length]!, queues, clientIds)) mine.add(queue);
   }
   return [...mine];
-}
-
-/** RocketMQ: MessageQueue#compareTo. */
-export function compareQueues(a: MessageQueue, b: MessageQueue): number {
-  if (a.topic !== b.topic) return a.topic < b.topic ? -1 : 1;
-  if (a.brokerName !== b.brokerName) return a.brokerName < b.brokerName ? -1 : 1;
-  return a.queueId - b.queueId;
 }

@@ -1,0 +1,55 @@
+// The type of a message, which its properties show. A topic declares the type that it takes in its attribute
+// `message.type`. RocketMQ calls both TopicMessageType.
+//
+// As in RocketMQ, the proxy compares the two. The broker does so only with `gantryTopicMessageTypeCheck`. Neither checks
+// retry and dead-letter topics, which take messages of every type.
+
+import { nameBytes, type PropertyTable } from './properties.ts';
+import { PropertyName } from './property-names.ts';
+
+/** Each type has a bit, so that a reader can collect them in one pass over the properties. The lowest bit wins. */
+const TypeBit = { TRANSACTION: 1, DELAY: 2, FIFO: 4, PRIORITY: 8, LITE: 16 } as const;
+export type MessageTypeName = keyof typeof TypeBit | 'NORMAL';
+const TYPES = Object.keys(TypeBit) as MessageTypeName[];
+
+const BIT_OF_PROPERTY: ReadonlyMap<string, number> = new Map([
+  [PropertyName.TRAN_MSG, TypeBit.TRANSACTION],
+  [PropertyName.DELAY, TypeBit.DELAY],
+  [PropertyName.TIMER_DELIVER_MS, TypeBit.DELAY],
+  [PropertyName.TIMER_DELAY_SEC, TypeBit.DELAY],
+  [PropertyName.TIMER_DELAY_MS, TypeBit.DELAY],
+  [PropertyName.SHARDING_KEY, TypeBit.FIFO],
+  [PropertyName.PRIORITY, TypeBit.PRIORITY],
+  [PropertyName.LITE_TOPIC, TypeBit.LITE],
+]);
+const TYPE_PROPERTIES = [...BIT_OF_PROPERTY.keys()].map((name) => ({ name, bytes: nameBytes(name) }));
+
+/** Returns the bit of the type that a property shows, or 0. Without a value, it returns the bit that it could show. */
+export function typeBitOf(name: string, value: { toString(): string } = 'true'): number {
+  const bit = BIT_OF_PROPERTY.get(name) ?? 0;
+  return bit === TypeBit.TRANSACTION && value.toString().toLowerCase() !== 'true' ? 0 : bit;
+}
+
+export function typeOfBits(bits: number): MessageTypeName {
+  return bits === 0 ? 'NORMAL' : TYPES[31 - Math.clz32(bits & -bits)]!;
+}
+
+export function messageTypeOf(properties: ReadonlyMap<string, string>): MessageTypeName {
+  let bits = 0;
+  for (const [name, value] of properties) bits |= typeBitOf(name, value);
+  return typeOfBits(bits);
+}
+
+export function messageTypeIn(table: PropertyTable): MessageTypeName {
+  let bits = 0;
+  for (const { name, bytes } of TYPE_PROPERTIES) {
+    const value = table.get(bytes);
+    if (value !== undefined) bits |= typeBitOf(name, value);
+  }
+  return typeOfBits(bits);
+}
+
+/** Returns the type that the attributes of a topic declare. A topic of the type MIXED takes every message. */
+export function topicTypeOf(attributes: ReadonlyMap<string, string>): string {
+  return attributes.get('message.type') ?? 'NORMAL';
+}

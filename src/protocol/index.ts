@@ -1,0 +1,4 @@
+export * from './names.ts';
+export * as topicNames from './names.ts';
+export * from './queue-sharing.ts';
+export * from './tag-expression.ts';

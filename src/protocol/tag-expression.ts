@@ -1,0 +1,17 @@
+// A tag expression says which messages of a topic a consumer wants: `*` for all, or tags with `||` between them.
+//
+// Client and broker differ on an expression that names no tag. Gantry's client takes a blank one for `*` and refuses the
+// others. The broker, as RocketMQ's does, refuses only one that consists of bars alone, and otherwise matches nothing.
+
+/** This expression selects every message. */
+export const SUB_ALL = '*';
+
+/** Returns the tags of an expression other than `*`, each once and without the spaces around it. */
+export function tagsOf(expression: string): string[] {
+  const tags = expression.split('||').map((tag) => tag.trim());
+  return [...new Set(tags)].filter((tag) => tag !== '');
+}
+
+export function isOnlyBars(expression: string): boolean {
+  return expression.replaceAll('||', '') === '';
+}
