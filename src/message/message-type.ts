@@ -43,8 +43,9 @@ export function messageTypeOf(properties: ReadonlyMap<string, string>): MessageT
 export function messageTypeIn(table: PropertyTable): MessageTypeName {
   let bits = 0;
   for (const { name, bytes } of TYPE_PROPERTIES) {
-    const value = table.get(bytes);
-    if (value !== undefined) bits |= typeBitOf(name, value);
+    if (table.find(bytes) < 0) continue;
+    // Only one value matters, and reading a value makes a string.
+    bits |= name === PropertyName.TRAN_MSG ? typeBitOf(name, table.get(bytes)) : typeBitOf(name);
   }
   return typeOfBits(bits);
 }

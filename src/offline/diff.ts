@@ -2,11 +2,11 @@
 // Both logs are read side by side in the order of time. Of a message without a partner yet, only two numbers are kept.
 
 import { Fifo } from '../common/index.ts';
-import { isCounted, CRC_PROPERTY_NAME, type StoredMessage, toMessage } from '../message/index.ts';
+import { CRC_PROPERTY_NAME, isCounted, type StoredMessage, toMessage } from '../message/index.ts';
 import { isInternalTopic } from '../protocol/index.ts';
 import type { FinderOptions } from './select.ts';
 import type { StoreDirectory } from './store-directory.ts';
-import { LogCursor, type Damage } from './verify/index.ts';
+import { type Damage, LogCursor } from './verify/index.ts';
 
 const CONTENT = [
   'flag',

@@ -1,11 +1,15 @@
-// SEND_MESSAGE (10), SEND_MESSAGE_V2 (310), SEND_BATCH_MESSAGE (320): the hot path. RocketMQ: SendMessageProcessor.
+// Answers SEND_MESSAGE (10), SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320). This is the hot path. RocketMQ calls
+// it SendMessageProcessor.
 //
-//   scanned header ─► SendHeader ─► topic (SendTopics, by its bytes) ─► checks
-//        ─► properties like those of an earlier message: its text with other values      (send-pattern.ts)
-//        ─► a message: properties read and completed                                     (send-rules.ts)
-//        ─► a batch: stored as it came; above 256 KiB between other work                  (long-batch-sends.ts)
-//   ─► store.put ─► answer encoded, sent when the message is safe
+//   header ─► topic ─► checks of broker, topic and body ─► properties ─► checks of the properties ─┐
+//                                                                                                  │
+//      ┌─ a message like an earlier one: that one's completed properties, with new values ◄────────┤ send-pattern.ts
+//      ├─ any other message: its properties are completed, and it may be redirected ◄──────────────┤ send-rules.ts
+//      ├─ a batch: stored as it came; above 256 KiB, in steps between other work ◄─────────────────┘ long-batch-sends.ts
+//      ▼
+//   store.put ─► the answer is encoded at once, and leaves when the message is safe
 //
+// The ways part only after the checks, so a check that is added to `#handle` or `#admits` holds for every send.
 // A normal message allocates no objects: the processor reuses its header, properties, request and result.
 
 import { bufferOf, viewOf } from '../../common/index.ts';
@@ -23,7 +27,7 @@ import {
   SysFlag,
   type UniqueIds,
 } from '../../message/index.ts';
-import { isHalfTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
+import { isHalfTopic, MAX_TOPIC_LENGTH, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -157,35 +161,60 @@ export class SendMessageProcessor {
     let queueId = header.queueId;
     if (queueId < 0) queueId = this.#context.random.int(Math.max(1, topic.config!.writeQueueNums));
 
-    const pattern = header.notes?.pattern;
-    if (pattern && pattern.topic === topic && pattern.version === topic.version) {
-      this.#sendAlike(request, header, pattern, queueId);
-      return;
-    }
-    header.readProperties();
-    const sentBytes = header.propertiesEnd - header.propertiesStart;
-    if (sentBytes > MAX_PROPERTIES_BYTES) {
-      const reason = `the properties have ${sentBytes} bytes, the limit is ${MAX_PROPERTIES_BYTES}`;
-      refuseStatus(this.#context, request, PutMessageStatus.PROPERTIES_SIZE_EXCEEDED, reason);
-      return;
-    }
-    const table = this.#table;
-    table.read(header.properties, header.propertiesStart, header.propertiesEnd);
-    this.#isFifo = this.#context.stats.events !== undefined && table.find(SHARDING_KEY) >= 0;
-    if (topic.expectedType !== undefined && !this.#isOfType(request, topic.expectedType)) return;
-    if (this.#once?.begin(request, header, topic, table) === true) return;
+    const cached = header.notes?.pattern;
+    const pattern = cached && cached.topic === topic && cached.version === topic.version ? cached : undefined;
+    const table = pattern === undefined ? this.#readProperties(request, header) : pattern.fill(header);
+    if (table === undefined || !this.#admits(request, header, topic, table)) return;
+
     const sysFlag = topic.isMultiTag ? header.sysFlag | SysFlag.MULTI_TAGS : header.sysFlag;
     if (header.batch) {
       this.#sendBatch(request, header, topic, queueId, sysFlag);
       return;
     }
-    if (topic.needsKey && isBlankKey(table.get(KEYS))) {
-      refuse(this.#context, request, ResponseCode.MESSAGE_ILLEGAL, 'Required message key is missing');
-      return;
+    this.#fill(this.#put, request, header, topic, queueId, sysFlag);
+    if (pattern === undefined) this.#sendByRules(request, header, topic, table);
+    else this.#sendByPattern(request, pattern, queueId);
+  }
+
+  /** Parses the properties of a send into `#table`. Returns undefined if it has refused the send. */
+  #readProperties(request: Request, header: SendHeader): PropertyTable | undefined {
+    header.readProperties();
+    const sentBytes = header.propertiesEnd - header.propertiesStart;
+    // A send that fits a pattern needs no such check, since its text has the length of one that has passed it.
+    if (sentBytes > MAX_PROPERTIES_BYTES) {
+      const reason = `the properties have ${sentBytes} bytes, the limit is ${MAX_PROPERTIES_BYTES}`;
+      refuseStatus(this.#context, request, PutMessageStatus.PROPERTIES_SIZE_EXCEEDED, reason);
+      return undefined;
     }
+    this.#table.read(header.properties, header.propertiesStart, header.propertiesEnd);
+    this.#isFifo = this.#context.stats.events !== undefined && this.#table.find(SHARDING_KEY) >= 0;
+    return this.#table;
+  }
+
+  /** Checks the properties of a send. Returns false if it has refused the send, or has recognised it as a repeat. */
+  #admits(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
+    const expected = topic.expectedType;
+    if (expected !== undefined && messageTypeIn(table) !== expected) {
+      const types = `the expected type is ${expected}, but actual type is ${messageTypeIn(table)}`;
+      return this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, `TopicMessageType validate failed, ${types}`);
+    }
+    if (this.#once?.begin(request, header, topic, table) === true) return false;
+    if (topic.needsKey && !header.batch && isBlankKey(table.get(KEYS))) {
+      return this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, 'Required message key is missing');
+    }
+    return true;
+  }
+
+  /** Refuses the send and returns false, so that a check can end with this call. */
+  #refuse(request: Request, code: number, remark: string): false {
+    refuse(this.#context, request, code, remark);
+    return false;
+  }
+
+  /** Completes the properties of the message in `#put`, stores it, and leaves a pattern for the next one if it can. */
+  #sendByRules(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): void {
     const put = this.#put;
     const rules = this.#rules;
-    this.#fill(put, request, header, topic, queueId, sysFlag);
     put.waitStoreMsgOK = this.#waits();
     if (!rules.apply(request, header, topic, put, table)) return;
     const { uniqKey } = rules;
@@ -197,13 +226,11 @@ export class SendMessageProcessor {
     this.#putOne(request, topic, rules.queueId, id, table.valueStart(uniqKey), table.valueEnd(uniqKey), rules.more);
   }
 
-  /** Sends a message whose properties differ from an earlier message's only in some values. */
-  #sendAlike(request: Request, header: SendHeader, pattern: SendPattern, queueId: number): void {
+  /** Stores the message in `#put` with the properties of a pattern that has just been filled. */
+  #sendByPattern(request: Request, pattern: SendPattern, queueId: number): void {
     const put = this.#put;
     const { topic, text } = pattern;
-    pattern.fill(header, request.now);
-    const sysFlag = topic.isMultiTag ? header.sysFlag | SysFlag.MULTI_TAGS : header.sysFlag;
-    this.#fill(put, request, header, topic, queueId, sysFlag);
+    pattern.writeId(request.now);
     put.propertyTable = undefined;
     put.properties = text;
     put.propertiesStart = 0;
@@ -297,15 +324,6 @@ export class SendMessageProcessor {
     return true;
   }
 
-  /** Whether the current message has its topic's type. If not, refuses the send. */
-  #isOfType(request: Request, expected: string): boolean {
-    const actual = messageTypeIn(this.#table);
-    if (actual === expected) return true;
-    const remark = `TopicMessageType validate failed, the expected type is ${expected}, but actual type is ${actual}`;
-    refuse(this.#context, request, ResponseCode.MESSAGE_ILLEGAL, remark);
-    return false;
-  }
-
   #logicOf(topic: SendTopic): LogicQueue | undefined {
     return topic.mapping === undefined ? undefined : this.#logic;
   }
@@ -318,26 +336,21 @@ export class SendMessageProcessor {
     const { config, topics, clock } = this.#context;
     if (config.startAcceptSendRequestTimeStamp > 0 && clock.now() < config.startAcceptSendRequestTimeStamp) {
       const start = new Date(config.startAcceptSendRequestTimeStamp).toISOString();
-      refuse(
-        this.#context,
+      return this.#refuse(
         request,
         ResponseCode.SYSTEM_ERROR,
         `broker unable to service, until ${start} (startAcceptSendRequestTimeStamp)`,
       );
-      return false;
     }
     if (!isWriteable(config.brokerPermission) && topics.isOrderTopic(topic.name)) {
-      refuse(
-        this.#context,
+      return this.#refuse(
         request,
         ResponseCode.NO_PERMISSION,
         byBrokerPermission(`the broker[${config.brokerIP1}] sending message is forbidden`, config),
       );
-      return false;
     }
     if (topic.fault !== undefined) {
-      refuse(this.#context, request, topic.fault.code, topic.fault.remark);
-      return false;
+      return this.#refuse(request, topic.fault.code, topic.fault.remark);
     }
     if (topic.config === undefined && this.#topics.create(request, header, topic) !== undefined) {
       this.#unsaved.hold(topic.name, request);
@@ -347,44 +360,30 @@ export class SendMessageProcessor {
       const why = config.autoCreateTopicEnable
         ? `default topic ${header.defaultTopic} does not exist here or may not be inherited from`
         : 'autoCreateTopicEnable is false';
-      refuse(
-        this.#context,
+      return this.#refuse(
         request,
         ResponseCode.TOPIC_NOT_EXIST,
         `topic[${topic.name}] not exist, apply first please! (it is not created by a send: ${why}; ` +
           `create it with mqadmin updateTopic -t ${topic.name} -c ${config.brokerClusterName})`,
       );
-      return false;
     }
     if (header.queueId >= topic.queueNums) {
-      refuse(
-        this.#context,
+      return this.#refuse(
         request,
         ResponseCode.INVALID_PARAMETER,
         `request queueId[${header.queueId}] is illegal, ${topic.config} Producer: ${request.channel.remoteAddress}`,
       );
-      return false;
     }
     return true;
   }
 
   #sendBatch(request: Request, header: SendHeader, topic: SendTopic, queueId: number, sysFlag: number): void {
-    if (topic.name.length > 127) {
-      refuse(
-        this.#context,
-        request,
-        ResponseCode.MESSAGE_ILLEGAL,
-        `message topic length too long ${topic.name.length}`,
-      );
+    if (topic.name.length > MAX_TOPIC_LENGTH) {
+      this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, `message topic length too long ${topic.name.length}`);
       return;
     }
     if (topic.isRetry) {
-      refuse(
-        this.#context,
-        request,
-        ResponseCode.MESSAGE_ILLEGAL,
-        `batch request does not support retry group ${topic.name}`,
-      );
+      this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, `batch request does not support retry group ${topic.name}`);
       return;
     }
     const delay = this.#table.find(DELAY);

@@ -3,6 +3,8 @@ import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
 import { readWhole } from '../../io/index.ts';
 import { BrokerFixture } from '../broker-fixture.test.support.ts';
+import { TopicConfig } from '../topic/topic-config.ts';
+import { SendPattern } from './send-pattern.ts';
 import { Sender, type SendFields } from './sender.test.support.ts';
 
 const LOG = '/store/commitlog/00000000000000000000';
@@ -47,3 +49,72 @@ test('sends that are like earlier ones are stored and answered as if each were t
   const [one, other] = brokers.map(({ fs }) => Buffer.from(readWhole(fs, LOG)!));
   assert.ok(one!.equals(other!));
 });
+
+/** Each case names a topic's attributes, and values of equal length in bytes, so that its sends fit one pattern. */
+const CHECKED: Array<{ what: string; attributes: string[]; name: string; good: string[]; odd: string[] }> = [
+  {
+    what: 'blank keys',
+    attributes: ['+cleanup.policy', 'COMPACTION'],
+    name: 'KEYS',
+    good: ['abc', 'def'],
+    odd: ['\u3000', '   '],
+  },
+  {
+    what: 'transactions',
+    attributes: ['+message.type', 'NORMAL'],
+    name: 'TRAN_MSG',
+    good: ['none', 'ABCD'],
+    odd: ['true', 'TRUE'],
+  },
+  {
+    what: 'delay levels',
+    attributes: ['+message.type', 'MIXED'],
+    name: 'DELAY',
+    good: ['00', '-1'],
+    odd: ['03', 'xx'],
+  },
+  {
+    what: 'sharding keys',
+    attributes: ['+message.type', 'FIFO'],
+    name: '__SHARDINGKEY',
+    good: ['abc', 'def'],
+    odd: ['a\u0002b', '\u3000'],
+  },
+  {
+    what: 'ids',
+    attributes: ['+message.type', 'NORMAL'],
+    name: 'UNIQ_KEY',
+    good: ['abc', 'def'],
+    odd: ['\u3000', '\u007fé', 'a"'],
+  },
+];
+
+for (const { what, attributes, name, good, odd } of CHECKED) {
+  test(`a send that fits a pattern is checked like a first send: ${what}`, async (t) => {
+    const fill = t.mock.method(SendPattern.prototype, 'fill');
+    const outcomes = [];
+    for (const hasLayouts of [true, false]) {
+      const broker = await BrokerFixture.open({
+        broker: { gantryTopicMessageTypeCheck: true },
+        store: { mappedFileSizeCommitLog: 1024 * 1024 },
+      });
+      const { topics } = broker.context;
+      topics.load();
+      void topics.update([{ topic: new TopicConfig('T'), attributes: new Map([attributes as [string, string]]) }]);
+      topics.persistIfChanged();
+      if (!hasLayouts) broker.layouts = undefined;
+      const sender = new Sender(broker);
+      const answers = [];
+      for (const value of odd.flatMap((last) => [...good, ...good, ...good, last, ...good])) {
+        answers.push(await sender.send({ i: `${name}\u0001${value}\u0002` }));
+      }
+      assert.equal(answers[0]!.code, 0);
+      if (name === 'KEYS') assert.equal(answers[6]!.remark, 'Required message key is missing');
+      outcomes.push({ answers, log: Buffer.from(readWhole(broker.fs, LOG)!).toString('base64') });
+    }
+    assert.deepEqual(outcomes[0]!.answers, outcomes[1]!.answers);
+    assert.ok(outcomes[0]!.log === outcomes[1]!.log);
+    // Properties that need a special step never get a pattern.
+    assert.equal(fill.mock.callCount() > 0, name !== 'TRAN_MSG' && name !== 'DELAY');
+  });
+}

@@ -1,18 +1,32 @@
-// Reuses the stored properties of the previous message. Sends with the same HeaderLayout have the same property names
-// in the same places, so only the changing values are overwritten.
+// A send pattern saves parsing, completing and sorting the properties of a message that is like an earlier one.
 //
-//   header   "i":"KEYS\u00010000A1\u0002UNIQ_KEY\u00017F..0B2C\u0002"           holes: where such a value lies in the header,
-//                           ------                    --------                         where in the text, and its length
-//   text     KEYS 1 0000A1 2 MSG_REGION 1 ... 2 UNIQ_KEY 1 7F..0B2C 2 CLUSTER 1 ... 2
+// The sends of one producer are nearly identical: the same property names in the same places, and values of the same
+// lengths. The server notices that. It keeps a HeaderLayout (src/remoting) for such headers, and marks in it the bytes
+// that it has seen change as free. A header fits the layout if it differs in free bytes only, and a free byte is never
+// a quote, a backslash or a separator. So two headers that fit have the same structure.
+//
+// The first send of a layout goes through send-rules.ts. The pattern keeps the outcome, which is the text that the
+// record holds: unescaped, with the broker's own properties added, and in the order of Java's HashMap. It also notes
+// where each run of free bytes has ended up in that text. Such a place is a hole. For a later send, the bytes of each
+// hole are copied from the header, and the text is ready:
+//
+//   header   KEYS\u00010000A1\u0002UNIQ_KEY\u00017F000B2C\u0002
+//   free                   ^^                        ^^^^
+//                     ┌────┘                       ┌─┘
+//                     ▼▼                           ▼▼▼▼
+//   text     KEYS=0000A1;MSG_REGION=R;UNIQ_KEY=7F000B2C;CLUSTER=C;        (= and ; stand for the bytes 1 and 2)
+//
+// The text is checked like any other: `fill` returns a PropertyTable that points into it, and so shows the new values.
+// Only the steps of send-rules.ts are left out. That is sound because no pattern is made where these steps could have
+// another outcome for the next send:
+//
+//   - the message needed a special step, such as a delay, a transaction or a retry;
+//   - the topic may change, or a free byte lies outside the values that were kept, for example in a name;
+//   - the value of WAIT may change, or a value that may change contains an escape.
+//
+// A pattern is dropped when the table of topics changes, and when its layout gets another free byte.
 
-import {
-  copy,
-  type NameBytes,
-  nameBytes,
-  PropertyName,
-  type PropertyTable,
-  type UniqueIds,
-} from '../../message/index.ts';
+import { copy, type NameBytes, nameBytes, PropertyName, PropertyTable, type UniqueIds } from '../../message/index.ts';
 import type { SendHeader } from './send-header.ts';
 import type { SendTopic } from './send-topics.ts';
 
@@ -22,19 +36,18 @@ const LETTER_U = 0x75;
 
 export class SendPattern {
   readonly topic: SendTopic;
-  /** Of the table of topics. */
+  /** The table of topics had this version when the pattern was made. */
   readonly version: number;
   readonly waits: boolean;
   readonly hasShardingKey: boolean;
-  /** The text as it goes into the record. */
+  /** These bytes go into the record as its properties. */
   readonly text: Uint8Array;
-  /** The value of UNIQ_KEY in it. */
+  /** The value of UNIQ_KEY lies at [idStart, idEnd) in `text`. */
   readonly idStart: number;
   readonly idEnd: number;
   readonly #ids: UniqueIds | undefined;
-  /**
-   * Three numbers for the changing part of each value: its offset in the header's value, its offset in the text, and its length.
-   */
+  readonly #table = new PropertyTable();
+  /** Each hole has three numbers: its offset in the header's value, its offset in `text`, and its length. */
   readonly #holes: readonly number[];
 
   private constructor(
@@ -45,12 +58,12 @@ export class SendPattern {
     idEnd: number,
     ids: UniqueIds | undefined,
     holes: readonly number[],
-    hasShardingKey: boolean,
   ) {
     this.topic = topic;
     this.version = topic.version;
     this.waits = waits;
-    this.hasShardingKey = hasShardingKey;
+    this.#table.read(text, 0, text.length);
+    this.hasShardingKey = this.#table.find(SHARDING_KEY) >= 0;
     this.text = text;
     this.idStart = idStart;
     this.idEnd = idEnd;
@@ -59,8 +72,8 @@ export class SendPattern {
   }
 
   /**
-   * Builds the pattern of the message just stored; null if it can't be reused. `ids` is given if the broker generated
-   * its UNIQ_KEY.
+   * Builds the pattern of a message whose properties have just been completed, or returns null if it can't be reused.
+   * `ids` is given if the broker generated its UNIQ_KEY.
    */
   static of(
     header: SendHeader,
@@ -77,6 +90,7 @@ export class SendPattern {
     const text = new Uint8Array(table.bytes());
     table.write(text, 0);
     const holes: number[] = [];
+    // Every free byte must end up in a hole. This counts those that have not yet.
     let left = free.reduce((sum, byte) => sum + (byte & 1), 0);
     for (let i = 0; i < table.count; i++) {
       if (table.sourceOf(i) !== header.properties) continue;
@@ -95,24 +109,29 @@ export class SendPattern {
     if (left > 0) return null;
     const idStart = table.placeOf(uniqKey);
     const idEnd = idStart + table.valueEnd(uniqKey) - table.valueStart(uniqKey);
-    return new SendPattern(topic, waits, text, idStart, idEnd, ids, holes, table.find(SHARDING_KEY) >= 0);
+    return new SendPattern(topic, waits, text, idStart, idEnd, ids, holes);
   }
 
-  /** Updates `text` with the values from this header. */
-  fill(header: SendHeader, now: number): void {
+  /** Copies the values of a header into `text`, and returns the properties that it now holds. */
+  fill(header: SendHeader): PropertyTable {
     const holes = this.#holes;
     const { buffer, rawProperties } = header;
     for (let i = 0; i < holes.length; i += 3) {
       const from = rawProperties + holes[i]!;
       copy(buffer, from, from + holes[i + 2]!, this.text, holes[i + 1]!);
     }
+    return this.#table;
+  }
+
+  /** Gives the message a new UNIQ_KEY, if its client sends none. */
+  writeId(now: number): void {
     this.#ids?.writeNext(now, this.text, this.idStart);
   }
 }
 
 /**
- * Maps each byte of the unescaped value, and its end, to its position in the escaped text. Undefined if an escape
- * stands for several bytes.
+ * Maps each byte of the unescaped value, and its end, to its position in the escaped text. Returns undefined if an
+ * escape stands for several bytes.
  */
 function rawPlaces(buffer: Uint8Array, start: number, length: number): number[] | undefined {
   const places: number[] = [];

@@ -35,8 +35,6 @@ export interface SendTopic {
   mapping: TopicQueueMappingDetail | undefined;
   /** The type that its messages must have; undefined: any. */
   expectedType: string | undefined;
-  /** True for retry and static topics, whose messages never take the fast path. */
-  isSlow: boolean;
   /** Counts the sends to the topic. It is a private counter until the topic exists. */
   puts: TrafficCount;
 }
@@ -87,7 +85,6 @@ export class SendTopics {
       expectedType: undefined,
       isMultiTag: false,
       needsKey: false,
-      isSlow: false,
       bytes: own,
       name,
       isRetry: isRetryTopic(name),
@@ -124,7 +121,6 @@ export class SendTopics {
     topic.isMultiTag = config?.topicFilterType === 'MULTI_TAG';
     topic.expectedType = config === undefined ? undefined : expectedType(this.#context.config, config);
     topic.mapping = this.#context.mappings.find(topic.name);
-    topic.isSlow = topic.isRetry || topic.mapping !== undefined;
   }
 
   /** Creates the topic of a send, if that is allowed. An existing topic is returned unchanged. */

@@ -5,20 +5,30 @@
 // If there is a broker in this process, its server takes the client's connection, and serves it as on its own port. Only
 // the requests that concern other brokers are diverted to here.
 
+import type { Socket } from 'node:net';
 import { RemotingGuard } from '../../auth/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';
 import { messageTypeOf, parseProperties } from '../../message/index.ts';
-import { isRetryTopic, retryTopic, isRetryOrDeadLetterTopic } from '../../protocol/index.ts';
-import { type Responder, toJsonBytes, type Request, type Channel, ResponseCode, parseJson, type RemotingResponse, RemotingServer, RequestCode } from '../../remoting/index.ts';
+import { isRetryOrDeadLetterTopic, isRetryTopic, retryTopic } from '../../protocol/index.ts';
+import {
+  type Channel,
+  parseJson,
+  type RemotingResponse,
+  RemotingServer,
+  type Request,
+  RequestCode,
+  type Responder,
+  ResponseCode,
+  toJsonBytes,
+} from '../../remoting/index.ts';
 import { briefly } from '../brokers/briefly.ts';
-import { keptRequest, type KeptRequest, ClientConnections } from '../brokers/client-connections.ts';
+import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
 import { OwnLink } from '../brokers/own-broker.ts';
 import type { RelayDependencies } from '../brokers/proxy-brokers.ts';
 import { expectType } from '../messages/message-type.ts';
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
-import { routeThrough, noRouteText, proxyAddress } from './routes.ts';
-import type { Socket } from 'node:net';
+import { noRouteText, proxyAddress, routeThrough } from './routes.ts';
 
 interface Client {
   readonly channel: Channel;
