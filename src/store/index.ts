@@ -1,6 +1,6 @@
 export { ROCKSDB_TRANS_HALF_TOPIC as ROW_HALF_TOPIC } from '../protocol/index.ts';
 export { DurableMark, StoreCheckpoint } from './checkpoint/index.ts';
-export { CompactionUnit, UNIT_BYTES } from './compaction/compaction-format.ts';
+export { CompactionUnit, UNIT_BYTES as COMPACTION_UNIT_BYTES } from './compaction/compaction-format.ts';
 export { type CompactionFault, type CompactionReport, isBlankKey, verifyCompaction } from './compaction/index.ts';
 export { basesIn, logFolderOf, queueFolderOf } from './compaction/load-pairs.ts';
 export { KeyLook } from './compaction/record-copy.ts';
@@ -50,7 +50,13 @@ export { RecordProperties } from './dispatch/record-properties.ts';
 export type { LogWatcher } from './engine.ts';
 export type { AckTarget } from './flush/ack-queue.ts';
 export { IndexLayout, IndexService, keyHash, queryHash, type TopicSeeds, topicSeeds } from './index-file/index.ts';
-export { HEADER_BYTES, IndexHeader, SLOT_BYTES, timeDiffSeconds } from './index-file/index-format.ts';
+export {
+  HEADER_BYTES as INDEX_HEADER_BYTES,
+  IndexHeader,
+  SLOT_BYTES as INDEX_SLOT_BYTES,
+  timeDiffSeconds,
+  UNIT_BYTES as INDEX_UNIT_BYTES,
+} from './index-file/index-format.ts';
 export { compareSlots, headerFault, readHeader, scanUnits, UnitBlocks } from './index-file/index-scan.ts';
 export { refuseHalfChangedStore } from './interrupted-tool.ts';
 export { MAX_ENTRY_BYTES } from './ledger/entry-writer.ts';
@@ -111,5 +117,5 @@ export {
   TimerWheel,
 } from './timer/index.ts';
 export { TimerCheckpoint } from './timer/timer-checkpoint.ts';
-export { FILLER_BYTES, isFiller } from './timer/timer-format.ts';
-export { SLOTS } from './timer/timer-wheel.ts';
+export { FILLER_BYTES, isFiller, UNIT_BYTES as TIMER_UNIT_BYTES } from './timer/timer-format.ts';
+export { SLOT_BYTES as WHEEL_SLOT_BYTES, SLOTS } from './timer/timer-wheel.ts';

@@ -6,12 +6,12 @@ import type { FileSystem } from '../../io/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, type RecordView } from '../../message/index.ts';
 import {
   basesIn,
+  COMPACTION_UNIT_BYTES,
   CompactionUnit,
   KeyLook,
   logFolderOf,
   queueFolderOf,
   segmentName,
-  UNIT_BYTES,
 } from '../../store/index.ts';
 import type { Fault } from './fault.ts';
 
@@ -34,7 +34,7 @@ export class CompactionCheck {
   readonly #unit = new CompactionUnit();
   #file = -1;
   #index = 0;
-  readonly #units = new Uint8Array(BLOCK_UNITS * UNIT_BYTES);
+  readonly #units = new Uint8Array(BLOCK_UNITS * COMPACTION_UNIT_BYTES);
   readonly #unitsView = viewOf(this.#units);
   #unitsAt = 0;
   #unitsCount = 0;
@@ -71,7 +71,7 @@ export class CompactionCheck {
   /** The current unit belongs to a later message. Reports one fault for all messages missing before it. */
   #missing(queueOffset: number, physicalOffset: number): void {
     const path = this.#pathOf(this.#queueFolder, this.#file);
-    const byte = this.#index * UNIT_BYTES;
+    const byte = this.#index * COMPACTION_UNIT_BYTES;
     const last = this.faults.at(-1);
     if (last?.file === path && last.byte === byte) return;
     const missing = `that of message ${queueOffset}, at ${physicalOffset} of the log, is missing before it`;
@@ -90,7 +90,7 @@ export class CompactionCheck {
     const at = position - base;
     if (copySize !== size) {
       const reason = `it says that message ${queueOffset} has ${copySize} bytes; its record in the log has ${size}`;
-      return this.#fault(this.#pathOf(this.#queueFolder, this.#file), this.#index * UNIT_BYTES, reason);
+      return this.#fault(this.#pathOf(this.#queueFolder, this.#file), this.#index * COMPACTION_UNIT_BYTES, reason);
     }
     const from = this.#copyAt(path, at, size);
     if (from < 0) return this.#fault(path, at, `the copy of message ${queueOffset}, ${size} bytes, is not all there`);
@@ -143,15 +143,15 @@ export class CompactionCheck {
     if (this.#index < this.#unitsAt || this.#index >= this.#unitsAt + this.#unitsCount) {
       const file = this.#fs.open(this.#pathOf(this.#queueFolder, this.#file), 'read');
       try {
-        const got = file.readSync(this.#units, 0, this.#units.length, this.#index * UNIT_BYTES);
+        const got = file.readSync(this.#units, 0, this.#units.length, this.#index * COMPACTION_UNIT_BYTES);
         this.#unitsAt = this.#index;
-        this.#unitsCount = Math.floor(got / UNIT_BYTES);
+        this.#unitsCount = Math.floor(got / COMPACTION_UNIT_BYTES);
       } finally {
         file.close();
       }
       if (this.#unitsCount === 0) return false;
     }
-    return this.#unit.read(this.#unitsView, (this.#index - this.#unitsAt) * UNIT_BYTES);
+    return this.#unit.read(this.#unitsView, (this.#index - this.#unitsAt) * COMPACTION_UNIT_BYTES);
   }
 
   #pathOf(folder: string, file: number): string {

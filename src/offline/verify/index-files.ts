@@ -2,7 +2,14 @@
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { HEADER_BYTES, IndexHeader, IndexLayout, queryHash, SLOT_BYTES, UNIT_BYTES } from '../../store/index.ts';
+import {
+  INDEX_HEADER_BYTES,
+  INDEX_SLOT_BYTES,
+  INDEX_UNIT_BYTES,
+  IndexHeader,
+  IndexLayout,
+  queryHash,
+} from '../../store/index.ts';
 import { readAt } from './file-bytes.ts';
 
 export interface IndexSizes {
@@ -20,17 +27,17 @@ export function listIndexFiles(fs: FileSystem, root: string): IndexFileInfo[] {
   const names = fs.list(`${root}/index`).filter((name) => /^\d{17}$/.test(name));
   return names.sort().map((name) => {
     const path = `${root}/index/${name}`;
-    const header = IndexHeader.decode(readAt(fs, path, 0, new Uint8Array(HEADER_BYTES)));
+    const header = IndexHeader.decode(readAt(fs, path, 0, new Uint8Array(INDEX_HEADER_BYTES)));
     return { path, size: fs.stat(path)?.size ?? 0, header };
   });
 }
 
 /** A file does not state its two sizes. This tries RocketMQ's proportion of four units a slot. */
 export function guessIndexSizes(fs: FileSystem, { path, size, header }: IndexFileInfo): IndexSizes | undefined {
-  const slots = (size - HEADER_BYTES) / (SLOT_BYTES + 4 * UNIT_BYTES);
+  const slots = (size - INDEX_HEADER_BYTES) / (INDEX_SLOT_BYTES + 4 * INDEX_UNIT_BYTES);
   if (!Number.isInteger(slots) || slots < 1) return undefined;
   const position = new IndexLayout(slots, 4 * slots).unitPosition(header.unitCount);
-  const fits = peekI64(viewOf(readAt(fs, path, position, new Uint8Array(UNIT_BYTES))), 4) === header.endPhyOffset;
+  const fits = peekI64(viewOf(readAt(fs, path, position, new Uint8Array(INDEX_UNIT_BYTES))), 4) === header.endPhyOffset;
   return fits ? { maxHashSlotNum: slots, maxIndexNum: 4 * slots } : undefined;
 }
 
@@ -44,7 +51,8 @@ export function keyCandidates(
 ): number[] | undefined {
   const layout = new IndexLayout(sizes.maxHashSlotNum, sizes.maxIndexNum);
   if (file.size !== layout.fileBytes) return undefined;
-  const read = (position: number): DataView => viewOf(readAt(fs, file.path, position, new Uint8Array(UNIT_BYTES)));
+  const read = (position: number): DataView =>
+    viewOf(readAt(fs, file.path, position, new Uint8Array(INDEX_UNIT_BYTES)));
   const hash = queryHash(topic, key, 'K');
   const slot = hash % layout.slots;
   const offsets = new Set<number>();

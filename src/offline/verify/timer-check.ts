@@ -20,12 +20,12 @@ import {
   holdsRows,
   isFiller,
   isUnit,
+  TIMER_UNIT_BYTES,
   TimerLog,
   TimerMagic,
   TimerSlot,
   TimerUnit,
   TimerWheel,
-  UNIT_BYTES,
   unitOffset,
   unitSize,
 } from '../../store/index.ts';
@@ -207,7 +207,7 @@ export class TimerCheck {
         (position) => {
           settle();
           this.#unit(position, unit, log, records, walked);
-          end = position + UNIT_BYTES;
+          end = position + TIMER_UNIT_BYTES;
           return true;
         },
         unit,
@@ -229,7 +229,7 @@ export class TimerCheck {
   }
 
   #isBlank(position: number, raw: FileBytes): boolean {
-    const length = Math.min(UNIT_BYTES, raw.fileBytes - (position % raw.fileBytes));
+    const length = Math.min(TIMER_UNIT_BYTES, raw.fileBytes - (position % raw.fileBytes));
     const at = raw.at(position, length);
     return at < 0 || raw.isZero(at, length);
   }
@@ -238,17 +238,17 @@ export class TimerCheck {
     this.#strays.add(position);
     const left = raw.fileBytes - (position % raw.fileBytes);
     const { file, byte } = raw.place(position);
-    if (left < UNIT_BYTES + FILLER_BYTES)
+    if (left < TIMER_UNIT_BYTES + FILLER_BYTES)
       return this.#fault(file, byte, `it is no filler; ${left} bytes are left in the file, and no unit has room`);
     const at = raw.at(position, 16);
     const what = at < 0 ? 'nothing' : `a size of ${raw.view.getInt32(at)} and the magic ${raw.view.getInt32(at + 12)}`;
-    this.#fault(file, byte, `it is no unit: it has ${what}, and must have ${UNIT_BYTES} and 1, with 2 or 4`);
+    this.#fault(file, byte, `it is no unit: it has ${what}, and must have ${TIMER_UNIT_BYTES} and 1, with 2 or 4`);
   }
 
   /** Full files end with a filler that says how long it is. */
   #checkFillers(log: TimerLog, end: number, raw: FileBytes): void {
     for (let base = log.first; base + log.fileSize <= end; base += log.fileSize) {
-      const position = log.lastUnitOf(base) + UNIT_BYTES;
+      const position = log.lastUnitOf(base) + TIMER_UNIT_BYTES;
       const at = raw.at(position, FILLER_BYTES);
       const left = base + log.fileSize - position;
       if (at < 0 || !isFiller(raw.view, at) || raw.view.getInt32(at) === left) continue;
@@ -274,7 +274,7 @@ export class TimerCheck {
         ? this.#againstMessage(unit)
         : `it names ${size} bytes at ${offset}, where no message of ${TIMER_TOPIC} of that length lies`;
       if (wrong !== '') this.#strays.add(position);
-      else this.#newest = position + UNIT_BYTES;
+      else this.#newest = position + TIMER_UNIT_BYTES;
     }
     if (!this.#strays.has(position)) {
       this.#wheel.read(slotTime, slot);
@@ -345,7 +345,7 @@ export class TimerCheck {
     const path = this.#checkpointPath;
     const [flushPos, queueOffset] = [this.#flushPos, this.#queueOffset];
     if (flushPos === Number.POSITIVE_INFINITY) return;
-    const isBetween = (flushPos % log.fileSize) % UNIT_BYTES !== 0;
+    const isBetween = (flushPos % log.fileSize) % TIMER_UNIT_BYTES !== 0;
     if (flushPos > log.last || isBetween) {
       const why = isBetween ? 'which is within a unit of the timer log' : `the timer log ends at ${log.last}`;
       this.#fault(path, 8, `lastTimerLogFlushPos is ${flushPos}; ${why}`);

@@ -2,7 +2,7 @@
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { SLOT_BYTES, SLOTS, type TimerLog, TimerSlot, TimerUnit, type TimerWheel } from '../../store/index.ts';
+import { SLOTS, type TimerLog, TimerSlot, TimerUnit, type TimerWheel, WHEEL_SLOT_BYTES } from '../../store/index.ts';
 
 const BLOCK_SLOTS = 8192;
 /** Faults that are named. */
@@ -31,13 +31,13 @@ export function compareWheel(
   if (source === undefined) {
     const size = fs.stat(made.path)?.size;
     if (size !== undefined)
-      result.faults.push({ file: made.path, byte: 0, reason: `it has ${size} bytes, not ${SLOTS * SLOT_BYTES}` });
+      result.faults.push({ file: made.path, byte: 0, reason: `it has ${size} bytes, not ${SLOTS * WHEEL_SLOT_BYTES}` });
     return result;
   }
   const { path, position = logEnd } = source;
   const limit = Math.min(logEnd, position);
   const { precisionMs } = made;
-  const block = new Uint8Array(BLOCK_SLOTS * SLOT_BYTES);
+  const block = new Uint8Array(BLOCK_SLOTS * WHEEL_SLOT_BYTES);
   const view = viewOf(block);
   const zeros = Buffer.alloc(block.length);
   const usedBlocks = new Set<number>();
@@ -45,15 +45,15 @@ export function compareWheel(
   const slot = new TimerSlot();
   const unit = new TimerUnit();
   const fault = (index: number, reason: string): void => {
-    if (result.faults.length < MAX_FAULTS) result.faults.push({ file: path, byte: index * SLOT_BYTES, reason });
+    if (result.faults.length < MAX_FAULTS) result.faults.push({ file: path, byte: index * WHEEL_SLOT_BYTES, reason });
   };
   const file = fs.open(path, 'read');
   try {
     for (let first = 0; first < SLOTS; first += BLOCK_SLOTS) {
       const count = Math.min(BLOCK_SLOTS, SLOTS - first);
-      block.fill(0, file.readSync(block, 0, count * SLOT_BYTES, first * SLOT_BYTES));
+      block.fill(0, file.readSync(block, 0, count * WHEEL_SLOT_BYTES, first * WHEEL_SLOT_BYTES));
       if (!usedBlocks.has(first / BLOCK_SLOTS) && zeros.equals(block)) continue;
-      for (let i = 0, at = 0; i < count; i++, at += SLOT_BYTES) {
+      for (let i = 0, at = 0; i < count; i++, at += WHEEL_SLOT_BYTES) {
         const index = first + i;
         const tick = peekI64(view, at);
         const foundMs = tick * precisionMs;
