@@ -132,7 +132,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'no CRC on recovery',
-    changes: [{ file: 'store/recovery/recover.js', find: '!config.checkCRCOnRecover', replace: 'true' }],
+    changes: [{ file: 'store/recovery/damage.js', find: '!config.checkCRCOnRecover', replace: 'true' }],
   },
   {
     name: 'drop a pin: of a file that is being read',
@@ -205,7 +205,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "forget the directory's fsync: of the marker that says that the store runs",
-    changes: [{ file: 'store/load-store.js', find: 'fs.syncDirectory(root);', replace: '{}' }],
+    changes: [{ file: 'store/recovery/start.js', find: 'fs.syncDirectory(root);', replace: '{}' }],
   },
   {
     name: "forget the directory's fsync: of queue files",

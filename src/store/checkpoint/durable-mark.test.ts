@@ -15,10 +15,8 @@ function disk(): MemoryFileSystem {
 
 /** A checkpoint with its mark, as a start loads them. */
 function load(fs: MemoryFileSystem): { checkpoint: StoreCheckpoint; found: number | undefined } {
-  const checkpoint = StoreCheckpoint.load(fs, PATH);
-  const { mark, found } = DurableMark.load(fs, clock, ROOT, checkpoint.isAbsent ? undefined : checkpoint.values);
-  checkpoint.mark = mark;
-  return { checkpoint, found: found?.flushed };
+  const checkpoint = StoreCheckpoint.load(fs, PATH, (values) => DurableMark.load(fs, clock, ROOT, values));
+  return { checkpoint, found: checkpoint.mark?.found?.flushed };
 }
 
 function write(checkpoint: StoreCheckpoint, flushed: number): void {

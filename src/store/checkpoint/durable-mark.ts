@@ -31,6 +31,8 @@ interface Saved extends Durable {
 }
 
 export class DurableMark {
+  /** What the file said when it was loaded; undefined if it does not belong to the checkpoint. */
+  readonly found: Durable | undefined;
   readonly #fs: FileSystem;
   readonly #clock: Clock;
   readonly #path: string;
@@ -49,18 +51,12 @@ export class DurableMark {
     this.#path = `${folder}/durable`;
     this.#sequence = sequence;
     this.#last = last;
+    // A slot without a store time was saved when nothing was known. With a time, even 0 durable bytes are a fact.
+    this.found = last.newest === 0 ? undefined : { ...last };
   }
 
-  /**
-   * Reads the file and writes nothing. `found` is its content if it belongs to a checkpoint with these values. Without a
-   * checkpoint (undefined), the newest slot counts.
-   */
-  static load(
-    fs: FileSystem,
-    clock: Clock,
-    root: string,
-    checkpoint: readonly number[] | undefined,
-  ): { mark: DurableMark; found: Durable | undefined } {
+  /** Reads the file and writes nothing. `checkpoint` has the checkpoint's values. Without them, the newest slot counts. */
+  static load(fs: FileSystem, clock: Clock, root: string, checkpoint: readonly number[] | undefined): DurableMark {
     const folder = `${root}/gantry`;
     const bytes = readWhole(fs, `${folder}/durable`) ?? new Uint8Array(0);
     let newest: Saved | undefined;
@@ -73,9 +69,7 @@ export class DurableMark {
       if (fits && (found === undefined || saved.sequence > found.sequence)) found = saved;
     }
     const last = { flushed: found?.flushed ?? 0, newest: found?.newest ?? 0 };
-    const mark = new DurableMark(fs, clock, folder, newest?.sequence ?? 0, last);
-    // A slot without a store time was saved when nothing was known. With a time, even 0 durable bytes are a fact.
-    return { mark, found: last.newest === 0 ? undefined : { ...last } };
+    return new DurableMark(fs, clock, folder, newest?.sequence ?? 0, last);
   }
 
   /** From now on, saves use the position and the newest store time of the running log. */

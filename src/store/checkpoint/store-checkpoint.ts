@@ -13,6 +13,9 @@ import type { DurableMark } from './durable-mark.ts';
 /** Bytes of the file. */
 export const CHECKPOINT_BYTES = 4096;
 
+/** Loads the mark that belongs to a checkpoint with these values. They are undefined if there is no checkpoint. */
+type MarkLoader = (values: number[] | undefined) => DurableMark;
+
 /**
  * The six values in memory, and their file. RocketMQ: StoreCheckpoint. Version 4.9 wrote the first three fields, 5.1 to 5.3 the
  * first five. A missing field reads 0, which means "not known".
@@ -32,7 +35,7 @@ export class StoreCheckpoint {
   logicsPhysicalOffset = 0;
 
   /** Gantry's own mark, which is saved before each checkpoint. */
-  mark: DurableMark | undefined;
+  readonly mark: DurableMark | undefined;
 
   readonly path: string;
   readonly #fs: FileSystem;
@@ -43,7 +46,13 @@ export class StoreCheckpoint {
   #writing = false;
   #waiting: Done[] = [];
 
-  private constructor(fs: FileSystem, path: string, page: Uint8Array, fresh: boolean) {
+  private constructor(
+    fs: FileSystem,
+    path: string,
+    page: Uint8Array,
+    fresh: boolean,
+    loadMark: MarkLoader | undefined,
+  ) {
     this.#fs = fs;
     this.path = path;
     this.#page = page;
@@ -55,13 +64,14 @@ export class StoreCheckpoint {
     this.masterFlushedOffset = this.#field(24);
     this.confirmPhyOffset = this.#field(32);
     this.logicsPhysicalOffset = this.#field(40);
+    this.mark = loadMark?.(fresh ? undefined : this.values);
   }
 
   /**
    * Reads the file and writes nothing. Missing fields read 0, and so do values beyond 2^53, which no store can have written.
    * Bytes behind the six fields are kept. @throws GantryError IO.
    */
-  static load(fs: FileSystem, path: string): StoreCheckpoint {
+  static load(fs: FileSystem, path: string, loadMark?: MarkLoader): StoreCheckpoint {
     const page = new Uint8Array(CHECKPOINT_BYTES);
     const stat = fs.stat(path);
     if (stat !== undefined) {
@@ -72,7 +82,7 @@ export class StoreCheckpoint {
         file.close();
       }
     }
-    return new StoreCheckpoint(fs, path, page, stat === undefined);
+    return new StoreCheckpoint(fs, path, page, stat === undefined, loadMark);
   }
 
   /** The six values, in the order of the file. */

@@ -77,6 +77,8 @@ export function cutPlainToLog(
   const isKept = queue.maxPhysicalEnd <= Math.min(logEnd, dispatchFrom);
   const end = isKept ? before : provenEnd(store, queue, before, logEnd, dispatchFrom);
   if (end === before) {
+    // The saved bounds and a damaged file may disagree about the last record. Readers see the file.
+    if (!isKept) queue.maxPhysicalEnd = lastPhysicalEnd(store, queue, end);
     if (store.hasOldUnits(queue)) store.cut(queue, before, queue.maxPhysicalEnd, true);
     return;
   }

@@ -1,7 +1,7 @@
 // Cuts the log while the store is open, and everything derived from it. The disk is changed in such an order that a start in
 // between never finds a saved position that claims something already cut.
 
-import { GantryError, type Logger } from '../../common/index.ts';
+import { assert, GantryError, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
@@ -9,6 +9,7 @@ import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { cutToLog } from './cut-queues.ts';
+import { assertFitsLog } from './invariants.ts';
 import { reserveOffsets } from './unconfirmed.ts';
 
 /** What a cut needs of the flush of queues and index (flush/derived-flush.ts). */
@@ -73,6 +74,8 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     await kinds.queues.syncCuts?.();
     derived.saveBounds();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
+    assertFitsLog(options, offset);
+    assert(Math.max(log.flushed, dispatcher.dispatched) <= log.committed, 'I4: a watermark lies behind a cut', logger);
     return true;
   } catch (error) {
     // After half a cut, log and queues don't fit each other. The store takes nothing until a start has recovered it.

@@ -5,7 +5,7 @@ import type { FileSystem } from '../../io/index.ts';
 import { TopicFolders } from './topic-folders.ts';
 
 const QUEUE_FOLDERS = ['consumequeue', 'batchconsumequeue'];
-const MAX_NAMES_TOLD = 10;
+const MAX_NAMES_SHOWN = 10;
 
 /** A folder that may hold the units of two topics. */
 export interface SharedFolder {
@@ -46,18 +46,17 @@ export function sharingText({ owner, topic }: SharedFolder): string {
 export function reportNames(fs: FileSystem, root: string, logger: Logger): void {
   if (!(fs instanceof TopicFolders)) return;
   const id = 'names-unfit-for-disk';
-  fs.onEscaped = () => {
+  fs.watchEscaped(() => {
     const topics = QUEUE_FOLDERS.flatMap((kind) => [...fs.escapedIn(`${root}/${kind}`)]);
     if (topics.length === 0) return clearFinding(logger, id);
-    const more = topics.length > MAX_NAMES_TOLD ? ` and ${topics.length - MAX_NAMES_TOLD} more` : '';
+    const more = topics.length > MAX_NAMES_SHOWN ? ` and ${topics.length - MAX_NAMES_SHOWN} more` : '';
     raiseFinding(logger, {
       id,
       severity: 'note',
       text:
-        `The store's disk cannot hold these names, or tell them from others: ${topics.slice(0, MAX_NAMES_TOLD).join(', ')}${more}. ` +
+        `The store's disk cannot hold these names, or tell them from others: ${topics.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}. ` +
         'Gantry keeps their queues in folders with other names, where a Java broker would not find them.',
       advice: 'Before a Java broker starts on this store, move their messages to other topics and delete them.',
     });
-  };
-  fs.onEscaped();
+  });
 }

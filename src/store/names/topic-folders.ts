@@ -41,8 +41,7 @@ export function nameRulesOf(fs: FileSystem): NameRules {
 
 export class TopicFolders implements FileSystem {
   readonly rules: NameRules;
-  /** Called when a topic gets a folder with an escaped name, or loses it. */
-  onEscaped: () => void = () => {};
+  readonly #watchers: Array<() => void> = [];
   readonly #fs: FileSystem;
   readonly #root: string;
   /** By path. Each is read from the disk when it is first needed. */
@@ -52,6 +51,16 @@ export class TopicFolders implements FileSystem {
     this.#fs = fs;
     this.#root = root;
     this.rules = rules;
+  }
+
+  /** Calls `watcher` now, and whenever a topic gets a folder with an escaped name or loses it. */
+  watchEscaped(watcher: () => void): void {
+    this.#watchers.push(watcher);
+    watcher();
+  }
+
+  #escapedChanged(): void {
+    for (const watcher of this.#watchers) watcher();
   }
 
   covers(path: string): boolean {
@@ -165,7 +174,7 @@ export class TopicFolders implements FileSystem {
     if (!this.#isEscaped(parent, topic)) parent.plain.set(foldName(this.rules, topic), topic);
     else if (!parent.escaped.has(topic)) {
       parent.escaped.add(topic);
-      this.onEscaped();
+      this.#escapedChanged();
     }
   }
 
@@ -175,7 +184,7 @@ export class TopicFolders implements FileSystem {
     if (rest !== '') return;
     const parent = this.#parent(folder);
     if (!this.#isEscaped(parent, topic)) parent.plain.delete(foldName(this.rules, topic));
-    else if (parent.escaped.delete(topic)) this.onEscaped();
+    else if (parent.escaped.delete(topic)) this.#escapedChanged();
   }
 
   #forgetBelow(path: string): void {

@@ -77,10 +77,6 @@ export interface QueueBounds {
   known: boolean;
   /** Gantry must have saved the file, and it can't be used. Only the whole log can tell then which queues there were. */
   lost: boolean;
-  /** Set by the QueueLoader: why all plain queues are built again. */
-  anew?: string;
-  /** Set by the QueueLoader: the checkpoint row of RocksDB. `isAlone`: Java kept no other checkpoint of the queues. */
-  database?: { checkpoint: number; isAlone: boolean };
   /** Topics that were deleted since are left out. */
   queues: BoundsByQueue;
   /**
@@ -149,12 +145,9 @@ function savedForm(bounds: BoundsByQueue): SavedBounds {
   return Object.fromEntries(Array.from(bounds, ([topic, queues]) => [topic, ofTopic(queues)]));
 }
 
-/** Every saved bound of a store, the earlier ones last. */
-export function* eachBound({
-  queues,
-  earlier,
-}: Pick<QueueBounds, 'queues' | 'earlier'>): Generator<[topic: string, queueId: number, bound: QueueBound]> {
-  for (const bounds of [queues, earlier]) {
+/** Yields every bound of the tables, in their order. */
+export function* eachBound(...tables: BoundsByQueue[]): Generator<[topic: string, queueId: number, bound: QueueBound]> {
+  for (const bounds of tables) {
     for (const [topic, ofTopic] of bounds) for (const [queueId, bound] of ofTopic) yield [topic, queueId, bound];
   }
 }

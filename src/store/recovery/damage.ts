@@ -9,20 +9,18 @@
 // All this happens before the first change on disk, so a refused start leaves every file as it was; only a slow check notes its
 // progress. RocketMQ cuts the log at the first bad record, whatever stands behind it (`gantryDamagedRecord=cut`).
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
-import type { RecordView, Verify } from '../../message/index.ts';
-import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
-import type { QueueStore } from '../consume-queue/index.ts';
+import { GantryError } from '../../common/index.ts';
+import { type RecordView, Verify } from '../../message/index.ts';
+import type { Durable } from '../checkpoint/index.ts';
 import { bytesAt, type DamagedRun, damagedRun, nextSound, recordLike } from '../scan/resync.ts';
 import { type ScanResult, scanLog, scanProgress } from '../scan/scan-log.ts';
-import type { ShareParser } from '../scan/share-parser.ts';
-import { type SegmentFile, segmentAt } from '../segment/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
+import { segmentAt } from '../segment/index.ts';
 import { CheckedRanges } from './checked-ranges.ts';
 import { type Placeholder, placeholdersFor } from './placeholders.ts';
+import type { StartPlan } from './plan.ts';
 import { QueueTrails } from './queue-trails.ts';
 import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
+import type { FoundStore } from './survey.ts';
 
 /**
  * In a store that Java left, a sound record proves that earlier bad bytes were durable. It is searched in so many bytes behind
@@ -30,26 +28,8 @@ import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
  */
 const SEARCH_BYTES = 8 * 1024 * 1024;
 
-export interface DamageInput {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
-  config: MessageStoreConfig;
-  root: string;
-  files: SegmentFile[];
-  queues: QueueStore;
-  checkpoint: StoreCheckpoint;
-  /** How far Gantry had synced the log; undefined if another broker wrote it last. Then Java's checkpoint decides. */
-  durable: Durable | undefined;
-  verify: Verify;
-  /** Threads that parse the log; undefined if the settings don't ask for them. */
-  parser: ShareParser | undefined;
-  /** Milliseconds between two notes of the progress. */
-  saveEveryMs: number;
-}
-
 /** All damage from one position of the log on, and what stands behind the first damaged place. */
-interface Survey {
+interface DamageMap {
   runs: DamagedRun[];
   trails: QueueTrails;
   /** Store time of the last sound record before each run. */
@@ -63,7 +43,12 @@ interface Survey {
 }
 
 export class DamageCheck {
-  readonly #input: DamageInput;
+  /** How thoroughly this check and the scan of the start check each record. */
+  readonly verify: Verify;
+  readonly #input: FoundStore;
+  readonly #plan: StartPlan;
+  /** How far Gantry had synced the log. If another broker wrote last, it is undefined, and the checkpoint's time decides. */
+  #durable: Durable | undefined;
   readonly #noted: CheckedRanges;
   /** Records that an earlier start was about to write over damaged ones when it was killed. */
   #planned: readonly Placeholder[];
@@ -73,15 +58,20 @@ export class DamageCheck {
   records = 0;
   readonly last: { physicalOffset: number; storeTimestamp: number } = { physicalOffset: -1, storeTimestamp: 0 };
   /** Damaged records were replaced: everything derived from the log must be built again from here on. */
-  mendedFrom: number = Number.POSITIVE_INFINITY;
+  replacedFrom: number = Number.POSITIVE_INFINITY;
   /** The replaced bytes, for the report. */
   readonly skipped: Array<{ offset: number; bytes: number; records: number }> = [];
 
-  constructor(input: DamageInput) {
+  constructor(input: FoundStore, plan: StartPlan) {
+    const { config } = input;
+    const crc = config.forceVerifyPropCRC ? Verify.PROPERTY_CRC : Verify.BODY_CRC;
+    this.verify = !config.checkCRCOnRecover ? Verify.STRUCTURE : crc;
     this.#input = input;
-    this.#noted = new CheckedRanges(input.fs, input.root, `${input.checkpoint.physicMsgTimestamp} ${input.verify}`);
+    this.#plan = plan;
+    this.#durable = input.durable;
+    this.#noted = new CheckedRanges(input.fs, input.root, `${input.checkpoint.physicMsgTimestamp} ${this.verify}`);
     this.#planned = plannedSkip(input.fs, input.root, input.checkpoint);
-    this.mendedFrom = this.#planned[0]?.start ?? Number.POSITIVE_INFINITY;
+    this.replacedFrom = this.#planned[0]?.start ?? Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -89,16 +79,16 @@ export class DamageCheck {
    * gantryDamagedRecord decides: the start is refused, or the record is replaced.
    * @throws GantryError STORE_DAMAGED, with nothing changed; IO, DISK_FULL.
    */
-  async look(from: number): Promise<void> {
-    const { config, files } = this.#input;
-    if (config.gantryDamagedRecord === 'cut') return;
+  async check(from: number): Promise<void> {
+    const { files } = this.#input;
+    if (this.#plan.onDamage === 'cut') return;
     const { checked } = this;
     const limit = checked.to > checked.from ? checked.from : Number.POSITIVE_INFINITY;
     if (from >= limit) return;
     const first = await this.#findFirst(from, limit);
     if (first !== undefined) {
-      const survey = await this.#survey(from, first.offset);
-      if (config.gantryDamagedRecord === 'refuse') throw this.#refusal(survey);
+      const survey = await this.#survey(from, first);
+      if (this.#plan.onDamage === 'refuse') throw this.#refusal(survey);
       this.#skip(survey);
     } else writePlanned(files, this.#planned, this.#propertyCrc);
     this.#planned = [];
@@ -106,8 +96,8 @@ export class DamageCheck {
     this.checked = { from, to: limit === Number.POSITIVE_INFINITY ? end : checked.to };
   }
 
-  /** Call this when the index has been cut to `mendedFrom`. @throws GantryError IO. */
-  end(): void {
+  /** Call this when the index has been cut to `replacedFrom`. @throws GantryError IO. */
+  endReplacing(): void {
     endSkip(this.#input.fs, this.#input.root);
   }
 
@@ -128,13 +118,14 @@ export class DamageCheck {
 
   /** Whether a record is known to have been synced: by Gantry's mark, or else by the checkpoint's time. */
   wasDurable({ physicalOffset, storeTimestamp }: RecordView): boolean {
-    const { durable, checkpoint } = this.#input;
+    const { checkpoint } = this.#input;
+    const durable = this.#durable;
     return durable === undefined ? storeTimestamp < checkpoint.physicMsgTimestamp : physicalOffset < durable.flushed;
   }
 
   /** Records below this offset were synced, so no power cut can have torn them. */
   get tornFrom(): number {
-    return this.#input.durable?.flushed ?? 0;
+    return this.#durable?.flushed ?? 0;
   }
 
   get #propertyCrc(): boolean {
@@ -146,16 +137,22 @@ export class DamageCheck {
   #reached = 0;
 
   /** Finds the first bad record in [from, limit) that was durable. */
-  async #findFirst(from: number, limit: number): Promise<{ offset: number } | undefined> {
-    const { files, durable, verify, checkpoint, clock, logger, saveEveryMs } = this.#input;
+  async #findFirst(from: number, limit: number): Promise<number | undefined> {
+    const { files, checkpoint, clock, logger, saveEveryMs } = this.#input;
+    const durable = this.#durable;
     const to = Math.min(limit, durable?.flushed ?? Number.POSITIVE_INFINITY);
     const javaTime = checkpoint.physicMsgTimestamp;
-    const { last } = this;
+    const { last, verify } = this;
     let newest = 0;
     let records = 0;
     let passed = false;
     const at = this.#resumeAt(from, to);
-    const told = scanProgress(clock, logger, Math.min(to, files.at(-1)!.end) - at, 'what was durable is looked at');
+    const showProgress = scanProgress(
+      clock,
+      logger,
+      Math.min(to, files.at(-1)!.end) - at,
+      'what was durable is looked at',
+    );
     let soundTo = at;
     let saveAt = clock.monotonic() + saveEveryMs;
     const save = (): void => {
@@ -185,7 +182,7 @@ export class DamageCheck {
       },
       progress: (scanned) => {
         if (soundTo > at && clock.monotonic() >= saveAt) save();
-        return told(scanned);
+        return showProgress(scanned);
       },
     });
     if (isSlow && soundTo > at) save();
@@ -193,16 +190,16 @@ export class DamageCheck {
     this.records += records;
     if (durable === undefined) {
       if (passed || scan.end >= limit) return undefined;
-      return this.#wasStoredBy(javaTime, scan.end, newest) ? { offset: scan.end } : undefined;
+      return this.#wasStoredBy(javaTime, scan.end, newest) ? scan.end : undefined;
     }
     if (scan.fillerEnd >= to) return undefined;
     if (newest > durable.newest) {
       logger.info(`another broker has written to the log below ${durable.flushed}: our own mark does not count`);
-      this.#input.durable = undefined;
+      this.#durable = undefined;
       this.records -= records;
       return this.#findFirst(from, limit);
     }
-    return this.#isLostTail(scan.end, durable.flushed) ? undefined : { offset: scan.end };
+    return this.#isLostTail(scan.end, durable.flushed) ? undefined : scan.end;
   }
 
   /** Where the check of [from, to) begins: behind what earlier starts have checked, if the log is still that long. */
@@ -216,7 +213,8 @@ export class DamageCheck {
    * the start would protect nothing then. The rest is cut and kept aside like any torn tail, and the loss is logged.
    */
   #isLostTail(offset: number, flushed: number): boolean {
-    const { files, verify } = this.#input;
+    const { files } = this.#input;
+    const { verify } = this;
     for (const file of files) {
       if (file.end <= offset) continue;
       const from = Math.max(offset + 1, file.base);
@@ -235,7 +233,8 @@ export class DamageCheck {
    * durable then.
    */
   #wasStoredBy(time: number, offset: number, newest: number): boolean {
-    const { files, verify, fs, root } = this.#input;
+    const { files, fs, root } = this.#input;
+    const { verify } = this;
     const at = files.findIndex((file) => offset < file.end);
     if (at < 0) return false;
     // Java's DLedger does not erase what it cuts, so older records may lie behind the newest one.
@@ -259,11 +258,13 @@ export class DamageCheck {
   }
 
   /** Reads the whole log from `from` on, past all damaged places. */
-  async #survey(from: number, damagedAt: number): Promise<Survey> {
-    const { files, durable, verify, queues, checkpoint } = this.#input;
-    const survey: Survey = {
+  async #survey(from: number, damagedAt: number): Promise<DamageMap> {
+    const { files, kinds, checkpoint } = this.#input;
+    const durable = this.#durable;
+    const { verify } = this;
+    const survey: DamageMap = {
       runs: [],
-      trails: new QueueTrails(queues, from),
+      trails: new QueueTrails(kinds.queues, from),
       times: [],
       lastBefore: -1,
       lastTime: 0,
@@ -312,8 +313,9 @@ export class DamageCheck {
     }
   }
 
-  #refusal({ runs, behind }: Survey): GantryError {
-    const { root, durable, checkpoint } = this.#input;
+  #refusal({ runs, behind }: DamageMap): GantryError {
+    const { root, checkpoint } = this.#input;
+    const durable = this.#durable;
     const first = runs[0]!;
     const proof =
       durable !== undefined
@@ -326,28 +328,25 @@ export class DamageCheck {
         : `${behind.records} sound records (${behind.bytes} bytes, stored ${time(behind.first)} to ${time(behind.last)}) lie behind it`;
     return new GantryError(
       'STORE_DAMAGED',
-      `${first.file.path}: byte ${first.start - first.file.base} (offset ${first.start}): ${first.reason}, ${proof}${more}; ${what}. ` +
+      `${describeRun(first)}, ${proof}${more}; ${what}. ` +
         'Nothing was changed. Restore the file from a copy, or set gantryDamagedRecord=skip, which puts a marked record in its place and keeps ' +
         `what lies behind it, or =cut, which cuts the log there, as RocketMQ does, and keeps the bytes in ${root}/gantry/cut`,
     );
   }
 
-  #skip(survey: Survey): void {
-    const { root, config, fs, logger } = this.#input;
+  #skip(survey: DamageMap): void {
+    const { logger } = this.#input;
     const first = survey.runs[0]!;
-    const shared =
-      config.brokerRole !== 'ASYNC_MASTER'
-        ? `brokerRole is ${config.brokerRole}`
-        : fs.list(root).find((name) => name === 'epochFileCheckpoint' || name.startsWith('dledger-'));
+    const shared = this.#plan.sharedBecause;
     if (shared !== undefined) {
       throw new GantryError(
         'STORE_DAMAGED',
-        `${first.file.path}: byte ${first.start - first.file.base} (offset ${first.start}): ${first.reason}; gantryDamagedRecord=skip is ` +
+        `${describeRun(first)}; gantryDamagedRecord=skip is ` +
           `refused, since others have the same log (${shared}) and theirs would differ: take the bytes from them, or set it to cut`,
       );
     }
     const runs = survey.runs.filter((run) => run.end > run.start);
-    if (survey.isOpen && this.#input.durable === undefined) runs.pop();
+    if (survey.isOpen && this.#durable === undefined) runs.pop();
     if (survey.isOpen)
       logger.warn(`nothing sound stands behind offset ${survey.runs.at(-1)!.start}: the log ends there`);
     if (runs.length === 0) return;
@@ -359,7 +358,7 @@ export class DamageCheck {
       (run) => times.get(run) || survey.behind.first,
       propertyCrc,
     );
-    this.mendedFrom = Math.min(this.mendedFrom, first.start);
+    this.replacedFrom = Math.min(this.replacedFrom, first.start);
     skipRuns(this.#input, runs, placeholders, propertyCrc, survey);
     for (const run of runs) {
       const inRun = placeholders.filter(
@@ -370,11 +369,15 @@ export class DamageCheck {
         ({ topic, queueId, queueOffset }) => `${topic} queue ${queueId} offset ${queueOffset}`,
       );
       logger.warn(
-        `${run.file.path}: byte ${run.start - run.file.base} (offset ${run.start}): ${run.reason}; ${run.end - run.start} bytes are ` +
+        `${describeRun(run)}; ${run.end - run.start} bytes are ` +
           `skipped: ${messages.slice(0, 10).join(', ') || 'a filler'}${messages.length > 10 ? ` and ${messages.length - 10} more` : ''}`,
       );
     }
   }
+}
+
+function describeRun({ file, start, reason }: DamagedRun): string {
+  return `${file.path}: byte ${start - file.base} (offset ${start}): ${reason}`;
 }
 
 function time(ms: number): string {

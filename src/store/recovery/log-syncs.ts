@@ -1,5 +1,6 @@
 // After a crash, the bytes that a start finds in the log may be in the system's memory only. They count as durable once synced.
 
+import type { FileSystem } from '../../io/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
 /** Syncs the files of the CommitLog, one after the other, while the log is scanned. */
@@ -16,7 +17,11 @@ export class LogSyncs {
 
   /** Also syncs the files from index `from` on. */
   also(from: number): void {
-    this.#last = this.#chain(this.#last, this.#files.slice(from, this.#from));
+    for (const file of this.#files.slice(from, this.#from)) {
+      this.#last = this.#last.then(() => (this.#stopped ? undefined : sync(file)));
+    }
+    // `ended` reports the failure. Until somebody calls it, the rejection must not count as unhandled.
+    this.#last.catch(() => {});
     this.#from = from;
   }
 
@@ -25,18 +30,16 @@ export class LogSyncs {
     return this.#last;
   }
 
+  /** Waits for all syncs, and makes the names of the files durable too. @throws GantryError IO, DISK_FULL. */
+  async finish({ fs, logFolder }: { fs: FileSystem; logFolder: string }): Promise<void> {
+    await this.#last;
+    fs.syncDirectory(logFolder);
+  }
+
   /** Starts no further sync. Resolves when the running one has ended. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#last.catch(() => {});
-  }
-
-  #chain(before: Promise<void>, files: readonly SegmentFile[]): Promise<void> {
-    let last = before;
-    for (const file of files) last = last.then(() => (this.#stopped ? undefined : sync(file)));
-    // `ended` reports the failure. Until somebody calls it, the rejection must not count as unhandled.
-    last.catch(() => {});
-    return last;
   }
 }
 

@@ -3,14 +3,16 @@
 
 import { GantryError } from '../../common/index.ts';
 import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
-import type { QueueBounds } from '../notes/queue-bounds.ts';
 
 export interface StoreTraces {
   root: string;
   logFolder: string;
-  checkpoint: StoreCheckpoint;
+  checkpoint: Pick<
+    StoreCheckpoint,
+    'isAbsent' | 'confirmPhyOffset' | 'logicsPhysicalOffset' | 'physicMsgTimestamp' | 'logicsMsgTimestamp'
+  >;
   durable: Durable | undefined;
-  bounds: QueueBounds;
+  bounds: { logMinimum: number };
 }
 
 /**

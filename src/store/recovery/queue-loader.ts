@@ -25,7 +25,6 @@ import {
   ROCKSDB,
   RocksDbQueues,
   removeQueueDatabase,
-  SIDE_NAMES,
   topicFolders,
 } from '../consume-queue/index.ts';
 import { nameRulesOf, TopicFolders } from '../names/index.ts';
@@ -35,6 +34,7 @@ import { noBounds, type QueueBounds } from '../notes/queue-bounds.ts';
 import { DamageNote, type QueueSides, readQueueSides, saveQueueSides } from '../notes/queue-sides.ts';
 import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import { planSides } from './plan-sides.ts';
 import { QueueEnds } from './recover-queues.ts';
 import { findShortTwins, trimTwins } from './recover-twins.ts';
 import { SurveyedSide } from './survey-sides.ts';
@@ -46,7 +46,7 @@ export interface QueueLoaderOptions {
   config: MessageStoreConfig;
   root: string;
   cache: ReadCache;
-  /** Gets what the queues on disk tell recovery. */
+  /** The loader corrects them with what the queues on disk show. */
   bounds: QueueBounds;
   deleted: DeletedTopics;
   clean: boolean;
@@ -55,14 +55,27 @@ export interface QueueLoaderOptions {
   claim: number;
   hasLog: boolean;
   logMinimum: number;
+  onDamagedDatabase: () => void;
+}
+
+/** What the sides on disk tell the plan of the start. */
+export interface SideFindings {
+  /** Why all plain queues are built again. */
+  rebuildReason?: string | undefined;
+  /** The checkpoint that RocksDB keeps in a row. `isAlone` means that Java kept no other checkpoint of the queues. */
+  database?: { checkpoint: number; isAlone: boolean };
+}
+
+export interface LoadedQueues {
+  readonly queues: QueueStore;
+  readonly ends: QueueEnds;
+  readonly findings: SideFindings;
 }
 
 export class QueueLoader {
-  /** Both are there after `load`. */
-  queues!: QueueStore;
-  ends!: QueueEnds;
   /** Whether the database has turned out to be damaged since this start began. */
-  metDamage = false;
+  #metDamage = false;
+  readonly #findings: SideFindings = {};
   readonly #options: QueueLoaderOptions;
   readonly #layout: QueueLayout;
   readonly #folder: string;
@@ -93,7 +106,7 @@ export class QueueLoader {
   }
 
   /** @throws GantryError CONFIG_VALUE, CONFIG_UNSUPPORTED, STORE_FILE_SIZE, STORE_DAMAGED, IO. */
-  async load(): Promise<void> {
+  async load(): Promise<LoadedQueues> {
     const { fs, root, config, bounds, logMinimum, isOurs } = this.#options;
     const { sides, leader, lightLeader } = this.#layout;
     const rocksDb = this.#rocksDb;
@@ -103,22 +116,22 @@ export class QueueLoader {
     if (sides.includes(FILES))
       this.#files.load((topic) => this.#keepsFolder(topic) && !(isLightApart && isLightQueue(topic)));
     // The saved bounds are those of the leading side.
-    this.ends = this.#findEnds(this.#files, leader === FILES ? config.gantryQueuesLookedAt : Number.POSITIVE_INFINITY);
-    for (const [topic, ends] of this.#surveyedEnds) bounds.queues.set(topic, ends);
+    const ends = this.#findEnds(this.#files, leader === FILES ? config.gantryQueuesLookedAt : Number.POSITIVE_INFINITY);
+    for (const [topic, ofTopic] of this.#surveyedEnds) bounds.queues.set(topic, ofTopic);
     if (rocksDb !== undefined && this.#keepsDatabase) {
       rocksDb.load(logMinimum, this.#saved !== undefined);
       // Our checkpoint row can be durable before the log is. So it counts alone only if Gantry never ran here.
       const isAlone = sides.length === 1 && !isOurs && readQueueSides(fs, root) === undefined;
-      if (leader === ROCKSDB && !bounds.known) bounds.database = { checkpoint: rocksDb.checkpoint, isAlone };
+      if (leader === ROCKSDB && !bounds.known) this.#findings.database = { checkpoint: rocksDb.checkpoint, isAlone };
     }
-    this.queues =
+    const queues =
       sides.length === 1
         ? (rocksDb ?? this.#files)
         : new CombinedQueues({ default: this.#files, defaultRocksDB: rocksDb! }, this.#layout);
     const blocked = [...bounds.queues.keys(), ...Array.from(rocksDb?.all() ?? [], ({ topic }) => topic)].find((topic) =>
       this.#clashes(topic),
     );
-    if (blocked === undefined) return;
+    if (blocked === undefined) return { queues, ends, findings: this.#findings };
     const advice = 'run gantry store migrate on the stopped store';
     throw new GantryError(
       'CONFIG_VALUE',
@@ -149,43 +162,24 @@ export class QueueLoader {
     const { leader } = this.#layout;
     // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
     if (!isOurs) Object.assign(bounds, noBounds());
-    const exists = {
-      default: topicFolders(fs, this.#folder).length > 0,
-      defaultRocksDB: this.#isSeparate !== undefined && !this.#note.exists,
-    };
-    const present = QUEUE_SIDES.filter((side) => exists[side]);
+    const hasDatabase = this.#isSeparate !== undefined && !this.#note.exists;
+    const present = QUEUE_SIDES.filter((side) =>
+      side === ROCKSDB ? hasDatabase : topicFolders(fs, this.#folder).length > 0,
+    );
     const needsSurvey =
       present.some((side) => side !== leader) &&
       (this.#saved === undefined || (!bounds.known && !this.#saved.whole.includes(leader)));
     const surveyed = needsSurvey ? await this.#survey(present) : undefined;
     const state = this.#saved ?? surveyed ?? { whole: present, inUse: [], filesLackLight: false };
-    const whole = state.whole.filter((side) => exists[side]);
     // A side that has led before is built again, even if the lack of a checkpoint makes the note doubtful.
     const inUse = [...state.inUse, ...(readQueueSides(fs, this.#options.root)?.inUse ?? [])];
-    if (hasLog) this.#refuseEarlySwitch({ ...state, whole, inUse });
-    const keeps = (side: QueueSide): boolean =>
-      // After a crash, no checkpoint tells which of the units that were copied into files are sound.
-      whole.includes(side) ||
-      (state.filling === side && side !== leader && exists[side] && (clean || side === ROCKSDB));
-    this.#keepsDatabase = keeps(ROCKSDB);
-    this.#keepsFolder = (topic) => keeps(FILES) && !(state.filesLackLight && isLightQueue(topic));
-    if (keeps(leader) || !hasLog) return;
-    bounds.anew = `the queues in ${SIDE_NAMES[leader]} are missing or out of date`;
-    logger.warn(`${bounds.anew}: they are built from the log`);
-  }
-
-  #refuseEarlySwitch({ whole, inUse }: QueueSides): void {
-    const { sides, leader, reader } = this.#layout;
-    const side = [leader, reader].find((each) => !whole.includes(each) && !inUse.includes(each));
-    if (side === undefined || whole.length === 0 || (sides.length === 1 && this.#saved?.filling !== side)) return;
-    const other = otherSide(side);
-    throw new GantryError(
-      'CONFIG_VALUE',
-      `the queues in ${SIDE_NAMES[side]} are not complete yet, and cannot ${side === leader ? 'give out offsets' : 'serve reads'}. ` +
-        `Start with storeType=default, rocksdbCQDoubleWriteEnable=true, combineAssignOffsetCQType=${other} and ` +
-        `combineCQPreferCQType=${other}, and switch when the log says "the queues are complete". ` +
-        `Or run gantry store migrate --to ${side === FILES ? 'file' : 'rocksdb'} now`,
-    );
+    const isNoted = this.#saved !== undefined;
+    const plan = planSides({ layout: this.#layout, present, state: { ...state, inUse }, isNoted, clean, hasLog });
+    if (plan.refusal !== undefined) throw new GantryError('CONFIG_VALUE', plan.refusal);
+    this.#keepsDatabase = plan.keep.includes(ROCKSDB);
+    this.#keepsFolder = (topic) => plan.keep.includes(FILES) && !(state.filesLackLight && isLightQueue(topic));
+    this.#findings.rebuildReason = plan.rebuildReason;
+    if (plan.rebuildReason !== undefined) logger.warn(`${plan.rebuildReason}: they are built from the log`);
   }
 
   /** Compares the sides on disk, through stores of its own. */
@@ -213,7 +207,7 @@ export class QueueLoader {
       if (isAnew || lacks(lightLeader, true)) addEnds(true);
       if (!bounds.known) bounds.logMinimum = logMinimum;
       // Light queues may have gone to the database only.
-      if (config.enableLmq && !isOurs) bounds.database = { checkpoint: rocksDb.checkpoint, isAlone: false };
+      if (config.enableLmq && !isOurs) this.#findings.database = { checkpoint: rocksDb.checkpoint, isAlone: false };
       // After a crash, a side may be short although it was complete and in use.
       return { whole, filling: ROCKSDB, inUse: clean ? [] : present, filesLackLight: lacks(FILES, true) };
     } finally {
@@ -248,7 +242,7 @@ export class QueueLoader {
     }
   }
 
-  async beginChanges(): Promise<void> {
+  async beginChanges({ queues, ends }: LoadedQueues): Promise<void> {
     const { fs, logMinimum } = this.#options;
     if (this.#knowsRocksDb && this.#layout.sides.includes(FILES)) {
       const stale = topicFolders(fs, this.#folder).filter((topic) => !this.#keepsFolder(topic));
@@ -260,8 +254,8 @@ export class QueueLoader {
       this.#note.remove();
     }
     await this.#rocksDb?.beginWrites();
-    this.ends.cut();
-    if (this.queues instanceof CombinedQueues) trimTwins(this.queues, logMinimum);
+    ends.cut();
+    if (queues instanceof CombinedQueues) trimTwins(queues, logMinimum);
   }
 
   /**
@@ -275,13 +269,12 @@ export class QueueLoader {
     this.#saved = state;
   }
 
-  async finish(): Promise<void> {
+  async finish({ queues }: LoadedQueues): Promise<void> {
     const { fs, root, logMinimum } = this.#options;
-    const { queues } = this;
     if (!this.#knowsRocksDb && readQueueSides(fs, root) === undefined) return;
     const fill = queues instanceof CombinedQueues ? queues.fill : undefined;
     if (queues instanceof CombinedQueues) findShortTwins(queues, logMinimum);
-    if (this.metDamage) throw new GantryError('STORE_DAMAGED', `${this.#rocksDb?.path} lacks units`);
+    if (this.#metDamage) throw new GantryError('STORE_DAMAGED', `${this.#rocksDb?.path} lacks units`);
     const state = this.#state(fill?.isLevel ?? true);
     if (JSON.stringify(state) !== JSON.stringify(this.#saved)) {
       await new Promise<void>((resolve, reject) => queues.flush((error) => (error ? reject(error) : resolve())));
@@ -308,9 +301,10 @@ export class QueueLoader {
   }
 
   #noteDamage(error: GantryError): void {
-    if (this.metDamage) return;
+    if (this.#metDamage) return;
     const { logger } = this.#options;
-    this.metDamage = true;
+    this.#metDamage = true;
+    this.#options.onDamagedDatabase();
     logger.error(`${error.message}; a start of the broker builds the queues in RocksDB again`);
     try {
       this.#note.write(error.message);

@@ -182,39 +182,6 @@ export class QueueEnds {
   }
 }
 
-/**
- * Queues that have lost their first files, although the log still has the messages. Retention also removes first files, but only
- * if all their messages are gone from the log.
- */
-export function headlessQueues(store: QueueStore, bounds: QueueBounds, logMinimum: number): ConsumeQueue[] {
-  const headless: ConsumeQueue[] = [];
-  for (const queue of store.all()) {
-    const first = queue.firstKept;
-    if (first === 0) continue;
-    const saved = bounds.queues.get(queue.topic)?.get(queue.queueId);
-    // For a queue without a saved bound: if the log still has its first file, no queue may have lost one. If all bounds are lost,
-    // nothing tells where a queue began, so every queue with messages is built again.
-    const isHeadless =
-      saved === undefined
-        ? logMinimum === 0 || (bounds.lost && queue.maxPhysicalEnd > logMinimum)
-        : saved.minOffset < first &&
-          saved.minOffset < saved.bound &&
-          (bounds.logMinimum === logMinimum ||
-            saved.minPhysicalOffset >= logMinimum ||
-            showsNoExpiry(queue, logMinimum));
-    if (isHeadless) headless.push(queue);
-  }
-  return headless;
-}
-
-/**
- * Retention has moved on since the bounds were saved, and may have removed the queue's first file. If it has, the file that is
- * first now nearly always begins with an expired message. If it begins with one that is still in the log, only the log can tell.
- */
-function showsNoExpiry(queue: ConsumeQueue, logMinimum: number): boolean {
-  return queue.files.length > 0 && queue.minPhysicalOffset >= logMinimum;
-}
-
 /** Place of the record of the view's first unit; -1 if it has none. */
 function placeOf(view: DataView): number {
   return isUnit(view, 0) && unitSize(view, 0) !== FILLER_SIZE ? unitOffset(view, 0) : -1;
@@ -298,7 +265,7 @@ export function continueExpiredQueues(
   logEnd: number = Number.POSITIVE_INFINITY,
 ): void {
   const store = kinds.queues;
-  for (const [topic, queueId, saved] of eachBound(bounds)) {
+  for (const [topic, queueId, saved] of eachBound(bounds.queues, bounds.earlier)) {
     if (!canBeFolder(topic) || kinds.isBatch(topic) === true) continue;
     const { physicalEnd } = saved;
     // Messages behind the log's end were cut, and their offsets are given again.

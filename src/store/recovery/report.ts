@@ -1,5 +1,6 @@
 // The report of a start: what it found, what it did, and how long that took.
 
+import type { Clock } from '../../common/index.ts';
 import type { Aside } from '../cut/keep-aside.ts';
 
 /** Offsets are physical. */
@@ -31,7 +32,7 @@ export interface RecoveryReport {
   phases: { queues: number; look: number; index: number; scan: number; sync: number; cut: number };
 }
 
-export function emptyReport(clean: boolean): RecoveryReport {
+export function emptyReport(clean: boolean, reason: string): RecoveryReport {
   return {
     clean,
     scannedFrom: 0,
@@ -42,7 +43,7 @@ export function emptyReport(clean: boolean): RecoveryReport {
     records: 0,
     dispatched: 0,
     queuesRebuilt: 0,
-    reason: '',
+    reason,
     damage: undefined,
     aside: undefined,
     skipped: [],
@@ -50,6 +51,34 @@ export function emptyReport(clean: boolean): RecoveryReport {
     tookMs: 0,
     phases: { queues: 0, look: 0, index: 0, scan: 0, sync: 0, cut: 0 },
   };
+}
+
+/** Measures the phases of a start, in milliseconds. */
+export class Stopwatch {
+  readonly phases: RecoveryReport['phases'] = emptyReport(true, '').phases;
+  readonly #clock: Clock;
+  readonly #started: number;
+  #phaseStarted = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#started = clock.monotonic();
+  }
+
+  get total(): number {
+    return this.#clock.monotonic() - this.#started;
+  }
+
+  /** Begins a phase. The time since the last one has ended counts only for the total. */
+  restart(): void {
+    this.#phaseStarted = this.total;
+  }
+
+  /** Ends a phase and begins the next one. */
+  end(phase: keyof RecoveryReport['phases']): void {
+    this.phases[phase] = this.total - this.#phaseStarted;
+    this.restart();
+  }
 }
 
 /** Describes a start in one line for the log. */

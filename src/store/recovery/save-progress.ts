@@ -3,39 +3,20 @@
 //
 //   sync the log ─► cut old units ─► write and sync queues and index ─► save the queues' bounds ─► write the checkpoint (I5)
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
-import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import { GantryError } from '../../common/index.ts';
+import type { Durable } from '../checkpoint/index.ts';
 import { cutToLog } from '../cut/cut-queues.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
-import type { DeletedTopics } from '../notes/deleted-topics.ts';
-import { type BoundsByQueue, eachBound, type QueueBounds, raiseBound, saveQueueBounds } from '../notes/queue-bounds.ts';
-import type { SegmentFile } from '../segment/index.ts';
+import { type BoundsByQueue, eachBound, raiseBound, saveQueueBounds } from '../notes/queue-bounds.ts';
+import type { FoundStore } from './survey.ts';
 
 /** Default of `StoreDependencies.recoverySaveMs`. */
 export const SAVE_EVERY_MS = 1000;
 /** The scan runs at least so many times as long as the last save took. */
 const REST_FACTOR = 4;
 
-export interface ProgressInput {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
-  root: string;
-  files: readonly SegmentFile[];
-  kinds: QueueKinds;
-  index: IndexService | undefined;
-  checkpoint: StoreCheckpoint;
-  deleted: DeletedTopics;
-  bounds: QueueBounds;
-  dispatcher: LogDispatcher;
-  /** Milliseconds between two saves. */
-  saveEveryMs: number;
-  /** Called in each save, before the checkpoint claims more. */
-  beforeCheckpoint: () => void;
-}
+type ProgressInput = FoundStore & { index: IndexService | undefined; dispatcher: LogDispatcher };
 
 export class ProgressSaver {
   /** Start and store time of the last record that the scan has dispatched; -1 if there is none. */
@@ -90,7 +71,7 @@ export class ProgressSaver {
   }
 
   #publish(log: Durable): void {
-    const { fs, root, files, kinds, index, checkpoint, deleted, dispatcher, beforeCheckpoint } = this.#input;
+    const { fs, root, files, kinds, index, checkpoint, deleted, dispatcher, loader } = this.#input;
     saveQueueBounds(fs, root, {
       logicsPhysicalOffset: this.lastOffset,
       queues: kinds.all(),
@@ -101,7 +82,7 @@ export class ProgressSaver {
       earlier: this.#unreached(),
       recoveryFrom: this.#recoveryFrom,
     });
-    beforeCheckpoint();
+    loader.noteProgress();
     checkpoint.logicsPhysicalOffset = this.lastOffset;
     checkpoint.logicsMsgTimestamp = this.lastTime;
     checkpoint.mark?.raise({
@@ -115,7 +96,7 @@ export class ProgressSaver {
   #unreached(): BoundsByQueue {
     const { bounds, kinds } = this.#input;
     const unreached: BoundsByQueue = new Map();
-    for (const [topic, queueId, saved] of eachBound(bounds)) {
+    for (const [topic, queueId, saved] of eachBound(bounds.queues, bounds.earlier)) {
       if ((kinds.find(topic, queueId)?.maxOffset ?? 0) < saved.bound) raiseBound(unreached, topic, queueId, saved);
     }
     return unreached;

@@ -5,7 +5,7 @@ import { type RecordView, Verify } from '../../message/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { scanLog, scanProgress } from '../scan/scan-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
-import { startByTime } from './choose-start.ts';
+import { startByTime } from './claims.ts';
 import { topicOf } from './queue-trails.ts';
 
 export interface ScanSinceOptions {

@@ -8,12 +8,13 @@
 // the fields that told it may be overwritten by then. It writes all records of `skip.json` again, since no CRC would reveal a
 // torn mark. After a later kill it finds `skip.json` and only cuts the index. RocketMQ has nothing like this.
 
-import { type Clock, type Logger, sameBytes } from '../../common/index.ts';
+import { sameBytes } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably, writeWhole } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import { bytesAt, type DamagedRun } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import { type Placeholder, placeholderBytes } from './placeholders.ts';
+import type { SavedStore } from './survey.ts';
 
 /** Index of indexMsgTimestamp among the checkpoint's values. */
 const INDEX_TIME = 2;
@@ -25,21 +26,12 @@ interface Saved {
   records: Placeholder[];
 }
 
-export interface SkipInput {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
-  root: string;
-  files: readonly SegmentFile[];
-  checkpoint: StoreCheckpoint;
-}
-
 /**
  * Writes `placeholders` over `runs`, durably. `before` has the start and store time of the last sound record before the first
  * run. @throws GantryError IO, DISK_FULL; the next start completes the work.
  */
 export function skipRuns(
-  input: SkipInput,
+  input: SavedStore,
   runs: readonly DamagedRun[],
   placeholders: readonly Placeholder[],
   propertyCrc: boolean,
@@ -133,7 +125,7 @@ export function plannedSkip(fs: FileSystem, root: string, checkpoint: StoreCheck
 }
 
 /** Copies the damaged bytes to `<root>/gantry/cut/skipped-<offset>-<time>`. The caller must sync the folder. */
-function keepRunAside({ fs, clock, root, logger }: SkipInput, run: DamagedRun): void {
+function keepRunAside({ fs, clock, root, logger }: SavedStore, run: DamagedRun): void {
   const path = `${root}/gantry/cut/skipped-${String(run.start).padStart(20, '0')}-${clock.now()}`;
   const out = fs.open(path, 'create');
   try {

@@ -16,7 +16,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
   fault('answer with too few in sync', SERVICE, 'isShort ? 0 : acked', 'acked'),
   fault('a master shows what is not confirmed', SERVICE, 'this.#confirm(acked)', 'this.#confirm(Infinity)'),
   fault('a slave shows what is not confirmed', FOLLOWER, 'Math.min(header.confirmOffset, wrote)', 'wrote'),
-  fault('a start shows what is not confirmed', 'store/recovery/recover.js', '> input.confirmed', '> Infinity'),
+  fault('a start shows what is not confirmed', 'store/recovery/replay.js', '> input.confirmed', '> Infinity'),
   fault('a slave reports before its sync', FOLLOWER, '? flushed : committed', '? committed : committed'),
   fault('follow the master of an older epoch', FOLLOWER, 'masterEpoch < newest', 'false'),
   fault('append to a log that differs', FOLLOWER, '!(await comparer.matches(offset, known))', 'false'),

@@ -1,0 +1,54 @@
+// Reads and lowers the claim of the checkpoint: the position in the log below which every record has its durable queue units.
+
+import { peekI64, viewOf } from '../../common/index.ts';
+import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
+import type { StoreCheckpoint } from '../checkpoint/index.ts';
+import type { SegmentFile } from '../segment/index.ts';
+
+/** Whether the bytes at an offset look like the head of a record. */
+export function recordBeginsAt(file: SegmentFile, offset: number): boolean {
+  const head = new Uint8Array(PHYSICAL_OFFSET_AT + 8);
+  if (file.handle().readSync(head, 0, head.length, offset - file.base) < head.length) return false;
+  const view = viewOf(head);
+  const magic = view.getInt32(4);
+  return (magic === MAGIC_V1 || magic === MAGIC_V2) && peekI64(view, PHYSICAL_OFFSET_AT) === offset;
+}
+
+/**
+ * RocketMQ: without logicsPhysicalOffset, the scan begins with the newest file whose first record was stored by
+ * logicsMsgTimestamp.
+ */
+export function startByTime(files: readonly SegmentFile[], time: number): number {
+  const head = new Uint8Array(ENTRY_HEAD_BYTES + 80);
+  for (let i = files.length - 1; i > 0 && time > 0; i--) {
+    const file = files[i]!;
+    if (file.handle().readSync(head, 0, head.length, 0) < head.length) continue;
+    const view = new DataView(head.buffer, headBytesAt(viewOf(head), 0));
+    const born = view.getInt32(36) & 0x10 ? 20 : 8;
+    const storeTimestamp = view.getInt32(48 + born) * 0x1_0000_0000 + view.getUint32(52 + born);
+    if (view.getInt32(0) > 0 && storeTimestamp > 0 && storeTimestamp <= time) return file.base;
+  }
+  return files[0]!.base;
+}
+
+/** Lets the checkpoint claim no more than the records below `offset`, durably. @throws GantryError IO, DISK_FULL. */
+export function lowerClaim(checkpoint: StoreCheckpoint, offset: number): void {
+  checkpoint.logicsPhysicalOffset = offset;
+  // Used where no offset is known, and by Java brokers.
+  checkpoint.logicsMsgTimestamp = 0;
+  checkpoint.flush(true);
+}
+
+/** Every record below this position has its durable queue units, according to the checkpoint. */
+export function claimOf(
+  files: readonly SegmentFile[],
+  { logicsPhysicalOffset, logicsMsgTimestamp }: StoreCheckpoint,
+): number {
+  return logicsPhysicalOffset > 0 ? logicsPhysicalOffset : startByTime(files, logicsMsgTimestamp);
+}
+
+/** Call this before queues are emptied in order to be built again from the whole log. @throws GantryError IO, DISK_FULL. */
+export function claimNothing(files: readonly SegmentFile[], checkpoint: StoreCheckpoint): void {
+  const minimum = files[0]?.base;
+  if (minimum !== undefined && claimOf(files, checkpoint) > minimum) lowerClaim(checkpoint, minimum);
+}

@@ -1,0 +1,143 @@
+// The last round of a start (start.ts): cuts the log behind its last sound record, and fits the saved positions, the queues and
+// the index to that end.
+
+import { type ConsumeQueue, isLightQueue } from '../consume-queue/index.ts';
+import { cutToLog } from '../cut/cut-queues.ts';
+import { type Aside, keepAside } from '../cut/keep-aside.ts';
+import {
+  dropIndexBound,
+  dropQueueBounds,
+  eachBound,
+  type QueueBeginning,
+  type QueueBounds,
+} from '../notes/queue-bounds.ts';
+import type { ScanResult } from '../scan/scan-log.ts';
+import { cutSegments, segmentAt } from '../segment/index.ts';
+import { isConfirmedByOthers } from '../store-config.ts';
+import { lowerClaim } from './claims.ts';
+import { type CutPlan, describeCut, planCut } from './plan.ts';
+import { continueExpiredQueues, recoverQueueStart } from './recover-queues.ts';
+import type { Recovery } from './replay.ts';
+import { emptyReport, type RecoveryReport } from './report.ts';
+import type { FoundStore } from './survey.ts';
+
+/** Returns the copy of the bytes that were cut, unless they were only zeros. @throws GantryError IO, DISK_FULL. */
+export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): Promise<Aside | undefined> {
+  const { fs, clock, logger, files, root } = recovery;
+  const plan = cutPlanOf(recovery, end, recovery.clean && damage === undefined);
+  let aside: Aside | undefined;
+  if (plan.remove === 'bytes') {
+    const { path, base } = segmentAt(files, end) ?? files.at(-1)!;
+    const { tornFrom } = recovery.damage;
+    if (damage !== undefined)
+      logger.warn(`${path}: byte ${end - base} (offset ${end}): ${damage}; the log is cut there`);
+    if (end < tornFrom)
+      logger.error(`the log was durable up to ${tornFrom} and ends at ${end} now: what was between is lost`);
+    lowerMark(recovery, end);
+    aside = keepAside(fs, clock, logger, files, end, `${root}/gantry/cut`);
+    await recovery.syncs?.ended();
+  }
+  if (plan.remove !== 'nothing') cutSegments(fs, recovery.logFolder, files, end, true);
+  takeBackClaims(recovery, plan);
+  return aside;
+}
+
+/** As in RocketMQ, queues and index are removed if the log has no file, because they describe nothing then. */
+export async function emptyStore(store: FoundStore & Pick<Recovery, 'index'>): Promise<RecoveryReport> {
+  const { kinds, logger } = store;
+  if (!kinds.all().next().done) {
+    logger.warn(`${store.logFolder} has no file: the ConsumeQueues and the index describe nothing and are removed`);
+    kinds.removeAll();
+  }
+  await store.index?.destroy();
+  store.deleted.lowerTo(0);
+  takeBackClaims(store, cutPlanOf(store, 0, true));
+  lowerMark(store, 0);
+  return emptyReport(store.clean, 'the log is empty');
+}
+
+function cutPlanOf(
+  { logger, config, files, checkpoint, bounds }: FoundStore,
+  end: number,
+  isCleanEnd: boolean,
+): CutPlan {
+  const plan = planCut({
+    end,
+    isCleanEnd,
+    lastFileBase: files.at(-1)?.base ?? 0,
+    queuesClaim: checkpoint.logicsPhysicalOffset,
+    indexClaim: bounds.index?.durableOffset ?? 0,
+    confirmClaim: isConfirmedByOthers(config) ? checkpoint.confirmPhyOffset : 0,
+  });
+  logger.debug(`the plan of the cut: ${describeCut(plan)}`);
+  return plan;
+}
+
+/** The log is about to be cut at `end`, so the durable mark must not lie behind that. */
+function lowerMark({ checkpoint }: FoundStore, end: number): void {
+  const { mark } = checkpoint;
+  if (mark === undefined || mark.flushed <= end) return;
+  mark.lower(end);
+  checkpoint.flush(true);
+  mark.release();
+}
+
+function takeBackClaims(store: FoundStore, { end, lowersConfirm, takeBack }: CutPlan): void {
+  const { fs, root, checkpoint, bounds, kinds, files } = store;
+  kinds.queues.doubtFrom?.(end);
+  if (lowersConfirm) {
+    checkpoint.confirmPhyOffset = end;
+    checkpoint.flush(true);
+  }
+  if (takeBack === 'index') dropIndexBound(fs, root);
+  if (takeBack !== 'queues and index') return;
+  dropQueueBounds(store, end === 0 ? [] : savedBeginnings(bounds, files[0]?.base ?? end));
+  lowerClaim(checkpoint, end);
+}
+
+/** Yields where the queues begin, as far as the saved bounds tell. */
+function* savedBeginnings({ queues, earlier }: QueueBounds, logMinimum: number): Generator<QueueBeginning> {
+  for (const [topic, queueId, { bound, physicalEnd, minOffset }] of eachBound(queues, earlier)) {
+    yield { topic, queueId, minOffset: physicalEnd >= 0 && physicalEnd <= logMinimum ? bound : minOffset };
+  }
+}
+
+/** Fits all that is derived to the beginning and the end of the log. Returns the number of queues that got records again. */
+export async function fitDerivedFiles(recovery: Recovery, scan: ScanResult, dispatchFrom: number): Promise<number> {
+  const { logger, files, kinds, deleted } = recovery;
+  const minimum = files[0]?.base ?? scan.end;
+  let rebuilt = 0;
+  for (const queue of kinds.all()) {
+    if (recovery.rebuilt.has(queue)) rebuilt++;
+    if (!queue.isBatch) {
+      fitPlainQueue(recovery, queue, scan, dispatchFrom, minimum);
+      continue;
+    }
+    cutToLog(kinds, queue, scan.end, logger);
+    // After the cut, a batch queue may turn out to belong to a deleted topic.
+    if (queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deleted.endOf(queue.topic)) kinds.removeQueue(queue);
+    else kinds.batch.correctMinimum(queue, minimum);
+  }
+  if ((files[0]?.base ?? 0) > 0) continueExpiredQueues(kinds, recovery.bounds, minimum, logger, scan.end);
+  await recovery.index?.truncateTo(scan.end);
+  deleted.lowerTo(scan.end);
+  recovery.dispatcher.livesChanged();
+  return rebuilt;
+}
+
+function fitPlainQueue(
+  { config, kinds, plain, logger, clean, rebuilt }: Recovery,
+  queue: ConsumeQueue,
+  scan: ScanResult,
+  dispatchFrom: number,
+  logMinimum: number,
+): void {
+  const isAsSaved = plain.ends.isAsSaved(queue);
+  // The queue's files were not read. They may hold units of records that the cut has removed.
+  if (isAsSaved && scan.damage !== undefined) kinds.queues.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
+  // While enableMultiDispatch is off, light queues get no new units and keep their old ones.
+  const isScanned = !clean && !rebuilt.has(queue) && (config.enableMultiDispatch || !isLightQueue(queue.topic));
+  cutToLog(kinds, queue, scan.end, logger, isScanned ? dispatchFrom : undefined);
+  recoverQueueStart(kinds.queues, queue, logMinimum, isAsSaved);
+  kinds.ext?.dropBelowMinimum(kinds.queues, queue);
+}

@@ -1,0 +1,81 @@
+// Repairs the queues before the log is scanned (start.ts). Nothing is built here: what can't be trusted is removed, and the scan
+// builds it again.
+
+import { raiseFinding } from '../../common/index.ts';
+import { makeDirectoryDurably } from '../../io/index.ts';
+import { reportNames, sharedFolders, sharingText } from '../names/index.ts';
+import { type QueueBounds, raiseBound } from '../notes/queue-bounds.ts';
+import { claimNothing } from './claims.ts';
+import type { StartPlan } from './plan.ts';
+import { type LostUnits, recoverQueueKinds } from './recover-kinds.ts';
+import { isOfEarlierLife } from './recover-queues.ts';
+import type { FoundStore } from './survey.ts';
+
+const FINDING_MS = 3_600_000;
+
+/** Returns the queues that were cut or emptied. `topics` are those with a config. @throws GantryError IO, DISK_FULL. */
+export function repairQueues(store: FoundStore, { rebuild }: StartPlan, topics: Iterable<string>): LostUnits[] {
+  const { logger, files, kinds, checkpoint } = store;
+  const logMinimum = files[0]?.base ?? 0;
+  const emptied = rebuild.map(({ topic, queueId }) => kinds.queues.find(topic, queueId)!);
+  if (emptied.length > 0) claimNothing(files, checkpoint);
+  for (const queue of emptied) {
+    logger.warn(`${queue.folder} has lost its first file: the queue is built again from the log`);
+    kinds.queues.clear(queue);
+  }
+  const lost = recoverQueueKinds(kinds, logMinimum, store.clean, store.bounds, logger);
+  removeDeletedQueues(store, logMinimum);
+  const separated = separateTopics(store, topics);
+  reportNames(store.fs, store.root, logger);
+  return [...lost, ...emptied.map((queue) => ({ queue, position: logMinimum })), ...separated];
+}
+
+/** Removes queue files of deleted topics. They are there if the machine went down before their removal was durable. */
+function removeDeletedQueues({ kinds, deleted }: FoundStore, logMinimum: number): void {
+  for (const queue of [...kinds.all()]) {
+    const deletedTo = deleted.endOf(queue.topic);
+    const isOld = !queue.isBatch
+      ? isOfEarlierLife(kinds.queues, queue, deletedTo, logMinimum)
+      : queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deletedTo;
+    if (isOld) kinds.removeQueue(queue);
+  }
+}
+
+/**
+ * Separates topics that have shared a folder on a disk that ignores case (names/topic-folders.ts). Their units have overwritten
+ * each other there, but the log has all their messages. So the folder is emptied, and both topics are built again.
+ */
+function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[] {
+  const { fs, logger, root, files, kinds, checkpoint, bounds, durable } = store;
+  const lost: LostUnits[] = [];
+  for (const shared of sharedFolders(fs, root, namesOf(topics, bounds), durable === undefined)) {
+    const { kind, owner, topic } = shared;
+    claimNothing(files, checkpoint);
+    for (const queue of kinds.of(owner)) {
+      // If the log has no message for the queue any more, it goes on behind what it had.
+      const end = { bound: queue.maxOffset, minOffset: queue.maxOffset, physicalEnd: -1, minPhysicalOffset: -1 };
+      if (!bounds.known) raiseBound(bounds.earlier, owner, queue.queueId, end);
+      if (queue.isBatch) kinds.batch.clear(queue);
+      else kinds.queues.clear(queue);
+      lost.push({ queue, position: files[0]?.base ?? 0 });
+    }
+    // With a folder of its own, the topic is not separated again.
+    makeDirectoryDurably(fs, `${root}/${kind}/${topic}`);
+    raiseFinding(logger, {
+      id: 'topics-shared-a-folder',
+      subject: topic,
+      severity: 'warning',
+      text: `Until this start, ${sharingText(shared)}. Their queues are built again from the log, each in its own folder.`,
+      advice:
+        'Their consumers may have missed messages, or got those of the other topic. "gantry reset" lets them read again.',
+      forMs: FINDING_MS,
+    });
+  }
+  return lost;
+}
+
+/** Light queues have no config, but Gantry has saved their bounds. */
+function* namesOf(topics: Iterable<string>, bounds: QueueBounds): Generator<string> {
+  yield* topics;
+  yield* bounds.queues.keys();
+}

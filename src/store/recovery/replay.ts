@@ -1,0 +1,153 @@
+// The scan of a start (start.ts): reads the log as the plan says, and dispatches its records again. A record that its queue has
+// already is skipped as a repeat. After a crash no unit of a scanned record is trusted, since a torn unit can look valid.
+
+import type { RecordView } from '../../message/index.ts';
+import type { AnyQueue } from '../consume-queue/index.ts';
+import { dropUnitOf, rebuildFrom } from '../cut/cut-queues.ts';
+import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { IndexService } from '../index-file/index.ts';
+import { type ScanResult, scanLog, scanProgress } from '../scan/scan-log.ts';
+import { hasLostBytes } from '../scan/torn-records.ts';
+import { segmentAt } from '../segment/index.ts';
+import { isConfirmedByOthers } from '../store-config.ts';
+import { claimOf, lowerClaim, recordBeginsAt } from './claims.ts';
+import type { DamageCheck } from './damage.ts';
+import type { LogSyncs } from './log-syncs.ts';
+import type { ScanPlan } from './plan.ts';
+import { ProgressSaver } from './save-progress.ts';
+import type { FoundStore } from './survey.ts';
+
+/** What the scan and the steps behind it share. */
+export interface Recovery extends FoundStore {
+  readonly index: IndexService | undefined;
+  readonly dispatcher: LogDispatcher;
+  readonly damage: DamageCheck;
+  /** The queues whose records are dispatched again. None of their old units is trusted. */
+  readonly rebuilt: Set<AnyQueue>;
+  /** Records that end above this offset are not dispatched. */
+  readonly confirmed: number;
+  /** Syncs the log while it is scanned; undefined after an orderly stop. */
+  readonly syncs: LogSyncs | undefined;
+}
+
+export interface Replayed extends ScanResult {
+  /** The number of records that were dispatched again. */
+  dispatched: number;
+  /** The start of the first record that other brokers have yet to confirm; Infinity if there is none. */
+  unconfirmedFrom: number;
+  /** A queue that turned out to lack units of records that lie before the scan. The scan has stopped early then. */
+  gap: AnyQueue | undefined;
+}
+
+export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed> {
+  const { clock, logger, config, files, kinds, index, dispatcher, damage, clean, rebuilt, bounds } = input;
+  const indexFrom = index?.durableOffset ?? 0;
+  const { dispatchFrom } = plan;
+  const first = files.findLastIndex((file) => file.base <= plan.scanFrom);
+  input.syncs?.also(first);
+  const { at, records, last } = behindChecked(input, plan);
+  const total = files.at(-1)!.end - at;
+  // These units are put again and not durable until the next flush, so the checkpoint must not claim them.
+  if (dispatchFrom < claimOf(files, input.checkpoint)) lowerClaim(input.checkpoint, dispatchFrom);
+  kinds.queues.doubtFrom?.(dispatchFrom);
+  if (dispatchFrom < dispatcher.times.from) dispatcher.times.beginAt(dispatchFrom);
+  const recoveryFrom = Math.min(dispatchFrom, bounds.recovered?.from ?? dispatchFrom);
+  const saver = new ProgressSaver(input, recoveryFrom, async () => {
+    await input.syncs?.finish(input);
+    return { flushed: damage.checked.to, newest: damage.last.storeTimestamp };
+  });
+  let gap: AnyQueue | undefined;
+  const showProgress = scanProgress(clock, logger, total, plan.reason);
+  let dispatched = 0;
+  let unconfirmedFrom = Number.POSITIVE_INFINITY;
+  dispatcher.onRecovered = (queue, queueOffset, physicalOffset) => {
+    if (rebuilt.has(queue)) return;
+    rebuilt.add(queue);
+    if (!clean) rebuildFrom(kinds, queue, queueOffset, physicalOffset, dispatchFrom);
+    if (queueOffset <= queue.maxOffset || recoveryFrom <= files[0]!.base) return;
+    gap ??= queue;
+    saver.stop();
+  };
+  dispatcher.onSetAside = (record) => {
+    if (!clean) dropUnitOf(kinds, record, rebuilt);
+  };
+  if (records > 0) {
+    dispatcher.lastStoreTimestamp = last.storeTimestamp;
+    dispatcher.lastPhysicalOffset = last.physicalOffset;
+  }
+  let again = 0;
+  // Nothing behind a torn record was synced. A replica gives it up and copies it again, or its log would differ for ever.
+  const isReplica = isConfirmedByOthers(config) || config.brokerRole === 'SLAVE';
+  const mayBeTorn = (record: RecordView): boolean => !clean && !damage.wasDurable(record);
+  let isTorn = false;
+  const scan = await scanLog({
+    files,
+    first,
+    from: at,
+    verify: damage.verify,
+    parser: input.parser,
+    tornTail: !clean,
+    tornFrom: damage.tornFrom,
+    checkedTo: damage.checked.from <= plan.scanFrom ? damage.checked.to : 0,
+    visit: (bytes, record) => {
+      // The caller scans the whole log then.
+      if (gap !== undefined) return false;
+      if (mayBeTorn(record) && hasLostBytes(bytes, record, config.mappedFileSizeCommitLog)) {
+        isTorn = isReplica;
+        if (isTorn) return false;
+        // Its queues may have a unit of it that only the end of the scan removes.
+        saver.stop();
+      }
+      if (record.physicalOffset < damage.checked.to) again++;
+      if (record.physicalOffset < dispatchFrom) return dispatcher.skipRecord(record);
+      if (record.physicalOffset + record.totalSize > input.confirmed) {
+        unconfirmedFrom = Math.min(unconfirmedFrom, record.frameOffset);
+        return;
+      }
+      dispatcher.dispatchRecord(bytes, record, record.physicalOffset >= indexFrom);
+      dispatched++;
+      saver.lastOffset = record.physicalOffset;
+      saver.lastTime = record.storeTimestamp;
+    },
+    progress: (scanned) => {
+      while (kinds.sweep());
+      if (saver.isDue) return saver.save().then(() => showProgress(scanned));
+      return kinds.queues.backlog?.()?.then(() => showProgress(scanned)) ?? showProgress(scanned);
+    },
+  });
+  dispatcher.onRecovered = undefined;
+  dispatcher.onSetAside = undefined;
+  if (isTorn) scan.damage = 'a record has zeros in its topic or properties: it was written in part';
+  if (at > plan.scanFrom) {
+    scan.records += records - again;
+    scan.scannedBytes += at - plan.scanFrom;
+    scan.lastRecord = Math.max(scan.lastRecord, last.physicalOffset);
+  }
+  return { ...scan, dispatched, unconfirmedFrom, gap };
+}
+
+/**
+ * Where the scan begins to read. Records that were checked and need no dispatch are not read again; their number and the last one
+ * are returned.
+ */
+function behindChecked(
+  { files, damage, clean }: Recovery,
+  { scanFrom, dispatchFrom }: ScanPlan,
+): { at: number; records: number; last: DamageCheck['last'] } {
+  const { checked, last } = damage;
+  const file = segmentAt(files, dispatchFrom);
+  const isKnown =
+    file !== undefined &&
+    file === segmentAt(files, scanFrom) &&
+    damage.replacedFrom === Number.POSITIVE_INFINITY &&
+    checked.from === scanFrom &&
+    (clean || dispatchFrom <= damage.tornFrom);
+  if (isKnown) {
+    // The index's progress is saved as one byte behind the start of its last record.
+    for (const at of [dispatchFrom, dispatchFrom - 1]) {
+      if (at < scanFrom || at > checked.to) continue;
+      if (at === checked.to || recordBeginsAt(file, at)) return { at, records: damage.records, last };
+    }
+  }
+  return { at: scanFrom, records: 0, last };
+}

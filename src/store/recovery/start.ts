@@ -1,0 +1,201 @@
+// Starts a store: finds out where the log really ends, and dispatches again whatever queues and index lack.
+//
+// Only the log is the truth. The last run may have ended at any moment, and after a power cut each file may have lost any of its
+// pages that were not synced. So the files that are derived from the log can lack units, hold torn ones, or point to records
+// that never reached the disk. A running store saves a few positions, each only after what it describes is durable (I5). They
+// divide the log into parts that need different care:
+//
+//              scanFrom     dispatchFrom            durable mark          end
+//   log  ···──────┼──────────────┼───────────────────────┼─────────────────┼ torn │ zeros
+//        trusted  │   checked    │        checked and dispatched again     │ kept aside and cut
+//                 │◄─── a bad record here is damage ────►│◄── here it is a torn end ──►
+//
+// `dispatchFrom` is the lowest position from which a queue or the index may lack something, and `scanFrom` is normally the start
+// of its file. After an orderly stop, `dispatchFrom`, the durable mark and the end are one position.
+//
+// A start surveys, plans and applies. A survey is a plain value that describes the store (survey.ts). A plan is a plain value
+// that a pure function makes of it (plan.ts), and is logged at the level debug. Some facts appear only when earlier work is done,
+// so there are three rounds:
+//
+//       survey                          plan                            apply
+//   1   files of the log, notes,   ──►  planStart: which queues to  ──► check the durable records (damage.ts)
+//       ends of the plain queues        rebuild, what to check,         - - - - - the disk changes from here on - - - - -
+//                                       what to do about damage         write `abort`, repair queues (repair-queues.ts)
+//   2   the repaired queues,       ──►  planScan: where to scan     ──► check what round 1 has left out,
+//       the end of the index            and to dispatch from            scan and dispatch (replay.ts)
+//   3   the end that the scan      ──►  planCut: what to remove,    ──► cut the log, the saved positions,
+//       has found                       which claims to take back       the queues and the index (finish.ts)
+//
+// Round 2 is planned anew if damaged records were replaced, or if the scan meets a gap in a queue that no note knew of. Two
+// decisions come before round 1, because the queues can't be opened without them: whether the log is missing (missing-log.ts), and
+// whether the queues in files or those in RocksDB are to be trusted (plan-sides.ts).
+//
+// Three rules fix the order of the steps:
+//
+//   - What can refuse the start comes first, so that a refused start leaves the store as it was. Above the dashed line, only
+//     the check writes: it notes its progress if it is slow, and replaces records under gantryDamagedRecord=skip. Damage that
+//     only round 2 reaches refuses the start later, with the log unchanged.
+//   - A start may itself be killed at any moment. So a saved position is lowered, durably, before what it describes is built
+//     again or cut in a way that the next start could not see. Long steps save their progress (checked-ranges.ts,
+//     save-progress.ts).
+//   - After a kill, the bytes that a start reads may be in the system's memory only. They are synced before they count as durable.
+//
+// RocketMQ calls this DefaultMessageStore#recover. Unlike RocketMQ, which scans at most commitLogRecoverMaxNum files and loses
+// older messages that lack a unit, Gantry goes back as far as something is missing.
+
+import { assert } from '../../common/index.ts';
+import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
+import { assertFitsLog } from '../cut/invariants.ts';
+import { reserveOffsets, savedConfirmOffset } from '../cut/unconfirmed.ts';
+import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { IndexService } from '../index-file/index.ts';
+import { segmentAt } from '../segment/index.ts';
+import { isConfirmedByOthers } from '../store-config.ts';
+import { recordBeginsAt } from './claims.ts';
+import { DamageCheck } from './damage.ts';
+import { cutLog, emptyStore, fitDerivedFiles } from './finish.ts';
+import { LogSyncs } from './log-syncs.ts';
+import {
+  describeScan,
+  describeStart,
+  nameOf,
+  planAfterGap,
+  planAfterReplacing,
+  planScan,
+  planStart,
+  type ScanPlan,
+} from './plan.ts';
+import { repairQueues } from './repair-queues.ts';
+import { type Recovery, replay } from './replay.ts';
+import { describeRecovery, emptyReport, type RecoveryReport, type Stopwatch } from './report.ts';
+import { type FoundStore, type Survey, surveyOf } from './survey.ts';
+
+export interface StartOptions {
+  readonly watch: Stopwatch;
+  readonly processId: number;
+  /** Returns the topics that have a config. */
+  readonly topicNames: () => Iterable<string>;
+  /** Opens the index without a change on disk. It returns undefined if the index is turned off. */
+  readonly openIndex: () => Promise<IndexService | undefined>;
+  readonly newDispatcher: (index: IndexService | undefined) => LogDispatcher;
+}
+
+/** A store whose queues are repaired, and whose log can be scanned. */
+type RepairedStore = Omit<Recovery, 'rebuilt' | 'confirmed' | 'syncs'>;
+
+/** @throws GantryError STORE_DAMAGED, IO, DISK_FULL. When it throws, all reads and syncs of the log have ended. */
+export async function startStore(
+  found: FoundStore,
+  options: StartOptions,
+): Promise<{ index: IndexService | undefined; dispatcher: LogDispatcher; report: RecoveryReport }> {
+  const { logger, config, files, checkpoint, loader, plain } = found;
+  const { watch } = options;
+  const survey = surveyOf(found);
+  const plan = planStart(survey);
+  logger.debug(`the plan of the start: ${describeStart(plan)}`);
+  const damage = new DamageCheck(found, plan);
+  if (plan.scan !== undefined) await damage.check(withRecordAtStart(found, survey, plan.scan).scanFrom);
+  watch.end('look');
+  const index = await options.openIndex();
+  watch.end('index');
+
+  markRunning(found, options.processId);
+  await loader.beginChanges(plain);
+  const cutQueues = repairQueues(found, plan, options.topicNames());
+  const dispatcher = options.newDispatcher(index);
+  const store = { ...found, index, dispatcher, damage };
+  const syncs = new LogSyncs(files);
+  let report: RecoveryReport;
+  try {
+    if (plan.scan === undefined) report = await emptyStore(store);
+    else report = await recover(store, surveyOf(found, cutQueues, index?.durableOffset), syncs, watch);
+  } catch (error) {
+    await syncs.stop();
+    throw error;
+  }
+  report.tookMs = watch.total;
+  if (plan.scan !== undefined) logger.info(describeRecovery(report));
+  await loader.finish(plain);
+  assertFitsLog(found, report.end);
+  assert(report.confirmed <= report.end, 'I4: the start confirms bytes behind the end of the log', logger);
+  if (isConfirmedByOthers(config)) checkpoint.confirmPhyOffset = report.confirmed;
+  else if (report.lastRecord >= 0) checkpoint.confirmPhyOffset = report.lastRecord;
+  if (report.lastRecord < 0) dispatcher.lastStoreTimestamp = checkpoint.physicMsgTimestamp;
+  return { index, dispatcher, report };
+}
+
+/** Runs rounds 2 and 3. */
+async function recover(
+  store: RepairedStore,
+  survey: Survey,
+  logSyncs: LogSyncs,
+  watch: Stopwatch,
+): Promise<RecoveryReport> {
+  const { logger, files, kinds, dispatcher, damage } = store;
+  for (const queue of survey.shortQueues) {
+    logger.warn(
+      `${nameOf(queue)} ends at ${queue.maxOffset}, but had ${queue.bound} durable units: it is built again from the log`,
+    );
+  }
+  let plan = await checkBeforeScan(store, withRecordAtStart(store, survey, planScan(survey)));
+  // If damaged records were replaced, nothing that was derived from the old ones is trusted.
+  const clean = store.clean && damage.replacedFrom === Number.POSITIVE_INFINITY;
+  const isShared = isConfirmedByOthers(store.config);
+  const confirmed = isShared ? savedConfirmOffset(store.checkpoint, kinds) : Number.POSITIVE_INFINITY;
+  const recovery: Recovery = { ...store, clean, confirmed, syncs: clean ? undefined : logSyncs, rebuilt: new Set() };
+  if (store.bounds.times === undefined) dispatcher.times.beginAt(plan.dispatchFrom);
+  watch.restart();
+  let scan = await replay(recovery, plan);
+  if (scan.gap !== undefined) {
+    logger.warn(`${nameOf(scan.gap)} lacks units: all queues are checked against the whole log`);
+    recovery.rebuilt.clear();
+    plan = await checkBeforeScan(store, planAfterGap(files, scan.gap));
+    scan = await replay(recovery, plan);
+  }
+  damage.endCheck(scan);
+  watch.end('scan');
+
+  const aside = await cutLog(recovery, scan);
+  watch.end('cut');
+  await recovery.syncs?.finish(store);
+  watch.end('sync');
+  const queuesRebuilt = await fitDerivedFiles(recovery, scan, plan.dispatchFrom);
+  const { end, scannedBytes, records, dispatched, lastRecord } = scan;
+  const confirmedEnd = Math.min(scan.unconfirmedFrom, end);
+  if (isShared) await reserveOffsets(store, files, confirmedEnd, end);
+  return {
+    ...emptyReport(clean, plan.reason),
+    ...{ scannedFrom: plan.scanFrom, dispatchedFrom: plan.dispatchFrom, end, confirmed: confirmedEnd },
+    ...{ scannedBytes, records, dispatched, queuesRebuilt, lastRecord, damage: scan.damage, aside },
+    skipped: damage.skipped,
+    phases: watch.phases,
+  };
+}
+
+/** A scan can begin only at a record. If none starts where a shortcut wants to begin, the scan is planned without it. */
+function withRecordAtStart({ files }: FoundStore, survey: Survey, plan: ScanPlan): ScanPlan {
+  const { isShortcut, scanFrom } = plan;
+  if (!isShortcut || recordBeginsAt(segmentAt(files, scanFrom) ?? files.at(-1)!, scanFrom)) return plan;
+  return planScan({ ...survey, noRecordAt: scanFrom });
+}
+
+/** Checks the part of the log that will be scanned. Returns the plan as it stands after damaged records were replaced. */
+async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, intended: ScanPlan): Promise<ScanPlan> {
+  await damage.check(intended.scanFrom);
+  await index?.truncateTo(damage.replacedFrom);
+  damage.endReplacing();
+  const plan = planAfterReplacing(intended, files, damage.replacedFrom);
+  logger.debug(`the plan of the scan: ${describeScan(plan)}`);
+  return plan;
+}
+
+/** Makes the store's folders and the file `abort`. A start that finds this file knows that there was no orderly stop. */
+function markRunning({ fs, root, logFolder, clean }: FoundStore, processId: number): void {
+  for (const folder of [logFolder, `${root}/consumequeue`, `${root}/index`, `${root}/gantry`]) {
+    makeDirectoryDurably(fs, folder);
+  }
+  writeWhole(fs, `${root}/abort`, String(processId), true);
+  fs.syncDirectory(root);
+  // A killed process may have renamed files there without syncing the folder.
+  if (!clean) fs.syncDirectory(`${root}/gantry`);
+}

@@ -1,0 +1,155 @@
+// The first step of a start: opens what lies on disk without changing it, and sums it up as a plain value for plan.ts.
+
+import type { Clock, Logger } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { type Durable, DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
+import type { QueueKinds } from '../consume-queue/index.ts';
+import { DeletedTopics } from '../notes/deleted-topics.ts';
+import { eachBound, loadQueueBounds, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
+import type { ShareParser } from '../scan/share-parser.ts';
+import type { ReadCache, SegmentFile } from '../segment/index.ts';
+import { isConfirmedByOthers, type MessageStoreConfig } from '../store-config.ts';
+import { claimOf } from './claims.ts';
+import { checkLogIsNotMissing } from './missing-log.ts';
+import { type LoadedQueues, QueueLoader, type SideFindings } from './queue-loader.ts';
+import { openQueueKinds } from './recover-kinds.ts';
+
+/** What every step of a start is given. */
+export interface StartDependencies {
+  readonly config: MessageStoreConfig;
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly root: string;
+  readonly logFolder: string;
+  /** The threads that parse the log; undefined if the settings don't ask for them. */
+  readonly parser: ShareParser | undefined;
+  /** The milliseconds after which a long step saves its progress. */
+  readonly saveEveryMs: number;
+  /** Notes how to close something that was opened, in case the start fails. */
+  readonly onFailure: (close: () => unknown) => void;
+  readonly onDamagedDatabase: () => void;
+}
+
+/** The log's files, and what earlier runs have saved about the store. */
+export interface SavedStore extends StartDependencies {
+  /** Whether the last run ended with an orderly stop, which removes the file `abort`. */
+  readonly clean: boolean;
+  readonly files: SegmentFile[];
+  readonly checkpoint: StoreCheckpoint;
+  readonly deleted: DeletedTopics;
+  /** How far Gantry had synced the log; undefined if another broker wrote the checkpoint last. */
+  readonly durable: Durable | undefined;
+  readonly bounds: QueueBounds;
+}
+
+/** The same with its queues. The ends of the plain ones are known. */
+export interface FoundStore extends SavedStore {
+  readonly loader: QueueLoader;
+  readonly plain: LoadedQueues;
+  readonly kinds: QueueKinds;
+}
+
+/** @throws GantryError STORE_DAMAGED if the log is missing; IO. */
+export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: boolean): SavedStore {
+  const { fs, clock, logger, root } = deps;
+  const checkpoint = StoreCheckpoint.load(fs, `${root}/checkpoint`, (values) =>
+    DurableMark.load(fs, clock, root, values),
+  );
+  deps.onFailure(() => checkpoint.close());
+  const deleted = DeletedTopics.load(fs, root, logger);
+  const durable = checkpoint.mark?.found;
+  const bounds = loadQueueBounds({ fs, root, checkpoint, isOurs: durable !== undefined, deleted, logger });
+  // A Java broker may have added records without a change of the offset in the checkpoint.
+  if (durable === undefined) bounds.times = undefined;
+  const saved = { ...deps, clean, files, checkpoint, deleted, durable, bounds };
+  if (files.length === 0) checkLogIsNotMissing(saved);
+  return saved;
+}
+
+/** @throws GantryError CONFIG_VALUE, CONFIG_UNSUPPORTED, STORE_FILE_SIZE, STORE_DAMAGED, IO. */
+export async function findQueues(
+  saved: SavedStore,
+  cache: ReadCache,
+  isBatchTopic: ((topic: string) => boolean | undefined) | undefined,
+): Promise<FoundStore> {
+  const { fs, clock, logger, config, files, checkpoint, deleted } = saved;
+  const isOurs = saved.durable !== undefined;
+  const log = { hasLog: files.length > 0, logMinimum: files[0]?.base ?? 0, claim: checkpoint.logicsPhysicalOffset };
+  const loader = new QueueLoader({ ...saved, ...log, cache, isOurs });
+  saved.onFailure(() => loader.close());
+  const plain = await loader.load();
+  const kinds = openQueueKinds(plain.queues, config, { fs, clock, logger, cache }, isBatchTopic);
+  saved.onFailure(() => kinds.close());
+  kinds.isBlocked = loader.isBlocked;
+  // A replica may have built queues before it had their topic's config. Only Gantry's saved bounds bring them back.
+  const mayRebuild = isOurs && (config.brokerRole === 'SLAVE' || isConfirmedByOthers(config));
+  kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);
+  return { ...saved, loader, plain, kinds };
+}
+
+export interface QueueName {
+  readonly topic: string;
+  readonly queueId: number;
+}
+
+/** All that the plan of a start depends on. Positions are physical offsets. */
+export interface Survey extends SideFindings {
+  clean: boolean;
+  settings: Pick<MessageStoreConfig, 'brokerRole' | 'enableAcceleratedRecovery' | 'gantryDamagedRecord'>;
+  files: ReadonlyArray<{ readonly base: number; readonly end: number }>;
+  /** The name of a file that only a member of a replicated group has. */
+  replicaFile?: string | undefined;
+  /** Below `claim`, every record has its durable units. `basis` tells which field of the checkpoint says so. */
+  checkpoint: { claim: number; basis: 'offset' | 'time' | 'nothing' };
+  bounds: Pick<QueueBounds, 'known' | 'lost' | 'recovered' | 'logMinimum'>;
+  /** The end of the newest record that has a unit in any queue. */
+  queuesEnd: number;
+  /** The queues that end below their saved bound. */
+  shortQueues: Array<QueueName & { maxOffset: number; maxPhysicalEnd: number; bound: number }>;
+  /** The plain queues that don't begin at 0. `firstRecord` is where the first unit of their files points, or -1. */
+  lateQueues: Array<
+    QueueName & { firstKept: number; firstRecord: number; maxPhysicalEnd: number; saved: QueueBound | undefined }
+  >;
+  /** The queues that this start has cut, each with the position from which it lacks units. */
+  cutQueues: ReadonlyArray<{ queue: QueueName; position: number }>;
+  /** How far the index is durable; undefined if it is turned off or not open yet. */
+  indexEnd?: number | undefined;
+  /** A position at which an earlier plan wanted to begin, and at which no record starts. */
+  noRecordAt?: number;
+}
+
+/** Without `cutQueues`, the ends of batch queues have not been found yet, so none of them counts as short. */
+export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], indexEnd?: number): Survey {
+  const { fs, root, config, clean, files, checkpoint, bounds, kinds, plain } = store;
+  const basis = checkpoint.logicsPhysicalOffset > 0 ? 'offset' : checkpoint.logicsMsgTimestamp > 0 ? 'time' : 'nothing';
+  const survey: Survey = {
+    ...plain.findings,
+    clean,
+    settings: config,
+    files,
+    replicaFile: fs.list(root).find((name) => name === 'epochFileCheckpoint' || name.startsWith('dledger-')),
+    checkpoint: { claim: files.length === 0 ? 0 : claimOf(files, checkpoint), basis },
+    bounds,
+    queuesEnd: 0,
+    shortQueues: [],
+    lateQueues: [],
+    cutQueues: cutQueues ?? [],
+    indexEnd,
+  };
+  for (const queue of kinds.all()) {
+    const { topic, queueId, maxPhysicalEnd } = queue;
+    survey.queuesEnd = Math.max(survey.queuesEnd, maxPhysicalEnd);
+    if (queue.isBatch || queue.firstKept === 0) continue;
+    const firstRecord = queue.files.length > 0 ? queue.minPhysicalOffset : -1;
+    const saved = bounds.queues.get(topic)?.get(queueId);
+    survey.lateQueues.push({ topic, queueId, firstKept: queue.firstKept, firstRecord, maxPhysicalEnd, saved });
+  }
+  // If all plain queues are built again, it tells nothing that they are short.
+  for (const [topic, queueId, { bound }] of survey.rebuildReason === undefined ? eachBound(bounds.queues) : []) {
+    const { isBatch = false, maxOffset = 0, maxPhysicalEnd = -1 } = kinds.find(topic, queueId) ?? {};
+    if (maxOffset >= bound || (isBatch && cutQueues === undefined)) continue;
+    survey.shortQueues.push({ topic, queueId, maxOffset, maxPhysicalEnd, bound });
+  }
+  return survey;
+}
