@@ -17,14 +17,14 @@ import type { StoreParts } from './load-store.ts';
 import { markBoot } from './notes/boot.ts';
 import { MessageAppender, PutGuard, StageTimes } from './put/index.ts';
 import { MessageReader } from './read/message-reader.ts';
-import { ReplicaState } from './replication/replica-state.ts';
+import { ReplicaState } from './commit-log/replica-state.ts';
 import { Retention, TopicDeletion } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
 import { openRows } from './rows/open-rows.ts';
 import { segmentMemory, warmFiles } from './segment/index.ts';
 import { isConfirmedByOthers } from './store-config.ts';
 import { TimeSurvey } from './time-order/index.ts';
-import { Turns } from './turns.ts';
+import { Turns } from './flush/turns.ts';
 
 /** Learns which messages do not count any more, before any sender gets an answer about them. */
 export interface LogWatcher {

@@ -47,7 +47,7 @@ import type { Retention } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
 import type { Ready } from './segment/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
-import type { Turns } from './turns.ts';
+import type { Turns } from './flush/turns.ts';
 
 /** How far the log has come. All are physical offsets, each the end of what its name says. */
 export interface Watermarks {

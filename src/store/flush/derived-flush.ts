@@ -16,7 +16,7 @@ import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../notes/queue-bounds.ts';
 import { queueSums } from '../notes/queue-sums.ts';
-import type { ReplicaState } from '../replication/replica-state.ts';
+import type { ReplicaState } from '../commit-log/replica-state.ts';
 
 /** If the log is so many files ahead of the checkpoint, a flush starts. With more than MAX_AHEAD_FILES the log waits for it. */
 const FLUSH_AHEAD_FILES = 2;

@@ -7,18 +7,18 @@
 // Watermarks (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is flushed under SYNC_FLUSH, otherwise
 // committed. Replication can keep it lower (replication/replication.ts).
 
-import { type Clock, errorText, guarded, type Logger, SeldomWarning } from '../common/index.ts';
-import type { StoreCheckpoint } from './checkpoint/index.ts';
-import type { CommitLog } from './commit-log/commit-log.ts';
-import type { QueueKinds } from './consume-queue/index.ts';
-import type { LogDispatcher } from './dispatch/dispatcher.ts';
-import type { AckQueue } from './flush/ack-queue.ts';
-import type { DerivedFlush } from './flush/derived-flush.ts';
-import type { GroupCommit } from './flush/group-commit.ts';
-import type { PoolCommit } from './flush/pool-commit.ts';
-import type { MessageAppender, StageTimes } from './put/index.ts';
-import type { ReplicaState } from './replication/replica-state.ts';
-import type { MessageStoreConfig } from './store-config.ts';
+import { type Clock, errorText, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
+import type { StoreCheckpoint } from '../checkpoint/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { QueueKinds } from '../consume-queue/index.ts';
+import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { AckQueue } from './ack-queue.ts';
+import type { DerivedFlush } from './derived-flush.ts';
+import type { GroupCommit } from './group-commit.ts';
+import type { PoolCommit } from './pool-commit.ts';
+import type { MessageAppender, StageTimes } from '../put/index.ts';
+import type { ReplicaState } from '../commit-log/replica-state.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
 
 /** At so many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes beside it. */
 const FLUSH_AT_BYTES = 32 * 1024 * 1024;

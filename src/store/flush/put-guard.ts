@@ -5,11 +5,11 @@ import type { Clock } from '../../common/index.ts';
 import { isRetryTopic, MAX_RETRY_TOPIC_LENGTH, MAX_TOPIC_LENGTH } from '../../protocol/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
-import type { DiskGuard } from '../flush/disk-guard.ts';
-import type { PoolCommit } from '../flush/pool-commit.ts';
-import type { ReplicaState } from '../replication/replica-state.ts';
+import type { DiskGuard } from './disk-guard.ts';
+import type { PoolCommit } from './pool-commit.ts';
+import type { ReplicaState } from '../commit-log/replica-state.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import { PutMessageStatus, type PutRequest, type PutResult } from './put.ts';
+import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
 
 /** The store is pressed when more bytes wait to be written, or are held in memory until they are dispatched. */
 const PRESSED_UNCOMMITTED_BYTES = 2 * 1024 * 1024;
