@@ -20,6 +20,16 @@ export class Fifo<T> {
     return this.#items[this.#head];
   }
 
+  /** Returns the newest item, if there is one. */
+  last(): T | undefined {
+    return this.#items.at(-1);
+  }
+
+  /** Takes the newest item out. */
+  pop(): T | undefined {
+    return this.length === 0 ? undefined : this.#items.pop();
+  }
+
   /** Takes the oldest out. */
   shift(): T | undefined {
     if (this.length === 0) return undefined;

@@ -9,6 +9,8 @@ export interface Mapping {
   readonly bytes: Uint8Array;
   /** Unmaps the range, so `bytes` no longer shows the file. Call it once, when the bytes are no longer in use. */
   end(): void;
+  /** Says why the pages are not locked, although that was asked for. */
+  readonly lockRefusal?: string;
 }
 
 export interface MapOptions {
@@ -23,8 +25,6 @@ export type DoneMapping = (error: GantryError | undefined, mapping: Mapping | un
 export interface FileMapper {
   /** Bytes of a page: mappings begin at a multiple of it. */
   readonly pageBytes: number;
-  /** Told once if pages cannot be locked. */
-  onLockFailed: ((reason: string) => void) | undefined;
   /**
    * Reserves disk blocks for a range inside the file and maps it, in the background. DISK_FULL can occur here, but not
    * in later writes to the range. The handle may be closed after `done`.

@@ -42,7 +42,6 @@ export class MemoryFileSystem implements FileSystem {
   /** Maps files of this disk. */
   readonly mapper: FileMapper = {
     pageBytes: PAGE,
-    onLockFailed: undefined,
     map: (handle, position, length, _options, done) => this.#map(handle, position, length, done),
   };
   /** The result of `usedFraction` while no capacity is set. */

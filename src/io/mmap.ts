@@ -69,7 +69,6 @@ export function loadFileMapper(): FileMapper | undefined {
 
 class MmapMapper implements FileMapper {
   readonly pageBytes: number;
-  onLockFailed: ((reason: string) => void) | undefined;
   readonly #system: System;
   readonly #free: Slot[] = [];
 
@@ -98,11 +97,8 @@ class MmapMapper implements FileMapper {
         madvise.async(slot.address, length, options.writable ? POPULATE_WRITE : POPULATE_READ, () => {
           if (!options.lock) return done(undefined, mapping);
           mlock.async(slot.address, length, (_, locked) => {
-            if (locked !== 0) {
-              this.onLockFailed?.(`mlock of ${length} bytes is refused: see ulimit -l`);
-              this.onLockFailed = undefined;
-            }
-            done(undefined, mapping);
+            const lockRefusal = `mlock of ${length} bytes is refused: see ulimit -l`;
+            done(undefined, locked === 0 ? mapping : { ...mapping, lockRefusal });
           });
         });
       });

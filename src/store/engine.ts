@@ -1,30 +1,35 @@
-// Connects the parts of an open store, starts and stops them, and handles failures of the log. Callers use message-store.ts;
-// turns.ts has the work of each turn of the event loop.
+// Connects the parts of an open store, starts and stops them, and handles failures of the log. Callers use
+// message-store.ts, and flush/turns.ts does the work of each turn of the event loop.
+//
+// Parts are made in the order in which they need each other. Where an earlier part must call a later one, it gets a
+// function that looks the later one up. No such function is called before the constructor has ended.
 
 import { errorText, GantryError } from '../common/index.ts';
 import type { SyncLane } from '../io/index.ts';
 import { CommitLog } from './commit-log/commit-log.ts';
+import { ReplicaState } from './commit-log/replica-state.ts';
 import { type CompactionStore, dropCompactionLogs, openCompaction } from './compaction/index.ts';
 import { CombinedQueues } from './consume-queue/index.ts';
-import type { TruncationOptions } from './cut/truncation.ts';
 import { AckQueue } from './flush/ack-queue.ts';
 import { DerivedFlush } from './flush/derived-flush.ts';
 import { DiskGuard } from './flush/disk-guard.ts';
-import { GroupCommit } from './flush/group-commit.ts';
 import { PoolCommit } from './flush/pool-commit.ts';
+import { PutGuard } from './flush/put-guard.ts';
 import { storedBytes } from './flush/stored-bytes.ts';
+import { Turns } from './flush/turns.ts';
+import { EntryWriter } from './ledger/entry-writer.ts';
+import { Ledger } from './ledger/ledger.ts';
 import type { StoreParts } from './load-store.ts';
 import { markBoot } from './notes/boot.ts';
-import { MessageAppender, PutGuard, StageTimes } from './put/index.ts';
+import { MessageAppender, PutMessageStatus, StageTimes } from './put/index.ts';
 import { MessageReader } from './read/message-reader.ts';
-import { ReplicaState } from './commit-log/replica-state.ts';
+import { Replication, type ReplicationDependencies } from './replication/replication.ts';
 import { Retention, TopicDeletion } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
 import { openRows } from './rows/open-rows.ts';
 import { segmentMemory, warmFiles } from './segment/index.ts';
 import { isConfirmedByOthers } from './store-config.ts';
 import { TimeSurvey } from './time-order/index.ts';
-import { Turns } from './flush/turns.ts';
 
 /** Learns which messages do not count any more, before any sender gets an answer about them. */
 export interface LogWatcher {
@@ -33,7 +38,7 @@ export interface LogWatcher {
   topicDeleted?(topic: string): void;
 }
 
-/** What monitors read of the parts. */
+/** The figures that metrics and `gantry doctor` read from the store. */
 export interface StoreFigures {
   readonly logFolder: string;
   readonly logFiles: number;
@@ -43,19 +48,18 @@ export interface StoreFigures {
   readonly diskLimits: { readonly forced: number; readonly full: number };
   readonly readCache: { readonly bytes: number; readonly limitBytes: number };
   readonly keyReads: number;
+  /** Counts the records that a query by key has read and that turned out to have another key. */
   readonly keyStrangers: number;
 }
 
-/** All parts of one open store. */
+/** Holds all parts of one open store. */
 export class Engine {
   readonly times: StageTimes;
   readonly log: CommitLog;
   readonly acks: AckQueue;
   readonly replicas: ReplicaState;
-  /** The transient store pool, in which appended messages wait to be written; undefined: it is turned off. */
+  /** Appended messages wait here until they are written, if the transient store pool is on. */
   readonly pool: PoolCommit | undefined;
-  /** Runs the syncs that senders wait for; undefined with ASYNC_FLUSH. */
-  readonly lane: SyncLane | undefined;
   readonly appender: MessageAppender;
   readonly reader: MessageReader;
   readonly compaction: CompactionStore | undefined;
@@ -65,252 +69,151 @@ export class Engine {
   readonly turns: Turns;
   readonly retention: Retention;
   readonly deletion: TopicDeletion;
-  readonly truncation: TruncationOptions;
+  readonly replication: Replication;
+  readonly ledger: Ledger | undefined;
   readonly watchers: LogWatcher[] = [];
-  rows: MessageRows | undefined;
-  readonly #parts: StoreParts;
+  readonly #deps: StoreParts;
+  /** Runs the syncs that senders wait for. There is none with ASYNC_FLUSH. */
+  readonly #lane: SyncLane | undefined;
   readonly #survey: TimeSurvey;
+  #rows: MessageRows | undefined;
 
-  constructor(parts: StoreParts) {
-    const { config, fs, clock, logger, kinds, checkpoint, dispatcher, index } = parts;
-    this.#parts = parts;
+  constructor(deps: StoreParts) {
+    const { config, fs, clock, logger, kinds, checkpoint, dispatcher, index, report } = deps;
+    const { storePathRootDir: root, enableDLegerCommitLog: isLedger } = config;
+    this.#deps = deps;
+    this.#lane = config.flushDiskType === 'SYNC_FLUSH' ? fs.openSyncLane(logger) : undefined;
+    const log = this.#openLog(deps);
+    // In a DLedger group an answer waits for one "replica", which is the offset that a majority has. If that comes too
+    // late, the status must not be FLUSH_SLAVE_TIMEOUT, which clients take for a success.
+    const replicas = new ReplicaState(isConfirmedByOthers(config), report.confirmed, isLedger ? 1 : 0);
+    const acks = new AckQueue(clock, config, isLedger ? PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH : undefined);
+    const entries = isLedger ? new EntryWriter(log, deps) : undefined;
+    const pool = deps.segments.pool ? new PoolCommit(log, clock, config) : undefined;
+    const base = { ...deps, root, log, replicas, acks, pool, deleting: new Set<string>() };
+    this.log = log;
+    this.replicas = replicas;
+    this.acks = acks;
+    this.pool = pool;
     this.times = new StageTimes(clock);
-    this.replicas = new ReplicaState(isConfirmedByOthers(config), parts.report.confirmed);
-    this.acks = new AckQueue(clock, config);
-    this.lane = config.flushDiskType === 'SYNC_FLUSH' ? fs.openSyncLane(logger) : undefined;
-    this.log = this.#openLog(parts);
-    this.pool = parts.segments.pool ? new PoolCommit(this.log, clock, config) : undefined;
-    this.appender = new MessageAppender(this.log, kinds, config, clock, dispatcher.lastStoreTimestamp);
-    dispatcher.startAt(parts.report.confirmed);
-    checkpoint.mark?.follow(() => ({
-      flushed: this.log.flushed,
-      newest: this.appender.lastStoreTimestamp,
-    }));
-    const root = config.storePathRootDir;
+    this.appender = new MessageAppender({ ...base, entries }, dispatcher.lastStoreTimestamp);
     this.disk = new DiskGuard({
-      fs,
-      clock,
-      logger,
-      root,
-      folders: [parts.logFolder, root],
-      config,
-      storedBytes: () => storedBytes(this.log, kinds, index),
+      ...base,
+      folders: [deps.logFolder, root],
+      storedBytes: () => storedBytes(log, kinds, index),
     });
-    this.guard = new PutGuard({
-      clock,
-      config,
-      log: this.log,
-      disk: this.disk,
-      dispatcher,
-      pool: this.pool,
-      replicas: this.replicas,
+    this.derived = new DerivedFlush({
+      ...base,
+      onCheckpoint: () => this.turns.committedLater(),
+      compaction: () => this.compaction,
     });
-    this.appender.refuseLight(this.guard.deleting);
-    this.derived = this.#derivedFlush(parts);
-    this.turns = this.#makeTurns(parts);
-    dispatcher.onRead = () => this.turns.ask();
-    this.retention = new Retention({
-      fs,
-      clock,
-      logger,
-      config,
-      log: this.log,
-      kinds,
-      index,
-      disk: this.disk,
-      derived: this.derived,
-      onQueuesRemoved: () => dispatcher.forgetQueues(),
-    });
-    this.deletion = this.#topicDeletion(parts);
-    this.truncation = this.#truncationOptions(parts);
-    this.#survey = new TimeSurvey(dispatcher.times, this.log, parts);
-    this.reader = new MessageReader({ ...parts, log: this.log, survey: this.#survey });
-    this.compaction = openCompaction(parts, this.log, this.reader);
-    if (this.compaction === undefined) {
-      this.watchers.push({ topicDeleted: (topic) => dropCompactionLogs(parts, topic) });
-    }
+    const writing = { ...base, appender: this.appender, disk: this.disk, derived: this.derived, times: this.times };
+    this.guard = new PutGuard(writing);
+    this.turns = new Turns(writing);
+    this.retention = new Retention(writing);
+    this.#survey = new TimeSurvey(dispatcher.times, log, deps);
+    this.reader = new MessageReader({ ...base, survey: this.#survey });
+    const all = { ...writing, guard: this.guard, turns: this.turns, reader: this.reader };
+    this.deletion = new TopicDeletion({ ...all, onDeleted: (topic) => this.#topicDeleted(topic) });
+    const cutting: ReplicationDependencies = {
+      ...all,
+      cutIdleIndex: (offset) => deps.cutIdleIndex(offset).then(() => this.#rows?.beforeCut(offset)),
+      onCut: (offset) => this.#logCut(offset, 'the log was cut'),
+    };
+    this.replication = new Replication(cutting);
+    this.ledger = entries && new Ledger({ ...all, ...cutting, writer: entries, replication: this.replication });
+    this.compaction = openCompaction(deps, log, this.reader);
+    dispatcher.startAt(report.confirmed);
+    checkpoint.mark?.follow(() => ({ flushed: log.flushed, newest: this.appender.lastStoreTimestamp }));
     logger.failStop?.onFailure((failure) => this.#invariantBroken(failure));
   }
 
+  /** The database of index, timers and transactions is opened by `start`, if the store has a use for it. */
+  get rows(): MessageRows | undefined {
+    return this.#rows;
+  }
+
   get doubleWrite(): CombinedQueues | undefined {
-    const { queues } = this.#parts.kinds;
+    const { queues } = this.#deps.kinds;
     return queues instanceof CombinedQueues ? queues : undefined;
   }
 
   get figures(): StoreFigures {
     return {
-      logFolder: this.#parts.logFolder,
+      logFolder: this.#deps.logFolder,
       logFiles: this.log.files.length,
       syncing: this.log.syncing,
-      troubles: { queues: this.derived.trouble, index: this.#parts.index?.trouble },
+      troubles: { queues: this.derived.trouble, index: this.#deps.index?.trouble },
       neededReplicas: this.replicas.needed,
       diskLimits: this.disk.limits(),
-      readCache: this.#parts.logCache.size,
+      readCache: this.#deps.logCache.size,
       keyReads: this.reader.keyReads,
       keyStrangers: this.reader.keyStrangers,
     };
   }
 
-  #openLog(parts: StoreParts): CommitLog {
-    const { config, fs, clock, logger, segments } = parts;
+  #openLog(deps: StoreParts): CommitLog {
+    const { config, fs, logger, segments } = deps;
+    const onDiskFull = (error: GantryError): void =>
+      this.disk.writeFailed(`the CommitLog has no space ahead: ${error.message}`);
     return new CommitLog({
-      fs,
-      clock,
-      logger,
-      folder: parts.logFolder,
-      draftPath: config.enableDLegerCommitLog ? `${parts.logFolder}.next` : undefined,
+      ...deps,
+      folder: deps.logFolder,
       fileSize: config.mappedFileSizeCommitLog,
-      files: parts.files,
-      end: parts.report.end,
-      cache: parts.logCache,
-      memory: segmentMemory(segments, config, clock, logger, (error) =>
-        this.disk.writeFailed(`the CommitLog has no space ahead: ${error.message}`),
-      ),
+      end: deps.report.end,
+      cache: deps.logCache,
+      memory: segmentMemory(segments, { ...deps, onDiskFull, onShortened: (error) => this.log.fileShortened(error) }),
       warm: warmFiles(config, fs, logger),
-      onWriteDelayed: segments.pool ? (error) => this.#writeDelayed(error) : undefined,
-      reads: parts.reads,
-      lane: this.lane,
+      // The pool keeps the messages and tries again, since their senders already have their answers.
+      onWriteDelayed: segments.pool ? (error) => this.disk.writeFailed(cannotWrite(error)) : undefined,
+      lane: this.#lane,
       // A stop or a cut must not wait for a checkpoint that may never come.
       mayCommitInto: (base) =>
         this.derived.mayCommitInto(base) || (this.turns.quietWaits > 0 && this.derived.trouble !== undefined),
       onCommitted: () => this.turns.committedLater(),
       onFlushed: () => this.turns.flushEnded(),
-      onWriteFailed: (error) => this.#writeFailed(error),
+      onWriteFailed: (error) => this.#writeFailed(cannotWrite(error)),
       onSyncFailed: (error) => this.#syncFailed(error),
     });
   }
 
-  #derivedFlush({
-    fs,
-    clock,
-    logger,
-    config,
-    kinds,
-    index,
-    checkpoint,
-    deleted,
-    dispatcher,
-    vouched,
-  }: StoreParts): DerivedFlush {
-    return new DerivedFlush({
-      fs,
-      clock,
-      logger,
-      root: config.storePathRootDir,
-      lookMs: config.flushIntervalConsumeQueue,
-      leastPages: config.flushConsumeQueueLeastPages,
-      thoroughMs: config.flushConsumeQueueThoroughInterval,
-      log: this.log,
-      queues: kinds,
-      index,
-      checkpoint,
-      deleted,
-      dispatcher,
-      replicas: this.replicas,
-      mostLookedAt: config.gantryQueuesLookedAt,
-      vouched,
-      onVouched: () => this.turns.committedLater(),
-      further: () => this.compaction,
-    });
-  }
-
-  #makeTurns({ clock, logger, config, dispatcher, kinds, checkpoint }: StoreParts): Turns {
-    const { times, log, appender, acks, pool, derived } = this;
-    const group = config.flushDiskType === 'SYNC_FLUSH' ? new GroupCommit(clock, log, acks) : undefined;
-    return new Turns({
-      clock,
-      logger,
-      config,
-      times,
-      log,
-      appender,
-      acks,
-      pool,
-      group,
-      dispatcher,
-      kinds,
-      derived,
-      checkpoint,
-      replicas: this.replicas,
-    });
-  }
-
-  #topicDeletion({ kinds, deleted, dispatcher }: StoreParts): TopicDeletion {
-    const { log, appender, guard, acks } = this;
-    return new TopicDeletion({
-      log,
-      kinds,
-      deleted,
-      dispatcher,
-      appender,
-      guard,
-      acks,
-      askTurn: () => this.turns.ask(),
-      onDeleted: (topic) => {
-        for (const watcher of this.watchers) watcher.topicDeleted?.(topic);
-      },
-    });
-  }
-
-  #truncationOptions(parts: StoreParts): TruncationOptions {
-    const { logger, kinds, index, cutIdleIndex, checkpoint, deleted, dispatcher } = parts;
-    const { log, derived, acks } = this;
-    return {
-      logger,
-      log,
-      kinds,
-      index,
-      cutIdleIndex: (offset) => cutIdleIndex(offset).then(() => this.rows?.beforeCut(offset)),
-      checkpoint,
-      derived,
-      deleted,
-      dispatcher,
-      acks,
-      replicas: this.replicas,
-      onCut: (offset) => this.#tellCut(offset, 'the log was cut'),
-    };
-  }
-
-  /** Brings the compaction logs up to the CommitLog, and starts all timers. @throws GantryError IO, DISK_FULL. */
+  /** Brings what else is derived from the log up to its end, and starts all timers. @throws GantryError IO, DISK_FULL. */
   async start(): Promise<void> {
     const { compaction } = this;
+    const { fs, clock, logger, config, report } = this.#deps;
+    await this.ledger?.open();
     if (compaction !== undefined) {
-      await compaction.load(this.#parts.report.clean);
+      await compaction.load(report.clean);
       this.retention.addFloor(compaction);
       this.watchers.push(compaction);
     }
-    markBoot(this.#parts.fs, this.#parts.config.storePathRootDir);
-    this.rows = await openRows(this.#parts, this);
+    markBoot(fs, config.storePathRootDir);
+    this.#rows = await openRows(this.#deps, this);
     compaction?.start();
-    this.turns.start();
-    this.pool?.start();
-    this.derived.start();
-    this.disk.start();
-    this.retention.start();
-    const { clock, logger } = this.#parts;
+    for (const part of [this.turns, this.pool, this.derived, this.disk, this.retention]) part?.start();
     this.doubleWrite?.fill.start({ clock, logger, log: this.log, askFlush: () => this.derived.flush() });
   }
 
-  /** Closes files and threads after a failed start or a broken invariant. It saves nothing. */
+  /** Closes files and threads after a failed start or a broken invariant. The file `abort` stays. */
   async release(): Promise<void> {
     this.compaction?.release();
     await this.#closeLog();
-    this.#parts.index?.release();
+    this.#deps.index?.release();
     await this.#closeFiles();
   }
 
   /**
-   * Refuses new puts, writes, syncs and dispatches all earlier ones, makes queues, index and checkpoint durable, and removes
-   * `abort`. If any of this fails, `abort` stays, and the next start recovers the store.
+   * Refuses new puts, writes, syncs and dispatches all earlier ones, makes queues, index and checkpoint durable, and
+   * removes `abort`. If any of this fails, `abort` stays, and the next start recovers the store.
    */
   async close(): Promise<void> {
-    const { fs, config, logger } = this.#parts;
+    const { fs, config, logger } = this.#deps;
     if (this.guard.closing) return;
     this.guard.closing = true;
     await this.#stopTimers();
     await this.turns.quiet(true);
-    await this.rows?.close();
-    if (logger.failStop?.failure !== undefined) return this.release();
+    await this.#rows?.close();
+    if (this.log.isHalted) return this.release();
     const compacted = (await this.compaction?.close()) ?? true;
     const failure = await this.#closeLog();
     this.turns.progress();
@@ -328,10 +231,7 @@ export class Engine {
   }
 
   async #stopTimers(): Promise<void> {
-    this.doubleWrite?.fill.stop();
-    this.turns.stop();
-    this.pool?.stop();
-    this.disk.stop();
+    for (const part of [this.doubleWrite?.fill, this.turns, this.pool, this.disk]) part?.stop();
     await this.retention.stop();
     await this.#survey.stop();
   }
@@ -341,30 +241,29 @@ export class Engine {
   }
 
   async #closeFiles(): Promise<void> {
-    this.#parts.checkpoint.close();
-    await this.#parts.kinds.close();
-    await this.lane?.close();
+    this.#deps.checkpoint.close();
+    await this.#deps.kinds.close();
+    await this.#lane?.close();
+    await this.ledger?.close();
   }
 
-  // --- Failures
+  #topicDeleted(topic: string): void {
+    if (this.compaction === undefined) dropCompactionLogs(this.#deps, topic);
+    for (const watcher of this.watchers) watcher.topicDeleted?.(topic);
+  }
 
-  #tellCut(offset: number, reason: string): void {
+  #logCut(offset: number, reason: string): void {
     this.turns.endWaits(offset);
+    this.ledger?.logCut(offset);
     for (const watcher of this.watchers) watcher.cut?.(offset, reason);
   }
 
-  /** Messages behind `committed` are lost. No sender was told that they were stored, and their queue offsets are given again. */
-  #writeFailed(error: GantryError): void {
-    const reason = `the CommitLog cannot be written: ${error.message}`;
+  /** Messages behind `committed` are lost. No sender has had an answer yet, and their queue offsets are given again. */
+  #writeFailed(reason: string): void {
     this.appender.takeBackOffsets();
-    this.#tellCut(this.log.committed, reason);
+    this.#logCut(this.log.committed, reason);
     this.disk.writeFailed(reason);
     this.acks.abandon(this.log.committed, reason);
-  }
-
-  /** The pool keeps the messages and tries again, since their senders already have their answers. */
-  #writeDelayed(error: GantryError): void {
-    this.disk.writeFailed(`the CommitLog cannot be written: ${error.message}`);
   }
 
   /** Nothing more is written, dispatched or saved. `abort` stays, so the next start checks everything against the log. */
@@ -372,15 +271,18 @@ export class Engine {
     this.derived.stop();
     void this.#stopTimers();
     this.log.halt(failure);
-    this.#parts.clock.soon(() => this.acks.syncFailed(-1, failure.message));
+    this.#deps.clock.soon(() => this.acks.syncFailed(-1, failure.message));
   }
 
   #syncFailed(error: GantryError): void {
     const reason = `a sync of the CommitLog failed: ${error.message}`;
-    this.#parts.logger.error(
-      `${reason}; no more sends are taken, reads go on. Restart the broker when the disk is sound`,
-    );
-    this.#tellCut(this.log.wrote, reason);
+    const advice = 'no more sends are taken, reads go on. Restart the broker when the disk is sound';
+    this.#deps.logger.error(`${reason}; ${advice}`);
+    this.#logCut(this.log.wrote, reason);
     this.acks.syncFailed(this.log.wrote, reason);
   }
+}
+
+function cannotWrite(error: GantryError): string {
+  return `the CommitLog cannot be written: ${error.message}`;
 }

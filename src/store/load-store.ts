@@ -15,7 +15,7 @@ import type { StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
 import { CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
 import { parseDelayLevels } from './dispatch/delay-levels.ts';
-import { type ArrivalListener, type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
+import { type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
 import { loadLogFiles, logFolderOf } from './ledger/ledger-folders.ts';
 import { withTopicFolders } from './names/index.ts';
@@ -80,15 +80,11 @@ export interface StoreParts {
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   report: RecoveryReport;
-  /** Physical offset below which, by the checkpoint on disk, every record has its durable queue units. */
-  vouched: number;
   /**
    * Cuts the files of an index that is turned off to the log's end. Otherwise the start that turns it on again would trust keys
    * of records that are gone. @throws GantryError IO, DISK_FULL.
    */
   cutIdleIndex: (offset: number) => Promise<void>;
-  /** Sets the listener for new messages in watched queues. */
-  connect: (listener: ArrivalListener) => void;
 }
 
 /** Memory that this process may use: the machine's, or its control group's limit if that is lower. */
@@ -161,7 +157,6 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   const { kinds } = found;
   watch.end('queues');
 
-  let arrival: ArrivalListener = () => {};
   const { index, dispatcher, report } = await startStore(found, {
     watch,
     processId: deps.processId ?? process.pid,
@@ -180,10 +175,8 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
         kinds,
         multiDispatch: config.enableMultiDispatch,
         index,
-        livesFrom: (topic) => (kinds.isBlocked(topic) ? Number.POSITIVE_INFINITY : deleted.endOf(topic)),
+        deletedBelow: (topic) => (kinds.isBlocked(topic) ? Number.POSITIVE_INFINITY : deleted.endOf(topic)),
         delayLevels,
-        onArrival: (topic, queueId, maxOffset, tagsCode, bytes, propertiesStart, propertiesEnd) =>
-          arrival(topic, queueId, maxOffset, tagsCode, bytes, propertiesStart, propertiesEnd),
         filterBits: deps.filterBits,
         times: new TimeOrder(bounds.times),
       }),
@@ -208,12 +201,8 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     deleted,
     dispatcher,
     report,
-    vouched: checkpoint.logicsPhysicalOffset,
     cutIdleIndex: async (offset) => {
       if (index === undefined) await cutIdleIndex(indexOptionsOf(saved, true), offset);
-    },
-    connect: (listener) => {
-      arrival = listener;
     },
   };
 }

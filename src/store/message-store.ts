@@ -2,10 +2,8 @@
 // this file do the work, and engine.ts connects them.
 
 import {
-  type Clock,
   type GantryError,
   guardedClock,
-  type Logger,
   type QueueOffset,
   queueOffset,
   silentLogger,
@@ -17,19 +15,18 @@ import type { RecordView } from '../message/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
 import type { CompactionStore } from './compaction/index.ts';
 import { type ConsumeQueue, canBeFolder, FILES, type QueueKinds, queueLayout } from './consume-queue/index.ts';
-import { truncate } from './cut/truncation.ts';
-import type { ArrivalListener, LogDispatcher } from './dispatch/dispatcher.ts';
+import type { ArrivalListener, DispatchObserver, LogDispatcher } from './dispatch/dispatcher.ts';
 import { Engine, type LogWatcher, type StoreFigures } from './engine.ts';
 import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
-import { Ledger } from './ledger/ledger.ts';
+import type { PutGuard } from './flush/put-guard.ts';
+import type { Turns } from './flush/turns.ts';
+import type { Ledger } from './ledger/ledger.ts';
 import { loadStore, type StoreDependencies, type StoreParts } from './load-store.ts';
 import { nameRulesOf, QueueNames } from './names/index.ts';
-import type { DeletedTopics } from './notes/deleted-topics.ts';
 import {
   BatchEncoder,
   LongBatch,
   type MessageAppender,
-  type PutGuard,
   PutMessageStatus,
   type PutRequest,
   PutResult,
@@ -42,12 +39,11 @@ import type { QueueUnits } from './read/queue-units.ts';
 import { type RawRead, RawReader } from './read/raw-reader.ts';
 import type { RecoveryReport } from './recovery/report.ts';
 import { scanSince } from './recovery/scan-since.ts';
-import { Replication } from './replication/replication.ts';
+import type { Replication } from './replication/replication.ts';
 import type { Retention } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
 import type { Ready } from './segment/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
-import type { Turns } from './flush/turns.ts';
 
 /** How far the log has come. All are physical offsets, each the end of what its name says. */
 export interface Watermarks {
@@ -88,8 +84,7 @@ export class MessageStore {
   readonly failed: Promise<GantryError>;
 
   readonly #engine: Engine;
-  readonly #clock: Clock;
-  readonly #logger: Logger;
+  readonly #deps: StoreParts;
   readonly #syncFlush: boolean;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
@@ -101,36 +96,33 @@ export class MessageStore {
   readonly #raw: RawReader;
   readonly #guard: PutGuard;
   readonly #turns: Turns;
-  readonly #deleted: DeletedTopics;
+  readonly #observer: DispatchObserver = { onRead: () => this.#turns.ask() };
 
-  #arrival: ArrivalListener = () => {};
-
-  private constructor(parts: StoreParts, engine: Engine) {
-    this.config = parts.config;
-    this.recovery = parts.report;
-    const hasFolders = queueLayout(parts.config).sides.includes(FILES);
-    this.names = new QueueNames(hasFolders ? nameRulesOf(parts.fs) : ANY_NAME, parts.kinds);
+  private constructor(deps: StoreParts, engine: Engine) {
+    this.config = deps.config;
+    this.recovery = deps.report;
+    const hasFolders = queueLayout(deps.config).sides.includes(FILES);
+    this.names = new QueueNames(hasFolders ? nameRulesOf(deps.fs) : ANY_NAME, deps.kinds);
     this.retention = engine.retention;
     this.times = engine.times;
-    this.replication = new Replication(parts, engine);
-    this.ledger = parts.config.enableDLegerCommitLog ? new Ledger(parts, engine, this.replication) : undefined;
+    this.replication = engine.replication;
+    this.ledger = engine.ledger;
     this.compaction = engine.compaction;
-    this.failed = new Promise((resolve) => parts.logger.failStop?.onFailure(resolve));
+    this.failed = new Promise((resolve) => deps.logger.failStop?.onFailure(resolve));
     this.#engine = engine;
-    this.#clock = parts.clock;
-    this.#logger = parts.logger;
-    this.#syncFlush = parts.config.flushDiskType === 'SYNC_FLUSH';
+    this.#deps = deps;
+    this.#syncFlush = deps.config.flushDiskType === 'SYNC_FLUSH';
     this.#log = engine.log;
-    this.#kinds = parts.kinds;
-    this.#dispatcher = parts.dispatcher;
+    this.#kinds = deps.kinds;
+    this.#dispatcher = deps.dispatcher;
     this.#acks = engine.acks;
     this.#appender = engine.appender;
-    this.#rawAppender = new RawAppender(engine.log, parts.kinds, engine.appender);
+    this.#rawAppender = new RawAppender(engine.log, deps.kinds, engine.appender);
     this.#reader = engine.reader;
     this.#raw = new RawReader(engine.log);
     this.#guard = engine.guard;
     this.#turns = engine.turns;
-    this.#deleted = parts.deleted;
+    deps.dispatcher.observe(this.#observer);
   }
 
   /**
@@ -142,22 +134,17 @@ export class MessageStore {
    */
   static async open(
     config: Partial<MessageStoreConfig> & Pick<MessageStoreConfig, 'storePathRootDir'>,
-    dependencies: StoreDependencies = {},
+    given: StoreDependencies = {},
   ): Promise<MessageStore> {
-    const logger = withFailStop(dependencies.logger ?? silentLogger);
-    const deps = { ...dependencies, logger, clock: guardedClock(logger, dependencies.clock ?? systemClock) };
+    const logger = withFailStop(given.logger ?? silentLogger);
+    const deps = { ...given, logger, clock: guardedClock(logger, given.clock ?? systemClock) };
     const parts = await loadStore({ ...defaultStoreConfig(config.storePathRootDir), ...config }, deps);
     const engine = new Engine(parts);
     const store = new MessageStore(parts, engine);
-    parts.connect((topic, queueId, maxOffset, tagsCode, bytes, start, end) =>
-      store.#arrival(topic, queueId, maxOffset, tagsCode, bytes, start, end),
-    );
     try {
-      await store.ledger?.open();
       await engine.start();
     } catch (error) {
       await engine.release();
-      await store.ledger?.close();
       throw error;
     }
     return store;
@@ -184,7 +171,7 @@ export class MessageStore {
    * Number of queue names and offsets in message properties that dispatch ignored since the start, because they made no sense.
    */
   get oddities(): number {
-    return this.#dispatcher.oddities;
+    return this.#dispatcher.ignoredProperties;
   }
 
   /**
@@ -250,11 +237,7 @@ export class MessageStore {
    * any number of listeners. The returned function removes this one.
    */
   onProgress(fn: () => void): () => void {
-    const turns = this.#turns;
-    turns.listeners = [...turns.listeners, fn];
-    return () => {
-      turns.listeners = turns.listeners.filter((other) => other !== fn);
-    };
+    return this.#turns.onProgress(fn);
   }
 
   /**
@@ -345,12 +328,12 @@ export class MessageStore {
 
   /** Sets the listener for new messages in watched queues; a second call replaces it. */
   onArrival(listener: ArrivalListener): void {
-    this.#arrival = listener;
+    this.#observer.onArrival = listener;
   }
 
   /** Sets the listener for new messages in light queues, watched or not; a second call replaces it. */
   onLightArrival(listener: (queue: string) => void): void {
-    this.#dispatcher.onLightArrival = listener;
+    this.#observer.onLightArrival = listener;
   }
 
   /** Adds a listener for messages that do not count any more: the log was cut, or their topic deleted. */
@@ -363,15 +346,7 @@ export class MessageStore {
    * view are reused after each call. Only for a start: nothing may be stored meanwhile.
    */
   async scanSince(since: number, visit: (bytes: Uint8Array, record: RecordView) => void): Promise<void> {
-    await scanSince({
-      files: this.#log.files,
-      end: this.#log.committed,
-      since,
-      visit,
-      deleted: this.#deleted,
-      clock: this.#clock,
-      logger: this.#logger,
-    });
+    await scanSince({ ...this.#deps, end: this.#log.committed, since, visit });
   }
 
   /** Turns the arrival listener on or off for one queue. */
@@ -499,16 +474,16 @@ export class MessageStore {
   /**
    * Removes the queues of topics for good. Their messages stay in the log until retention removes them, but no later start brings
    * them back, and a new topic of the same name begins at offset 0. RocketMQ: deleteTopics, which leaves no such record.
-   * Meanwhile, messages to these topics are refused. `isDoomed` is asked once for each topic, at the moment that fixes its end.
+   * Meanwhile, messages to these topics are refused. `shouldDelete` is asked once for each topic, at the moment that fixes its end.
    * @throws GantryError IO, DISK_FULL: the topics still exist, but after a failed sync the next start may find them deleted.
    */
-  deleteTopics(topics: readonly string[], isDoomed?: (topic: string) => boolean): Promise<void> {
-    return this.#engine.deletion.delete(topics, isDoomed);
+  deleteTopics(topics: readonly string[], shouldDelete?: (topic: string) => boolean): Promise<void> {
+    return this.#engine.deletion.delete(topics, shouldDelete);
   }
 
   /** Records of a topic below this physical offset belong to a deleted topic of the same name; 0 if there was none. */
   deletedBelow(topic: string): number {
-    return this.#deleted.endOf(topic);
+    return this.#deps.deleted.endOf(topic);
   }
 
   /**
@@ -516,11 +491,8 @@ export class MessageStore {
    * changes nothing if `offset` is no such place. Nothing may be stored meanwhile. RocketMQ: truncateFiles.
    * @throws GantryError IO, DISK_FULL: part of the log's end may be gone.
    */
-  async truncateTo(offset: number): Promise<boolean> {
-    if (offset >= this.#log.wrote) return true;
-    await this.replication.settle();
-    if (offset < this.#log.minimum || !(await this.#reader.isBoundary(offset))) return false;
-    return await truncate(this.#engine.truncation, offset);
+  truncateTo(offset: number): Promise<boolean> {
+    return this.replication.truncateTo(offset);
   }
 
   /**
@@ -536,7 +508,6 @@ export class MessageStore {
   /** Closes the store in order: refuses new messages, makes all earlier ones durable, and removes the file `abort`. */
   async close(): Promise<void> {
     await this.#engine.close();
-    await this.ledger?.close();
   }
 
   /**

@@ -26,7 +26,7 @@ export interface Mutation {
 const LOG_SYNC = 'store/commit-log/log-sync.js';
 const STORE = 'store/message-store.js';
 const ENGINE = 'store/engine.js';
-const TURNS = 'store/turns.js';
+const TURNS = 'store/flush/turns.js';
 const TRUNCATION = 'store/cut/truncation.js';
 const SEGMENTS = 'store/segment/segment-directory.js';
 const SAVE = 'io/whole-file.js';
@@ -55,11 +55,11 @@ export const MUTATIONS: readonly Mutation[] = [
     ],
   },
   {
-    name: 'checkpoint early: the queues are vouched for before they are synced',
+    name: 'checkpoint early: it covers the queues before they are synced',
     changes: [
       {
         file: 'store/flush/derived-flush.js',
-        find: 'queues.flush((error) => {',
+        find: 'kinds.flush((error) => {',
         replace: '((done) => done(undefined))((error) => {',
       },
     ],

@@ -106,10 +106,9 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
       kinds,
       index,
       multiDispatch: config.enableMultiDispatch,
-      livesFrom: (topic) =>
+      deletedBelow: (topic) =>
         choice.queues && choice.hasTopic(topic) ? beginningOf(topic, old, log.start, choice.wholeBelow) : NO_QUEUE,
       delayLevels: parseDelayLevels(config.messageDelayLevel),
-      onArrival: () => {},
     });
     const suspects = watchOrder(dispatcher, log, (topic) => [...old.queues.list(topic)]);
     const mayBeTorn = choice.wholeBelow !== undefined && !old.marks.isClean;
@@ -200,7 +199,7 @@ function openIndex({ fs, clock, config, target }: BuildInput, logger: Collecting
 /** Collects the records that don't follow the end of their queue, and those that the old queue has there. */
 function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic: string) => QueueFiles[]): number[] {
   const suspects: number[] = [];
-  dispatcher.onRecovered = (queue: AnyQueue, ordinal, start) => {
+  const onRecovered = (queue: AnyQueue, ordinal: number, start: number): void => {
     const { maxOffset } = queue;
     if (ordinal === maxOffset || isLightQueue(queue.topic)) return;
     // After retention, every queue begins in the middle.
@@ -213,6 +212,7 @@ function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic:
     if (maxOffset > 0 && Math.abs(ordinal - maxOffset) > MAX_GAP && ordinal > 0)
       refuseDamage(log, { start, reason: `its queue offset is ${ordinal}, and ${maxOffset} is expected` });
   };
+  dispatcher.observe({ onRecovered });
   return suspects;
 }
 

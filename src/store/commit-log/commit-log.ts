@@ -135,7 +135,6 @@ export class CommitLog {
       this.#addFile(options.end);
     }
     this.#newFiles.prepare(this.#last().end);
-    this.#memory.onCut = (error) => this.#wasCut(error);
     this.#memory.advance(this.#active(), this.wrote, this.#fileBehind(this.#active()));
   }
 
@@ -453,14 +452,13 @@ export class CommitLog {
   }
 
   /** Another program shortened a mapped file. Unwritten bytes are given up, appends end, and reads come from the files. */
-  #wasCut(error: GantryError): void {
+  fileShortened(error: GantryError): void {
     if (this.#sync.failure !== undefined || this.#closed) return;
     this.#isCut = true;
     this.#tail.cutTo(0);
     this.wrote = this.committed;
     this.uncommittedSince = 0;
-    this.#sync.fail(error);
-    this.#options.onSyncFailed(error);
+    this.fail(error);
   }
 
   #end(done: (error: GantryError | undefined) => void, failure: GantryError | undefined): void {

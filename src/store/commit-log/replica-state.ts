@@ -5,13 +5,14 @@ export class ReplicaState {
   /** Nothing above this offset is dispatched. Infinity: this broker's disk alone decides. */
   limit: number;
   /** Number of replicas that an answer waits for. */
-  needed = 0;
+  needed: number;
   /** Why there are too few replicas to accept messages; undefined while there are enough. */
   shortage: string | undefined;
   /** Called as soon as more of the log is written or synced, before it is dispatched. */
   onWritten: (() => void) | undefined;
 
-  constructor(isShared: boolean, confirmed: number) {
+  constructor(isShared: boolean, confirmed: number, needed: number) {
+    this.needed = needed;
     this.isShared = isShared;
     this.limit = isShared ? confirmed : Number.POSITIVE_INFINITY;
   }

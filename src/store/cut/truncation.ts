@@ -70,7 +70,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     // So that senders from now on wait for a sync of their own bytes.
     acks.progress(log.committed, log.flushed);
     deleted.lowerTo(offset);
-    dispatcher.livesChanged();
+    dispatcher.forgetTopics();
     await kinds.queues.syncCuts?.();
     derived.saveBounds();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);

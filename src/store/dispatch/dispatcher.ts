@@ -95,7 +95,7 @@ interface DispatchTopic {
   readonly keySeed: number;
   readonly tagSeed: number;
   /** Records below this physical offset belong to a deleted topic of the same name. Infinity: no topic can have this name. */
-  livesFrom: number;
+  deletedBelow: number;
   /** Whether it has batch queues; undefined before its first record. */
   isBatch: boolean | undefined;
   /** By queueId; sparse. */
@@ -111,14 +111,26 @@ export interface DispatcherOptions {
   /** undefined: the index is turned off. */
   index: KeyIndex | undefined;
   /** Physical offset below which records belong to a deleted topic of this name. */
-  livesFrom: (topic: string) => number;
+  deletedBelow: (topic: string) => number;
   /** Milliseconds of each delay level. */
   delayLevels: readonly number[];
-  onArrival: ArrivalListener;
   /** Computes the filter bits of extended units. */
   filterBits?: FilterBits | undefined;
   /** What is known of the order of store times. By default, nothing is. */
   times?: TimeOrder;
+}
+
+/** Hears what dispatch does. The start has one observer, and the running store has another. */
+export interface DispatchObserver {
+  onArrival?: ArrivalListener;
+  /** This is called with the queue's name for each record that has reached a light queue. */
+  onLightArrival?: (queue: string) => void;
+  /** This is called before a record is put into a queue, with the record's place. */
+  onRecovered?: (queue: AnyQueue, queueOffset: number, physicalOffset: number) => void;
+  /** This is called for a record that no queue gets, because its topic is torn. */
+  onSetAside?: (record: RecordView) => void;
+  /** This is called when records have been read from the disk, so that `run` can continue. */
+  onRead?: () => void;
 }
 
 export class LogDispatcher {
@@ -132,17 +144,12 @@ export class LogDispatcher {
   /** Number of units that did not follow their queue's end. */
   disorders = 0;
   /** Number of queue names and offsets in INNER_ properties that made no sense. */
-  oddities = 0;
+  ignoredProperties = 0;
   readonly times: TimeOrder;
 
-  /** Called with the queue's name for each record that has reached a light queue. */
-  onLightArrival: ((queue: string) => void) | undefined;
-  /** During recovery: called before a record is put into a queue again, with the record's place. */
-  onRecovered: ((queue: AnyQueue, ordinal: number, physicalOffset: number) => void) | undefined;
-  /** During recovery: called for a record that no queue gets, because its topic is torn. */
-  onSetAside: ((record: RecordView) => void) | undefined;
-  /** Called when records have been read from the disk, so that `run` can continue. */
-  onRead: () => void = () => {};
+  /** The last record that `run` has dispatched ends here. Unlike `dispatched`, this does not pass over fillers. */
+  recordsEnd = 0;
+  #observer: DispatchObserver = {};
 
   readonly #window: LogWindow;
   readonly #indexWindow: LogWindow;
@@ -151,8 +158,8 @@ export class LogDispatcher {
   readonly #ext: ConsumeQueueExt | undefined;
   readonly #seldom: SeldomWarning;
   #topics = new ByteTable<DispatchTopic>();
-  /** Counts calls of `livesChanged`, so that light queues know when to look up `livesFrom` again. */
-  #looks = 0;
+  /** Counts calls of `forgetTopics`, so that light queues know when to look up `deletedBelow` again. */
+  #topicChanges = 0;
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
   #indexRetryAt = 0;
@@ -164,15 +171,21 @@ export class LogDispatcher {
     this.times = options.times ?? new TimeOrder();
     this.#queues = options.kinds.queues;
     this.#ext = options.kinds.ext;
-    this.#window = new LogWindow(options.clock, options.logger, () => this.onRead());
-    this.#indexWindow = new LogWindow(options.clock, options.logger, () => this.onRead());
+    this.#window = new LogWindow(options.clock, options.logger, () => this.#observer.onRead?.());
+    this.#indexWindow = new LogWindow(options.clock, options.logger, () => this.#observer.onRead?.());
     this.#seldom = new SeldomWarning(options.clock, options.logger);
+  }
+
+  /** Replaces the observer. */
+  observe(observer: DispatchObserver): void {
+    this.#observer = observer;
   }
 
   /** Continues at `offset`: everything below is dispatched. */
   startAt(offset: number): void {
     this.dispatched = offset;
     this.indexed = offset;
+    this.recordsEnd = 0;
     this.#waitsFor = 0;
     this.times.cut(offset);
     this.lastPhysicalOffset = Math.min(this.lastPhysicalOffset, offset);
@@ -208,14 +221,19 @@ export class LogDispatcher {
           at += this.#record.frameSize;
           break;
         }
-        assert(outcome === RecordOutcome.RECORD, 'a record that this process wrote cannot be read');
+        assert(
+          outcome === RecordOutcome.RECORD,
+          'a record that this process wrote cannot be read',
+          this.#options.logger,
+        );
         if (chunk.start + at + this.#record.frameSize > confirmed) {
           this.#waitsFor = chunk.start + at + this.#record.frameSize;
           return false;
         }
         this.dispatchRecord(chunk.bytes, this.#record, chunk.start + at === this.indexed);
         at += this.#record.frameSize;
-        this.#advance(chunk.start + at);
+        this.recordsEnd = chunk.start + at;
+        this.#advance(this.recordsEnd);
       }
       this.#advance(chunk.start + at);
     }
@@ -225,12 +243,12 @@ export class LogDispatcher {
   /** Puts one record into its queues and, with `toIndex`, into the index. */
   dispatchRecord(bytes: Uint8Array, record: RecordView, toIndex: boolean): void {
     const topic = this.#topic(bytes, record.topicStart, record.topicEnd);
-    if (topic.livesFrom === Number.POSITIVE_INFINITY) return this.#setAside(topic, record);
+    if (topic.deletedBelow === Number.POSITIVE_INFINITY) return this.#setAside(topic, record);
     const properties = this.#properties;
     properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
     if (isCounted(record.sysFlag)) {
       if (topic.isBatch !== false || properties.hasInner) this.#putSpecially(bytes, record, topic);
-      else if (record.physicalOffset >= topic.livesFrom) {
+      else if (record.physicalOffset >= topic.deletedBelow) {
         const tagsCode = this.#tagsCode(bytes, record, topic);
         const queue = this.#queue(topic, record.queueId);
         this.#put(bytes, topic.name, record, queue, record.queueOffset, tagsCode, this.#ext);
@@ -254,7 +272,7 @@ export class LogDispatcher {
       record.physicalOffset,
       `the record at ${record.physicalOffset} (${record.totalSize} bytes) names the topic ${JSON.stringify(name)}, which no topic can be called`,
     );
-    this.onSetAside?.(record);
+    this.#observer.onSetAside?.(record);
   }
 
   /**
@@ -265,20 +283,20 @@ export class LogDispatcher {
     topic: string,
     record: RecordView,
     queue: ConsumeQueue,
-    ordinal: number,
+    offset: number,
     tagsCode: number,
     ext: ConsumeQueueExt | undefined,
   ): void {
     const { physicalOffset, totalSize } = record;
-    if (ordinal - queue.maxOffset > SMALL_GAP && this.#isImpossible(queue, ordinal, physicalOffset)) return;
-    this.onRecovered?.(queue, ordinal, physicalOffset);
-    let outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, ordinal, record.storeTimestamp);
-    if (outcome === UnitPut.CONFLICT && ordinal === 0) {
+    if (offset - queue.maxOffset > SMALL_GAP && this.#isImpossible(queue, offset, physicalOffset)) return;
+    this.#observer.onRecovered?.(queue, offset, physicalOffset);
+    let outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, offset, record.storeTimestamp);
+    if (outcome === UnitPut.CONFLICT && offset === 0) {
       this.#beginsAgain(queue, physicalOffset);
       this.#queues.clear(queue);
-      outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, ordinal, record.storeTimestamp);
+      outcome = this.#queues.put(queue, physicalOffset, totalSize, tagsCode, offset, record.storeTimestamp);
     }
-    if (outcome !== UnitPut.APPENDED && outcome !== UnitPut.REPEATED) this.#disorder(record, queue, ordinal, outcome);
+    if (outcome !== UnitPut.APPENDED && outcome !== UnitPut.REPEATED) this.#disorder(record, queue, offset, outcome);
     if (ext !== undefined && (outcome === UnitPut.APPENDED || outcome === UnitPut.AFTER_GAP)) {
       const bits = this.#options.filterBits?.(topic, bytes, record.propertiesStart, record.propertiesEnd);
       ext.put(queue, tagsCode, record.storeTimestamp, bits);
@@ -287,12 +305,12 @@ export class LogDispatcher {
   }
 
   /** No CRC covers a queue offset. Filling the gap up to a damaged one could take all memory, at every start. */
-  #isImpossible(queue: ConsumeQueue, ordinal: number, physicalOffset: number): boolean {
-    const mostMissing = queue.isFresh ? MAX_UNITS : (physicalOffset - queue.maxPhysicalEnd) / MIN_RECORD_BYTES;
-    if (ordinal - queue.maxOffset <= mostMissing) return false;
+  #isImpossible(queue: ConsumeQueue, offset: number, physicalOffset: number): boolean {
+    const maxMissing = queue.isFresh ? MAX_UNITS : (physicalOffset - queue.maxPhysicalEnd) / MIN_RECORD_BYTES;
+    if (offset - queue.maxOffset <= maxMissing) return false;
     this.#leaveOut(
       physicalOffset,
-      `${queue.topic} queue ${queue.queueId} ends at ${queue.maxOffset}, and the record at ${physicalOffset} claims queue offset ${ordinal}`,
+      `${queue.topic} queue ${queue.queueId} ends at ${queue.maxOffset}, and the record at ${physicalOffset} claims queue offset ${offset}`,
     );
     return true;
   }
@@ -319,7 +337,7 @@ export class LogDispatcher {
     tagsCode: number,
   ): void {
     const { propertiesStart, propertiesEnd } = record;
-    this.#options.onArrival(topic, queueId, queueOffset(maxOffset), tagsCode, bytes, propertiesStart, propertiesEnd);
+    this.#observer.onArrival?.(topic, queueId, queueOffset(maxOffset), tagsCode, bytes, propertiesStart, propertiesEnd);
   }
 
   /**
@@ -328,25 +346,25 @@ export class LogDispatcher {
    */
   #putSpecially(bytes: Uint8Array, record: RecordView, topic: DispatchTopic): void {
     // A deleted topic's records stay in the light queues.
-    const lives = record.physicalOffset >= topic.livesFrom;
+    const isCurrent = record.physicalOffset >= topic.deletedBelow;
     const isInnerBatch = (record.sysFlag & SysFlag.INNER_BATCH) !== 0;
-    if (lives) topic.isBatch ??= this.#options.kinds.isBatch(topic.name) ?? isInnerBatch;
-    if (!lives && (isInnerBatch || !this.#properties.hasInner)) return;
+    if (isCurrent) topic.isBatch ??= this.#options.kinds.isBatch(topic.name) ?? isInnerBatch;
+    if (!isCurrent && (isInnerBatch || !this.#properties.hasInner)) return;
     const tagsCode = this.#tagsCode(bytes, record, topic);
-    if (lives && !topic.isBatch) {
+    if (isCurrent && !topic.isBatch) {
       const queue = this.#queue(topic, record.queueId);
       this.#put(bytes, topic.name, record, queue, record.queueOffset, tagsCode, this.#ext);
     }
-    const goesFurther = this.#options.multiDispatch && !(lives && topic.isBatch) && topic.mayGoFurther;
+    const goesFurther = this.#options.multiDispatch && !(isCurrent && topic.isBatch) && topic.mayGoFurther;
     if (goesFurther && this.#properties.hasInner && this.#putInOneLight(bytes, record, topic, tagsCode)) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
-    if (lives && topic.isBatch) this.#putBatch(bytes, record, topic, tagsCode, properties);
+    if (isCurrent && topic.isBatch) this.#putBatch(bytes, record, topic, tagsCode, properties);
     if (!goesFurther) return;
     const further = furtherPlaces(properties, record.queueId);
     if (further === undefined) return;
-    if (further.fault !== undefined) this.#odd(record, topic, further.fault);
-    for (const { name, queueId, ordinal } of further.places) {
-      this.#putFurther(bytes, record, topic, name, queueId, ordinal, tagsCode);
+    if (further.fault !== undefined) this.#ignoreProperty(record, topic, further.fault);
+    for (const { name, queueId, ordinal: offset } of further.places) {
+      this.#putFurther(bytes, record, topic, name, queueId, offset, tagsCode);
     }
   }
 
@@ -355,19 +373,19 @@ export class LogDispatcher {
     const { multiDispatchStart: start, multiDispatchEnd: end, multiOffsetStart, multiOffsetEnd } = this.#properties;
     const digits = multiOffsetEnd - multiOffsetStart;
     if (digits === 0 || digits > 15 || !isOneLightName(bytes, start, end)) return false;
-    let ordinal = 0;
+    let offset = 0;
     for (let i = multiOffsetStart; i < multiOffsetEnd; i++) {
       const digit = bytes[i]! - 0x30;
       if (digit < 0 || digit > 9) return false;
-      ordinal = ordinal * 10 + digit;
+      offset = offset * 10 + digit;
     }
     const queue = this.#queues.light(bytes, start, end);
     if (queue === undefined) return false;
-    if (queue.livesAt !== this.#looks) {
-      queue.livesAt = this.#looks;
-      queue.livesFrom = this.#livesFrom(queue.topic);
+    if (queue.livesAt !== this.#topicChanges) {
+      queue.livesAt = this.#topicChanges;
+      queue.livesFrom = this.#deletedBelow(queue.topic);
     }
-    if (record.physicalOffset >= queue.livesFrom) this.#putInto(bytes, record, topic, queue, true, ordinal, tagsCode);
+    if (record.physicalOffset >= queue.livesFrom) this.#putInto(bytes, record, topic, queue, true, offset, tagsCode);
     return true;
   }
 
@@ -378,17 +396,17 @@ export class LogDispatcher {
     topic: DispatchTopic,
     name: string,
     queueId: number,
-    ordinal: number,
+    offset: number,
     tagsCode: number,
   ): void {
-    const livesFrom = this.#livesFrom(name);
-    if (livesFrom === Number.POSITIVE_INFINITY || this.#options.kinds.isBatch(name) === true || ordinal < 0) {
-      this.#odd(record, topic, `it cannot go to ${JSON.stringify(name)}, which has no place for it`);
+    const deletedBelow = this.#deletedBelow(name);
+    if (deletedBelow === Number.POSITIVE_INFINITY || this.#options.kinds.isBatch(name) === true || offset < 0) {
+      this.#ignoreProperty(record, topic, `it cannot go to ${JSON.stringify(name)}, which has no place for it`);
       return;
     }
-    if (record.physicalOffset < livesFrom) return;
+    if (record.physicalOffset < deletedBelow) return;
     const queue = this.#queues.findOrCreate(name, queueId);
-    this.#putInto(bytes, record, topic, queue, isLightQueue(name), ordinal, tagsCode);
+    this.#putInto(bytes, record, topic, queue, isLightQueue(name), offset, tagsCode);
   }
 
   /** Puts a record's unit into a queue of another topic. */
@@ -398,18 +416,22 @@ export class LogDispatcher {
     topic: DispatchTopic,
     queue: ConsumeQueue,
     isLight: boolean,
-    ordinal: number,
+    offset: number,
     tagsCode: number,
   ): void {
-    this.onRecovered?.(queue, ordinal, record.physicalOffset);
+    this.#observer.onRecovered?.(queue, offset, record.physicalOffset);
     const isRepeat = record.physicalOffset + record.totalSize <= queue.maxPhysicalEnd;
-    if (!isRepeat && ordinal - queue.maxOffset > queue.unitsPerFile && !queue.isFresh) {
+    if (!isRepeat && offset - queue.maxOffset > queue.unitsPerFile && !queue.isFresh) {
       // Only a client with invented numbers leaves such a gap.
-      this.#odd(record, topic, `it claims ordinal ${ordinal} in ${queue.topic}, which ends at ${queue.maxOffset}`);
+      this.#ignoreProperty(
+        record,
+        topic,
+        `it claims queue offset ${offset} in ${queue.topic}, which ends at ${queue.maxOffset}`,
+      );
       return;
     }
-    this.#put(bytes, queue.topic, record, queue, ordinal, tagsCode, undefined);
-    if (!isRepeat && isLight) this.onLightArrival?.(queue.topic);
+    this.#put(bytes, queue.topic, record, queue, offset, tagsCode, undefined);
+    if (!isRepeat && isLight) this.#observer.onLightArrival?.(queue.topic);
   }
 
   #putBatch(
@@ -422,9 +444,9 @@ export class LogDispatcher {
     const { batch } = this.#options.kinds;
     const queue = batch.findOrCreate(topic.name, record.queueId);
     const { base, count, fault } = innerRange(properties, record.queueOffset);
-    if (fault !== undefined) this.#odd(record, topic, `${fault}: it counts as one message`);
+    if (fault !== undefined) this.#ignoreProperty(record, topic, `${fault}: it counts as one message`);
     const { physicalOffset, totalSize, storeTimestamp } = record;
-    this.onRecovered?.(queue, base, physicalOffset);
+    this.#observer.onRecovered?.(queue, base, physicalOffset);
     let outcome = batch.put(queue, physicalOffset, totalSize, tagsCode, storeTimestamp, base, count);
     if (outcome === UnitPut.CONFLICT && base === 0) {
       this.#beginsAgain(queue, physicalOffset);
@@ -436,11 +458,11 @@ export class LogDispatcher {
   }
 
   /** Counts and warns of a property that makes no sense. Dispatch goes on. */
-  #odd(record: RecordView, topic: DispatchTopic, what: string): void {
-    this.oddities++;
+  #ignoreProperty(record: RecordView, topic: DispatchTopic, what: string): void {
+    this.ignoredProperties++;
     this.#seldom.warn(
       `odd ${topic.name}`,
-      `the record at ${record.physicalOffset} of ${topic.name} (queue ${record.queueId}, offset ${record.queueOffset}): ${what}; ${this.oddities} such places were set aside`,
+      `the record at ${record.physicalOffset} of ${topic.name} (queue ${record.queueId}, offset ${record.queueOffset}): ${what}; ${this.ignoredProperties} such places were set aside`,
     );
   }
 
@@ -519,14 +541,14 @@ export class LogDispatcher {
     return p.tagsEnd > p.tagsStart ? javaHashUtf8(bytes, p.tagsStart, p.tagsEnd) : 0;
   }
 
-  #disorder(record: RecordView, queue: ConsumeQueue | BatchQueue, ordinal: number, outcome: UnitPut): void {
+  #disorder(record: RecordView, queue: ConsumeQueue | BatchQueue, offset: number, outcome: UnitPut): void {
     this.disorders++;
-    const place = `${queue.topic} queue ${queue.queueId}: the record at ${record.physicalOffset} has queue offset ${ordinal}`;
+    const place = `${queue.topic} queue ${queue.queueId}: the record at ${record.physicalOffset} has queue offset ${offset}`;
     if (outcome === UnitPut.AFTER_GAP) {
-      this.#options.logger.warn(`${place}, beyond the queue's end; the ordinals between have no message`);
+      this.#options.logger.warn(`${place}, beyond the queue's end; the queue offsets between have no message`);
     } else {
       this.#options.logger.warn(
-        `${place}, but that ordinal is taken (the queue ends at ${queue.maxOffset}); it cannot be read there`,
+        `${place}, but that offset is taken (the queue ends at ${queue.maxOffset}); it cannot be read there`,
       );
     }
   }
@@ -543,7 +565,7 @@ export class LogDispatcher {
       mayGoFurther: mayGoFurther(name),
       keySeed: seeds.key,
       tagSeed: seeds.tag,
-      livesFrom: this.#livesFrom(name),
+      deletedBelow: this.#deletedBelow(name),
       isBatch: undefined,
       queues: [],
     };
@@ -562,10 +584,10 @@ export class LogDispatcher {
   }
 
   /** Called after topics were deleted or the log was cut. */
-  livesChanged(): void {
+  forgetTopics(): void {
     // Even a topic with an unchanged beginning has new queues if it was deleted again at the same place after a cut.
     this.#topics = new ByteTable();
-    this.#looks++;
+    this.#topicChanges++;
   }
 
   /** Called after queues were removed. Later records look up their queues again. */
@@ -573,7 +595,7 @@ export class LogDispatcher {
     for (const topic of this.#topics.values()) topic.queues.length = 0;
   }
 
-  #livesFrom(topic: string): number {
-    return canBeFolder(topic) ? this.#options.livesFrom(topic) : Number.POSITIVE_INFINITY;
+  #deletedBelow(topic: string): number {
+    return canBeFolder(topic) ? this.#options.deletedBelow(topic) : Number.POSITIVE_INFINITY;
   }
 }

@@ -12,11 +12,11 @@ export class ReservedOffsets {
   /** Names of topics by their bytes, so that a record makes no string. */
   readonly #names = new ByteTable<string>();
   readonly #properties = new RecordProperties();
-  readonly #livesFrom: (topic: string) => number;
+  readonly #deletedBelow: (topic: string) => number;
 
-  /** Records below `livesFrom` belong to a deleted topic of the same name. */
-  constructor(kinds: QueueKinds, livesFrom: (topic: string) => number = () => 0) {
-    this.#livesFrom = livesFrom;
+  /** Records below `deletedBelow` belong to a deleted topic of the same name. */
+  constructor(kinds: QueueKinds, deletedBelow: (topic: string) => number = () => 0) {
+    this.#deletedBelow = deletedBelow;
     this.#kinds = kinds;
   }
 
@@ -28,17 +28,17 @@ export class ReservedOffsets {
     const { queueId, queueOffset } = record;
     this.#properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
     const isBatch = this.#kinds.isBatch(topic) ?? (record.sysFlag & SysFlag.INNER_BATCH) !== 0;
-    const lives = record.physicalOffset >= this.#livesFrom(topic);
-    if (!isBatch && lives) reserve(this.#kinds.queues.findOrCreate(topic, queueId), queueOffset + 1);
+    const isCurrent = record.physicalOffset >= this.#deletedBelow(topic);
+    if (!isBatch && isCurrent) reserve(this.#kinds.queues.findOrCreate(topic, queueId), queueOffset + 1);
     if (!isBatch && !this.#properties.hasInner) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     if (isBatch) {
       const { base, count } = innerRange(properties, queueOffset);
-      if (lives) reserve(this.#kinds.batch.findOrCreate(topic, queueId), base + count);
+      if (isCurrent) reserve(this.#kinds.batch.findOrCreate(topic, queueId), base + count);
     } else if (mayGoFurther(topic)) {
       for (const { name, queueId: id, ordinal } of furtherPlaces(properties, queueId)?.places ?? []) {
         const hasPlace = ordinal >= 0 && isLightQueue(name) && canBeFolder(name);
-        if (hasPlace && record.physicalOffset >= this.#livesFrom(name))
+        if (hasPlace && record.physicalOffset >= this.#deletedBelow(name))
           reserve(this.#kinds.queues.findOrCreate(name, id), ordinal + 1);
       }
     }

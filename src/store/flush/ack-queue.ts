@@ -8,7 +8,7 @@
 // A sync covers a write, so an answer waits in one of the first two lists. All answers of one connection and turn wait as one entry. Each
 // list is in log order, so progress releases entries from its front and costs nothing for those behind.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, Fifo } from '../../common/index.ts';
 import { PutMessageStatus } from '../put/index.ts';
 
 /** How often answers that wait for replicas are checked for their deadline. */
@@ -25,49 +25,6 @@ interface Waiter {
   offset: number;
   deadline: number;
   target: AckTarget;
-}
-
-/** A queue on an array with a moving head. */
-class Fifo {
-  #items: Array<Waiter | undefined> = [];
-  #head = 0;
-
-  get first(): Waiter | undefined {
-    return this.#items[this.#head];
-  }
-
-  /** Adds a waiter. Nearly all belong at the end. */
-  push(item: Waiter): void {
-    let at = this.#items.length;
-    while (at > this.#head && this.#items[at - 1]!.offset > item.offset) at--;
-    if (at === this.#items.length) this.#items.push(item);
-    else this.#items.splice(at, 0, item);
-  }
-
-  shift(): Waiter | undefined {
-    const item = this.#items[this.#head];
-    if (item === undefined) return undefined;
-    this.#items[this.#head++] = undefined;
-    if (this.#head === this.#items.length) {
-      this.#items = [];
-      this.#head = 0;
-    } else if (this.#head > 1024 && this.#head * 2 > this.#items.length) {
-      this.#items = this.#items.slice(this.#head);
-      this.#head = 0;
-    }
-    return item;
-  }
-
-  /** Removes all waiters above `offset`, and returns them. */
-  takeAbove(offset: number): Waiter[] {
-    const taken: Waiter[] = [];
-    while (this.#items.length > this.#head && this.#items.at(-1)!.offset > offset) taken.push(this.#items.pop()!);
-    return taken.reverse();
-  }
-
-  get size(): number {
-    return this.#items.length - this.#head;
-  }
 }
 
 /** An answer that waits for this broker's disk and for replicas. If both are late, the replicas' status counts, as in RocketMQ. */
@@ -117,35 +74,40 @@ export class AckQueue {
   abandoned = 0;
   /** Number of answers since the start whose messages were not on enough replicas in time. */
   unreplicated = 0;
-  /** What these are answered. */
-  unreplicatedStatus: PutMessageStatus = PutMessageStatus.FLUSH_SLAVE_TIMEOUT;
+  /** This is the answer for messages that are not on enough replicas in time. */
+  readonly #unreplicatedStatus: PutMessageStatus;
   readonly #clock: Clock;
   readonly #timeouts: AckTimeouts;
-  readonly #committed = new Fifo();
-  readonly #flushed = new Fifo();
+  readonly #committed = new Fifo<Waiter>();
+  readonly #flushed = new Fifo<Waiter>();
   #committedTo = 0;
   #flushedTo = 0;
   /** Those who wait for n replicas, at index n - 1. */
-  readonly #replicated: Fifo[] = [];
+  readonly #replicated: Array<Fifo<Waiter>> = [];
   /** How far the connected replicas have the log, the furthest first. */
   #replicas: number[] = [];
   #sweeping = false;
 
-  constructor(clock: Clock, timeouts: AckTimeouts) {
+  constructor(
+    clock: Clock,
+    timeouts: AckTimeouts,
+    unreplicatedStatus: PutMessageStatus = PutMessageStatus.FLUSH_SLAVE_TIMEOUT,
+  ) {
+    this.#unreplicatedStatus = unreplicatedStatus;
     this.#clock = clock;
     this.#timeouts = timeouts;
   }
 
   /** Number of waiting entries, for metrics. */
   get size(): number {
-    let size = this.#committed.size + this.#flushed.size;
-    for (const list of this.#replicated) size += list.size;
+    let size = this.#committed.length + this.#flushed.length;
+    for (const list of this.#replicated) size += list.length;
     return size;
   }
 
   /** Number of entries that wait for a sync. */
   get waitingForSync(): number {
-    return this.#flushed.size;
+    return this.#flushed.length;
   }
 
   /**
@@ -166,7 +128,7 @@ export class AckQueue {
       return;
     }
     const deadline = flush ? this.#clock.monotonic() + this.#timeouts.syncFlushTimeout : 0;
-    (flush ? this.#flushed : this.#committed).push({ offset, deadline, target });
+    add(flush ? this.#flushed : this.#committed, { offset, deadline, target });
   }
 
   #parkForReplicas(offset: number, count: number, target: AckTarget): void {
@@ -181,9 +143,9 @@ export class AckQueue {
       target.settle(PutMessageStatus.PUT_OK, '');
       return;
     }
-    while (this.#replicated.length < count) this.#replicated.push(new Fifo());
+    while (this.#replicated.length < count) this.#replicated.push(new Fifo<Waiter>());
     const deadline = this.#clock.monotonic() + this.#timeouts.slaveTimeout;
-    this.#replicated[count - 1]!.push({ offset, deadline, target });
+    add(this.#replicated[count - 1]!, { offset, deadline, target });
     this.#sweepLater();
   }
 
@@ -219,7 +181,7 @@ export class AckQueue {
     this.#clock.after(SWEEP_MS, () => {
       this.#sweeping = false;
       this.#expireReplicas();
-      if (this.#replicated.some((list) => list.size > 0)) this.#sweepLater();
+      if (this.#replicated.some((list) => list.length > 0)) this.#sweepLater();
     });
   }
 
@@ -229,7 +191,7 @@ export class AckQueue {
       for (let waiter = takeLate(list, now); waiter !== undefined; waiter = takeLate(list, now)) {
         this.unreplicated += waiter.target.count ?? 1;
         const reason = `not on ${i + 1} replicas within ${this.#timeouts.slaveTimeout} ms`;
-        waiter.target.settle(this.unreplicatedStatus, reason);
+        waiter.target.settle(this.#unreplicatedStatus, reason);
       }
     }
   }
@@ -237,7 +199,7 @@ export class AckQueue {
   /** Tells the senders of everything above `committed` that nothing was stored. */
   abandon(committed: number, reason: string): void {
     for (const list of [this.#committed, this.#flushed]) {
-      for (const waiter of list.takeAbove(committed)) {
+      for (const waiter of takeAbove(list, committed)) {
         this.abandoned += waiter.target.count ?? 1;
         waiter.target.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, reason);
       }
@@ -249,29 +211,37 @@ export class AckQueue {
   /** Ends the waits for replicas of everything above `offset`. */
   abandonReplicas(offset: number, reason: string): void {
     for (const list of this.#replicated) {
-      for (const { target } of list.takeAbove(offset)) target.settle(this.unreplicatedStatus, reason);
+      for (const { target } of takeAbove(list, offset)) target.settle(this.#unreplicatedStatus, reason);
     }
   }
 
   /** Answers all that wait for a sync, since none will come. Nobody knows whether bytes above `wrote` are in the files. */
   syncFailed(wrote: number, reason: string): void {
-    for (let waiter = this.#flushed.shift(); waiter !== undefined; waiter = this.#flushed.shift()) {
-      this.unsynced += waiter.target.count ?? 1;
-      waiter.target.settle(PutMessageStatus.FLUSH_DISK_TIMEOUT, reason);
-    }
-    for (const waiter of this.#committed.takeAbove(wrote)) {
+    for (const waiter of [...this.#flushed.drain(), ...takeAbove(this.#committed, wrote)]) {
       this.unsynced += waiter.target.count ?? 1;
       waiter.target.settle(PutMessageStatus.FLUSH_DISK_TIMEOUT, reason);
     }
   }
 }
 
-function takeLate(list: Fifo, now: number): Waiter | undefined {
-  return list.first !== undefined && list.first.deadline <= now ? list.shift() : undefined;
+/** Adds a waiter in the order of the log. Nearly all belong at the end. */
+function add(list: Fifo<Waiter>, waiter: Waiter): void {
+  const later = (list.last()?.offset ?? 0) > waiter.offset ? takeAbove(list, waiter.offset) : undefined;
+  list.push(waiter);
+  if (later !== undefined) for (const other of later) list.push(other);
 }
 
-function release(list: Fifo, offset: number): void {
-  while (list.first !== undefined && list.first.offset <= offset) {
-    list.shift()!.target.settle(PutMessageStatus.PUT_OK, '');
-  }
+/** Removes all waiters above `offset`, and returns them in their order. */
+function takeAbove(list: Fifo<Waiter>, offset: number): Waiter[] {
+  const taken: Waiter[] = [];
+  while (list.length > 0 && list.last()!.offset > offset) taken.push(list.pop()!);
+  return taken.reverse();
+}
+
+function takeLate(list: Fifo<Waiter>, now: number): Waiter | undefined {
+  return list.length > 0 && list.peek()!.deadline <= now ? list.shift() : undefined;
+}
+
+function release(list: Fifo<Waiter>, offset: number): void {
+  while (list.length > 0 && list.peek()!.offset <= offset) list.shift()!.target.settle(PutMessageStatus.PUT_OK, '');
 }

@@ -6,17 +6,18 @@
 // In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units are synced. An idle
 // store writes nothing. RocketMQ: FlushConsumeQueueService, StoreCheckpoint.
 
-import { type Clock, type GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
+import { assert, type Clock, type GantryError, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { ReplicaState } from '../commit-log/replica-state.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../notes/queue-bounds.ts';
 import { queueSums } from '../notes/queue-sums.ts';
-import type { ReplicaState } from '../commit-log/replica-state.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
 
 /** If the log is so many files ahead of the checkpoint, a flush starts. With more than MAX_AHEAD_FILES the log waits for it. */
 const FLUSH_AHEAD_FILES = 2;
@@ -41,25 +42,17 @@ export interface DerivedFlushOptions {
   clock: Clock;
   logger: Logger;
   root: string;
-  /** Interval of looks, in ms; pages that make a file worth a sync (0: any); longest time between thorough flushes, in ms. */
-  lookMs: number;
-  leastPages: number;
-  thoroughMs: number;
+  config: MessageStoreConfig;
   log: CommitLog;
-  queues: QueueKinds;
+  kinds: QueueKinds;
   index: IndexService | undefined;
   checkpoint: StoreCheckpoint;
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   replicas: ReplicaState;
-  /** With more queues than this, a start does not look into their files. */
-  mostLookedAt: number;
-  /** Physical offset that the checkpoint on disk claims at the start. */
-  vouched: number;
-  /** Called when the checkpoint claims more. */
-  onVouched: () => void;
-  /** Returns another derived store, if there is one. */
-  further: () => FurtherStore | undefined;
+  /** This is called when the checkpoint on disk covers more of the log. */
+  onCheckpoint: () => void;
+  compaction: () => FurtherStore | undefined;
 }
 
 /**
@@ -97,19 +90,22 @@ export class DerivedFlush {
   /** The checkpoint's values as they were written last. */
   #written = '';
   /** logicsPhysicalOffset in the checkpoint on disk: all units up to that record are durable. */
-  #vouched: number;
+  #checkpointed: number;
 
   constructor(options: DerivedFlushOptions) {
     this.#options = options;
     this.#seldom = new SeldomWarning(options.clock, options.logger);
     this.#lastFlush = options.clock.monotonic();
     this.#ended = this.#lastFlush;
-    this.#vouched = options.vouched;
+    this.#checkpointed = options.checkpoint.logicsPhysicalOffset;
   }
 
   start(): void {
-    const { clock, lookMs } = this.#options;
-    this.#timers = [clock.every(lookMs, () => this.#look()), clock.every(CHECKPOINT_MS, () => this.#writeCheckpoint())];
+    const { clock, config } = this.#options;
+    this.#timers = [
+      clock.every(config.flushIntervalConsumeQueue, () => this.#look()),
+      clock.every(CHECKPOINT_MS, () => this.#writeCheckpoint()),
+    ];
   }
 
   stop(): void {
@@ -118,14 +114,15 @@ export class DerivedFlush {
   }
 
   #look(): void {
-    const { clock, log, queues, leastPages, thoroughMs } = this.#options;
+    const { clock, log, kinds, config } = this.#options;
+    const leastPages = config.flushConsumeQueueLeastPages;
     if (this.#flushing || this.#isCovered()) return;
-    const isDue = clock.monotonic() - this.#lastFlush >= thoroughMs;
+    const isDue = clock.monotonic() - this.#lastFlush >= config.flushConsumeQueueThoroughInterval;
     // The log may be waiting for the checkpoint, and then nothing else starts a flush.
     const isFarAhead = this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES;
     if (leastPages === 0 || isDue || isFarAhead) return this.flush();
     this.#flushing = true;
-    queues.syncPages(leastPages, (error) => {
+    kinds.syncPages(leastPages, (error) => {
       this.#notFlushing();
       if (error !== undefined && !this.#closed) this.#warnOf(error);
     });
@@ -133,8 +130,8 @@ export class DerivedFlush {
 
   /** Whether nothing was dispatched since the last thorough flush. */
   #isCovered(): boolean {
-    const { dispatcher, queues } = this.#options;
-    return dispatcher.dispatched === this.#covered && dispatcher.indexed === this.#coveredIndex && queues.isDurable;
+    const { dispatcher, kinds } = this.#options;
+    return dispatcher.dispatched === this.#covered && dispatcher.indexed === this.#coveredIndex && kinds.isDurable;
   }
 
   #notFlushing(): void {
@@ -151,7 +148,7 @@ export class DerivedFlush {
   flush(done: (error: GantryError | undefined) => void = () => {}): void {
     if (this.#options.log.isHalted) return done(this.#options.log.syncFailure);
     if (this.#flushing) return done(undefined);
-    const { fs, root, clock, queues, index, log, deleted, dispatcher } = this.#options;
+    const { fs, root, clock, logger, kinds, index, log, deleted, dispatcher } = this.#options;
     this.#flushing = true;
     const started = clock.monotonic();
     this.#lastFlush = started;
@@ -159,36 +156,36 @@ export class DerivedFlush {
     const { lastStoreTimestamp, lastPhysicalOffset, dispatched, indexed } = dispatcher;
     dispatcher.times.dropBelow(log.minimum);
     const times = dispatcher.times.saved;
-    const further = this.#options.further();
+    const further = this.#options.compaction();
     const furtherFlush = further === undefined || further.isEmpty ? undefined : further.flush();
     let lags = false;
-    const finish = (error: GantryError | undefined): void => {
+    const conclude = guarded(logger, (error: GantryError | undefined): void => {
       this.#ended = clock.monotonic();
       this.#tookMs = this.#ended - started;
       this.#notFlushing();
-      if (this.#closed || cuts !== this.#cuts) return done(error);
+      if (this.#closed || cuts !== this.#cuts) return;
       if (error !== undefined) {
         this.#retryAt = this.#ended + RETRY_MS;
-        this.#warnOf(error);
-        return done(error);
+        return this.#warnOf(error);
       }
+      assert(dispatched <= log.flushed, 'queue units count as durable before their records do (I5)', logger);
       this.trouble = undefined;
-      this.#covered = dispatched;
+      this.#covered = lags ? -1 : dispatched;
       this.#coveredIndex = indexed;
       this.durableTo = Math.max(this.durableTo, dispatched);
-      if (lags) {
-        this.#covered = -1;
-        return done(undefined);
-      }
+      if (lags) return;
       this.#publish(lastStoreTimestamp, lastPhysicalOffset);
       this.#writeCheckpoint(lastPhysicalOffset);
-      done(undefined);
+    });
+    const finish = (error: GantryError | undefined): void => {
+      conclude(error);
+      done(error);
     };
     const saveBounds = (error: GantryError | undefined): void => {
       if (error !== undefined || this.#closed || cuts !== this.#cuts) return finish(error);
       const source = {
         logicsPhysicalOffset: lastPhysicalOffset,
-        queues: queues.all(),
+        queues: kinds.all(),
         index: index?.progress,
         deleted,
         logMinimum: log.minimum,
@@ -205,7 +202,7 @@ export class DerivedFlush {
         }
       });
     };
-    queues.flush((error) => {
+    kinds.flush((error) => {
       if (error !== undefined) return finish(error);
       const syncLog = (): void => log.syncTo(dispatched, saveBounds);
       // The records must be durable before their units count. A failed index does not matter: the checkpoint does not speak of
@@ -227,11 +224,11 @@ export class DerivedFlush {
    * broker scans only ten files then (`commitLogRecoverMaxNum`), and must find all messages, too.
    */
   logGrew(): void {
-    const { clock, log, queues, dispatcher } = this.#options;
+    const { clock, log, kinds, dispatcher } = this.#options;
     if (this.#flushing || (this.#retryAt > 0 && clock.monotonic() < this.#retryAt)) return;
     if (this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES) return this.flush();
-    const ahead = dispatcher.dispatched - Math.max(this.#vouched, log.minimum);
-    if (ahead < FLUSH_AHEAD_BYTES + queues.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE) return;
+    const ahead = dispatcher.dispatched - Math.max(this.#checkpointed, log.minimum);
+    if (ahead < FLUSH_AHEAD_BYTES + kinds.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE) return;
     if (clock.monotonic() - this.#ended >= REST_FACTOR * this.#tookMs) this.flush();
   }
 
@@ -244,7 +241,7 @@ export class DerivedFlush {
     const { fileSize, minimum } = this.#options.log;
     // No flush can cover what is not confirmed.
     const end = Math.min(offset, this.#options.replicas.limit);
-    return Math.floor(end / fileSize) - Math.floor(Math.max(this.#vouched, minimum) / fileSize);
+    return Math.floor(end / fileSize) - Math.floor(Math.max(this.#checkpointed, minimum) / fileSize);
   }
 
   /** Waits for the running flush, and keeps others from starting until the returned function is called. */
@@ -259,12 +256,13 @@ export class DerivedFlush {
    * pause. @throws GantryError IO, DISK_FULL.
    */
   async logCutTo(end: number): Promise<void> {
-    const { checkpoint, queues } = this.#options;
+    const { checkpoint, kinds, logger } = this.#options;
+    assert(this.#flushing, 'the log is cut while a flush could save what is cut (I5)', logger);
     this.#cuts++;
     this.#covered = -1;
-    this.#vouched = Math.min(this.#vouched, end);
+    this.#checkpointed = Math.min(this.#checkpointed, end);
     // A cut to 0 also empties a log that then moves to another place. Its queues begin anew.
-    dropQueueBounds(this.#options, end === 0 ? [] : queues.queues.all());
+    dropQueueBounds(this.#options, end === 0 ? [] : kinds.queues.all());
     this.durableTo = Math.min(this.durableTo, end);
     if (checkpoint.logicsPhysicalOffset <= end) return;
     checkpoint.logicsPhysicalOffset = end;
@@ -284,11 +282,11 @@ export class DerivedFlush {
 
   /** With `closed`, the next start compares the queue files with sums that are saved here. */
   #saveBounds(closed = false): void {
-    const { fs, root, queues, mostLookedAt, index, checkpoint, deleted, log, dispatcher } = this.#options;
-    const sums = closed ? queueSums(queues, mostLookedAt) : undefined;
+    const { fs, root, kinds, config, index, checkpoint, deleted, log, dispatcher } = this.#options;
+    const sums = closed ? queueSums(kinds, config.gantryQueuesLookedAt) : undefined;
     saveQueueBounds(fs, root, {
       logicsPhysicalOffset: checkpoint.logicsPhysicalOffset,
-      queues: queues.all(),
+      queues: kinds.all(),
       index: index?.progress,
       deleted,
       logMinimum: log.minimum,
@@ -306,12 +304,12 @@ export class DerivedFlush {
    * GantryError IO, DISK_FULL.
    */
   async close(physicMsgTimestamp: number, lags = false): Promise<void> {
-    const { queues, index, checkpoint, dispatcher } = this.#options;
+    const { kinds, index, checkpoint, dispatcher } = this.#options;
     this.stop();
-    queues.syncLanes = CLOSE_LANES;
+    kinds.syncLanes = CLOSE_LANES;
     // Two flushes at once would each believe that the other has synced its files.
     if (this.#flushing) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
-    const failure = await new Promise<GantryError | undefined>((resolve) => queues.flush(resolve));
+    const failure = await new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
     await index?.close();
     if (failure !== undefined) throw failure;
     checkpoint.physicMsgTimestamp = physicMsgTimestamp;
@@ -334,23 +332,26 @@ export class DerivedFlush {
     this.#options.checkpoint.logicsPhysicalOffset = offset;
   }
 
-  /** Writes the checkpoint if it has changed. `vouched` is the logicsPhysicalOffset that it then has on disk. */
-  #writeCheckpoint(vouched: number = this.#vouched): void {
-    const { checkpoint, log } = this.#options;
+  /** Writes the checkpoint if it has changed. `saved` is the logicsPhysicalOffset that it then has on disk. */
+  #writeCheckpoint(saved: number = this.#checkpointed): void {
+    const { checkpoint, log, logger, replicas } = this.#options;
+    const confirmed = replicas.isShared ? checkpoint.confirmPhyOffset : 0;
+    assert(confirmed <= log.flushed, 'the saved confirm offset is ahead of the synced log (I5)', logger);
     const values = `${checkpoint.physicMsgTimestamp} ${checkpoint.indexMsgTimestamp} ${checkpoint.logicsPhysicalOffset} ${checkpoint.confirmPhyOffset} ${log.flushed}`;
     if (values === this.#written) return;
     this.#written = values;
-    checkpoint.flushAsync((error) => {
+    const written = guarded(logger, (error: GantryError | undefined) => {
       if (this.#closed) return;
       if (error !== undefined) {
         this.#written = '';
         this.#seldom.warn('checkpoint', `the checkpoint cannot be written (${error.message})`);
         return;
       }
-      if (vouched <= this.#vouched) return;
-      this.#vouched = vouched;
+      if (saved <= this.#checkpointed) return;
+      this.#checkpointed = saved;
       log.commit();
-      this.#options.onVouched();
+      this.#options.onCheckpoint();
     });
+    checkpoint.flushAsync(written);
   }
 }

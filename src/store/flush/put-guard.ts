@@ -4,12 +4,12 @@
 import type { Clock } from '../../common/index.ts';
 import { isRetryTopic, MAX_RETRY_TOPIC_LENGTH, MAX_TOPIC_LENGTH } from '../../protocol/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { ReplicaState } from '../commit-log/replica-state.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
 import type { DiskGuard } from './disk-guard.ts';
 import type { PoolCommit } from './pool-commit.ts';
-import type { ReplicaState } from '../commit-log/replica-state.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
-import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
 
 /** The store is pressed when more bytes wait to be written, or are held in memory until they are dispatched. */
 const PRESSED_UNCOMMITTED_BYTES = 2 * 1024 * 1024;
@@ -38,31 +38,19 @@ export interface PutGuardOptions {
   dispatcher: LogDispatcher;
   pool: PoolCommit | undefined;
   replicas: ReplicaState;
+  /** These topics are being deleted. */
+  deleting: ReadonlySet<string>;
 }
 
 export class PutGuard {
   /** Set when the store begins to close. From then on it takes nothing. */
   closing = false;
-  /** Topics that are being deleted. */
-  readonly deleting: Set<string> = new Set();
   /** Number of refused puts since the start, by cause. */
   readonly refusals: Map<RefusalCause, number> = new Map(REFUSAL_CAUSES.map((cause) => [cause, 0]));
-  readonly #clock: Clock;
-  readonly #config: MessageStoreConfig;
-  readonly #log: CommitLog;
-  readonly #disk: DiskGuard;
-  readonly #dispatcher: LogDispatcher;
-  readonly #pool: PoolCommit | undefined;
-  readonly #replicas: ReplicaState;
+  readonly #deps: PutGuardOptions;
 
-  constructor({ clock, config, log, disk, dispatcher, pool, replicas }: PutGuardOptions) {
-    this.#clock = clock;
-    this.#config = config;
-    this.#log = log;
-    this.#disk = disk;
-    this.#dispatcher = dispatcher;
-    this.#pool = pool;
-    this.#replicas = replicas;
+  constructor(deps: PutGuardOptions) {
+    this.#deps = deps;
   }
 
   /** See `MessageStore.unwritableReason`. */
@@ -73,34 +61,35 @@ export class PutGuard {
 
   #unwritable(): RefusalCause | undefined {
     if (this.closing) return 'closing';
-    if (this.#log.syncFailure !== undefined) return 'syncFailed';
-    const { fault } = this.#disk;
+    if (this.#deps.log.syncFailure !== undefined) return 'syncFailed';
+    const { fault } = this.#deps.disk;
     if (fault !== undefined) return fault;
-    return this.#behind > this.#config.gantryMaxDispatchBehindBytes ? 'dispatchBehind' : undefined;
+    return this.#behind > this.#deps.config.gantryMaxDispatchBehindBytes ? 'dispatchBehind' : undefined;
   }
 
   get #behind(): number {
     // Bytes that wait for replicas hold no memory, so only an index that lags counts then.
-    const end = this.#replicas.isShared ? this.#dispatcher.dispatched : this.#log.committed;
-    return end - this.#dispatcher.doneOffset;
+    const end = this.#deps.replicas.isShared ? this.#deps.dispatcher.dispatched : this.#deps.log.committed;
+    return end - this.#deps.dispatcher.doneOffset;
   }
 
   /** Bytes that wait for dispatch. Those that wait for replicas don't count. */
   get #undispatched(): number {
-    return Math.min(this.#log.wrote, this.#replicas.limit) - this.#dispatcher.dispatched;
+    return Math.min(this.#deps.log.wrote, this.#deps.replicas.limit) - this.#deps.dispatcher.dispatched;
   }
 
   #inWords(cause: RefusalCause): string {
+    const { config, disk, log } = this.#deps;
     switch (cause) {
       case 'closing':
         return 'the store is being closed';
       case 'syncFailed':
-        if (this.#log.isHalted) return this.#log.syncFailure!.message;
-        return `a sync of the CommitLog failed: ${this.#log.syncFailure?.message}`;
+        if (log.isHalted) return log.syncFailure!.message;
+        return `a sync of the CommitLog failed: ${log.syncFailure?.message}`;
       case 'dispatchBehind':
-        return `dispatch is ${this.#behind} bytes behind, the limit gantryMaxDispatchBehindBytes is ${this.#config.gantryMaxDispatchBehindBytes}`;
+        return `dispatch is ${this.#behind} bytes behind, the limit gantryMaxDispatchBehindBytes is ${config.gantryMaxDispatchBehindBytes}`;
       default:
-        return this.#disk.reason ?? cause;
+        return disk.reason ?? cause;
     }
   }
 
@@ -112,14 +101,14 @@ export class PutGuard {
 
   /** See `MessageStore.pressed`. */
   get pressed(): boolean {
-    const { wrote, committed } = this.#log;
+    const { wrote, committed } = this.#deps.log;
     if (wrote - committed <= PRESSED_UNCOMMITTED_BYTES && this.#undispatched <= PRESSED_HELD_BYTES) return false;
     return this.unwritableReason === undefined;
   }
 
   /** See `MessageStore.pressedBy`. */
   get pressedBy(): string {
-    const { wrote, committed } = this.#log;
+    const { wrote, committed } = this.#deps.log;
     const unwritten = wrote - committed;
     if (unwritten > PRESSED_UNCOMMITTED_BYTES) {
       return `${unwritten} bytes wait to be written to the log, the limit is ${PRESSED_UNCOMMITTED_BYTES}`;
@@ -132,14 +121,15 @@ export class PutGuard {
    * already.
    */
   check(request: PutRequest, result: PutResult, inTurn: boolean): PutMessageStatus {
+    const { clock, config, log, pool, replicas, deleting } = this.#deps;
     const unwritable = this.#unwritable();
     if (unwritable !== undefined) {
       return this.#refuse(unwritable, result, this.#inWords(unwritable), PutMessageStatus.SERVICE_NOT_AVAILABLE);
     }
-    if (this.#config.brokerRole === 'SLAVE') {
+    if (config.brokerRole === 'SLAVE') {
       return this.#refuse('slave', result, 'this broker is a slave', PutMessageStatus.SERVICE_NOT_AVAILABLE);
     }
-    const { shortage } = this.#replicas;
+    const { shortage } = replicas;
     if (shortage !== undefined && request.waitStoreMsgOK) {
       return this.#refuse('tooFewReplicas', result, shortage, PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH);
     }
@@ -148,23 +138,23 @@ export class PutGuard {
       result.reason = `the topic has ${topicBytes} bytes, the limit is ${topicLimit(request.topic)}`;
       return PutMessageStatus.MESSAGE_ILLEGAL;
     }
-    if (this.deleting.size > 0 && this.deleting.has(request.topic)) {
+    if (deleting.size > 0 && deleting.has(request.topic)) {
       const reason = `the topic ${request.topic} is being deleted`;
       return this.#refuse('topicDeleted', result, reason, PutMessageStatus.SERVICE_NOT_AVAILABLE);
     }
-    if (this.#pool !== undefined) {
-      if (this.#pool.free > 0) return PutMessageStatus.PUT_OK;
-      const reason = `the transient store pool has no buffer left: ${this.#log.wrote - this.#log.committed} bytes wait to be written, transientStorePoolSize is ${this.#config.transientStorePoolSize}`;
-      const status = this.#config.fastFailIfNoBufferInStorePool
+    if (pool !== undefined) {
+      if (pool.free > 0) return PutMessageStatus.PUT_OK;
+      const reason = `the transient store pool has no buffer left: ${log.wrote - log.committed} bytes wait to be written, transientStorePoolSize is ${config.transientStorePoolSize}`;
+      const status = config.fastFailIfNoBufferInStorePool
         ? PutMessageStatus.CREATE_MAPPED_FILE_FAILED
         : PutMessageStatus.OS_PAGE_CACHE_BUSY;
       return this.#refuse('poolExhausted', result, reason, status);
     }
     // One check a turn is enough: what this turn has appended itself has not waited long.
-    if (this.#log.uncommittedSince !== 0 && !inTurn) {
-      const age = this.#clock.monotonic() - this.#log.uncommittedSince;
-      if (age > this.#config.osPageCacheBusyTimeOutMills) {
-        const reason = `the disk stalls: the oldest append has waited ${Math.round(age)} ms to be written, the limit is ${this.#config.osPageCacheBusyTimeOutMills} ms`;
+    if (log.uncommittedSince !== 0 && !inTurn) {
+      const age = clock.monotonic() - log.uncommittedSince;
+      if (age > config.osPageCacheBusyTimeOutMills) {
+        const reason = `the disk stalls: the oldest append has waited ${Math.round(age)} ms to be written, the limit is ${config.osPageCacheBusyTimeOutMills} ms`;
         return this.#refuse('diskStalls', result, reason, PutMessageStatus.OS_PAGE_CACHE_BUSY);
       }
     }

@@ -7,18 +7,18 @@
 // Watermarks (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is flushed under SYNC_FLUSH, otherwise
 // committed. Replication can keep it lower (replication/replication.ts).
 
-import { type Clock, errorText, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
+import { assert, type Clock, errorText, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { ReplicaState } from '../commit-log/replica-state.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { MessageAppender, StageTimes } from '../put/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
 import type { AckQueue } from './ack-queue.ts';
 import type { DerivedFlush } from './derived-flush.ts';
-import type { GroupCommit } from './group-commit.ts';
+import { GroupCommit } from './group-commit.ts';
 import type { PoolCommit } from './pool-commit.ts';
-import type { MessageAppender, StageTimes } from '../put/index.ts';
-import type { ReplicaState } from '../commit-log/replica-state.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 
 /** At so many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes beside it. */
 const FLUSH_AT_BYTES = 32 * 1024 * 1024;
@@ -38,8 +38,6 @@ export interface TurnsOptions {
   appender: MessageAppender;
   acks: AckQueue;
   pool: PoolCommit | undefined;
-  /** Decides when syncs run; only with SYNC_FLUSH. */
-  group: GroupCommit | undefined;
   dispatcher: LogDispatcher;
   kinds: QueueKinds;
   derived: DerivedFlush;
@@ -48,11 +46,10 @@ export interface TurnsOptions {
 }
 
 export class Turns {
-  /** Called when the log has grown or memory may have become free. */
-  listeners: ReadonlyArray<() => void> = [];
   /** Number of calls of `quiet` that have not ended. */
   quietWaits = 0;
   readonly #clock: Clock;
+  readonly #logger: Logger;
   readonly #config: MessageStoreConfig;
   readonly #times: StageTimes;
   /** Number of unsynced bytes at which an append starts an asynchronous flush. */
@@ -70,6 +67,8 @@ export class Turns {
   readonly #replicas: ReplicaState;
   readonly #seldom: SeldomWarning;
   readonly #turn: () => void;
+  /** The array is replaced and never changed, so that a listener may remove itself. */
+  #listeners: ReadonlyArray<() => void> = [];
   #asked = false;
   /** The calls of `whenDispatched` that still wait. */
   #waits: Array<{ offset: number; resolve: () => void }> = [];
@@ -89,8 +88,9 @@ export class Turns {
     this.#appender = options.appender;
     this.#acks = options.acks;
     this.#pool = options.pool;
-    this.#group = options.group;
-    this.#syncFlush = options.group !== undefined;
+    this.#syncFlush = options.config.flushDiskType === 'SYNC_FLUSH';
+    this.#group = this.#syncFlush ? new GroupCommit(options.clock, options.log, options.acks) : undefined;
+    this.#logger = options.logger;
     this.#dispatcher = options.dispatcher;
     this.#kinds = options.kinds;
     this.#derived = options.derived;
@@ -135,6 +135,14 @@ export class Turns {
     });
   }
 
+  /** `MessageStore.onProgress` describes this. */
+  onProgress(listener: () => void): () => void {
+    this.#listeners = [...this.#listeners, listener];
+    return () => {
+      this.#listeners = this.#listeners.filter((other) => other !== listener);
+    };
+  }
+
   ask(): void {
     if (this.#asked) return;
     this.#asked = true;
@@ -163,7 +171,9 @@ export class Turns {
   }
 
   #afterCommit(): void {
-    if (this.#log.committed === this.#log.wrote) this.#committedTimestamp = this.#appender.lastStoreTimestamp;
+    const { flushed, committed, wrote } = this.#log;
+    assert(flushed <= committed && committed <= wrote, 'the watermarks of the log are out of order (I4)', this.#logger);
+    if (committed === wrote) this.#committedTimestamp = this.#appender.lastStoreTimestamp;
     if (this.#log.appendMs >= 0) {
       this.#times.append.add(this.#log.appendMs);
       this.#log.appendMs = -1;
@@ -204,7 +214,13 @@ export class Turns {
     const behind = this.confirmed - this.#dispatcher.dispatched;
     if (behind > 0) this.#times.beginDispatch();
     const budget = Math.max(DISPATCH_SLICE_BYTES, behind / 2);
+    const visibleTo = Math.max(this.confirmed, this.#dispatcher.recordsEnd);
     const more = !this.#log.isCut && this.#dispatcher.run(this.#log, this.confirmed, budget);
+    assert(
+      this.#dispatcher.recordsEnd <= visibleTo,
+      'a record is dispatched before it is confirmed (I1)',
+      this.#logger,
+    );
     this.#noteConfirmed();
     this.#sweepQueues();
     this.#derived.logGrew();
@@ -214,7 +230,7 @@ export class Turns {
     this.#times.endDispatch(more);
     if (more) this.ask();
     if (this.#waits.length > 0) this.endWaits(this.#log.wrote);
-    for (const listener of this.listeners) listener();
+    for (const listener of this.#listeners) listener();
   }
 
   /** End of what dispatch and consumers may see. */
@@ -242,7 +258,7 @@ export class Turns {
   #flushByTime(): void {
     const { flushCommitLogLeastPages, flushCommitLogThoroughInterval } = this.#config;
     const thorough = this.#clock.monotonic() - this.#lastThoroughFlush >= flushCommitLogThoroughInterval;
-    if (thorough || this.#log.unflushed >= flushCommitLogLeastPages * 4096) {
+    if (thorough || this.#log.unflushed >= flushCommitLogLeastPages * PAGE_BYTES) {
       if (thorough) this.#lastThoroughFlush = this.#clock.monotonic();
       this.#log.flush();
     }

@@ -1,5 +1,6 @@
 // A leader's appends to a DLedger log: every record gets the head of an entry.
 
+import type { FileSystem } from '../../io/index.ts';
 import {
   ENTRY_HEAD_BYTES,
   placeRecord,
@@ -14,7 +15,9 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { BatchEncoder } from '../put/batch-encoder.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
 import type { Chunk } from '../segment/index.ts';
-import type { EntryIndex } from './entry-index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import { EntryIndex } from './entry-index.ts';
+import { ledgerFolderOf } from './ledger-folders.ts';
 
 /** A Java member cannot store a longer entry, and would stop following at it. */
 export const MAX_ENTRY_BYTES: number = 4 * 1024 * 1024;
@@ -25,11 +28,11 @@ export class EntryWriter {
   /** Why no message is taken now; undefined while this broker leads its group. */
   refusal: string | undefined = 'this broker does not lead its DLedger group';
   readonly #log: CommitLog;
-  readonly #index: EntryIndex;
+  readonly index: EntryIndex;
 
-  constructor(log: CommitLog, index: EntryIndex) {
+  constructor(log: CommitLog, { fs, config }: { fs: FileSystem; config: MessageStoreConfig }) {
     this.#log = log;
-    this.#index = index;
+    this.index = new EntryIndex(fs, `${ledgerFolderOf(config)}/index`);
   }
 
   /** PUT_OK if a record of this size may be appended now. */
@@ -48,10 +51,10 @@ export class EntryWriter {
   reserve(size: number): Chunk {
     const log = this.#log;
     const total = size + ENTRY_HEAD_BYTES;
-    const index = this.#index.end + 1;
+    const index = this.index.end + 1;
     const chunk = log.reserve(total);
     writeEntryHead(chunk.view, chunk.used, index, this.term, log.wrote, total);
-    this.#index.add(index, this.term, log.wrote, total);
+    this.index.add(index, this.term, log.wrote, total);
     log.appended(chunk, ENTRY_HEAD_BYTES);
     return chunk;
   }

@@ -1,31 +1,41 @@
 // DLedger's file `checkpoint`, and the recovery of the index from it. `endIndex` says how far the index is durable.
 
 import { isDeepStrictEqual } from 'node:util';
-import { GantryError, viewOf } from '../../common/index.ts';
-import { readWhole, writeWhole } from '../../io/index.ts';
+import { type Clock, GantryError, type Logger, viewOf } from '../../common/index.ts';
+import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, type EntryHead, readEntryHead, Verify } from '../../message/index.ts';
-import type { StoreParts } from '../load-store.ts';
 import { bytesAt } from '../scan/resync.ts';
 import { scanLog, scanProgress } from '../scan/scan-log.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
 import { type EntryIndex, synced } from './entry-index.ts';
 import { ledgerFolderOf } from './ledger-folders.ts';
 
 /** Java's checkpoint can be a little ahead of its synced index, so a recovery begins this many entries earlier. */
 const DISTRUSTED_ENTRIES = 10_000;
 
+export interface LedgerCheckpointDependencies {
+  fs: FileSystem;
+  clock: Clock;
+  logger: Logger;
+  config: MessageStoreConfig;
+  files: SegmentFile[];
+  /** Tells what the start of the store has found. */
+  report: { readonly clean: boolean; readonly confirmed: number };
+}
+
 export class LedgerCheckpoint {
-  readonly #parts: StoreParts;
+  readonly #deps: LedgerCheckpointDependencies;
   readonly #index: EntryIndex;
   readonly #folder: string;
   #text: string;
   #saving: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: StoreParts, index: EntryIndex) {
-    this.#parts = parts;
+  constructor(deps: LedgerCheckpointDependencies, index: EntryIndex) {
+    this.#deps = deps;
     this.#index = index;
-    this.#folder = ledgerFolderOf(parts.config);
-    this.#text = Buffer.from(readWhole(parts.fs, `${this.#folder}/checkpoint`) ?? []).toString();
+    this.#folder = ledgerFolderOf(deps.config);
+    this.#text = Buffer.from(readWhole(deps.fs, `${this.#folder}/checkpoint`) ?? []).toString();
   }
 
   /**
@@ -34,8 +44,8 @@ export class LedgerCheckpoint {
    */
   async recoverIndex(from: number, to: number): Promise<number> {
     if (from >= to) return to;
-    const { clock, logger } = this.#parts;
-    const files = this.#parts.files.filter((file) => file.base < to);
+    const { clock, logger } = this.#deps;
+    const files = this.#deps.files.filter((file) => file.base < to);
     const index = this.#index;
     const first = headAt(files, from)!;
     const start = this.#lastTrusted(files, first, to) ?? { ...first, pos: from };
@@ -54,7 +64,7 @@ export class LedgerCheckpoint {
       progress: scanProgress(clock, logger, to - start.pos, 'the DLedger index is built'),
     });
     if (scan.fillerEnd >= to) return to;
-    if (scan.end > start.pos && scan.end >= this.#parts.report.confirmed) return scan.end;
+    if (scan.end > start.pos && scan.end >= this.#deps.report.confirmed) return scan.end;
     const place = `${segmentAt(files, scan.end)?.path}: offset ${scan.end}`;
     const reason = scan.damage ?? `entry ${index.end + 1} of term ${index.endTerm} or later should follow`;
     throw new GantryError('STORE_DAMAGED', `${place}: ${reason}; an empty store gets the log from the leader again`);
@@ -69,7 +79,7 @@ export class LedgerCheckpoint {
   }
 
   async #write(text: string): Promise<void> {
-    const { fs } = this.#parts;
+    const { fs } = this.#deps;
     const path = `${this.#folder}/checkpoint`;
     await this.#index.sync();
     if (text === this.#text) return;
@@ -88,7 +98,7 @@ export class LedgerCheckpoint {
   #lastTrusted(files: readonly SegmentFile[], first: EntryHead, to: number): EntryHead | undefined {
     const saved = Number(/^endIndex=(\d{1,15})\s/m.exec(this.#text)?.[1] ?? -1);
     if (saved < first.index || !isDeepStrictEqual(this.#index.stored(first.index), first)) return undefined;
-    for (let back = this.#parts.report.clean ? 1 : DISTRUSTED_ENTRIES; saved - back > first.index; back *= 4) {
+    for (let back = this.#deps.report.clean ? 1 : DISTRUSTED_ENTRIES; saved - back > first.index; back *= 4) {
       const unit = this.#index.stored(saved - back);
       if (unit?.index === saved - back && unit.pos < to && isDeepStrictEqual(unit, headAt(files, unit.pos)))
         return unit;

@@ -17,14 +17,12 @@ import {
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { truncate } from '../cut/truncation.ts';
 import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
-import type { Engine } from '../engine.ts';
-import type { StoreParts } from '../load-store.ts';
-import { PutMessageStatus } from '../put/put.ts';
+import type { MessageAppender } from '../put/index.ts';
 import { RawReader } from '../read/raw-reader.ts';
-import type { Replication } from '../replication/replication.ts';
-import { EntryIndex } from './entry-index.ts';
-import { EntryWriter } from './entry-writer.ts';
-import { LedgerCheckpoint } from './ledger-checkpoint.ts';
+import type { Replication, ReplicationDependencies } from '../replication/replication.ts';
+import type { EntryIndex } from './entry-index.ts';
+import type { EntryWriter } from './entry-writer.ts';
+import { LedgerCheckpoint, type LedgerCheckpointDependencies } from './ledger-checkpoint.ts';
 import { ledgerFolderOf } from './ledger-folders.ts';
 
 const CHECKPOINT_MS = 3_000;
@@ -35,12 +33,19 @@ export interface Entries {
   readonly last: number;
 }
 
+export type LedgerDependencies = ReplicationDependencies &
+  LedgerCheckpointDependencies & {
+    logFolder: string;
+    appender: MessageAppender;
+    writer: EntryWriter;
+    replication: Replication;
+  };
+
 export class Ledger {
   readonly folder: string;
   /** The last entry that a majority is known to have; -1 if there is none. */
   committedIndex = -1;
-  readonly #parts: StoreParts;
-  readonly #engine: Engine;
+  readonly #deps: LedgerDependencies;
   readonly #log: CommitLog;
   readonly #replication: Replication;
   readonly #index: EntryIndex;
@@ -54,27 +59,21 @@ export class Ledger {
   #isCutting = false;
   #timer: Timer | undefined;
 
-  constructor(parts: StoreParts, engine: Engine, replication: Replication) {
-    this.folder = ledgerFolderOf(parts.config);
-    this.#parts = parts;
-    this.#engine = engine;
-    this.#log = engine.log;
-    this.#replication = replication;
-    this.#index = new EntryIndex(parts.fs, `${this.folder}/index`);
-    this.#checkpoint = new LedgerCheckpoint(parts, this.#index);
-    this.#writer = new EntryWriter(engine.log, this.#index);
-    this.#reader = new RawReader(engine.log);
-    this.#offsets = new ReservedOffsets(parts.kinds);
-    engine.appender.entries = this.#writer;
-    // Answers wait for one "replica", the committed offset. Clients take FLUSH_SLAVE_TIMEOUT for a success.
-    engine.replicas.needed = 1;
-    engine.acks.unreplicatedStatus = PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH;
-    engine.watchers.push({ cut: (offset) => this.#wasCut(offset) });
+  constructor(deps: LedgerDependencies) {
+    this.folder = ledgerFolderOf(deps.config);
+    this.#deps = deps;
+    this.#log = deps.log;
+    this.#replication = deps.replication;
+    this.#writer = deps.writer;
+    this.#index = deps.writer.index;
+    this.#checkpoint = new LedgerCheckpoint(deps, this.#index);
+    this.#reader = new RawReader(deps.log);
+    this.#offsets = new ReservedOffsets(deps.kinds);
   }
 
   /** Closes a plain log that lies below, and recovers the index. */
   async open(): Promise<void> {
-    const { fs, clock, logger, logFolder, report } = this.#parts;
+    const { fs, clock, logger, logFolder, report } = this.#deps;
     makeDirectoryDurably(fs, `${this.folder}/index`);
     const log = this.#log;
     log.entriesFrom = log.files.findLast((file) => !file.path.startsWith(`${logFolder}/`))?.end ?? 0;
@@ -104,7 +103,7 @@ export class Ledger {
       this.#timer.cancel();
       this.#timer = undefined;
       if (!this.#log.isHalted)
-        await this.#save().catch((error) => this.#parts.logger.warn(`${this.folder}: ${errorText(error)}`));
+        await this.#save().catch((error) => this.#deps.logger.warn(`${this.folder}: ${errorText(error)}`));
     }
     this.#index.close();
   }
@@ -135,7 +134,7 @@ export class Ledger {
 
   /** The last entry that this member may acknowledge: synced under SYNC_FLUSH, otherwise written. */
   get safeIndex(): number {
-    const isSync = this.#parts.config.flushDiskType === 'SYNC_FLUSH';
+    const isSync = this.#deps.config.flushDiskType === 'SYNC_FLUSH';
     return this.#index.lastBelow(isSync ? this.#log.flushed : this.#log.committed);
   }
 
@@ -156,8 +155,8 @@ export class Ledger {
 
   /** Appends a new leader's first entry. Puts belong to this term from now on. */
   beginTerm(term: number): void {
-    const { appender, turns } = this.#engine;
-    appender.lastStoreTimestamp = Math.max(appender.lastStoreTimestamp, this.#parts.clock.now());
+    const { appender, turns } = this.#deps;
+    appender.lastStoreTimestamp = Math.max(appender.lastStoreTimestamp, this.#deps.clock.now());
     this.#writer.beginTerm(term, appender.lastStoreTimestamp);
     turns.ask();
   }
@@ -171,7 +170,7 @@ export class Ledger {
 
   /** Fails all answers that wait for a majority. */
   abandon(reason: string): void {
-    this.#engine.acks.abandonReplicas(-1, reason);
+    this.#deps.acks.abandonReplicas(-1, reason);
   }
 
   /** Reads about `maxBytes`, at least one entry. `index` lies from `beginIndex` to `writtenIndex`. */
@@ -189,7 +188,7 @@ export class Ledger {
 
   /** Appends a leader's entries, except those up to `endIndex`. Returns the index of the last one. */
   append(bytes: Uint8Array): number {
-    const { guard, appender, turns } = this.#engine;
+    const { guard, appender, turns } = this.#deps;
     if (guard.unwritableReason !== undefined) throw new GantryError('STORE_UNWRITABLE', guard.unwritableReason);
     const [log, record, view] = [this.#log, this.#record, viewOf(bytes)];
     turns.ask();
@@ -214,7 +213,7 @@ export class Ledger {
     const offset = index < this.beginIndex ? this.#firstOffset : this.#index.endOf(index);
     const text = `the entries after ${index}, up to ${this.#index.end}, are not in the leader's log`;
     await this.#cut(index, async () => {
-      this.#parts.logger.warn(`${text}; they are kept in ${await this.#replication.cutAndKeep(offset)}`);
+      this.#deps.logger.warn(`${text}; they are kept in ${await this.#replication.cutAndKeep(offset)}`);
     });
   }
 
@@ -239,9 +238,9 @@ export class Ledger {
       );
     }
     await this.cutAfter(Math.min(this.committedIndex, index - 1));
-    this.#parts.logger.warn(`the leader's log begins with entry ${index} at ${pos}; this log starts anew there`);
+    this.#deps.logger.warn(`the leader's log begins with entry ${index} at ${pos}; this log starts anew there`);
     await this.#cut(-1, async () => {
-      await truncate(this.#engine.truncation, log.minimum);
+      await truncate(this.#deps, log.minimum);
       await this.#replication.beginAt(pos);
       log.entriesFrom = 0;
     });
@@ -278,15 +277,16 @@ export class Ledger {
     }
   }
 
-  #wasCut(offset: number): void {
+  /** The store calls this when the log has lost its bytes from `offset` on. */
+  logCut(offset: number): void {
     this.#index.cutAfter(this.#index.lastBelow(offset));
     this.committedIndex = Math.min(this.committedIndex, this.#index.end);
-    this.#engine.acks.abandonReplicas(offset, 'the log was cut');
+    this.#deps.acks.abandonReplicas(offset, 'the log was cut');
   }
 
   #confirm(offset: number): void {
     this.#replication.confirm(offset);
-    this.#engine.acks.replicated([offset]);
+    this.#deps.acks.replicated([offset]);
   }
 
   #forgetExpired(): void {

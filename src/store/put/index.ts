@@ -2,6 +2,5 @@ export { BatchEncoder } from './batch-encoder.ts';
 export { LongBatch } from './long-batch.ts';
 export { MessageAppender } from './message-appender.ts';
 export { isStored, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put.ts';
-export { PutGuard } from '../flush/put-guard.ts';
 export { RawAppender } from './raw-appender.ts';
 export { StageTimes } from './stage-times.ts';

@@ -2,7 +2,7 @@
 // here waits. A message or batch is appended whole or not at all.
 // RocketMQ: CommitLog#asyncPutMessage(s) between its locks, MessageExtEncoder, DefaultAppendMessageCallback.
 
-import { type Clock, viewOf } from '../../common/index.ts';
+import { assert, type Clock, type Logger, viewOf } from '../../common/index.ts';
 import {
   isCounted,
   MAX_PROPERTIES_BYTES,
@@ -29,7 +29,7 @@ import {
   type QueueStore,
 } from '../consume-queue/index.ts';
 import { furtherPlaces } from '../dispatch/multi-dispatch.ts';
-import type { EntryWriter } from '../ledger/entry-writer.ts';
+import type { Chunk } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { BatchEncoder } from './batch-encoder.ts';
 import type { LongBatch } from './long-batch.ts';
@@ -39,11 +39,30 @@ import { SpecialPuts } from './special-put.ts';
 /** If the clock is set back by less than this, store times stay at the last one. A Java broker relies on their order. */
 const CLOCK_STEP_MS = 60_000;
 
+/** Gives each record the head of a DLedger entry. ledger/entry-writer.ts implements and explains it. */
+export interface EntryFraming {
+  check(size: number, result: PutResult): PutMessageStatus;
+  reserve(size: number): Chunk;
+  appendBatch(records: Uint8Array, encoder: BatchEncoder, request: PutRequest, result: PutResult): PutMessageStatus;
+}
+
+export interface AppenderDependencies {
+  log: CommitLog;
+  kinds: QueueKinds;
+  config: MessageStoreConfig;
+  clock: Clock;
+  logger: Logger;
+  /** This is given if the log consists of DLedger entries. */
+  entries: EntryFraming | undefined;
+  /** These topics are being deleted. */
+  deleting: ReadonlySet<string>;
+}
+
 export class MessageAppender {
   /** Store time of the newest record: by this broker's clock, or from the record if a master has sent it. */
   lastStoreTimestamp: number;
-  /** Set if the log consists of DLedger entries. */
-  entries: EntryWriter | undefined;
+  readonly #entries: EntryFraming | undefined;
+  readonly #logger: Logger;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
   readonly #queues: QueueStore;
@@ -52,11 +71,16 @@ export class MessageAppender {
   readonly #clock: Clock;
   readonly #encoder: BatchEncoder;
 
-  constructor(log: CommitLog, kinds: QueueKinds, config: MessageStoreConfig, clock: Clock, lastStoreTimestamp: number) {
+  constructor(
+    { log, kinds, config, clock, logger, entries, deleting }: AppenderDependencies,
+    lastStoreTimestamp: number,
+  ) {
+    this.#entries = entries;
+    this.#logger = logger;
     this.#log = log;
     this.#kinds = kinds;
     this.#queues = kinds.queues;
-    this.#special = new SpecialPuts(kinds, config);
+    this.#special = new SpecialPuts(kinds, config, deleting);
     this.#config = config;
     this.#clock = clock;
     this.#encoder = new BatchEncoder(config);
@@ -98,11 +122,6 @@ export class MessageAppender {
     return status;
   }
 
-  /** Sets the topics that are being deleted. Light queues among them refuse messages. */
-  refuseLight(deleting: ReadonlySet<string>): void {
-    this.#special.deleting = deleting;
-  }
-
   /** Called after queues were removed. */
   queuesRemoved(): void {
     this.#special.forget();
@@ -124,8 +143,7 @@ export class MessageAppender {
         const topic = Buffer.from(chunk.bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
         const queue = this.#kinds.find(topic, record.queueId);
         this.#takeBackFurther(chunk.bytes, record);
-        if (queue !== undefined && isCounted(record.sysFlag))
-          queue.nextOffset = Math.min(queue.nextOffset, record.queueOffset);
+        if (isCounted(record.sysFlag)) takeBack(queue, record.queueOffset);
       }
       at += record.frameSize;
     }
@@ -135,8 +153,7 @@ export class MessageAppender {
     if (!this.#config.enableLmq) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     for (const { name, queueId, ordinal } of furtherPlaces(properties, record.queueId)?.places ?? []) {
-      const queue = isLightQueue(name) && ordinal >= 0 ? this.#queues.find(name, queueId) : undefined;
-      if (queue !== undefined) queue.nextOffset = Math.min(queue.nextOffset, ordinal);
+      if (isLightQueue(name) && ordinal >= 0) takeBack(this.#queues.find(name, queueId), ordinal);
     }
   }
 
@@ -159,7 +176,7 @@ export class MessageAppender {
       return PutMessageStatus.MESSAGE_ILLEGAL;
     }
     const size = recordBytes(request, version, propertyBytes);
-    const status = this.entries?.check(size, result) ?? PutMessageStatus.PUT_OK;
+    const status = this.#entries?.check(size, result) ?? PutMessageStatus.PUT_OK;
     if (status !== PutMessageStatus.PUT_OK) return status;
     if (!this.#log.fits(size)) {
       result.reason = `the record has ${size} bytes and does not fit into a file of ${config.mappedFileSizeCommitLog}`;
@@ -170,7 +187,7 @@ export class MessageAppender {
     const counted = isCounted(request.sysFlag);
     const ordinal = counted ? queue.nextOffset : 0;
     const storeTimestamp = this.#storeTime(request.now);
-    const chunk = (this.entries ?? this.#log).reserve(size);
+    const chunk = (this.#entries ?? this.#log).reserve(size);
     const offset = this.#log.wrote;
     writeRecord(
       chunk.bytes,
@@ -211,7 +228,7 @@ export class MessageAppender {
     const queue = this.#queueOf(request);
     if (queue === undefined) return this.#illegalTopic(request, result);
     encoder.rewind();
-    if (this.entries !== undefined) {
+    if (this.#entries !== undefined) {
       const records = Buffer.allocUnsafe(encoder.total);
       encoder.write(records, viewOf(records), 0, 0, 0, 0, Number.POSITIVE_INFINITY);
       return this.#asEntries(records, encoder, request, queue, result);
@@ -231,7 +248,7 @@ export class MessageAppender {
     const queue = this.#queueOf(request);
     if (queue === undefined) return this.#illegalTopic(request, result);
     const bytes = batch.take();
-    if (this.entries !== undefined) {
+    if (this.#entries !== undefined) {
       const status = this.#asEntries(bytes, encoder, request, queue, result);
       this.#log.giveBuffer(bytes);
       return status;
@@ -253,7 +270,7 @@ export class MessageAppender {
   ): PutMessageStatus {
     result.queueOffset = queue.nextOffset;
     result.storeTimestamp = this.#storeTime(request.now);
-    const status = this.entries!.appendBatch(records, encoder, request, result);
+    const status = this.#entries!.appendBatch(records, encoder, request, result);
     if (status === PutMessageStatus.PUT_OK) queue.nextOffset += encoder.count;
     return status;
   }
@@ -281,8 +298,12 @@ export class MessageAppender {
     const queue = request.queues?.[queueId] ?? this.#queues.find(topic, queueId);
     // A pull that waits creates an empty queue, too.
     if ((queue === undefined || queue.nextOffset === 0) && this.#kinds.isBlocked(topic)) return undefined;
-    if (queue !== undefined || !canBeFolder(topic)) return queue;
-    return this.#kinds.findOrCreate(topic, queueId);
+    if (queue === undefined) return canBeFolder(topic) ? this.#kinds.findOrCreate(topic, queueId) : undefined;
+    // The first append after each write of the log checks the order of offsets (I2).
+    if (this.#log.uncommittedSince === 0) {
+      assert(queue.nextOffset >= queue.maxOffset, 'a queue offset is given a second time', this.#logger);
+    }
+    return queue;
   }
 
   #illegalTopic({ topic }: PutRequest, result: PutResult): PutMessageStatus {
@@ -299,4 +320,9 @@ export class MessageAppender {
     this.lastStoreTimestamp = now < last && now > last - CLOCK_STEP_MS ? last : now;
     return this.lastStoreTimestamp;
   }
+}
+
+/** Lets a queue give its offsets from `offset` on again. Those of dispatched messages stay taken. */
+function takeBack(queue: AnyQueue | undefined, offset: number): void {
+  if (queue !== undefined) queue.nextOffset = Math.max(queue.maxOffset, Math.min(queue.nextOffset, offset));
 }

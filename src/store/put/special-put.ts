@@ -46,7 +46,7 @@ export class SpecialPuts {
   isLight = false;
 
   /** Topics that are being deleted. Light queues among them refuse messages. */
-  deleting: ReadonlySet<string> = new Set();
+  readonly #deleting: ReadonlySet<string>;
   readonly #kinds: QueueKinds;
   readonly #config: MessageStoreConfig;
   readonly #own = new PutRequest();
@@ -60,7 +60,8 @@ export class SpecialPuts {
   /** The property INNER_MULTI_QUEUE_OFFSET as text, reused for each message of the short way. */
   readonly #offsetPair = new Uint8Array(MULTI_QUEUE_OFFSET.bytes.length + 1 + MAX_DIGITS);
 
-  constructor(kinds: QueueKinds, config: MessageStoreConfig) {
+  constructor(kinds: QueueKinds, config: MessageStoreConfig, deleting: ReadonlySet<string>) {
+    this.#deleting = deleting;
     this.#kinds = kinds;
     this.#config = config;
     this.#offsetPair.set(MULTI_QUEUE_OFFSET.bytes);
@@ -100,7 +101,7 @@ export class SpecialPuts {
       if (this.count < 0) return refuse(result, `INNER_NUM is ${innerNum}: a record holds 1 to 32767 messages`);
     }
     const names = this.#lightNames(request.topic, table);
-    const deleted = this.deleting.size > 0 ? names.find((name) => this.deleting.has(name)) : undefined;
+    const deleted = this.#deleting.size > 0 ? names.find((name) => this.#deleting.has(name)) : undefined;
     if (deleted !== undefined) {
       result.reason = `the light queue ${deleted} is being deleted`;
       return PutMessageStatus.SERVICE_NOT_AVAILABLE;
@@ -129,7 +130,7 @@ export class SpecialPuts {
    */
   #placeInOne(table: PropertyTable, topic: string): boolean {
     const { enableLmq, enableLmqQuota } = this.#config;
-    if (!enableLmq || enableLmqQuota || this.deleting.size > 0 || table.find(INNER_NUM) >= 0) return false;
+    if (!enableLmq || enableLmqQuota || this.#deleting.size > 0 || table.find(INNER_NUM) >= 0) return false;
     const index = table.find(MULTI_DISPATCH);
     if (index < 0) return false;
     const names = table.sourceOf(index);

@@ -121,7 +121,7 @@ export async function fitDerivedFiles(recovery: Recovery, scan: ScanResult, disp
   if ((files[0]?.base ?? 0) > 0) continueExpiredQueues(kinds, recovery.bounds, minimum, logger, scan.end);
   await recovery.index?.truncateTo(scan.end);
   deleted.lowerTo(scan.end);
-  recovery.dispatcher.livesChanged();
+  recovery.dispatcher.forgetTopics();
   return rebuilt;
 }
 

@@ -60,17 +60,18 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   const showProgress = scanProgress(clock, logger, total, plan.reason);
   let dispatched = 0;
   let unconfirmedFrom = Number.POSITIVE_INFINITY;
-  dispatcher.onRecovered = (queue, queueOffset, physicalOffset) => {
+  dispatcher.observe({
+ onRecovered: (queue, queueOffset, physicalOffset) => {
     if (rebuilt.has(queue)) return;
     rebuilt.add(queue);
     if (!clean) rebuildFrom(kinds, queue, queueOffset, physicalOffset, dispatchFrom);
     if (queueOffset <= queue.maxOffset || recoveryFrom <= files[0]!.base) return;
     gap ??= queue;
     saver.stop();
-  };
-  dispatcher.onSetAside = (record) => {
+  },
+ onSetAside: (record) => {
     if (!clean) dropUnitOf(kinds, record, rebuilt);
-  };
+  } });
   if (records > 0) {
     dispatcher.lastStoreTimestamp = last.storeTimestamp;
     dispatcher.lastPhysicalOffset = last.physicalOffset;
@@ -115,8 +116,7 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
       return kinds.queues.backlog?.()?.then(() => showProgress(scanned)) ?? showProgress(scanned);
     },
   });
-  dispatcher.onRecovered = undefined;
-  dispatcher.onSetAside = undefined;
+  dispatcher.observe({});
   if (isTorn) scan.damage = 'a record has zeros in its topic or properties: it was written in part';
   if (at > plan.scanFrom) {
     scan.records += records - again;

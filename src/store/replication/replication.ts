@@ -8,43 +8,55 @@
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import type { ReplicaState } from '../commit-log/replica-state.ts';
 import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from '../consume-queue/index.ts';
 import { copyAside } from '../cut/keep-aside.ts';
-import { truncate } from '../cut/truncation.ts';
+import { type TruncationOptions, truncate } from '../cut/truncation.ts';
 import { reserveOffsets } from '../cut/unconfirmed.ts';
-import type { Engine } from '../engine.ts';
-import type { StoreParts } from '../load-store.ts';
+import type { AckQueue } from '../flush/ack-queue.ts';
+import type { DiskGuard } from '../flush/disk-guard.ts';
+import type { PutGuard } from '../flush/put-guard.ts';
+import type { Turns } from '../flush/turns.ts';
+import type { MessageReader } from '../read/message-reader.ts';
 import { segmentAt } from '../segment/index.ts';
-import { Standing } from './standing.ts';
+import { Standing, type StandingDependencies } from './standing.ts';
 
 /** How long a move of the log waits for files that are being made. */
 const NEW_FILES_MS = 5000;
 
+export type ReplicationDependencies = StandingDependencies &
+  TruncationOptions & {
+    acks: AckQueue;
+    replicas: ReplicaState;
+    disk: DiskGuard;
+    guard: PutGuard;
+    turns: Turns;
+    reader: MessageReader;
+  };
+
 export class Replication {
-  readonly #parts: StoreParts;
-  readonly #engine: Engine;
+  readonly #deps: ReplicationDependencies;
   #standing: Standing | undefined;
 
-  constructor(parts: StoreParts, engine: Engine) {
-    this.#parts = parts;
-    this.#engine = engine;
+  constructor(deps: ReplicationDependencies) {
+    this.#deps = deps;
   }
 
   /** Made at its first use, since a broker without a group needs none. @throws GantryError IO */
   get standing(): Standing {
-    const { log, disk } = this.#engine;
-    this.#standing ??= new Standing(this.#parts, () => log.syncFailure?.message ?? disk.reason);
+    const { log, disk } = this.#deps;
+    this.#standing ??= new Standing(this.#deps, () => log.syncFailure?.message ?? disk.reason);
     return this.#standing;
   }
 
   /** Clients must see nothing from this offset on, since other brokers have not confirmed it. */
   get limit(): number {
-    return this.#engine.replicas.limit;
+    return this.#deps.replicas.limit;
   }
 
   /** Lets consumers see the log up to `offset`. A lower offset than before is ignored. Infinity: all, until `hold`. */
   confirm(offset: number): void {
-    const { replicas, turns } = this.#engine;
+    const { replicas, turns } = this.#deps;
     if (offset <= replicas.limit) return;
     replicas.limit = offset;
     turns.ask();
@@ -52,50 +64,50 @@ export class Replication {
 
   /** Keeps the confirm offset where it is now, until the next `confirm`. */
   hold(): void {
-    const { replicas, turns } = this.#engine;
+    const { replicas, turns } = this.#deps;
     if (replicas.isShared) replicas.limit = turns.confirmed;
   }
 
   /** Number of replicas that `park` waits for. */
   get needed(): number {
-    return this.#engine.replicas.needed;
+    return this.#deps.replicas.needed;
   }
   set needed(count: number) {
-    this.#engine.replicas.needed = count;
+    this.#deps.replicas.needed = count;
   }
 
   /** While this has a text, messages whose senders wait are refused with IN_SYNC_REPLICAS_NOT_ENOUGH. */
   set shortage(reason: string | undefined) {
-    this.#engine.replicas.shortage = reason;
+    this.#deps.replicas.shortage = reason;
   }
 
   /** Called as soon as more of the log is written or synced, before it is dispatched. */
   set onWritten(listener: (() => void) | undefined) {
-    this.#engine.replicas.onWritten = listener;
+    this.#deps.replicas.onWritten = listener;
   }
 
   /** Writes and dispatches a master's bytes now. One turn of the event loop can bring many megabytes of them. */
   endRead(): void {
-    this.#engine.turns.endTurn();
-    this.#engine.turns.progress();
+    this.#deps.turns.endTurn();
+    this.#deps.turns.progress();
   }
 
   /** Answers FLUSH_SLAVE_TIMEOUT to all that wait for replicas. */
   abandonWaits(reason: string): void {
-    this.#engine.acks.abandonReplicas(-1, reason);
-    this.#engine.acks.replicated([]);
+    this.#deps.acks.abandonReplicas(-1, reason);
+    this.#deps.acks.replicated([]);
   }
 
   /** Start of a record near the log's end. Without a known one, the start of the last file that has bytes. */
   get recentRecord(): number {
-    const { minimum, wrote, fileSize } = this.#engine.log;
-    const { lastPhysicalOffset } = this.#parts.dispatcher;
+    const { minimum, wrote, fileSize } = this.#deps.log;
+    const { lastPhysicalOffset } = this.#deps.dispatcher;
     const known = lastPhysicalOffset < wrote ? lastPhysicalOffset : this.#lastInQueues();
     return Math.max(minimum, known < wrote ? known : 0, Math.floor((wrote - 1) / fileSize) * fileSize);
   }
 
   #lastInQueues(): number {
-    const { queues } = this.#parts.kinds;
+    const { queues } = this.#deps.kinds;
     let last: ConsumeQueue | undefined;
     for (const queue of queues.all()) if (queue.maxPhysicalEnd > (last?.maxPhysicalEnd ?? 0)) last = queue;
     const unit = new Uint8Array(CQ_UNIT_BYTES);
@@ -108,7 +120,7 @@ export class Replication {
    * @throws GantryError IO, DISK_FULL.
    */
   async settle(): Promise<void> {
-    const { turns, guard, log } = this.#engine;
+    const { turns, guard, log } = this.#deps;
     await turns.quiet(guard.closing);
     // After a failed sync or write nobody knows what the disk holds.
     const failure = log.syncFailure ?? log.writeDelayed;
@@ -117,13 +129,13 @@ export class Replication {
 
   /** As `settle`, before a slave becomes a master: new messages get queue offsets behind all that the log holds. */
   async prepareToLead(): Promise<void> {
-    const { log } = this.#engine;
+    const { log } = this.#deps;
     await this.settle();
-    await reserveOffsets(this.#parts, log.files, this.#parts.dispatcher.dispatched, log.wrote);
+    await reserveOffsets(this.#deps, log.files, this.#deps.dispatcher.dispatched, log.wrote);
   }
 
   hasBatchQueues(topic: string): boolean {
-    return this.#parts.kinds.batch.has(topic);
+    return this.#deps.kinds.batch.has(topic);
   }
 
   /**
@@ -131,17 +143,17 @@ export class Replication {
    * queues, and move to batch queues. It blocks, so that no newer record gets there first. @throws GantryError IO.
    */
   correctQueueKinds(): void {
-    const { kinds, dispatcher } = this.#parts;
+    const { kinds, dispatcher } = this.#deps;
     const wrong = [...kinds.queues.all()].filter(({ topic }) => kinds.isBatch(topic));
     if (wrong.length === 0) return;
     const { lastPhysicalOffset, lastStoreTimestamp } = dispatcher;
-    dispatcher.livesChanged();
+    dispatcher.forgetTopics();
     try {
       for (const queue of wrong) this.#dispatchAgain(queue);
       for (const { topic } of wrong) kinds.queues.remove(topic);
     } catch (error) {
       // Half a batch queue must take no newer records. The next start builds it from the log.
-      if (error instanceof GantryError) this.#engine.log.fail(error);
+      if (error instanceof GantryError) this.#deps.log.fail(error);
       throw error;
     } finally {
       Object.assign(dispatcher, { lastPhysicalOffset, lastStoreTimestamp });
@@ -149,13 +161,13 @@ export class Replication {
   }
 
   #dispatchAgain(queue: ConsumeQueue): void {
-    const { kinds, dispatcher, logger } = this.#parts;
+    const { kinds, dispatcher, logger } = this.#deps;
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const [view, record] = [viewOf(unit), new RecordView()];
     for (let ordinal = queue.minOffset; ordinal < queue.maxOffset; ordinal++) {
       if (kinds.queues.readUnitsSync(queue, ordinal, 1, unit) === 0 || !isUnit(view, 0)) continue;
       const [offset, size] = [unitOffset(view, 0), unitSize(view, 0)];
-      const file = segmentAt(this.#engine.log.files, offset);
+      const file = segmentAt(this.#deps.log.files, offset);
       if (size === FILLER_SIZE || file === undefined) continue;
       const bytes = Buffer.allocUnsafe(size);
       const length = file.handle().readSync(bytes, 0, size, offset - file.base);
@@ -167,7 +179,14 @@ export class Replication {
 
   /** Whether a record or a filler starts at `offset`. */
   isBoundary(offset: number): Promise<boolean> {
-    return this.#engine.reader.isBoundary(offset);
+    return this.#deps.reader.isBoundary(offset);
+  }
+
+  /** `MessageStore.truncateTo` describes this. */
+  async truncateTo(offset: number): Promise<boolean> {
+    if (offset >= this.#deps.log.wrote) return true;
+    await this.settle();
+    return offset >= this.#deps.log.minimum && (await this.isBoundary(offset)) && (await truncate(this.#deps, offset));
   }
 
   /**
@@ -175,21 +194,21 @@ export class Replication {
    * of the copy. `offset` must be the end of a record or a file. @throws GantryError IO, DISK_FULL, REMOVED.
    */
   async cutAndKeep(offset: number): Promise<string> {
-    const { fs, clock, config } = this.#parts;
+    const { fs, clock, config } = this.#deps;
     await this.settle();
-    const path = await copyAside(fs, clock, this.#engine.log, offset, `${config.storePathRootDir}/gantry/cut`);
-    if (await truncate(this.#engine.truncation, offset)) return path;
+    const path = await copyAside(fs, clock, this.#deps.log, offset, `${config.storePathRootDir}/gantry/cut`);
+    if (await truncate(this.#deps, offset)) return path;
     throw new GantryError('REMOVED', `the log cannot be cut at ${offset}: that file has expired`);
   }
 
   /** Lets an empty log begin at `base`, the start of one of the master's files. @throws GantryError IO, DISK_FULL. */
   async beginAt(base: number): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const deadline = clock.monotonic() + NEW_FILES_MS;
-    while (this.#engine.log.makesFiles) {
+    while (this.#deps.log.makesFiles) {
       if (clock.monotonic() > deadline) throw new GantryError('IO', 'the first files of the log are not made yet');
       await new Promise<void>((resolve) => clock.after(1, resolve));
     }
-    await truncate(this.#engine.truncation, 0, base);
+    await truncate(this.#deps, 0, base);
   }
 }

@@ -11,10 +11,19 @@
 // So do files with messages that are not durable in the queues, because those queues would begin at 0 again. The log and its
 // queues get their new beginnings in the same step, so that no reader sees one without the other.
 
-import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
+import {
+  assert,
+  type Clock,
+  errorText,
+  GantryError,
+  type Logger,
+  reportBroken,
+  SeldomWarning,
+} from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ConsumeQueue, QueueKinds } from '../consume-queue/index.ts';
+import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { DerivedFlush } from '../flush/derived-flush.ts';
 import { type DiskGuard, DiskLevel } from '../flush/disk-guard.ts';
 import type { IndexService } from '../index-file/index.ts';
@@ -45,8 +54,7 @@ export interface RetentionOptions {
   index: IndexService | undefined;
   disk: DiskGuard;
   derived: DerivedFlush;
-  /** Called when queues have been removed, so that nobody keeps using them. */
-  onQueuesRemoved: () => void;
+  dispatcher: LogDispatcher;
 }
 
 type Lane = 'log' | 'derived';
@@ -123,7 +131,7 @@ export class Retention {
    * groups.
    */
   async removeExpiredQueues(mayGo: (topic: string, queueId: number) => boolean): Promise<number> {
-    const { log, logger, kinds, derived, onQueuesRemoved } = this.#options;
+    const { log, logger, kinds, derived, dispatcher } = this.#options;
     let removed = 0;
     let seen = 0;
     for (const queue of kinds.all()) {
@@ -133,7 +141,7 @@ export class Retention {
       if (!isEmpty || queue.maxOffset === 0 || maxPhysicalEnd > log.minimum || queue.watched) continue;
       if (!mayGo(topic, queueId)) continue;
       kinds.removeQueue(queue);
-      onQueuesRemoved();
+      dispatcher.forgetQueues();
       removed++;
       logger.info(`${topic} queue ${queueId} is removed: its messages are gone from the log`);
     }
@@ -152,6 +160,7 @@ export class Retention {
     if (this.#stopped || this.#lanes.has(lane)) return;
     const running = work()
       .catch((error: unknown) => {
+        if (reportBroken(this.#options.logger, error)) return;
         if (!(error instanceof GantryError)) throw error;
         this.#seldom.warn(lane, `old files cannot be removed (${errorText(error)}); tried again`);
       })
@@ -179,7 +188,7 @@ export class Retention {
 
   /** Removes the oldest file if possible. Returns false if it stays, or is still on disk. */
   async #removeFirst(): Promise<boolean> {
-    const { log, derived, config, disk } = this.#options;
+    const { log, derived, config, disk, dispatcher, logger } = this.#options;
     const file = log.files[0]!;
     // RocketMQ removes up to deleteFileBatchMax files by force before it measures the disk again.
     const forced = config.cleanFileForciblyEnable && disk.probe() >= DiskLevel.FORCED;
@@ -192,6 +201,7 @@ export class Retention {
     if (this.#stopped || log.files.length < 2 || log.files[0] !== file || derived.durableTo < file.end) return false;
     const removal = removalOf(file, forced, starts, this.#batchMoves(file.end));
     if (!this.#mayGo(removal)) return false;
+    assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', logger);
     this.#listener(removal);
     log.dropFirst();
     for (const { queue, start } of starts) moveMinimum(queue, start);

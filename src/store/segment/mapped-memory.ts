@@ -45,10 +45,11 @@ export interface MappedMemoryOptions {
   lock: boolean;
   /** Called when the disk has no free blocks for the log. */
   onDiskFull: (error: GantryError) => void;
+  /** This is called when another program has shortened a mapped file. */
+  onShortened: (error: GantryError) => void;
 }
 
 export class MappedMemory implements SegmentMemory {
-  onCut: (error: GantryError) => void = () => {};
   readonly #options: MappedMemoryOptions;
   readonly #buffered = new BufferedMemory();
   readonly #seldom: SeldomWarning;
@@ -62,6 +63,7 @@ export class MappedMemory implements SegmentMemory {
   #preparing = false;
   #notBefore = 0;
   #off = false;
+  #saidUnlocked = false;
   #place: { file: SegmentFile; offset: number; next: SegmentFile | undefined } | undefined;
   readonly #timer: { cancel(): void };
 
@@ -72,7 +74,6 @@ export class MappedMemory implements SegmentMemory {
     // Small files have a few panes, too.
     this.#paneBytes = Math.min(PANE_BYTES, Math.ceil(options.fileSize / 4 / page) * page);
     this.#overlap = Math.min(OVERLAP_BYTES, this.#paneBytes);
-    options.mapper.onLockFailed = (reason) => options.logger.warn(`pages of the log are not locked: ${reason}`);
     this.#timer = options.clock.every(LOOK_MS, () => this.#look());
   }
 
@@ -161,6 +162,10 @@ export class MappedMemory implements SegmentMemory {
     this.#preparedTo = Math.min(file.end, start + this.#paneBytes);
     file.pin();
     mapper.map(file.handle(), start - file.base, end - start, { writable, lock }, (error, mapping) => {
+      if (mapping?.lockRefusal !== undefined && !this.#saidUnlocked) {
+        this.#saidUnlocked = true;
+        this.#options.logger.warn(`pages of the log are not locked: ${mapping.lockRefusal}`);
+      }
       file.unpin();
       this.#preparing = false;
       if (error !== undefined) return this.#failed(pane, error);
@@ -202,7 +207,9 @@ export class MappedMemory implements SegmentMemory {
     if (length >= file.size) return false;
     this.#off = true;
     this.#dropPanes(() => true);
-    this.onCut(new GantryError('IO', `${file.path} has ${length} bytes, ${file.size} are expected: it was cut`));
+    this.#options.onShortened(
+      new GantryError('IO', `${file.path} has ${length} bytes, ${file.size} are expected: it was cut`),
+    );
     return true;
   }
 }

@@ -5,7 +5,6 @@
 //
 // A chunk holds bytes [start, start + used) of the log. Only a commit cares about its kind (docs/design/store.md).
 
-import type { GantryError } from '../../common/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 
 /** A piece of the log in memory. */
@@ -40,8 +39,6 @@ export interface SegmentMemory {
    * closes.
    */
   forget(file?: SegmentFile): void;
-  /** Called when a file is found to be truncated. */
-  onCut: (error: GantryError) => void;
 }
 
 /** Bytes of an ordinary chunk; a larger record or batch gets a chunk of its own, a multiple of that. */
@@ -52,8 +49,6 @@ const FREE_LONG_BYTES = 24 * CHUNK_BYTES;
 
 /** Memory of the process. */
 export class BufferedMemory implements SegmentMemory {
-  /** Never called: a read of a truncated file reports the error itself. */
-  onCut: (error: GantryError) => void = () => {};
   readonly #free: Uint8Array[] = [];
   readonly #freeLong: Uint8Array[] = [];
 

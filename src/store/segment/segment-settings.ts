@@ -1,9 +1,9 @@
 // Chooses a store's kind of segments from its settings. Conflicting settings fail the start, and the error names them.
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileMapper, FileSystem } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import { MappedMemory } from './mapped-memory.ts';
+import { MappedMemory, type MappedMemoryOptions } from './mapped-memory.ts';
 import { BufferedMemory, type SegmentMemory } from './segment-memory.ts';
 import { WarmFiles } from './warm-files.ts';
 
@@ -45,22 +45,12 @@ export function planSegments(config: MessageStoreConfig, fs: FileSystem, logger:
 
 /** Where the log grows. */
 export function segmentMemory(
-  plan: SegmentPlan,
-  config: MessageStoreConfig,
-  clock: Clock,
-  logger: Logger,
-  onDiskFull: (error: GantryError) => void,
+  { mapper }: SegmentPlan,
+  deps: Pick<MappedMemoryOptions, 'clock' | 'logger' | 'onDiskFull' | 'onShortened'> & { config: MessageStoreConfig },
 ): SegmentMemory {
-  if (plan.mapper === undefined) return new BufferedMemory();
-  return new MappedMemory({
-    mapper: plan.mapper,
-    clock,
-    logger,
-    fileSize: config.mappedFileSizeCommitLog,
-    writable: config.flushDiskType === 'ASYNC_FLUSH',
-    lock: config.warmMapedFileEnable,
-    onDiskFull,
-  });
+  if (mapper === undefined) return new BufferedMemory();
+  const { mappedFileSizeCommitLog: fileSize, flushDiskType, warmMapedFileEnable: lock } = deps.config;
+  return new MappedMemory({ ...deps, mapper, fileSize, writable: flushDiskType === 'ASYNC_FLUSH', lock });
 }
 
 /** Pre-fills files if that is enabled. RocketMQ: not with writeWithoutMmap. */
