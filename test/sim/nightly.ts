@@ -8,7 +8,9 @@
 // Ends with exit code 1 if any seed fails, after naming each.
 // `--dledger`: of a DLedger group on real stores.
 
+import { mock } from 'node:test';
 import { parseArgs } from 'node:util';
+import { FailStop } from '../../src/common/assert.ts';
 import { runClusterHistory } from './cluster/history.ts';
 import { runCompactionHistory } from './compaction-history.ts';
 import { runLedgerHistory } from './dledger/history.ts';
@@ -71,7 +73,18 @@ const flags =
   (['recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger'] as const)
     .map((kind) => (values[kind] ? ` --${kind}` : ''))
     .join('');
+/** A store that has failed an assertion only refuses its callers, which a history might take for a fault of the disk. */
+const failures = mock.method(FailStop.prototype, 'fail');
+
 const run = async (seed: number, more: HistoryOptions): Promise<object> => {
+  failures.mock.resetCalls();
+  return await runOne(seed, more).finally(() => {
+    const [first] = failures.mock.calls;
+    if (first !== undefined) throw first.arguments[0];
+  });
+};
+
+const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
   if (values.dledger) return await runLedgerHistory(seed, more.trace);
   if (values.raft) return runRaftHistory(seed, more.trace);
   if (values.cluster) return await runClusterHistory(seed, more.trace);
