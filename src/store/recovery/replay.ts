@@ -61,17 +61,18 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   let dispatched = 0;
   let unconfirmedFrom = Number.POSITIVE_INFINITY;
   dispatcher.observe({
- onRecovered: (queue, queueOffset, physicalOffset) => {
-    if (rebuilt.has(queue)) return;
-    rebuilt.add(queue);
-    if (!clean) rebuildFrom(kinds, queue, queueOffset, physicalOffset, dispatchFrom);
-    if (queueOffset <= queue.maxOffset || recoveryFrom <= files[0]!.base) return;
-    gap ??= queue;
-    saver.stop();
-  },
- onSetAside: (record) => {
-    if (!clean) dropUnitOf(kinds, record, rebuilt);
-  } });
+    onRecovered: (queue, queueOffset, physicalOffset) => {
+      if (rebuilt.has(queue)) return;
+      rebuilt.add(queue);
+      if (!clean) rebuildFrom(kinds, queue, queueOffset, physicalOffset, dispatchFrom);
+      if (queueOffset <= queue.maxOffset || recoveryFrom <= files[0]!.base) return;
+      gap ??= queue;
+      saver.stop();
+    },
+    onSetAside: (record) => {
+      if (!clean) dropUnitOf(kinds, record, rebuilt);
+    },
+  });
   if (records > 0) {
     dispatcher.lastStoreTimestamp = last.storeTimestamp;
     dispatcher.lastPhysicalOffset = last.physicalOffset;
