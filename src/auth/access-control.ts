@@ -13,7 +13,7 @@ export interface Attempt {
   /** The name that the caller claims; empty if none. */
   readonly username: string;
   readonly sourceIp: string;
-  /** Its name in whitelists and in the audit log. */
+  /** The name of the request in whitelists and in the audit log. */
   readonly request: string;
   isSignedBy(key: SigningKey): boolean;
   /** Called only after the signature has passed, since it may parse a body. */
@@ -54,7 +54,7 @@ export class AccessControl {
     if (failure !== undefined || !authorization.enabled || authorization.whitelist.has(request)) return failure;
     const needs = attempt.needs();
     if (needs.length === 0) return undefined;
-    // RocketMQ would grant the permissions of whatever name the caller claims.
+    // Unlike RocketMQ, we don't grant the permissions of whatever name the caller claims.
     const unproven = authentication.enabled && isAnonymous ? this.#authenticate(attempt) : undefined;
     return unproven ?? this.refusal(username, needs, sourceIp, request);
   }
@@ -67,7 +67,7 @@ export class AccessControl {
     return true;
   }
 
-  /** Like `login`, but without the audit log. */
+  /** Works like `login`, but without the audit log. */
   hasPassword(username: string, password: string): boolean {
     const account = this.#usable(username);
     if (typeof account === 'string') return false;
@@ -94,7 +94,7 @@ export class AccessControl {
     return undefined;
   }
 
-  /** Like `refusal`, but without the audit log. For filtering lists. */
+  /** Works like `refusal`, but without the audit log. Lists are filtered with it. */
   allows(username: string, need: Need, sourceIp: string): boolean {
     if (!this.enabled) return true;
     const account = this.#usable(username);

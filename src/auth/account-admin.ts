@@ -1,4 +1,4 @@
-// The ten requests with which mqadmin manages users and ACLs. RocketMQ: AdminBrokerProcessor.
+// Serves the ten requests with which mqadmin manages users and ACLs. RocketMQ: AdminBrokerProcessor.
 
 import { GantryError } from '../common/index.ts';
 import { type RemotingServer, type Request, RequestCode, ResponseCode, withBodyLimit } from '../remoting/index.ts';
@@ -99,7 +99,7 @@ function deleteUser({ changed, isSuper, request, store }: Call): void {
   changed(`deleted User:${username}`);
 }
 
-/** RocketMQ shows passwords to everybody who may read the cluster, who could then act as a super user. */
+/** Hides the password from all but super users. Unlike us, RocketMQ shows it to everybody who may read the cluster. */
 function shown({ password, username, userStatus, userType }: User, isSuper: boolean): object {
   return { password: isSuper ? password : undefined, userStatus, userType, username };
 }
@@ -136,7 +136,7 @@ function deleteAcl({ changed, request, store }: Call): void {
   if (entries.length === 0) refuse('The acl is not exist.');
   const policyType = choice(POLICY_TYPES, request.header.get('policyType'), 'Custom');
   const text = request.header.get('resource')?.trim() ?? '';
-  // RocketMQ deletes the whole ACL if the resource is misspelt.
+  // Unlike RocketMQ, we don't delete the whole ACL if the resource is misspelt.
   const key = text === '' ? undefined : resourceKey(parseResource(text) ?? refuse('The resource is null.'));
   const stays = (entry: PolicyEntry): boolean => entry.policyType !== policyType || resourceKey(entry.resource) !== key;
   store.put(new Account(user, key === undefined ? [] : entries.filter(stays)));

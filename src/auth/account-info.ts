@@ -1,4 +1,4 @@
-// Users and ACLs as requests and answers carry them. RocketMQ: UserInfo and AclInfo.
+// Reads and writes users and ACLs as requests and answers carry them. RocketMQ: UserInfo and AclInfo.
 
 import { isAddressRange } from './address-ranges.ts';
 import { type Fields, listIn, objectsIn, refuse, textIn, textsIn } from './fields.ts';
@@ -17,10 +17,10 @@ import {
   type User,
 } from './model.ts';
 
-/** Most characters in a user's name or password. */
+/** A user's name or password may have this many characters. */
 export const NAME_LIMIT = 1024;
 
-/** RocketMQ ignores a word that it doesn't know, so that `disabled` leaves a user enabled. Here it is refused. */
+/** Unlike RocketMQ, we refuse an unknown word. RocketMQ ignores it, so that `disabled` leaves a user enabled. */
 export function choice<T extends string>(names: readonly T[], word: unknown, fallback?: T): T {
   const found = word === undefined || word === null || word === '' ? fallback : named(names, word);
   return found ?? refuse(`${JSON.stringify(word ?? '').slice(0, 64)} is not one of ${names.join(', ')}`);

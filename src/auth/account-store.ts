@@ -1,4 +1,4 @@
-// A broker's users and ACLs, in the folders and the JSON of RocketMQ's Local...MetadataProvider classes.
+// Keeps a broker's users and ACLs, in the folders and the JSON of RocketMQ's Local...MetadataProvider classes.
 
 import { errorText } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -43,7 +43,7 @@ export class AccountStore implements Accounts {
     return this.#accounts.get(username);
   }
 
-  /** Ordered by name. */
+  /** Returns all accounts, ordered by name. */
   list(): Account[] {
     return [...this.#accounts.keys()].sort().map((username) => this.#accounts.get(username)!);
   }

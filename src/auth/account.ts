@@ -1,10 +1,10 @@
-// A user with an ACL, ready to decide. RocketMQ: AclAuthorizationHandler.
+// Holds a user with its ACL, in a form that decides quickly. RocketMQ: AclAuthorizationHandler.
 
 import { addressMatcher } from './address-ranges.ts';
 import type { Need, PolicyEntry, User } from './model.ts';
 import { SigningKey } from './signature.ts';
 
-/** Where accounts come from: a broker's files, or for a proxy the brokers. */
+/** Accounts come from a broker's files, or for a proxy from the brokers. */
 export interface Accounts {
   /** Returns the same object until the user or the ACL changes. */
   get(username: string): Account | undefined;
@@ -20,7 +20,7 @@ export class Account {
   readonly user: User;
   readonly entries: readonly PolicyEntry[];
   readonly key: SigningKey;
-  /** Rules for one name, so that a long ACL costs no more than a short one. */
+  /** The rules are kept by name, so that a long ACL costs no more than a short one. */
   readonly #byName = new Map<string, Rule[]>();
   readonly #wildcards: Rule[] = [];
 

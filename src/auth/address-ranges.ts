@@ -24,7 +24,7 @@ export function addressMatcher(ranges: readonly string[]): (ip: string) => boole
   };
 }
 
-/** The family, 4 or 6, followed by the address in binary digits. */
+/** Returns the family, 4 or 6, followed by the address in binary digits. */
 function bitsOf(ip: string): string {
   return ipBytes(ip).reduce((bits, byte) => bits + byte.toString(2).padStart(8, '0'), String(isIP(ip)));
 }

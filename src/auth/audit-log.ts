@@ -1,4 +1,4 @@
-// Who was refused, and who changed what. The lines go to the server's log with the field `audit`.
+// Records who was refused, and who changed what. The lines go to the server's log with the field `audit`.
 
 import type { Clock, Logger } from '../common/index.ts';
 import type { Need } from './model.ts';
@@ -25,7 +25,7 @@ export class AuditLog {
     this.#logger = logger;
   }
 
-  /** RocketMQ logs the signature, too. That would let a reader of the log guess passwords offline. */
+  /** Unlike RocketMQ, we don't log the signature. It would let a reader of the log guess passwords offline. */
   notAuthenticated(username: string, sourceIp: string, request: string, reason: string): void {
     if (!this.#hasRoom()) return;
     const who = `User:${quoted(username)} from sourceIp = ${sourceIp}`;

@@ -1,4 +1,4 @@
-// The settings of access control, checked and parsed. RocketMQ: AuthConfig.
+// Checks and parses the settings of access control. RocketMQ: AuthConfig.
 
 import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
@@ -16,9 +16,9 @@ export interface Stage {
 export interface AuthConfig {
   readonly authentication: Stage;
   readonly authorization: Stage;
-  /** For how long one good signature vouches for its connection. With 0 every signature is checked. */
+  /** After one good signature, a connection is trusted for this many ms. With 0 every signature is checked. */
   readonly statefulMs: number;
-  /** How far the time in a gRPC signature may be from ours. 0 means any time. */
+  /** The time in a gRPC signature may differ from ours by this many ms. 0 allows any time. */
   readonly signatureAgeMs: number;
   readonly trustedProxies: readonly string[];
 }

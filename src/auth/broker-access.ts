@@ -24,7 +24,7 @@ export interface BrokerAccessOptions {
 }
 
 /**
- * Loads users and ACLs, and guards the server. To be called before the server listens.
+ * Loads users and ACLs, and guards the server. It must be called before the server listens.
  * @throws GantryError CONFIG_FILE, CONFIG_VALUE or CONFIG_UNSUPPORTED
  */
 export async function protectBroker(server: RemotingServer, options: BrokerAccessOptions): Promise<AccessControl> {

@@ -14,7 +14,7 @@ export interface ChangeGuardOptions {
   readonly settings: Settings;
   /** The address that the server listens on. */
   readonly host: string;
-  /** Only for a controller: the code of the requests that its peers send. */
+  /** A controller gives the code of the requests that its peers send. */
   readonly raftCode?: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -46,7 +46,7 @@ const READS = new Set<number>([
 ]);
 
 /**
- * Guards the server as its settings say, and warns if it stays open. To be called before the server listens.
+ * Guards the server as its settings say, and warns if it stays open. It must be called before the server listens.
  * @throws GantryError CONFIG_VALUE or CONFIG_FILE
  */
 export function guardChanges(server: RemotingServer, options: ChangeGuardOptions): void {

@@ -29,7 +29,7 @@ export function objectsIn(fields: Fields, name: string): Fields[] {
   return listIn(fields, name).map((value) => objectOf(value, `an item of ${name}`));
 }
 
-/** Empty if the field is missing. */
+/** Returns a text field, or the empty text if it is missing. */
 export function textIn(fields: Fields, name: string): string {
   const value = fields[name] ?? '';
   return typeof value === 'object' ? refuse(`${name} is not a text`) : String(value);

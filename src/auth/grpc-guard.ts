@@ -1,4 +1,4 @@
-// The one place where gRPC requests are checked. RocketMQ: the proxy's AuthenticationPipeline and AuthorizationPipeline.
+// All gRPC requests are checked here. RocketMQ does this in its AuthenticationPipeline and AuthorizationPipeline.
 
 import { splitAddress } from '../remoting/index.ts';
 import type { AccessControl } from './access-control.ts';
@@ -75,7 +75,7 @@ function needsOf(type: string, message: Message): Need[] {
   const group = (named: Named): Need => groupNeed(named?.name ?? '', ['Sub']);
   switch (type) {
     case 'SendMessageRequest':
-      // RocketMQ looks only at the first message.
+      // Unlike RocketMQ, we check every message, not only the first.
       return (message.messages ?? []).map((one) => topic(one.topic, 'Pub'));
     case 'EndTransactionRequest':
     case 'RecallMessageRequest':

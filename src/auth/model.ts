@@ -1,4 +1,4 @@
-// Users and their permissions. In each list of names, the position counted from 1 is the number in Java's files.
+// Defines users and their permissions. In each list of names, the position counted from 1 is the number in Java's files.
 
 export const USER_TYPES = ['Super', 'Normal'] as const;
 export const USER_STATES = ['enable', 'disable'] as const;
@@ -20,7 +20,7 @@ export interface User {
 export interface Resource {
   readonly type: (typeof RESOURCE_TYPES)[number];
   readonly pattern: (typeof PATTERNS)[number];
-  /** Empty for the pattern ANY. */
+  /** It is empty for the pattern ANY. */
   readonly name: string;
 }
 
@@ -30,7 +30,7 @@ export interface PolicyEntry {
   readonly policyType: (typeof POLICY_TYPES)[number];
   readonly resource: Resource;
   readonly actions: readonly Action[];
-  /** Addresses and CIDR ranges. Empty means everywhere. */
+  /** The entry applies to these addresses and CIDR ranges, or to all if there are none. */
   readonly sourceIps: readonly string[];
   readonly decision: (typeof DECISIONS)[number];
 }
@@ -52,7 +52,7 @@ export function parseResource(key: string): Resource | undefined {
   if (key === '*') return { type: 'Any', pattern: 'ANY', name: '' };
   const [, typeName, name = '', star] = /^(\w+):([^*]*)(\*?)$/.exec(key) ?? [];
   const type = named(RESOURCE_TYPES, typeName);
-  // RocketMQ: `Any:orders` matches everything, which nobody who writes it wants.
+  // Unlike RocketMQ, we refuse `Any:orders`. There it matches everything, which nobody who writes it wants.
   if (type === undefined || (type === 'Any' && name !== '')) return undefined;
   if (star === '') return name === '' ? undefined : { type, pattern: 'LITERAL', name };
   return { type, pattern: name === '' ? 'ANY' : 'PREFIXED', name };

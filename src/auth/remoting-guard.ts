@@ -1,4 +1,4 @@
-// The one place where remoting requests are checked, before any handler sees them.
+// All remoting requests are checked here, before any handler sees them.
 //
 // Most requests look like an earlier one on their connection. For those the decision is remembered as a grant, and only
 // the signature is checked. A grant ends as soon as the user or the ACL changes.
@@ -34,7 +34,7 @@ interface Grant {
 
 /** The grants for the headers of one layout on one connection. */
 interface Grants {
-  /** Indexes of the signed fields. */
+  /** The indexes of the signed fields. */
   readonly order: readonly number[];
   readonly list: Grant[];
 }
@@ -66,7 +66,7 @@ export class RemotingGuard implements RequestGuard {
   readonly #topicAt: TopicAt | undefined;
   readonly #signatures = new SignatureCheck();
   readonly #connections = new WeakMap<Channel, Connection>();
-  /** Set while a held request is handled again, so that it isn't held twice. */
+  /** It is set while a held request is handled again, so that it isn't held twice. */
   #resumed = false;
 
   constructor(access: AccessControl, cluster: string, topicAt?: TopicAt) {
@@ -150,7 +150,7 @@ export class RemotingGuard implements RequestGuard {
     return loading !== undefined;
   }
 
-  /** RocketMQ believes the topic in the header, so that any consumer can fetch any message by guessing offsets. */
+  /** Checks the topic of the stored message. Unlike us, RocketMQ believes the topic in the header, so any consumer can fetch any message by guessing offsets. */
   #waitsForTopic(request: Request, username: string, sourceIp: string): boolean {
     const { code, header } = request;
     const { enabled, whitelist } = this.#access.config.authorization;

@@ -21,7 +21,7 @@ const LOGIN_REQUIRED = 'gantryHaLoginRequired';
 const LOGIN_MS = 5000;
 
 export class ReplicaAccess implements RequestGuard {
-  /** For connections to the master's haListenPort. */
+  /** These TLS settings are for connections to the master's haListenPort. */
   readonly tls: Tls | undefined;
   /** With these, this broker proves to others that it is a replica. */
   readonly credentials: Credentials | undefined;

@@ -1,4 +1,4 @@
-// The login on haListenPort, whose own protocol knows no users (docs/formats/replica-requests.md).
+// Adds a login to haListenPort, whose own protocol knows no users (docs/formats/replica-requests.md).
 //
 //   master ─► slave   MARK (12 bytes), random bytes (20)
 //   slave ─► master   MARK (12 bytes), HMAC-SHA256 (32)
@@ -47,9 +47,9 @@ export function askLogin(socket: Socket, credentials: Credentials, done: (isRigh
 /** The slave's side of one connection. It sees all bytes from the master first. */
 export class ReplicaLogin {
   readonly #credentials: Credentials | undefined;
-  /** What has arrived of a challenge; undefined once the usual protocol has begun. */
+  /** The bytes of a challenge that have arrived. It is undefined once the usual protocol has begun. */
   #challenge: Buffer | undefined = Buffer.alloc(0);
-  /** Why the connection has ended, if it ends now. Undefined unless the master has yet to accept a login. */
+  /** Says why the connection has ended, if it ends now. It is set only while the master has yet to accept a login. */
   failure: string | undefined;
 
   constructor(credentials: Credentials | undefined) {

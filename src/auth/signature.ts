@@ -3,7 +3,7 @@
 import { createHmac, hash } from 'node:crypto';
 import { type Credentials, type HeaderView, PeerVersion, type Request, unescapeInto } from '../remoting/index.ts';
 
-/** Bytes of a SHA-1 block and of its digest. */
+/** These are the sizes of a SHA-1 block and of its digest, in bytes. */
 const BLOCK = 64;
 const DIGEST = 20;
 /** Longer requests are not copied: for them the cost of a Hmac object doesn't matter. */
@@ -17,7 +17,7 @@ export function sameSecret(expected: string, given: string): boolean {
   return difference === 0;
 }
 
-/** HMAC-SHA1 (RFC 2104) with one password. */
+/** Computes HMAC-SHA1 (RFC 2104) with one password. */
 export class SigningKey {
   readonly #password: string;
   readonly #inner: Uint8Array = new Uint8Array(BLOCK).fill(0x36);
@@ -84,7 +84,7 @@ export class SignatureCheck {
   }
 }
 
-/** A few users that are known from the settings. */
+/** Checks the signatures of the few users that are known from the settings. */
 export class Signers {
   readonly #keys: ReadonlyArray<readonly [name: string, key: SigningKey]>;
   readonly #check = new SignatureCheck();

@@ -1,8 +1,8 @@
-// The brokers that share one broker name: a master (id 0) and its slaves. An address has only one id.
+// Holds the brokers that share one broker name: a master (id 0) and its slaves. An address has only one id.
 
 import { type BrokerData, MASTER_ID } from './route-data.ts';
 
-/** Addresses by broker id, and what the last registration said of the group. */
+/** Holds the addresses by broker id, and what the last registration said of the group. */
 export interface BrokerGroup {
   readonly cluster: string;
   readonly brokerName: string;
@@ -44,7 +44,7 @@ export function brokerData(group: BrokerGroup, acting: boolean): BrokerData {
   return data;
 }
 
-/** Addresses by id as text. */
+/** Returns the addresses, with their ids as text keys. */
 export function addresses(group: BrokerGroup, acting: boolean): Record<string, string> {
   const promoted = acting && !group.addrs.has(MASTER_ID) ? minimumId(group) : undefined;
   const addrs: Record<string, string> = {};
@@ -52,7 +52,7 @@ export function addresses(group: BrokerGroup, acting: boolean): Record<string, s
   return addrs;
 }
 
-/** The news for a group whose smallest id changed; `offline` is the address that left, if one did. */
+/** Returns the notice for a group whose smallest id changed; `offline` is the address that left, if one did. */
 export function minBrokerChange(
   group: BrokerGroup,
   offline: string | undefined,

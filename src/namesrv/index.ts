@@ -1,4 +1,4 @@
-// The name server. It can run inside another program, for instance together with a broker.
+// The name server can run inside another program, for instance together with a broker.
 
 export { NameServer, type NameServerDependencies, type NameServerOptions } from './namesrv.ts';
 export { defaultNamesrvConfig, type NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';

@@ -1,10 +1,10 @@
-// Settings that clients keep at the name server, by namespace. RocketMQ: KVConfigManager.
+// Holds the settings that clients keep at the name server, by namespace. RocketMQ: KVConfigManager.
 // Each change saves the whole table as `{"configTable":{namespace:{key:value}}}`. A power cut leaves the old or the new table.
 
 import { FieldError, type JsonObject, type Kept, type Logger, toJson, withKept } from '../common/index.ts';
 import { type FileSystem, loadSaved, makeDirectoryDurably, saveDurably } from '../io/index.ts';
 
-/** Namespace of the queue layout of ordered topics: key is the topic, value `broker-a:4;broker-b:4`. */
+/** This namespace holds the queue layouts of ordered topics. A key is a topic, and its value looks like `broker-a:4;broker-b:4`. */
 export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG';
 
 type KvTable = Map<string, Map<string, string>>;
@@ -26,8 +26,7 @@ export class KvConfig {
   }
 
   /**
-   * Loads the table from `path`, or from `path.bak` when that is missing or damaged (with one warning);
-   * empty if there is neither.
+   * Loads the table from `path`. If that is missing or damaged, it warns once and loads `path.bak`. Without either, the table is empty.
    * @throws GantryError CONFIG_FILE when there are files but none can be read
    */
   static open(path: string, { fs, logger }: KvConfigDependencies): KvConfig {
@@ -54,7 +53,8 @@ export class KvConfig {
 
   /**
    * Sets a value and saves. Without a value the key is removed, but its namespace is created.
-   * @throws GantryError IO or DISK_FULL, and nothing has changed. RocketMQ: reports success, and a restart loses the change.
+   * Unlike RocketMQ, we don't report success for a change that a restart would lose.
+   * @throws GantryError IO or DISK_FULL, and then nothing has changed.
    */
   put(namespace: string, key: string, value: string | undefined): void {
     const values = new Map(this.#table.get(namespace));

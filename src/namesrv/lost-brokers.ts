@@ -1,4 +1,4 @@
-// Brokers that have left. Routes forget them at once, so without this list `gantry doctor` could
+// Remembers the brokers that have left. Routes forget them at once, so without this list `gantry doctor` could
 // not tell a cluster that has lost a whole broker group from one that never had it.
 
 export interface LostBroker {
@@ -11,7 +11,7 @@ const MAX_LOST_BROKERS = 1000;
 const KEEP_MS = 24 * 3_600_000;
 
 export class LostBrokers {
-  /** By address, the oldest first. */
+  /** They are kept by address, the oldest first. */
   readonly #lost = new Map<string, { broker: LostBroker; at: number }>();
 
   add(broker: LostBroker, now: number): void {
@@ -20,7 +20,7 @@ export class LostBrokers {
     if (this.#lost.size > MAX_LOST_BROKERS) this.#lost.delete(this.#lost.keys().next().value!);
   }
 
-  /** A broker has registered that was not registered before. At a new address, it stands for a lost one of its name. */
+  /** Notes that a broker has registered that was not registered before. At a new address, it stands for a lost one of its name. */
   arrived(brokerName: string, address: string): void {
     if (this.#lost.delete(address)) return;
     const moved = [...this.#lost.values()].find(({ broker }) => broker.brokerName === brokerName);

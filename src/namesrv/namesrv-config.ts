@@ -29,7 +29,7 @@ const ALWAYS_FIXED = ['configBlackList', 'configStorePath', 'kvConfigPath', 'roc
 /** The groups of settings that RocketMQ shows too. The file may also have those of a controller in the same process. */
 const OWN_PARTS = ['name server', 'listening side', 'signatures'];
 
-/** Why an update was not made. */
+/** Says why an update was not made. */
 export interface UpdateRefused {
   code: number;
   remark: string;
@@ -56,7 +56,7 @@ export class NamesrvSettings {
   }
 
   /**
-   * Values that are known only after the start (the port, the file of the KV configuration) and shown in place of the settings'.
+   * Sets the values that are known only after the start, such as the port. They are shown in place of those in the settings.
    */
   show(values: Readonly<Record<string, string>>): void {
     this.#shown = values;
@@ -77,7 +77,7 @@ export class NamesrvSettings {
 
   /**
    * Changes settings, given as properties text, and their lines in the configuration file. If one is refused, none is changed.
-   * RocketMQ: ignores unknown keys and unreadable values, and writes all settings over the file.
+   * Unlike RocketMQ, we don't ignore unknown keys and unreadable values, and don't write all settings over the file.
    */
   update(properties: string): UpdateRefused | undefined {
     let changes: Map<string, string>;

@@ -1,4 +1,4 @@
-// A name server: it listens, answers requests, and removes brokers that no longer send heartbeats.
+// A name server listens, answers requests, and removes brokers that no longer send heartbeats.
 
 import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import { readNamesrvSettings, type Settings } from '../common/config/index.ts';
@@ -25,17 +25,17 @@ export interface NameServerDependencies {
 }
 
 export interface NameServerOptions {
-  /** Address to listen on; 0.0.0.0 and :: are all of the machine. */
+  /** The address to listen on. 0.0.0.0 and :: mean all addresses of the machine. */
   readonly host: string;
-  /** 0 takes a free port. */
+  /** The port to listen on. 0 takes a free one. */
   readonly port: number;
-  /** File of the KV configuration, if the settings name none; RocketMQ has `~/namesrv/kvConfig.json`. */
+  /** The KV configuration is kept in this file, unless the settings name another. RocketMQ uses `~/namesrv/kvConfig.json`. */
   readonly kvConfigPath: string;
-  /** What a namesrv.conf says (`readNamesrvSettings`). Default: RocketMQ's defaults. */
+  /** The settings of a namesrv.conf, from `readNamesrvSettings`. Without them, RocketMQ's defaults apply. */
   readonly settings?: Settings;
-  /** Values in place of `settings`, for a name server without a file. */
+  /** These values take the place of `settings`, for a name server without a file. */
   readonly config?: Partial<NamesrvConfig>;
-  /** Where the tls.* settings come from. Default: `settings`. */
+  /** The tls.* settings are read from here. The default is `settings`. */
   readonly tlsSettings?: Settings | undefined;
   readonly deps: NameServerDependencies;
 }
@@ -52,7 +52,7 @@ const STOP_GRACE_MS = 1_000;
  * ```
  */
 export class NameServer {
-  /** `host:port` to connect to from this machine. */
+  /** The `host:port` to connect to from this machine. */
   readonly address: string;
   readonly port: number;
   readonly #server: RemotingServer;
@@ -111,7 +111,7 @@ export class NameServer {
     );
   }
 
-  /** As `RemotingServer.setGate`. */
+  /** Passes every request through `gate`, as `RemotingServer.setGate` does. */
   setGate(gate: RequestGate | undefined): void {
     this.#server.setGate(gate);
   }

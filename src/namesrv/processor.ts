@@ -1,9 +1,9 @@
 // Answers the requests to a name server, with Java's codes and remarks.
-// RocketMQ: DefaultRequestProcessor, ClientRequestProcessor. They write numeric JSON keys without quotes to clients before V4_9_4
-// and in a few other answers. Here all keys have quotes, which every client can read.
+// RocketMQ does this in DefaultRequestProcessor and ClientRequestProcessor. There are two differences:
 //
-// RocketMQ: some requests without a broker or topic get the answer "success", although nothing was done.
-// Here they get SYSTEM_ERROR and the name of the missing field.
+// Unlike RocketMQ, we put quotes around all JSON keys, which every client can read. It writes numeric keys without them to clients before V4_9_4 and in a few other answers.
+//
+// Unlike RocketMQ, we answer a request that lacks its broker or topic with SYSTEM_ERROR and the name of the missing field. It answers some of them with success, although nothing was done.
 
 import { type Clock, crc32, type Logger } from '../common/index.ts';
 import {
@@ -25,13 +25,13 @@ import type { BrokerIdentity, ExpiredBroker, Registration, RouteInfo } from './r
 import { filterByZone } from './zone-route.ts';
 
 const FAQ_HINT = '\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.';
-/** Largest bodies in bytes: of most requests, and of those with a broker's whole table (20,000 topics are 3 MiB). */
+/** These limit the bodies of most requests, and of those with a broker's whole table (20,000 topics are 3 MiB). */
 const BODY_LIMIT = 1024 * 1024;
 const REGISTER_BODY_LIMIT = 8 * BODY_LIMIT;
 const ZONE_NAME = '__ZONE_NAME';
 const ZONE_MODE = '__ZONE_MODE';
 
-/** What RocketMQ's controller answers, which may run inside its name server: names by code. */
+/** Maps codes to names, for the requests of RocketMQ's controller, which may run inside its name server. */
 const CONTROLLER_REQUESTS: ReadonlyMap<number, string> = new Map(
   Object.entries(RequestCode)
     .filter(([name]) => name.includes('CONTROLLER') || name === 'CLEAN_BROKER_DATA')
@@ -54,7 +54,7 @@ export class NamesrvProcessor {
   readonly #config: NamesrvConfig;
   readonly #bodies = new RegisterBodies();
   readonly #lost = new LostBrokers();
-  /** Those that have unregistered. */
+  /** The brokers that have unregistered. */
   readonly #stopped = new LostBrokers();
   /** Channels that brokers have registered over, by id. */
   readonly #channels = new Map<number, Channel>();

@@ -1,4 +1,4 @@
-// The body of REGISTER_BROKER: the topics of a broker. It is the JSON of RegisterBrokerBody, or of old brokers only the topic
+// Reads the body of REGISTER_BROKER, which lists the topics of a broker. It is the JSON of RegisterBrokerBody, or of old brokers only the topic
 // table. Brokers with `compressedRegister` may send this instead, compressed with zlib:
 //
 //   i32 n + n bytes   DataVersion, JSON
@@ -15,7 +15,7 @@ import { errorText, GantryError, viewOf } from '../common/index.ts';
 import { type JsonValue, PeerVersion, parseJson } from '../remoting/index.ts';
 import type { DataVersion, QueueData, QueueMappingInfo, RegisteredTables, RegisteredTopic } from './route-data.ts';
 
-/** Most bytes of a decompressed body; 20,000 topics take about 2 MB. A larger one would block the event loop for too long. */
+/** A decompressed body may have this many bytes; 20,000 topics take about 2 MB. A larger one would block the event loop for too long. */
 const MAX_INFLATED = 8 * 1024 * 1024;
 
 /** Smaller bodies are not remembered: parsing them takes less than a millisecond. */
@@ -83,7 +83,7 @@ export function readQueueDatas(body: Uint8Array): QueueData[] {
 export class RegisterBodies {
   readonly #last = new Map<number, { bytes: Buffer; compressed: boolean; tables: RegisteredTables }>();
 
-  /** As `readRegisterBody`; `channelId` names the connection. */
+  /** Works like `readRegisterBody`. `channelId` names the connection. */
   read(channelId: number, body: Uint8Array, compressed: boolean, peerVersion: number): RegisteredTables {
     if (body.length < REMEMBERED_FROM) return readRegisterBody(body, compressed, peerVersion);
     const last = this.#last.get(channelId);

@@ -1,11 +1,11 @@
-// The types of the route tables and of their answers. JSON.stringify of an answer gives the body that RocketMQ sends
+// Defines the types of the route tables and of their answers. JSON.stringify of an answer gives the body that RocketMQ sends
 // (TopicRouteData, ClusterInfo, BrokerMemberGroup): the fields are in alphabetical order, as Java writes them.
 
-/** Version of a broker's topic table. Two are equal only if all three fields are. */
+/** The version of a broker's topic table. Two are equal only if all three fields are. */
 export interface DataVersion {
   counter: number;
   stateVersion: number;
-  /** Milliseconds since the epoch at the last change. */
+  /** The time of the last change, in ms since the Unix epoch. */
   timestamp: number;
 }
 
@@ -14,12 +14,12 @@ export interface RegisteredTopic {
   topicName: string;
   readQueueNums: number;
   writeQueueNums: number;
-  /** Bits of Perm. */
+  /** The permissions, as bits of Perm. */
   perm: number;
   topicSysFlag: number;
 }
 
-/** TopicQueueMappingInfo: which logical queues of a static topic a broker holds. */
+/** Says which logical queues of a static topic a broker holds. RocketMQ calls this TopicQueueMappingInfo. */
 export interface QueueMappingInfo {
   bname: string;
   currIdMap: Record<string, number>;
@@ -79,7 +79,7 @@ export interface BrokerMemberGroup {
   cluster: string | undefined;
 }
 
-/** Permission bits of a topic (RocketMQ: PermName). */
+/** The permission bits of a topic. RocketMQ calls this PermName. */
 export const Perm = { INHERIT: 1, WRITE: 2, READ: 4 } as const;
 
 /** The broker id of a master. */

@@ -1,4 +1,4 @@
-// The route tables: the addresses of the brokers, and their queues of each topic. RocketMQ: RouteInfoManager.
+// Holds the route tables: the addresses of the brokers, and their queues of each topic. RocketMQ: RouteInfoManager.
 // It has no socket, clock or log: callers pass the time in, and get back which channels to close and which brokers to tell.
 
 import { SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
@@ -27,7 +27,7 @@ import {
   type TopicRouteData,
 } from './route-data.ts';
 
-/** Ms without a heartbeat until a broker counts as gone, unless it names a time of its own. */
+/** A broker counts as gone after this many ms without a heartbeat, unless it names a time of its own. */
 export const DEFAULT_BROKER_TIMEOUT_MS = 120_000;
 
 const UNIT_FLAG = 1;
@@ -47,30 +47,29 @@ export interface BrokerIdentity {
   brokerId: number;
 }
 
-/** A registration: who, and what it holds. */
+/** Says which broker registers, and what it holds. */
 export interface Registration extends BrokerIdentity {
   haServerAddr: string | undefined;
   zoneName: string | undefined;
-  /** Undefined for brokers too old to know of acting masters. */
+  /** It is undefined for brokers too old to know of acting masters. */
   enableActingMaster: boolean | undefined;
-  /** undefined: DEFAULT_BROKER_TIMEOUT_MS. */
+  /** If it is undefined, DEFAULT_BROKER_TIMEOUT_MS applies. */
   heartbeatTimeoutMs: number | undefined;
-  /** Only from Gantry's DLedger masters. A Java leader has none, and its state version says nothing of its term. */
+  /** Only Gantry's DLedger masters send a term. A Java leader has none, and its state version says nothing of its term. */
   term?: number | undefined;
   tables: RegisteredTables;
-  /** Channel.id of the connection. When it ends, the broker is removed. */
+  /** The Channel.id of the connection. When it ends, the broker is removed. */
   channelId: number;
 }
 
 /**
- * `registered`; `ignored`: another address holds this id with a later term or state version (answered as success);
- * `refused`: a first registration with exactly one topic, which can only be an increment that came too early.
+ * The outcome is `ignored` if another address holds this id with a later term or state version; that is answered as success. It is `refused` for a first registration with exactly one topic, which can only be an increment that came too early.
  */
 export interface RegisterResult {
   outcome: 'registered' | 'ignored' | 'refused';
   /** True if this broker was not registered before. */
   fresh: boolean;
-  /** For a slave: its master, if that is live. */
+  /** A slave gets the address of its master here, if that is alive. */
   masterAddr: string | undefined;
   haServerAddr: string | undefined;
   minBrokerChange: MinBrokerChange | undefined;
@@ -100,17 +99,17 @@ interface Live {
 
 export class RouteInfo {
   readonly #settings: RouteSettings;
-  /** topic -> broker name -> queues. Never holds an empty inner map. */
+  /** Maps a topic and a broker name to the queues. It never holds an empty inner map. */
   readonly #topics = new Map<string, Map<string, QueueData>>();
-  /** broker name -> addresses. Never holds a group without an address. */
+  /** Maps a broker name to its addresses. It never holds a group without an address. */
   readonly #groups = new Map<string, BrokerGroup>();
-  /** cluster -> broker names. Never holds an empty set. */
+  /** Maps a cluster to its broker names. It never holds an empty set. */
   readonly #clusters = new Map<string, Set<string>>();
   readonly #live = new Map<string, Live>();
   /** Names of brokers whose queues are shown without the write permission. The tables keep what the broker said. */
   readonly #writeWiped = new Set<string>();
   readonly #filterServers = new Map<string, string[]>();
-  /** topic -> broker name -> mapping; only for topics in #topics. */
+  /** Maps a topic and a broker name to the queue mapping, only for topics in #topics. */
   readonly #queueMappings = new Map<string, Map<string, QueueMappingInfo>>();
 
   constructor(settings: RouteSettings) {
@@ -129,7 +128,7 @@ export class RouteInfo {
     const key = liveKey(r.clusterName, r.brokerAddr);
     const known = this.#groups.get(r.brokerName);
     const heldBy = known?.addrs.get(r.brokerId);
-    // RocketMQ: changes the tables before these two checks, so a refused broker leaves an entry without addresses.
+    // Unlike RocketMQ, we make these two checks before the tables change, so a refused broker leaves no entry without addresses.
     if (known !== undefined && heldBy !== undefined && heldBy !== r.brokerAddr && this.#isOlder(r, heldBy)) {
       dropOtherIds(known, r.brokerAddr, r.brokerId);
       this.#live.delete(key);
@@ -202,7 +201,7 @@ export class RouteInfo {
     return undefined;
   }
 
-  /** Notes a sign of life (BROKER_HEARTBEAT, QUERY_DATA_VERSION). Does nothing for an unknown broker. */
+  /** Notes that a broker is alive (BROKER_HEARTBEAT, QUERY_DATA_VERSION). Does nothing for an unknown broker. */
   touch(clusterName: string, brokerAddr: string, now: number): void {
     const live = this.#live.get(liveKey(clusterName, brokerAddr));
     if (live !== undefined) live.lastUpdate = now;
@@ -225,7 +224,7 @@ export class RouteInfo {
 
   /**
    * Removes the brokers that registered over a connection that ended.
-   * RocketMQ: removes only one of them at once, and the others when they have been silent for too long.
+   * Unlike RocketMQ, we remove all of them at once. It removes one, and the others when they have been silent for too long.
    */
   channelClosed(channelId: number): ExpiredBroker[] {
     const gone: ExpiredBroker[] = [];
@@ -283,7 +282,7 @@ export class RouteInfo {
     return { topicList: [...this.#topics.keys()] };
   }
 
-  /** Topics with queues on a broker of the cluster; none if the cluster is unknown. */
+  /** Returns the topics with queues on a broker of the cluster; none if the cluster is unknown. */
   topicsByCluster(clusterName: string): TopicList {
     const members = this.#clusters.get(clusterName);
     return { topicList: members === undefined ? [] : this.#topicsWhere((queues) => hasAny(queues, members)) };
@@ -302,7 +301,7 @@ export class RouteInfo {
     return { topicList: [...names] };
   }
 
-  /** Topics of units (`unit`), with subscriptions across units (`unitSub`), or with those but of no unit (`unitSubOnly`). */
+  /** Returns the topics of units (`unit`), those with subscriptions across units (`unitSub`), or those that have such subscriptions but belong to no unit (`unitSubOnly`). */
   unitTopics(kind: 'unit' | 'unitSub' | 'unitSubOnly'): TopicList {
     return {
       topicList: this.#topicsWhere((queues) => {
@@ -331,7 +330,7 @@ export class RouteInfo {
 
   /**
    * Takes the write permission from all topics of a broker, until it is given back or the master restarts. Returns their number.
-   * RocketMQ: every change of a topic at the broker gives it back too.
+   * Unlike in RocketMQ, a change of a topic at the broker does not give it back.
    */
   wipeWritePerm(brokerName: string): number {
     const count = this.#topicsWhere((queues) => queues.has(brokerName)).length;
@@ -341,7 +340,7 @@ export class RouteInfo {
 
   /**
    * Gives the topics of a broker their own permissions back, or read and write if nothing was taken. Returns their number.
-   * RocketMQ: always read and write, so that producers then write to read-only topics.
+   * Unlike RocketMQ, we don't always grant read and write, which would let producers write to read-only topics.
    */
   addWritePerm(brokerName: string): number {
     if (!this.#writeWiped.delete(brokerName)) return this.#changePerm(brokerName, () => Perm.READ | Perm.WRITE);
@@ -423,7 +422,7 @@ export class RouteInfo {
         return this.unregisterBroker({ clusterName, brokerName: group.brokerName, brokerAddr, brokerId });
       }
     }
-    // RocketMQ: keeps the entry when another broker has taken over the address, and finds it expired at each scan.
+    // Another broker has taken over the address. Unlike RocketMQ, we drop the entry, instead of finding it expired at each scan.
     this.#live.delete(liveKey(live.clusterName, live.brokerAddr));
     return undefined;
   }
@@ -457,7 +456,7 @@ export class RouteInfo {
 
   #forgetTopic(topic: string): void {
     this.#topics.delete(topic);
-    // RocketMQ: keeps the mapping, so a later plain topic of the same name looks like a static one.
+    // Unlike RocketMQ, we drop the mapping, so that a later plain topic of the same name doesn't look like a static one.
     this.#queueMappings.delete(topic);
   }
 

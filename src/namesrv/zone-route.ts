@@ -1,4 +1,4 @@
-// Routes for clients that want the brokers of their own zone. (RocketMQ: ZoneRouteRPCHook.)
+// Filters routes for clients that want the brokers of their own zone. RocketMQ calls this ZoneRouteRPCHook.
 
 import { MASTER_ID, type TopicRouteData } from './route-data.ts';
 

@@ -5,15 +5,15 @@ import type { Broker } from '../broker/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
 import type { ClusterOptions, OpenRelay } from './brokers/proxy-brokers.ts';
 
-/** As RocketMQ: topicRouteServiceCacheRefreshSeconds. */
+/** Routes are refreshed at this interval. RocketMQ calls it topicRouteServiceCacheRefreshSeconds. */
 const REFRESH_MS = 20_000;
 
 const openRelay: OpenRelay = async (deps) => new (await import('./remoting/remoting-relay.ts')).RemotingRelay(deps);
 
 /**
  * The broker of this process and all others that its name servers know, for `ProxyOptions.brokers`.
- * @param createTopics the setting gantryCreateTopics
- * @param others how the other brokers are reached. Default: by the broker's own name servers and TLS, without credentials.
+ * @param createTopics says whether a client's first use creates a topic (the setting gantryCreateTopics).
+ * @param others says how the other brokers are reached. By default, the broker's own name servers and TLS are used, without credentials.
  */
 export async function localBrokers(
   broker: Broker,

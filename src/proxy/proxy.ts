@@ -22,25 +22,24 @@ import type { Service } from './service.ts';
 export interface ProxyOptions {
   readonly config?: Partial<ProxyConfig>;
   readonly host: string;
-  /** Default: clients may use TLS. A certificate in `config` replaces the one given here. */
+  /** By default, clients may use TLS. A certificate in `config` replaces the one given here. */
   readonly tls?: Tls;
-  /** Default: grpcServerPort. 0 takes a free one. */
+  /** The port for gRPC clients. 0 takes a free one. The default is the setting grpcServerPort. */
   readonly port?: number;
-  /** How long a stop waits for calls under way. Default 1500. */
+  /** A stop waits this many ms for calls under way. The default is 1500. */
   readonly stopGraceMs?: number;
   /**
-   * The longest time that a receive of a push consumer waits for messages. Default: as the settings say. Such a consumer
-   * does not finish its shutdown before its receives have ended, so tests want this short.
+   * A receive of a push consumer waits at most this many ms for messages. By default, only the settings limit it. Such a consumer does not finish its shutdown before its receives have ended, so tests want this short.
    */
   readonly pushPollMs?: number;
-  /** Called when the first client connects. */
+  /** Returns the brokers to serve, from `localBrokers` or `clusterBrokers`. It is called when the first client connects. */
   readonly brokers: () => Promise<Brokers>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
 }
 
-/** First byte of the length of a remoting frame, which is below 32 MiB. HTTP/2 begins with a letter. */
+/** A remoting frame is shorter than 32 MiB, so its first byte is at most this. HTTP/2 begins with a letter. */
 const MAX_FRAME_BYTE = 1;
 const STOP_GRACE_MS = 1_500;
 
@@ -50,11 +49,11 @@ export class GrpcProxy {
   readonly #config: ProxyConfig;
   readonly #tls: Tls;
   readonly #servers: Server[];
-  /** Those that the broker's own server has not taken over. */
+  /** The sockets that no remoting server has taken over. */
   readonly #sockets = new Set<Socket>();
   #service: Promise<Service> | undefined;
   #brokers: ProxyOptions['brokers'];
-  /** While the proxy is suspended: the connections that wait to be served. */
+  /** While the proxy is suspended, this holds the connections that wait to be served. */
   #waiting: Array<() => void> | undefined;
   #refuses = false;
 
@@ -68,7 +67,10 @@ export class GrpcProxy {
     server.on('connection', (socket) => this.#accept(socket, true));
   }
 
-  /** @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE when the certificate cannot be read */
+  /**
+   * Opens the gRPC port.
+   * @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE when the certificate cannot be read
+   */
   static async start(options: ProxyOptions): Promise<GrpcProxy> {
     const config = { ...defaultProxyConfig(), ...options.config };
     const tls = withOwnCertificate(options.tls ?? tlsOf(undefined, { ...options, fs: nodeFileSystem }), config);
@@ -95,7 +97,7 @@ export class GrpcProxy {
 
   /**
    * Ends all connections as `close` does, but keeps the ports open. Clients that connect wait until `resume`. If they were
-   * refused, they would pause for a second or more, and fail all calls meanwhile. For restarts of the test broker.
+   * refused, they would pause for a second or more, and fail all calls meanwhile. The test broker uses this when it restarts.
    */
   async suspend(): Promise<void> {
     this.#waiting ??= [];
@@ -118,7 +120,7 @@ export class GrpcProxy {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** While this is on, all connections are dropped. For tests. */
+  /** While this is on, all connections are dropped. The test broker uses this as a fault switch. */
   set refuses(on: boolean) {
     this.#refuses = on;
     if (on) this.disconnect();

@@ -1,4 +1,4 @@
-// A token bucket.
+// Limits a rate with a token bucket.
 
 import type { Clock } from '../common/index.ts';
 

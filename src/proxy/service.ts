@@ -1,4 +1,4 @@
-// The services behind the proxy's port. They are created when the first client connects.
+// Builds the services behind the proxy's port. They are created when the first client connects.
 
 import type { Socket } from 'node:net';
 import { type Clock, errorText, type Logger, type Random } from '../common/index.ts';

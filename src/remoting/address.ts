@@ -1,9 +1,9 @@
-// Addresses of peers: as text (`ip:port`, IPv6 in brackets) and as the bytes that a record and a message id hold.
+// Converts the addresses of peers between text (`ip:port`, IPv6 in brackets) and the bytes that a record and a message id hold.
 
 import { isIPv4, isIPv6 } from 'node:net';
 import { GantryError } from '../common/index.ts';
 
-/** `ip:port`, or `[ip]:port` for IPv6. */
+/** Returns `ip:port`, or `[ip]:port` for IPv6. */
 export function addressText(ip: string, port: number): string {
   return ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`;
 }
@@ -51,7 +51,7 @@ function pair(high: string, low: string): string {
   return (Number(high) * 256 + Number(low)).toString(16);
 }
 
-/** Address bytes, then the port as i32: the host fields of a record. */
+/** Returns a host as a record holds it: the address bytes, then the port as i32. */
 export function hostBytes(ip: string, port: number): Uint8Array {
   const address = ipBytes(ip);
   const bytes = new Uint8Array(address.length + 4);

@@ -18,7 +18,7 @@ const TRUNCATED_BASE = 200050 - TRUNCATED_FROM;
 
 /**
  * Decodes the binary header `buffer[start, end)` into `view`.
- * RocketMQ: its server answers POP requests of binary clients with code 3, because their codes arrive truncated; we know them.
+ * The codes of pop requests arrive truncated. Unlike RocketMQ, which answers them with code 3, we restore them.
  * @throws GantryError FRAME if lengths do not fit.
  */
 export function decodeBinaryHeader(buffer: Buffer, start: number, end: number, view: HeaderView): void {
@@ -77,7 +77,7 @@ function decodeFields(buffer: Buffer, start: number, end: number, view: HeaderVi
 }
 
 /**
- * Parses the fields into an object. Used if there are many, or if an absent value may override an earlier duplicate.
+ * Parses the fields into an object. It is used if there are many, or if an absent value may override an earlier duplicate.
  */
 function parseFields(buffer: Buffer, start: number, end: number, view: HeaderView): void {
   const fields: Record<string, string> = {};

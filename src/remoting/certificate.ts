@@ -1,10 +1,10 @@
-// A self-signed certificate for servers that have none. RocketMQ's clients accept any by default.
+// Makes a self-signed certificate for servers that have none. RocketMQ's clients accept any by default.
 // node:crypto makes key and signature; the certificate around them is a few nested lists in DER (RFC 5280).
 
 import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
 
 export interface KeyAndCertificate {
-  /** Both as PEM. */
+  /** The key and the certificate are PEM texts. */
   readonly key: string;
   readonly cert: string;
 }
@@ -17,13 +17,13 @@ const SEQUENCE = 0x30;
 const SET = 0x31;
 const UTC_TIME = 0x17;
 const EXPLICIT_0 = 0xa0;
-/** 2.5.4.3 and 1.2.840.10045.4.3.2 (ecdsa-with-SHA256). */
+/** These are the object identifiers 2.5.4.3 (common name) and 1.2.840.10045.4.3.2 (ecdsa-with-SHA256). */
 const COMMON_NAME = Buffer.from([0x55, 0x04, 0x03]);
 const ECDSA_SHA256 = Buffer.from([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03, 0x02]);
 const VERSION_3 = 2;
 const VALID_YEARS = 10;
 
-/** Valid from the day before `nowMs` for ten years. */
+/** Returns a certificate that is valid for ten years, from the day before `nowMs`. */
 export function selfSignedCertificate(nowMs: number): KeyAndCertificate {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const name = der(SEQUENCE, der(SET, der(SEQUENCE, der(OID, COMMON_NAME), der(UTF8, Buffer.from('gantry')))));
@@ -50,7 +50,7 @@ function bits(bytes: Buffer): Buffer {
   return der(BIT_STRING, Buffer.from([0]), bytes);
 }
 
-/** The year in two digits, which is what certificates have until 2049. */
+/** Encodes a time with a year of two digits, as certificates do until 2049. */
 function time(ms: number): Buffer {
   const text = new Date(ms)
     .toISOString()
@@ -59,7 +59,7 @@ function time(ms: number): Buffer {
   return der(UTC_TIME, Buffer.from(text));
 }
 
-/** Tag, length, content. */
+/** Encodes one DER value: its tag, its length and its content. */
 function der(tag: number, ...parts: Buffer[]): Buffer {
   const content = Buffer.concat(parts);
   const { length } = content;

@@ -1,4 +1,4 @@
-// A connection's output. The frames of a loop turn share one buffer and one write. Large ones are not copied.
+// Collects a connection's output. The frames of a loop turn share one buffer and one write. Large ones are not copied.
 
 import type { Socket } from 'node:net';
 import { assert } from '../common/index.ts';
@@ -40,7 +40,7 @@ export class ChannelOutput {
     this.#writer = new FrameWriter(hub.slabs);
   }
 
-  /** All that the peer has not taken. */
+  /** The number of bytes that the peer has not taken yet, wherever they wait. */
   get unsentBytes(): number {
     return this.unsent + this.#piecesBytes + this.#writer.length;
   }
@@ -66,7 +66,7 @@ export class ChannelOutput {
     this.#count(bytes);
   }
 
-  /** For whole frames. */
+  /** Returns the writer of this turn. Callers must write whole frames. */
   get writer(): FrameWriter {
     const writer = this.#writer;
     if (writer.length > SEAL_BYTES && !writer.isOpen) this.#seal();

@@ -1,4 +1,4 @@
-// A client or server connection. Incoming frames are handled in place, a limited number in each loop turn. Answers to
+// This is one connection, of a client or a server. Incoming frames are handled in place, a limited number in each loop turn. Answers to
 // our own requests are matched by `opaque`. Output is in channel-output.ts.
 
 import type { Socket } from 'node:net';
@@ -23,7 +23,7 @@ import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
 import { earlyCloseText } from './tls-failures.ts';
 import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
 
-/** A peer that does not end its side after we ended ours is cut off after so long. */
+/** A peer that does not end its side after we ended ours is cut off after this long. */
 const LINGER_MS = 5_000;
 
 export interface ChannelOptions {
@@ -32,7 +32,7 @@ export interface ChannelOptions {
   handler: FrameHandler;
   /** Looks at the first bytes of an accepted connection. */
   preamble?: Preamble | undefined;
-  /** How the headers of our own requests are encoded. Default JSON. */
+  /** Says how the headers of our own requests are encoded. Default JSON. */
   serializeType?: SerializeType;
   /** Decides by its first byte whether an accepted connection is encrypted. */
   tls?: Tls | undefined;
@@ -45,7 +45,7 @@ export interface ChannelOptions {
 export class SocketChannel implements ServedChannel {
   readonly id: number;
   readonly localAddress: string;
-  /** LanguageCode number of the last request frame. */
+  /** The LanguageCode number of the last request frame. */
   languageCode: number = LanguageCode.JAVA;
   version = 0;
   readonly divert: Diversion | undefined;
@@ -58,29 +58,29 @@ export class SocketChannel implements ServedChannel {
   #remoteAddress: string;
   #remoteHost: Uint8Array;
   #preamble: Preamble | undefined;
-  /** Set until the first byte behind the preamble has come. */
+  /** It is set until the first byte behind the preamble has come. */
   #tls: Tls | undefined;
   readonly #credentials: Credentials | undefined;
 
   #open = true;
   #gone = false;
   #error: Error | undefined;
-  /** The peer has sent its last byte. */
+  /** True once the peer has sent its last byte. */
   #inputEnded = false;
-  /** Input is thrown away: the connection is being ended. */
+  /** True while the connection is being ended, when input is thrown away. */
   #discardsInput = false;
   /** The socket ends once the output has been written. */
   #endAfterFlush = false;
-  /** As `#endAfterFlush`, but not before all that is in flight has been answered. */
+  /** Works like `#endAfterFlush`, but waits until all requests in flight have been answered. */
   #endWhenQuiet = false;
   #reading = true;
   readonly #backlog: InputBacklog;
   #inputQueued = false;
-  /** Ms that the socket's input was held by back-pressure that still lasts. Reset to 0 by the next read. */
+  /** Says for how many ms back-pressure that still lasts has held the socket's input. The next read sets it to 0. */
   #waitedMs = 0;
   /** True while a handler has paused the input after its request. */
   #held = false;
-  /** Number of held requests. They are answered even if the peer has ended its side. */
+  /** The number of held requests. They are answered even if the peer has ended its side. */
   #waiting = 0;
   /** Frames that may still be handled in a hub turn, and that turn's number. */
   #framesLeft = 0;
@@ -155,7 +155,7 @@ export class SocketChannel implements ServedChannel {
     if (bytes < 0) this.#onTaken();
   }
 
-  /** Output of this turn, for whole frames. */
+  /** Returns the writer of this turn. Callers must write whole frames. */
   get output(): FrameWriter {
     this.#queueOutput();
     return this.#output.writer;
@@ -182,7 +182,7 @@ export class SocketChannel implements ServedChannel {
     return this.#reading;
   }
 
-  /** As `#consume`, for the first bytes after a hold that timed out. */
+  /** Works like `#consume`, for the first bytes after a hold that timed out. */
   #consumeLate(buffer: Buffer, length: number): void {
     this.#hub.heldMs = this.#waitedMs;
     this.#waitedMs = 0;
@@ -218,7 +218,7 @@ export class SocketChannel implements ServedChannel {
     return this.#throttled || this.#held || this.#reader.isWaiting;
   }
 
-  /** A request waits to be handled anew. */
+  /** Notes that a request waits to be handled again. */
   holdRequest(): void {
     this.#waiting++;
   }
@@ -294,7 +294,7 @@ export class SocketChannel implements ServedChannel {
     return true;
   }
 
-  /** The plain socket still reports the close. */
+  /** Switches to the decrypted socket. The plain socket still reports the close. */
   #secured(socket: Socket): void {
     this.#socket = socket;
     const { meter } = this;
@@ -542,7 +542,7 @@ export class SocketChannel implements ServedChannel {
     this.#queueOutput();
   }
 
-  /** Closes without a word. */
+  /** Closes the connection at once, and logs nothing. */
   destroy(): void {
     this.#open = false;
     this.#backlog.bytes = undefined;

@@ -1,7 +1,7 @@
-// The numbers of the protocol: request codes, response codes, languages, flags and versions, by RocketMQ's names. They are what
+// Defines the numbers of the protocol: request codes, response codes, languages, flags and versions, by RocketMQ's names. They are what
 // peers send, so none may ever be renumbered. `docs/formats/remoting.md` says where they stand in a frame.
 
-/** What a request asks for (RocketMQ 5.5.0). */
+/** Says what a request asks for. These are the codes of RocketMQ 5.5.0. */
 export const RequestCode = {
   SEND_MESSAGE: 10,
   PULL_MESSAGE: 11,
@@ -170,7 +170,7 @@ export const RequestCode = {
 } as const;
 export type RequestCode = (typeof RequestCode)[keyof typeof RequestCode];
 
-/** How a request ended (RocketMQ 5.5.0). Negative ones never leave a broker. */
+/** Says how a request ended. These are the codes of RocketMQ 5.5.0. Negative ones never leave a broker. */
 export const ResponseCode = {
   RPC_TIME_OUT: -1006,
   RPC_SEND_TO_CHANNEL_FAILED: -1004,
@@ -268,7 +268,7 @@ export const LANGUAGE_NAMES: readonly string[] = Object.keys(LanguageCode);
 /** The version we report: V5_5_0. SQL92 subscriptions need 232; name servers send strict JSON from 401 on. */
 export const MQ_VERSION = 513;
 
-/** Versions at which a peer's behaviour changes (MQVersion ordinals). */
+/** A peer's behaviour changes at these versions. The numbers are positions in RocketMQ's MQVersion. */
 export const PeerVersion = {
   V3_0_7_SNAPSHOT: 28,
   V3_0_11: 37,
@@ -282,14 +282,14 @@ export const PeerVersion = {
   V5_5_0: 513,
 } as const;
 
-/** Bit 0 of `flag`: the frame is a response. */
+/** This bit of `flag` marks a response. */
 export const FLAG_RESPONSE = 1;
-/** Bit 1 of `flag`: a request that must not be answered. */
+/** This bit of `flag` marks a request that must not be answered. */
 export const FLAG_ONEWAY = 2;
 
 /** The top byte of a frame's header word. */
 export const SerializeType = { JSON: 0, ROCKETMQ: 1 } as const;
 export type SerializeType = (typeof SerializeType)[keyof typeof SerializeType];
 
-/** Largest frame, its four length bytes included (NettyDecoder's default). */
+/** A frame may have this many bytes, its four length bytes included. That is RocketMQ's default too. */
 export const FRAME_LIMIT = 16_777_216;

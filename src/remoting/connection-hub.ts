@@ -1,4 +1,4 @@
-// What all connections of one server (or one client) share: the loop turn, the output buffers, the limits, the sweep.
+// Holds what all connections of one server (or one client) share: the loop turn, the output buffers, the limits, the sweep.
 //
 // Work is batched by loop turn. First sockets are read. Then the turn-end callbacks run (a broker writes its log
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
@@ -11,17 +11,17 @@ import { SlabPool } from './slab-pool.ts';
 
 /** Limits of a connection; the defaults are RocketMQ's where it has them. */
 export interface ConnectionLimits {
-  /** Largest frame in bytes, its length field included. Default 16777216. */
+  /** A frame may have this many bytes, its length field included. The default is 16777216. */
   frameLimit: number;
-  /** Frames of one connection that are handled in one turn. Default 256. */
+  /** At most this many frames of one connection are handled in one turn. The default is 256. */
   turnMessages: number;
-  /** The same limit while other connections send too, since they mostly wait for that turn to end. Default 64. */
+  /** This lower limit applies while other connections send too, since they mostly wait for that turn to end. The default is 64. */
   sharedTurnMessages: number;
-  /** Bytes that a peer may leave unread before we stop reading from it. Default 8 MiB. */
+  /** We stop reading from a peer that has left this many bytes unread. The default is 8 MiB. */
   unsentLimit: number;
   /** A connection is closed if its peer reads none of the pending output for this long. Default 60,000 ms. */
   stallMs: number;
-  /** A connection without a byte in either direction for so long is closed. Default 120,000 ms. */
+  /** A connection without a byte in either direction for this long is closed. Default 120,000 ms. */
   idleMs: number;
 }
 
@@ -34,7 +34,7 @@ export const DEFAULT_LIMITS: ConnectionLimits = {
   idleMs: 120_000,
 };
 
-/** What the hub asks of a connection. */
+/** The hub drives its connections through this interface. */
 export interface HubMember {
   /** Resumes with the buffered input, or with reading the socket. */
   continueInput(): void;
@@ -50,13 +50,13 @@ export const CHUNK_BYTES = 65_536;
 /** Turns count as shared for this long after the sending connection last changed. */
 const SHARED_MS = 100;
 const SWEEP_MS = 5_000;
-/** Longest time that back-pressure holds a connection's input. */
+/** Back-pressure holds a connection's input for at most this long. */
 const MAX_HOLD_MS = 1_000;
 const SLAB_BYTES_KEPT = 16 * 1024 * 1024;
 /** A client's largest pooled frame buffer, and that pool's total size. A server uses the pool of its budget. */
 const MAX_FRAME_SLAB = 8 * 1024 * 1024;
 const FRAME_SLAB_BYTES_KEPT = 16 * 1024 * 1024;
-/** Most complaints about peers that are logged between two sweeps. The rest are only counted. */
+/** At most this many complaints about peers are logged between two sweeps. The rest are only counted. */
 const MAX_COMPLAINTS = 20;
 
 export class ConnectionHub {
@@ -64,34 +64,34 @@ export class ConnectionHub {
   readonly logger: Logger;
   readonly limits: ConnectionLimits;
   readonly slabs: SlabPool = new SlabPool(SLAB_BYTES_KEPT);
-  /** Buffers of long frames. */
+  /** The pool of buffers for long frames. */
   readonly frameSlabs: SlabPool;
   /** A client has none: it reads only the answers that it has asked for. */
   readonly budget: MemoryBudget | undefined;
   /** The header of the frame that is being handled; handlers never nest. */
   readonly header: HeaderView = new HeaderView();
   readonly layouts: HeaderLayouts = new HeaderLayouts();
-  /** Where every socket's next bytes are read to. */
+  /** All sockets read into this one buffer. */
   readonly chunk: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   readonly members: Set<HubMember> = new Set();
   /** Monotonic time at the start of the turn. Idle and stalled connections are found by it, even when the wall clock is set. */
   now: number;
-  /** Wall time at which the current input was read. Requests, and so messages, get it. */
+  /** The time by the wall clock at which the current input was read. Requests, and so messages, get this time. */
   wallClock = 0;
-  /** Number of the current turn. */
+  /** The number of the current turn. */
   turn = 0;
-  /** Called when a connection drains its output, has fewer requests in flight, or closes. Used during shutdown. */
+  /** Called when a connection drains its output, has fewer requests in flight, or closes. It is set only during a shutdown. */
   watcher: (() => void) | undefined;
 
   /**
    * Returns true if the owner can't keep up. Connections that used their share then wait for `ease`, not the next turn.
    */
   pressed: () => boolean = () => false;
-  /** Ms after which held connections get one turn anyway; at most a second. */
+  /** Returns the ms after which held connections get one turn anyway. More than a second counts as a second. */
   holdLimitMs: () => number = () => MAX_HOLD_MS;
-  /** Ms that the current input was held, if the back-pressure still lasts; otherwise 0. */
+  /** Says for how many ms the current input was held, if the back-pressure still lasts. Otherwise it is 0. */
   heldMs = 0;
-  /** Number of connections that were held with it. */
+  /** The number of connections that were held with it. */
   heldConnections = 0;
 
   readonly #turnEnds: Array<() => void> = [];
@@ -99,7 +99,7 @@ export class ConnectionHub {
   #input: HubMember[] = [];
   #holdTimer: Timer | undefined;
   #holdOver = false;
-  /** Monotonic time at which the hold began; 0: there is none. */
+  /** Monotonic time at which the hold began, or 0 if there is none. */
   #holdSince = 0;
   #lastSender: HubMember | undefined;
   #sharedUntil = 0;
@@ -151,7 +151,7 @@ export class ConnectionHub {
     this.clock.soon(this.#endTurnLater);
   }
 
-  /** Whether more than one connection has sent of late. */
+  /** Whether more than one connection has sent recently. */
   get isShared(): boolean {
     return this.clock.monotonic() < this.#sharedUntil;
   }
@@ -166,7 +166,7 @@ export class ConnectionHub {
     return this.now < this.#sharedUntil ? Math.min(turnMessages, sharedTurnMessages) : turnMessages;
   }
 
-  /** The member has output; it is flushed at the end of the turn. */
+  /** Queues a member that has output. It is flushed at the end of the turn. */
   queueOutput(member: HubMember): void {
     this.#output.push(member);
     if (!this.#ending) this.wake();
@@ -178,7 +178,7 @@ export class ConnectionHub {
     this.wake();
   }
 
-  /** The owner may keep up again. */
+  /** Wakes held connections, because the owner may be able to keep up again. */
   ease(): void {
     if (this.#input.length > 0) this.wake();
   }

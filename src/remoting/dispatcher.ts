@@ -33,9 +33,9 @@ export type Diversion = (request: Request) => boolean;
 export interface ServedChannel extends Channel, HubMember {
   inFlight: number;
   readonly divert?: Diversion | undefined;
-  /** Wall time at which handling of the current input began. */
+  /** The time by the wall clock at which handling of the current input began. */
   readonly now: number;
-  /** Output of this turn, for whole frames. */
+  /** The writer of this turn. Callers must write whole frames. */
   readonly output: FrameWriter;
   respond(
     code: number,
@@ -62,7 +62,7 @@ export type FrameHandler = (
   end: number,
 ) => void;
 
-/** What became of the request. */
+/** These are the states of a request: not answered yet, answered, or to be answered later. */
 const OPEN = 0;
 const ANSWERED = 1;
 const LATER = 2;
@@ -79,7 +79,7 @@ class FrameRequest implements Request {
   now = 0;
   state = OPEN;
   readonly #dispatcher: FrameDispatcher;
-  /** A sink for responses to one-way requests. */
+  /** Responses to one-way requests are written here and dropped. */
   readonly #nowhere: FrameWriter = new FrameWriter();
 
   constructor(dispatcher: FrameDispatcher, channel: ServedChannel) {
@@ -153,7 +153,7 @@ class DeferredResponder implements Responder {
     this.channel.respond(code, this.opaque, remark, ext, body);
   }
 
-  /** Somebody else answers from now on. */
+  /** Ends this responder's part, because somebody else answers from now on. */
   protected giveUp(): void {
     if (!this.#open) return;
     this.#open = false;
@@ -164,7 +164,7 @@ class DeferredResponder implements Responder {
 
 class HeldFrame extends DeferredResponder implements HeldRequest {
   readonly #dispatcher: FrameDispatcher;
-  /** From its header word on. */
+  /** A copy of the frame, from its header word on. */
   readonly #frame: Buffer;
   #isWaiting = true;
 

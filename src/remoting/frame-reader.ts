@@ -24,7 +24,7 @@ export class FrameReader {
   /** The unfinished frame in a buffer of its full size, once that is known and granted. */
   #carry: Buffer | undefined;
   #carried = 0;
-  /** Full size of the unfinished frame; 0 while its length is not complete. */
+  /** The full size of the unfinished frame; 0 while its length is not complete. */
   #total = 0;
 
   /** The claim of the long frame that is being read or handled. */
@@ -52,7 +52,7 @@ export class FrameReader {
     return this.#carried;
   }
 
-  /** Size of the unfinished frame; 0 if it is not known yet. */
+  /** The size of the unfinished frame; 0 if it is not known yet. */
   get expected(): number {
     return this.#total;
   }
@@ -146,7 +146,7 @@ export class FrameReader {
     return room;
   }
 
-  /** Size of the frame at `at`, with its length field. */
+  /** Returns the size of the frame at `at`, with its length field. */
   #totalAt(buffer: Buffer, at: number): number {
     const length = (buffer[at]! << 24) | (buffer[at + 1]! << 16) | (buffer[at + 2]! << 8) | buffer[at + 3]!;
     if (length >= LENGTH_BYTES && length + LENGTH_BYTES <= this.#limit) return length + LENGTH_BYTES;

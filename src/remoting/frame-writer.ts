@@ -20,15 +20,15 @@ const FLAG = Buffer.from(',"flag":');
 const LANGUAGE_OPAQUE = Buffer.from(',"language":"JAVA","opaque":');
 const REMARK = Buffer.from(',"remark":');
 const TAIL = Buffer.from(`,"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSION}}`);
-/** Room for everything in a header but its fields and remark. */
+/** This is room for everything in a header but its fields and remark. */
 const FIXED_ROOM =
   8 + HEAD.length + EXT.length + FLAG.length + LANGUAGE_OPAQUE.length + REMARK.length + TAIL.length + 64;
 const DIGITS_ROOM = 20;
-/** Longest remark in UTF-16 units. All of RocketMQ's remarks are shorter. */
+/** A remark is cut off after this many UTF-16 units. All of RocketMQ's remarks are shorter. */
 const MAX_REMARK = 16 * 1024;
 /** Longer pieces are copied with `set`, which has a higher fixed cost. */
 const SHORT = 64;
-/** The same for a whole array, which `set` takes without a subarray. */
+/** This is the same limit for a whole array, which `set` takes without a subarray. */
 const SHORT_PIECE = 10;
 
 /**
@@ -42,19 +42,19 @@ const SHORT_PIECE = 10;
  * ```
  */
 export class FrameWriter {
-  /** The bytes; `[0, length)` are written. Replaced when it grows. */
+  /** The bytes `[0, length)` of this buffer are written. It is replaced when it has to grow. */
   bytes: Buffer = EMPTY;
   length = 0;
-  /** Where its buffers come from. */
+  /** The pool that its buffers come from. */
   slabs: SlabPool;
-  /** Initial size of the next buffer. */
+  /** The initial size of the next buffer. */
   #hint = 0;
-  /** -1 between frames. */
+  /** The start of the open frame, or -1 between frames. */
   #frameStart = -1;
   #headerEnd = 0;
   #opaque = 0;
   #flag = 0;
-  /** 0: no field yet, 1: the fields are open and empty, 2: there are fields. */
+  /** It is 0 before `extFields` has begun, 1 while that object is empty, and 2 once it has a field. */
   #fields = 0;
 
   constructor(slabs: SlabPool = new SlabPool(0)) {
@@ -84,7 +84,7 @@ export class FrameWriter {
     this.#string(value);
   }
 
-  /** A field with a whole number, as text. */
+  /** Writes a field with a whole number, as text. */
   numberField(name: string, value: number): void {
     this.#fieldName(name, DIGITS_ROOM);
     this.bytes[this.length++] = QUOTE;
@@ -92,7 +92,7 @@ export class FrameWriter {
     this.bytes[this.length++] = QUOTE;
   }
 
-  /** As `numberField`, with name and quotes encoded before: `"offset":"`. */
+  /** Works like `numberField`, but takes the name already encoded, with its quotes: `"offset":"`. */
   numberAfter(key: Uint8Array, value: number): void {
     this.ensure(FIXED_ROOM + key.length + DIGITS_ROOM);
     this.#separate();
@@ -109,14 +109,14 @@ export class FrameWriter {
     this.bytes[this.length++] = QUOTE;
   }
 
-  /** One or more whole fields, encoded before: `"a":"1","b":"2"`. */
+  /** Writes one or more fields that are already encoded: `"a":"1","b":"2"`. */
   fieldText(text: Uint8Array): void {
     this.ensure(FIXED_ROOM + text.length);
     this.#separate();
     this.#piece(text);
   }
 
-  /** All fields of an object; an object without any writes the empty fields that some answers have. */
+  /** Writes all fields of an object. An empty object gives the empty `extFields` that some answers have. */
   fields(ext: ExtFields): void {
     for (const name of Object.keys(ext)) {
       const value = ext[name];
@@ -181,7 +181,7 @@ export class FrameWriter {
     this.#frameStart = -1;
   }
 
-  /** A whole response frame. */
+  /** Writes a whole response frame. */
   response(
     code: number,
     opaque: number,
@@ -240,7 +240,7 @@ export class FrameWriter {
     this.#fields = 2;
   }
 
-  /** A JSON string: the bytes of short plain text are written here, all else by JSON.stringify. */
+  /** Writes a JSON string. Plain ASCII is copied here, and all other text goes through JSON.stringify. */
   #string(value: string): void {
     const { bytes } = this;
     const start = this.length;
@@ -268,7 +268,7 @@ export class FrameWriter {
     this.length = at + piece.length;
   }
 
-  /** The digits of a safe integer. */
+  /** Writes the digits of a safe integer. */
   #digits(value: number): void {
     const isNegative = value < 0;
     if (isNegative) this.bytes[this.length++] = MINUS;

@@ -1,4 +1,4 @@
-// One frame: its header word tells how the header is encoded, and where the body begins.
+// Decodes one frame. Its header word tells how the header is encoded, and where the body begins.
 //
 //   length i32 (of what follows) · headerWord i32 (serialize type in the top byte, header length below) · header · body
 
@@ -11,7 +11,7 @@ import type { HeaderView } from './header-view.ts';
 
 /**
  * Decodes the frame whose header word is at `start` (behind the length) and that ends at `end`; returns where its body begins.
- * `layouts`: earlier headers of the same clients.
+ * `layouts` remembers earlier headers, so that similar ones need no scan.
  * @throws GantryError FRAME if it cannot be decoded.
  */
 export function decodeFrame(

@@ -1,19 +1,29 @@
-// A cache of header layouts. A client's header is nearly always an earlier one with a few values changed: opaque, time,
-// queue, keys. Comparing it with the earlier one is cheaper than scanning it.
+// Caches the layouts of headers. A client's header is nearly always an earlier one with a few values changed, such as the opaque, the time and the queue id. Comparing it with the earlier one is cheaper than scanning it.
 //
-//   text   {"code":310,"extFields":{"a":"group","e":"3","g":"1795994119136", ... },"opaque":1234, ...}
-//   free                                         ^           ^^^^^^^^                        ^^^^      bytes that have been seen to change
+//   first     {"code":310,"extFields":{"a":"group","e":"3","g":"1795994119136"},"opaque":1234}
+//   second    {"code":310,"extFields":{"a":"group","e":"0","g":"1795994119207"},"opaque":1235}
+//   free                                                ^                 ^^^            ^^^^
 //
-// A byte that may differ is called free. Only plain bytes of values can be free, and they must stay plain. So the
-// fields keep their positions, and the scanner would give the same result (a test compares them).
+// A byte that may differ is called free. A layout learns its free bytes like this:
+//
+//   1. The first header of a length is scanned. Its text and the ranges of its fields become the layout. Only the
+//      digits of the opaque are free.
+//   2. The next header of that length is compared with the layout (text-mask.ts). If only free bytes differ, the view
+//      borrows the layout's ranges, and nothing is scanned.
+//   3. Otherwise it is scanned. If it differs only inside quoted values, those bytes become free too. If it differs
+//      elsewhere, it replaces the layout.
+//
+// This is safe because only plain bytes of values can be free, and they must stay plain: no quote and no backslash. So no string ends at another place, all fields keep their positions, and the scanner would give the same result. A test compares the two.
+//
+// A value without a free byte is the same in every matching header. So its decoded text is kept with the layout, and a handler can keep what it has worked out from such values in `notes`.
 
 import type { HeaderView } from './header-view.ts';
 import { TextMask } from './text-mask.ts';
 
-/** One slot for each header length, up to this many lengths. */
+/** The cache has this many slots. The length of a header chooses its slot. */
 const SLOTS = 128;
 const MAX_HEADER_BYTES = 2048;
-/** If headers of one length differ in more than values, at most one in this many is cached. */
+/** After this many misses in a slot, only one miss in this many updates it. Clients whose headers never match then cost little. */
 const MAX_MISSES = 64;
 
 const BACKSLASH = 0x5c;
@@ -25,9 +35,9 @@ const MAX_OPAQUE_DIGITS = 10;
 export class HeaderLayout {
   /** Data that the request handler caches for this layout. Cleared when another byte becomes free. */
   notes: object | undefined = undefined;
-  /** Decoded values by field, filled on demand. null: the value varies. */
+  /** The decoded values by field number, filled on demand. An entry is null if the value varies. */
   texts: Array<string | null | undefined> = [];
-  /** Numbers of the fields that handlers have asked for, by name. */
+  /** The numbers of the fields that handlers have asked for, by name. */
   readonly indexes: Map<string, number> = new Map();
   readonly length: number;
   readonly #code: number;
@@ -35,12 +45,12 @@ export class HeaderLayout {
   readonly #version: number;
   readonly #languageCode: number;
   readonly #count: number;
-  /** As in HeaderView, from the start of the header. */
+  /** These are the ranges of a HeaderView, counted from the start of the header. */
   readonly #ranges: Int32Array;
   readonly #escaped: Uint8Array;
   readonly #opaqueStart: number;
   readonly #opaqueEnd: number;
-  /** 1 for the bytes that may become free. */
+  /** It has a 1 for each byte that may become free. */
   readonly #values: Uint8Array;
   readonly #bytes: Uint8Array;
   readonly #freeBytes: Uint8Array;
@@ -68,7 +78,7 @@ export class HeaderLayout {
     this.#mask = new TextMask(this.#bytes, this.#freeBytes);
   }
 
-  /** Text can change if it is in quotes, and not part of an escape. */
+  /** Marks the bytes of a value that may become free: those that are in quotes, and not part of an escape. */
   #markValue(start: number, end: number): void {
     const bytes = this.#bytes;
     if (bytes[start - 1] !== 0x22) return;
@@ -130,7 +140,7 @@ export class HeaderLayout {
   }
 }
 
-/** The layouts of what one server's clients send. */
+/** Holds the layouts of the headers that one server's clients send. */
 export class HeaderLayouts {
   readonly #layouts: Array<HeaderLayout | undefined> = new Array(SLOTS).fill(undefined);
   readonly #unknown = new Uint32Array(SLOTS);

@@ -1,8 +1,26 @@
-// Scans a JSON header in one pass, and notes the byte ranges of its fields in a HeaderView. It handles the JSON that
-// clients write. Anything else (fractions, nested values, escaped keys) goes to the general parser. See
-// docs/formats/remoting.md.
+// Scans a JSON header in one pass, and creates no string or object for it. It only notes in a HeaderView where each field lies, so a handler decodes just the fields that it reads. docs/formats/remoting.md describes the header.
 //
-// Strings are searched four bytes at a time through `words`, a little-endian DataView over `buffer`.
+//   {"code":310,"extFields":{"a":"group","topic":"T\u0031"},"flag":0,"opaque":7}
+//           ╰─╯               ^   ╰───╯   ╰───╯   ╰─────╯          ^          ^
+//        view.code           key  value    key     value       view.flag  view.opaque
+//                            ╰─field 0─╯  ╰─field 1, escaped─╯
+//
+// `decodeJsonHeader` tries three ways, the cheapest first:
+//
+//   1. A cached layout (header-layouts.ts) fits if the header is an earlier one with a few values changed.
+//   2. The scanner reads the JSON that clients write: an object of strings, integers, booleans and nulls, with one
+//      such object inside it, `extFields`.
+//   3. The general parser reads all else that Java accepts, such as fractions, nested values and escaped keys.
+//
+// The scanner never throws and never guesses. At anything unexpected its functions return -1 or false, and the parser starts again from the first byte. So the parser alone decides what is an error, and the scanner must only agree with it where it gives a result.
+//
+// Three things make it fast:
+//
+//   - Bytes are read four at a time through `words`, a little-endian DataView over `buffer`. `findSpecial` finds the
+//     end of a string that way.
+//   - A top-level key is recognised by its length and by two or three such words, instead of letter by letter.
+//   - A function returns a position as a small integer. Where a flag goes with it, both are packed into one number
+//     (see `scanString`), so that nothing is allocated.
 
 import { GantryError, type JsonValue, parseJson, setOwn, toJson } from '../common/index.ts';
 import { LANGUAGE_NAMES, LanguageCode } from './codes.ts';
@@ -28,7 +46,7 @@ const MAX_PARSED_BYTES = 128 * 1024;
 /** Longer runs of digits are left to the parser. */
 const MAX_DIGITS = 19;
 
-/** Four bytes of a name as the word that they are read as. */
+/** Returns four letters as the number that `words.getInt32` reads for them. */
 function word(text: string): number {
   return Buffer.from(text).readInt32LE(0);
 }
@@ -179,7 +197,7 @@ function scanFields(buffer: Buffer, words: DataView, start: number, end: number,
     if (i >= end || buffer[i] !== QUOTE || count === MAX_RANGES) return -1;
     const at = 4 * count;
     ranges[at] = i + 1;
-    // The names in sends are one letter each, and then `x":"` is one word.
+    // A send names its fields with one letter each. The letter and the `":"` after it are then checked as one word.
     if (i + 5 < end && isLetterKey(words.getInt32(i + 1, true))) {
       ranges[at + 1] = i + 2;
       i += 4;
@@ -226,7 +244,7 @@ function isLetterKey(four: number): boolean {
   return (four & ~0xff) === LETTER_KEY_REST && letter !== QUOTE && letter !== BACKSLASH;
 }
 
-/** Where the closing quote of a name is; -1 if there is none, or an escape. */
+/** Returns the position of a key's closing quote, or -1 if there is none or the key has an escape. */
 function endOfKey(buffer: Buffer, words: DataView, start: number, end: number): number {
   const packed = scanString(buffer, words, start, end);
   return packed < 0 || (packed & 1) === 1 ? -1 : packed >> 1;
@@ -255,8 +273,7 @@ function skipSpace(buffer: Buffer, start: number, end: number): number {
 }
 
 /**
- * Scans a string from after its opening quote. Returns twice the closing quote's position, plus 1 if it has escapes; -1
- * if it is unterminated or an escape is invalid. Control characters are accepted, as in fastjson.
+ * Scans a string from after its opening quote. The result is packed: `result >> 1` is the position of the closing quote, and `result & 1` is 1 if the string has escapes. It is -1 if the string does not end or an escape is invalid. Control characters are accepted, as in fastjson.
  */
 function scanString(buffer: Buffer, words: DataView, start: number, end: number): number {
   let escapes = 0;
@@ -286,14 +303,23 @@ const BACKSLASHES = 0x5c5c5c5c;
 const LOW_BITS = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
 
-/** Position of the first quote or backslash at or behind `start`; at or beyond `end` if there is none before it. */
+/**
+ * Returns the position of the first quote or backslash from `start` on. If there is none before `end`, the result is at least `end`. Four bytes are tested at once, which the example shows for a quote, with the first byte on the left:
+ *
+ *   the bytes           'a'  'b'  '"'  'c'
+ *   q = four ^ QUOTES    43   40   00   41     A quote has become zero.
+ *   q - LOW_BITS         42   3f   ff   3f     Zero wraps around to ff, and borrows from the next byte.
+ *   & ~q & HIGH_BITS     00   00   80   00     A high bit stays only if the subtraction has set it.
+ *
+ * The borrow can mark a later byte by mistake, but never an earlier one, so the first mark is always right. The last word may reach beyond `end`, but not beyond the buffer; callers compare the result with `end`.
+ */
 function findSpecial(buffer: Buffer, words: DataView, start: number, end: number): number {
   let i = start;
   for (const last = buffer.length - 4; i <= last && i < end; i += 4) {
     const four = words.getInt32(i, true);
     const q = four ^ QUOTES;
     const b = four ^ BACKSLASHES;
-    // Sets the high bit of each byte that is zero in q or b. Only the lowest hit is reliable.
+    // Each byte that is zero in q or b gets its high bit. `hits & -hits` keeps the first, and clz32 gives its place.
     const hits = (((q - LOW_BITS) & ~q) | ((b - LOW_BITS) & ~b)) & HIGH_BITS;
     if (hits !== 0) return i + ((31 - Math.clz32(hits & (0 - hits))) >> 3);
   }
@@ -313,7 +339,7 @@ function skipInteger(buffer: Buffer, start: number, end: number): number {
   return isDelimiter(buffer, i, end) ? i : -1;
 }
 
-/** The value of the digits; rounded where it is large. */
+/** Returns the value of the digits. A large one is rounded. */
 function integerIn(buffer: Buffer, start: number, end: number): number {
   const negative = buffer[start] === MINUS;
   let value = 0;
@@ -332,7 +358,7 @@ function isDelimiter(buffer: Buffer, i: number, end: number): boolean {
   return byte === COMMA || byte === CLOSE || byte <= 0x20;
 }
 
-/** Where a string, an integer, a boolean or a null ends; -1 for anything else. */
+/** Returns where a string, an integer, a boolean or a null ends; -1 for anything else. */
 function skipScalar(buffer: Buffer, words: DataView, i: number, end: number): number {
   switch (buffer[i]) {
     case QUOTE: {
@@ -362,7 +388,7 @@ function isAt(buffer: Buffer, at: number, word: Uint8Array): boolean {
   return true;
 }
 
-/** LanguageCode of a name; -1 if there is none such. */
+/** Returns the LanguageCode of a name, or -1 if the name is unknown. */
 function languageAt(buffer: Buffer, start: number, end: number): number {
   for (let code = 0; code < LANGUAGES.length; code++) {
     const name = LANGUAGES[code]!;
@@ -371,7 +397,7 @@ function languageAt(buffer: Buffer, start: number, end: number): number {
   return -1;
 }
 
-/** The slow path: parses any JSON object that Java accepts as a header. */
+/** This is the slow path. It parses any JSON object that Java accepts as a header. */
 export function parseJsonHeader(buffer: Buffer, start: number, end: number, view: HeaderView): void {
   if (end - start > MAX_PARSED_BYTES) {
     throw new GantryError('FRAME', `a header of ${end - start} bytes that is not written as clients write it`);

@@ -1,4 +1,4 @@
-// A frame's header as ranges over the received bytes. Fields are decoded only on demand. header-scanner.ts and
+// Shows a frame's header as ranges over the received bytes. Fields are decoded only on demand. header-scanner.ts and
 // binary-header.ts reuse one object for all frames.
 
 import { GantryError, setOwn, viewOf } from '../common/index.ts';
@@ -13,7 +13,7 @@ export const MAX_RANGES = 64;
 const EMPTY = Buffer.alloc(0);
 /** A longer buffer is not kept beyond its frame. */
 const KEPT_BYTES = 65_536;
-/** Most digits that a number holds without losing precision. */
+/** A number holds this many digits without losing precision. */
 const SAFE_DIGITS = 15;
 const I64_MAX = 0x7fff_ffff_ffff_ffffn;
 
@@ -27,28 +27,28 @@ export class HeaderView {
   opaque = 0;
   flag = 0;
   version = 0;
-  /** LanguageCode number; -1 for a language that has none. */
+  /** The LanguageCode number, or -1 for a language that has none. */
   languageCode: number = LanguageCode.JAVA;
   buffer: Buffer = EMPTY;
-  /** Number of extFields in the ranges; -1 when they are in `parsed`. */
+  /** The number of extFields in `ranges`, or -1 if they are in `parsed`. */
   count = 0;
-  /** Four numbers a field: keyStart, keyEnd, valueStart, valueEnd, all from `base` on. */
+  /** Each field has four numbers here: keyStart, keyEnd, valueStart and valueEnd, all counted from `base`. */
   ranges: Int32Array = new Int32Array(4 * MAX_RANGES);
-  /** 1 where the value needs unescaping. */
+  /** It has a 1 for each field whose value needs unescaping. */
   escaped: Uint8Array = new Uint8Array(MAX_RANGES);
   base = 0;
   /** The cached layout that this header matches, if any. */
   layout: HeaderLayout | undefined = undefined;
-  /** The digits of `opaque`, where the scanner found them. */
+  /** The range of the digits of `opaque`, if the scanner found them. */
   opaqueStart = 0;
   opaqueEnd = 0;
   parsed: LocalFields | undefined = undefined;
-  /** The remark's bytes; -1 when there is none or it is in `remarkText`. */
+  /** The range of the remark's bytes. Its start is -1 if there is no remark, or if it is in `remarkText`. */
   remarkStart = -1;
   remarkEnd = -1;
   remarkEscaped = false;
   remarkText: string | undefined = undefined;
-  /** Where the frame's header word lies in `buffer`. */
+  /** The position of the frame's header word in `buffer`. */
   start = 0;
   readonly #ownRanges: Int32Array = this.ranges;
   readonly #ownEscaped: Uint8Array = this.escaped;
@@ -56,7 +56,7 @@ export class HeaderView {
   #viewed: Buffer = EMPTY;
   #words: DataView = viewOf(EMPTY);
 
-  /** A DataView over exactly `buffer`. For codecs. */
+  /** A DataView over exactly `buffer`. Only codecs call this. */
   wordsOf(buffer: Buffer): DataView {
     if (buffer !== this.#viewed) {
       this.#viewed = buffer;
@@ -65,7 +65,7 @@ export class HeaderView {
     return this.#words;
   }
 
-  /** Sets all fields to what an empty header means. For codecs. */
+  /** Sets all fields to what an empty header means. Only codecs call this. */
   reset(buffer: Buffer): void {
     this.buffer = buffer;
     this.code = 0;
@@ -91,7 +91,7 @@ export class HeaderView {
     if (this.#viewed.length > KEPT_BYTES) this.wordsOf(EMPTY);
   }
 
-  /** LanguageCode name; `OTHER` for one that is not in the table. */
+  /** The name of the LanguageCode, or `OTHER` for one that is not in the table. */
   get language(): string {
     return LANGUAGE_NAMES[this.languageCode] ?? 'OTHER';
   }
@@ -101,7 +101,7 @@ export class HeaderView {
     return this.#text(this.remarkStart, this.remarkEnd, this.remarkEscaped);
   }
 
-  /** Number of the field's range, -1 if absent or in `parsed`. The last of duplicate keys wins. `name` is ASCII. */
+  /** Returns the number of a field's range, or -1 if the field is absent or in `parsed`. The last of duplicate keys wins. `name` is ASCII. */
   indexOf(name: string): number {
     const indexes = this.layout?.indexes;
     let index = indexes?.get(name);
@@ -162,38 +162,38 @@ export class HeaderView {
     return value;
   }
 
-  /** i32. @throws GantryError HEADER if absent or not a number. */
+  /** Reads a field as an i32. @throws GantryError HEADER if absent or not a number. */
   int(name: string): number {
     const value = this.#number(name);
     if (value === undefined) throw missing(name);
     return checkedInt(name, value);
   }
 
-  /** i32, or `fallback` if absent. @throws GantryError HEADER if not a number. */
+  /** Reads a field as an i32, or returns `fallback` if it is absent. @throws GantryError HEADER if not a number. */
   intOr(name: string, fallback: number): number {
     const value = this.#number(name);
     return value === undefined ? fallback : checkedInt(name, value);
   }
 
-  /** i64 as a number; beyond 2^53 it is rounded. @throws GantryError HEADER if absent or not a number. */
+  /** Reads a field as an i64. Beyond 2^53 it is rounded. @throws GantryError HEADER if absent or not a number. */
   long(name: string): number {
     const value = this.#number(name);
     if (value === undefined) throw missing(name);
     return value;
   }
 
-  /** As `long`, or `fallback` if absent. @throws GantryError HEADER if not a number. */
+  /** Works like `long`, but returns `fallback` if the field is absent. @throws GantryError HEADER if not a number. */
   longOr(name: string, fallback: number): number {
     return this.#number(name) ?? fallback;
   }
 
-  /** Java's parseBoolean: only "true" (any case) is true. */
+  /** Reads a field as Java's parseBoolean does: only "true", in any case, is true. */
   bool(name: string, fallback: boolean): boolean {
     const value = this.get(name);
     return value === undefined ? fallback : value.toLowerCase() === 'true';
   }
 
-  /** All fields as an object (copies). */
+  /** Returns a copy of all fields as an object. */
   toObject(): Record<string, string> {
     const object: Record<string, string> = {};
     if (this.parsed !== undefined) {
@@ -247,7 +247,7 @@ function notANumber(name: string, text: string): GantryError {
   return new GantryError('HEADER', notANumberText(name, text), { responseCode: 1 });
 }
 
-/** RocketMQ: only logs this text, and most handlers then fail with a NullPointerException. */
+/** Returns Java's text for a missing field. Unlike us, RocketMQ only logs it, and most of its handlers then fail with a NullPointerException. */
 export function missingText(name: string): string {
   return `the custom field <${name}> is null`;
 }
@@ -257,7 +257,7 @@ export function notANumberText(name: string, text: string): string {
   return `the custom field <${name}> is not a number of its size: For input string: "${text.slice(0, 64)}"`;
 }
 
-/** Long.parseLong. */
+/** Parses a number as Java's Long.parseLong does. */
 function numberOf(name: string, text: string): number {
   if (text.length <= SAFE_DIGITS && /^-?[0-9]+$/.test(text)) return Number(text) + 0;
   if (!/^[+-]?[0-9]+$/.test(text) || text.length > 40) throw notANumber(name, text);

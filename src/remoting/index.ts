@@ -1,4 +1,4 @@
-// JSON is what most bodies are.
+// Most bodies are JSON, so its functions are offered here too.
 export {
   type JsonObject,
   type JsonValue,

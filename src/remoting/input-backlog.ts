@@ -1,4 +1,4 @@
-// Bytes that were read from a socket and wait for the connection's next turn.
+// Holds the bytes that were read from a socket and wait for the connection's next turn.
 
 import type { ConnectionHub } from './connection-hub.ts';
 

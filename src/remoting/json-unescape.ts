@@ -1,10 +1,8 @@
 // Unescapes JSON strings without a parser, so a message's properties go straight from the header into its record.
 
-/**
- * Value of a hexadecimal digit by its byte; -1 for all other bytes. Also tells the scanner what is a digit.
- */
+/** Maps a byte to its value as a hexadecimal digit, or to -1 if it is not one. */
 export const HEX_VALUE: Int8Array = hexTable();
-/** What a one-letter escape stands for, by the letter's byte; 0 for `u` and for bytes that may not follow a backslash. */
+/** Maps the letter of a short escape to the byte that it stands for. It has 0 for `u`, and for bytes that may not follow a backslash. */
 export const SHORT_ESCAPE: Uint8Array = shortEscapes();
 
 const BACKSLASH = 0x5c;
@@ -40,7 +38,7 @@ function unitAt(buffer: Uint8Array, at: number): number {
 /**
  * Writes the UTF-8 of the JSON string content `buffer[start, end)` (without its quotes, checked by the scanner) to `target` from
  * `at` on, and returns where it ended. What it writes is never longer than `end - start` bytes.
- * RocketMQ: half of a surrogate pair becomes `?`, as Java's encoder makes it.
+ * As in RocketMQ, half of a surrogate pair becomes `?`.
  */
 export function unescapeInto(buffer: Uint8Array, start: number, end: number, target: Uint8Array, at: number): number {
   let i = start;
@@ -95,7 +93,7 @@ export function unescapeInto(buffer: Uint8Array, start: number, end: number, tar
   }
 }
 
-/** The same content as a string. */
+/** Works like `unescapeInto`, but returns a string. */
 export function unescapeText(buffer: Uint8Array, start: number, end: number): string {
   const bytes = Buffer.allocUnsafe(end - start);
   return bytes.toString('utf8', 0, unescapeInto(buffer, start, end, bytes, 0));

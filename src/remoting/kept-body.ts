@@ -1,4 +1,4 @@
-// A request's body that is read after its handler has returned.
+// Holds a request's body that is read after its handler has returned.
 
 import type { SlabPool } from './slab-pool.ts';
 
@@ -14,7 +14,7 @@ export class KeptBody {
     this.#slabs = slabs;
   }
 
-  /** Returns the memory for reuse. Optional: without it the garbage collector frees it. */
+  /** Returns the memory for reuse. This is optional: otherwise the garbage collector frees it. */
   release(): void {
     if (this.#slab !== undefined) this.#slabs?.give(this.#slab);
     this.#slab = undefined;

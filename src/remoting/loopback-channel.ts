@@ -1,4 +1,4 @@
-// A connection without a socket, for a client in the same process, such as the proxy. Requests are passed as fields and
+// This is a connection without a socket, for a client in the same process, such as the proxy. Requests are passed as fields and
 // never encoded. They reach the same handlers as requests from the network, so every rule exists once.
 
 import { bufferOf, IdTable } from '../common/index.ts';
@@ -13,10 +13,10 @@ import { PendingCalls } from './pending-calls.ts';
 import { SlabPool } from './slab-pool.ts';
 import type { AnswerWriter, ExtFields, LocalFields, RemotingResponse, ResponseCallback } from './types.ts';
 
-/** Who is at the other end. */
+/** Describes the client at the other end. */
 export interface LoopbackPeer {
   readonly remoteAddress: string;
-  /** As `Channel.remoteHost`. */
+  /** The peer's address in the form of `Channel.remoteHost`. */
   readonly remoteHost: Uint8Array;
   readonly localAddress: string;
   readonly languageCode: number;
@@ -36,9 +36,9 @@ export interface AnswerListener {
   failed(error: unknown): void;
 }
 
-/** An open question to the server. */
+/** A request of the peer that the server has not answered yet. */
 interface Question {
-  /** Its opaque. */
+  /** The opaque of the request. */
   readonly id: number;
   readonly code: number;
   readonly listener: AnswerListener;
@@ -50,7 +50,7 @@ interface WrittenHeader extends Pick<RemotingResponse, 'code' | 'remark'> {
 }
 
 const NOTHING = Buffer.alloc(0);
-/** Keeps nothing, so all channels can share it. */
+/** This pool keeps nothing, so all channels can share it. */
 const NO_POOL = new SlabPool(0);
 const NO_FIELDS: ExtFields = Object.freeze({});
 
@@ -112,7 +112,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     return this.#hub.clock.now();
   }
 
-  // What the peer asks
+  // Requests of the peer
 
   /**
    * Sends a request. `body` must not change until the answer arrives. Handlers must not call this. Rejects with
@@ -126,7 +126,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     });
   }
 
-  /** As `ask`, for callers that send thousands a second. The bytes of fields may change as soon as it returns. */
+  /** Works like `ask` without a promise, for callers that send thousands a second. The bytes of fields may change as soon as it returns. */
   call(code: number, ext: LocalFields, body: Uint8Array | undefined, listener: AnswerListener, flag = 0): void {
     if (!this.#open) {
       listener.failed(this.#asked.closedError(code));
@@ -181,7 +181,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     this.respond(code, opaque, remark, ext, body);
   }
 
-  /** For whole frames, which are read at the end of the turn. */
+  /** Returns a writer for whole frames, which are read back at the end of the turn. */
   get output(): FrameWriter {
     this.#writer ??= new FrameWriter();
     if (!this.#hasOutput) {
@@ -218,7 +218,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     this.inFlight -= count;
   }
 
-  // Methods that handlers need, for a connection that receives one request at a time.
+  // Handlers need these methods. Most do nothing here, because this connection has no input that could be paused.
 
   keepBody(buffer: Buffer, start: number, end: number): KeptBody {
     return new KeptBody(buffer.subarray(start, end));
@@ -233,7 +233,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
   continueInput(): void {}
   sweep(): void {}
 
-  // What the server asks
+  // Requests of the server
 
   sendOneway(code: number, ext?: ExtFields | null, body?: Uint8Array | null): void {
     if (this.#open) void this.#peer.asked(code, textsOf(ext ?? {}), body ?? NOTHING)?.catch(() => {});
@@ -269,7 +269,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
 
   // The end
 
-  /** `reason`: what a server says when it ends the connection. */
+  /** Closes the channel. A server gives a `reason` when it ends the connection. */
   close(reason?: string): void {
     if (!this.#open) return;
     this.#open = false;

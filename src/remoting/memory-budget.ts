@@ -16,7 +16,7 @@ import { SlabPool } from './slab-pool.ts';
 const MIB = 1024 * 1024;
 /** The default limit for the claims, and also for each of the two sums. */
 const MAX_BUDGET_BYTES = 48 * MIB;
-/** What a single connection may add to a sum that is over its limit. */
+/** A single connection may add this many bytes to a sum that is over its limit. */
 const MAX_TIGHT_BYTES = 256 * 1024;
 
 /** Granted claims are checked this often while others wait. We count checks, so a busy event loop blames no peer. */
@@ -32,7 +32,7 @@ export interface Claimant {
   evicted(reason: string): void;
 }
 
-/** Room for one long request, from its first bytes until it is answered. */
+/** Reserves room for one long request, from its first bytes until it is answered. */
 export class Claim {
   readonly bytes: number;
   isGranted = false;
@@ -78,7 +78,7 @@ export class SharedSum {
     return this.bytes > this.#limit;
   }
 
-  /** What one connection may hold now, if it may hold `usual` bytes while there is room. */
+  /** Returns how much one connection may hold now, if it may hold `usual` bytes while there is room. */
   share(usual: number): number {
     return this.isOverLimit ? Math.min(usual, MAX_TIGHT_BYTES) : usual;
   }
@@ -87,9 +87,9 @@ export class SharedSum {
 export class MemoryBudget {
   /** Buffers for long frames. With them, a flood of such frames leaves no garbage. */
   readonly slabs: SlabPool = new SlabPool(16 * MIB, 16 * MIB);
-  /** Answers that peers have not read. */
+  /** Counts the bytes of answers that peers have not read. */
   readonly unsent: SharedSum;
-  /** Room for the first bytes of gRPC messages, which a client may send without asking. */
+  /** Counts the room for the first bytes of gRPC messages, which a client may send without asking. */
   readonly unfinished: SharedSum;
   readonly #clock: Clock;
   readonly #limit: number;

@@ -1,4 +1,4 @@
-// Requests that we sent on one connection and whose answers are still to come, by their opaque.
+// Holds the requests that we sent on one connection and whose answers are still to come, by their opaque.
 
 import { type Clock, GantryError, type Timer } from '../common/index.ts';
 import type { HeaderView } from './header-view.ts';
@@ -15,7 +15,7 @@ interface PendingCall {
 
 export class PendingCalls {
   readonly #clock: Clock;
-  /** Who is asked, for error texts. */
+  /** Returns the peer's address, for the texts of errors. */
   readonly #peer: () => string;
   readonly #calls = new Map<number, PendingCall>();
   #opaque: number = FIRST_OPAQUE;

@@ -8,14 +8,14 @@ const V1_SIGNATURE = Buffer.from('PROXY ');
 /** The longest line of version 1, its end included. */
 const V1_LIMIT = 107;
 const V2_HEAD = 16;
-/** More than address and extensions of any load balancer. */
+/** This is more than any load balancer needs for its addresses and extensions. */
 const V2_LIMIT = 4096;
 const V2_PROXY = 0x21;
 const V2_LOCAL = 0x20;
 const TCP4 = 0x11;
 const TCP6 = 0x21;
 
-/** What a PROXY header says of the real peer. */
+/** The real peer, as a PROXY header names it. */
 export interface ProxiedPeer {
   ip: string;
   port: number;
@@ -64,7 +64,7 @@ export class Preamble {
     return bytes.subarray(length);
   }
 
-  /** Length of the header, -1 if more is needed. */
+  /** Returns the length of the header, or -1 if more bytes are needed. */
   #version1(bytes: Buffer): number {
     const end = bytes.subarray(0, V1_LIMIT).indexOf('\r\n');
     if (end < 0) {

@@ -1,4 +1,4 @@
-// Outgoing connections, one for each address, opened on demand. Requests from the peer go to registered handlers.
+// Keeps one outgoing connection for each address, and opens it on demand. Requests from the peer go to registered handlers.
 
 import type { Socket } from 'node:net';
 import { type Clock, GantryError, type Logger } from '../common/index.ts';
@@ -16,11 +16,11 @@ import type { Channel, ExtFields, RemotingResponse, RequestHandler } from './typ
 export interface RemotingClientOptions {
   clock: Clock;
   logger: Logger;
-  /** Default 3000. */
+  /** An attempt to connect fails after this many ms. The default is 3000. */
   connectTimeoutMs?: number;
-  /** How the headers of our requests are encoded. Default JSON. */
+  /** Says how the headers of our requests are encoded. Default JSON. */
   serializeType?: SerializeType;
-  /** Default: DEFAULT_LIMITS. */
+  /** Replaces some of the DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
   tls?: TlsDialer | undefined;
   /** Signs every request. */
@@ -85,7 +85,7 @@ export class RemotingClient {
   }
 
   /**
-   * The connection to `address` (`host:port`), made if there is none.
+   * Returns the connection to `address` (`host:port`), and opens it if there is none.
    * @throws GantryError REMOTING_CONNECT or ADDRESS.
    */
   async connect(address: string): Promise<Channel> {

@@ -1,4 +1,4 @@
-// The remoting server: listens, reads frames, hands requests to the handlers of their codes, sends the answers.
+// The remoting server listens, reads frames, hands requests to the handlers of their codes, and sends the answers.
 //
 // Node's `onread` lets all connections share one read buffer. It is not documented for accepted sockets, so the
 // accepted handle is moved to a new `net.Socket`. That works only on Node itself. Other runtimes, such as Bun, use the
@@ -20,27 +20,27 @@ import { UnsupportedCodes } from './unsupported-codes.ts';
 export interface RemotingServerOptions {
   clock: Clock;
   logger: Logger;
-  /** How sockets are read. Default `onread` on Node, and `data` on other runtimes. */
+  /** Says how sockets are read. Default `onread` on Node, and `data` on other runtimes. */
   reading?: 'onread' | 'data';
-  /** Default: DEFAULT_LIMITS. */
+  /** Replaces some of the DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
-  /** The budget of another server of this process, to share it. Default: a budget of its own. */
+  /** Give the budget of another server of this process to share it. By default, the server has one of its own. */
   budget?: MemoryBudget | undefined;
-  /** Default: clients may use TLS, and get a self-signed certificate. */
+  /** By default, clients may use TLS, and get a self-signed certificate. */
   tls?: Tls | undefined;
   /** Sees each accepted socket first. Returns false if it has closed it. */
   admit?: ((socket: Socket) => boolean) | undefined;
 }
 
-/** Input that waited for the owner. */
+/** Describes input that back-pressure has held. */
 export interface HeldInput {
-  /** Ms that the current request was held; 0 if it was not, or the back-pressure has ended. */
+  /** Says for how many ms the current request was held. It is 0 if it was not, or if the back-pressure has ended. */
   readonly heldMs: number;
-  /** Connections that waited with it. */
+  /** The number of connections that waited with it. */
   readonly heldConnections: number;
 }
 
-/** How long `close` waits for peers to end their side. */
+/** `close` waits this long for peers to end their side. */
 const LINGER_MS = 1_000;
 
 /** These runtimes imitate Node's sockets, but not its handles. */
@@ -89,7 +89,7 @@ export class RemotingServer {
     this.#reading = options.reading ?? (IMITATES_NODE ? 'data' : 'onread');
   }
 
-  /** Connections that are open. */
+  /** The connections that are open. */
   get channels(): ReadonlySet<Channel> {
     return this.#channels;
   }
@@ -122,7 +122,7 @@ export class RemotingServer {
   }
 
   /**
-   * Back-pressure: while `pressed` returns true, connections that exceed their share of a turn are paused. They resume
+   * Applies back-pressure: while `pressed` returns true, connections that exceed their share of a turn are paused. They resume
    * at `ease`, when the pressure is gone, or after `limitMs` (default and maximum: a second).
    */
   holdWhile(pressed: () => boolean, limitMs?: () => number): void {
@@ -130,12 +130,12 @@ export class RemotingServer {
     if (limitMs !== undefined) this.#hub.holdLimitMs = limitMs;
   }
 
-  /** How long the current request was held by back-pressure that still lasts, and with how many connections. */
+  /** Says how long the current request was held by back-pressure that still lasts, and with how many connections. */
   get heldInput(): HeldInput {
     return this.#hub;
   }
 
-  /** The pressure may have gone. */
+  /** Tells the server that the pressure may have gone. */
   ease(): void {
     this.#hub.ease();
   }
@@ -192,8 +192,7 @@ export class RemotingServer {
    * Stops accepting, waits up to `graceMs` for requests in flight, and ends all connections. Requests that arrive
    * meanwhile are still answered.
    *
-   * RocketMQ: answers GO_AWAY with `enableShutdownGracefully`. We don't: a 5.5.0 client would reconnect to the closed
-   * port and use up its timeout there.
+   * Unlike RocketMQ with `enableShutdownGracefully`, we don't answer GO_AWAY. A 5.5.0 client would reconnect to the closed port and use up its timeout there.
    */
   async close(graceMs = 5_000): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));

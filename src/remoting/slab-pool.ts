@@ -1,16 +1,16 @@
-// A pool of buffers for output and for large incoming frames. Without it they would be most of the broker's garbage.
+// Pools buffers for output and for large incoming frames. Without it they would be most of the broker's garbage.
 
 const MIN_SLAB_BYTES = 4096;
 const MAX_SLAB_BYTES = 1024 * 1024;
 
-/** Buffers in powers of two from 4 KiB to 1 MiB or what `largest` says; larger ones are made for each use. */
+/** Keeps buffers whose sizes are powers of two, from 4 KiB to `maxSlabBytes`. Larger ones are made for each use. */
 export class SlabPool {
   readonly #free: Buffer[][];
   readonly #limit: number;
   readonly #maxSlabBytes: number;
   #kept = 0;
 
-  /** Keeps at most `limit` bytes for later; `largest` is a power of two. */
+  /** The pool keeps at most `limit` bytes for later. `maxSlabBytes` must be a power of two, and is 1 MiB by default. */
   constructor(limit: number, maxSlabBytes: number = MAX_SLAB_BYTES) {
     this.#limit = limit;
     this.#maxSlabBytes = maxSlabBytes;

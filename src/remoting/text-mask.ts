@@ -1,19 +1,27 @@
-// Compares bytes with a JSON text of which some bytes are free: they may be any plain character of a string.
+// Compares bytes with a JSON text of which some bytes are free: they may be any plain character of a string. The text is cut into pieces once, so that each comparison takes few reads:
+//
+//   text     {"code":310,"extFields":{"e":"3","f":"0"}}
+//   free                                   ^
+//   runs     ╰──────────────╯                              16 fixed bytes are compared as two doubles.
+//                          ╰──────────────╯                The last run before a free byte may overlap.
+//   words                                  ╰──╯╰──╯╰──╯    The rest is compared four bytes at a time.
+//
+// In a word, the fixed bytes must be equal, and the free bytes must be plain.
 
 import { viewOf } from '../common/index.ts';
 
 const BACKSLASHES = 0x5c5c5c5c;
-/** Bytes below are control characters, the blank, the exclamation mark and the quote. */
+/** The bytes below this one are control characters, the blank, the exclamation mark and the quote. */
 const MIN_PLAIN = 0x23232323;
 const LOW_BITS = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
 const RUN_BYTES = 16;
 
 export class TextMask {
-  /** Where runs of 16 fixed bytes begin, and each run as two doubles, which are the widest values that V8 reads. */
+  /** These hold the start of each run of 16 fixed bytes, and each run as two doubles, which are the widest values that V8 reads. */
   readonly #runStarts: Int32Array;
   readonly #runs: Float64Array;
-  /** Three numbers for each word of the rest: its place, its text, and its free bytes. */
+  /** Each word of the rest has three numbers here: its place, its text, and its free bytes. */
   readonly #words: Int32Array;
 
   /** `free` has 0xff for each free byte of `text`, which has at least four. */

@@ -1,4 +1,4 @@
-// The key and certificates of one side of a TLS connection. They are read again while the process runs.
+// Reads the key and certificates of one side of a TLS connection. They are read again while the process runs.
 
 import { X509Certificate } from 'node:crypto';
 import type * as tls from 'node:tls';
@@ -6,26 +6,26 @@ import type { SecureContext, SecureContextOptions } from 'node:tls';
 import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
 import { readableKey } from './tls-keys.ts';
 
-/** Paths of PEM files. */
+/** These are the paths of PEM files. */
 export interface TlsPaths {
   readonly keyPath?: string | undefined;
   readonly keyPassword?: string | undefined;
   readonly certPath?: string | undefined;
-  /** Certificates that must have signed the peer's. */
+  /** One of the certificates in this file must have signed the peer's. */
   readonly trustCertPath?: string | undefined;
 }
 
 export interface TlsDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Returns the text of a file, or throws. Needed only if paths are given. */
+  /** Returns the text of a file, or throws. It is needed only if paths are given. */
   readonly read?: (path: string) => string;
 }
 
 export interface LoadedTls {
-  /** What the files held, to notice a change. */
+  /** The content of the files, kept to notice a change. */
   readonly given: SecureContextOptions;
-  /** The same in the form that Node takes. */
+  /** The same content, in the form that Node takes. */
   readonly options: SecureContextOptions;
   readonly context: SecureContext;
 }
@@ -33,7 +33,7 @@ export interface LoadedTls {
 /** New connections make us look at the files, but not more often than this. */
 const RELOAD_MS = 1_000;
 const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
-/** What `openssl x509 -addtrust serverAuth -addtrust clientAuth` appends to a certificate. */
+/** These are the bytes that `openssl x509 -addtrust serverAuth -addtrust clientAuth` appends to a certificate. */
 const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex');
 
 /** Loads node:tls on first use. Most processes never need it. */

@@ -1,5 +1,5 @@
-// TLS for the connections that a server accepts and opens. One port serves both kinds: the first byte tells them apart.
-// RocketMQ: TlsHelper, and TlsModeHandler in NettyRemotingServer.
+// Provides TLS for the connections that a server accepts and opens. One port serves both kinds: the first byte tells them apart.
+// RocketMQ does this in TlsHelper and TlsModeHandler.
 
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -12,7 +12,7 @@ import { certificatesIn, type LoadedTls, nodeTls, type TlsDependencies, TlsFiles
 export type TlsMode = 'disabled' | 'permissive' | 'enforcing';
 
 export interface TlsConfig {
-  /** Default permissive. */
+  /** Says whether clients must, may or must not use TLS. The default is `permissive`. */
   readonly mode?: TlsMode;
   /** Without a key, a self-signed certificate is made on first use. */
   readonly server?: TlsPaths;
@@ -23,12 +23,12 @@ export interface TlsConfig {
   readonly client?: TlsPaths;
   /** Whether outgoing connections check the server's certificate. */
   readonly authServer?: boolean;
-  /** Ciphers and versions. */
+  /** Limits the ciphers and versions. */
   readonly limits?: Pick<SecureContextOptions, 'ciphers' | 'minVersion' | 'maxVersion'>;
 }
 
 export interface TlsDialer {
-  /** Options for the next outgoing connection; undefined means plain TCP. */
+  /** Returns the options for the next outgoing connection, or undefined for plain TCP. */
   clientOptions(): ConnectionOptions | undefined;
 }
 
@@ -43,7 +43,7 @@ export class Tls implements TlsDialer {
   readonly #warnings: SeldomWarning;
   readonly #clientFiles: TlsFiles | undefined;
   #serverFiles: TlsFiles | undefined;
-  /** By application protocol. They never listen; they do the handshakes of sockets that we hand them. */
+  /** There is one server for each application protocol. They never listen, but do the handshakes of the sockets that we hand them. */
   readonly #servers = new Map<string | undefined, { server: Server; loaded: LoadedTls }>();
   /** Handshakes in progress, by the two ends of the connection. */
   readonly #handshakes = new Map<string, (socket: TLSSocket) => void>();
@@ -60,7 +60,7 @@ export class Tls implements TlsDialer {
     if (config.outgoing) this.#clientFiles = new TlsFiles(config.client ?? {}, { ...config.limits }, deps);
   }
 
-  /** The same with some settings changed, for another port. */
+  /** Returns a copy with some settings changed, for another port. */
   with(changes: TlsConfig): Tls {
     return new Tls({ ...this.config, ...changes }, this.#deps);
   }

@@ -1,4 +1,4 @@
-// The interfaces between the network layer and request handlers. A handler gets a request with a responder, never a
+// Defines the interfaces between the network layer and request handlers. A handler gets a request with a responder, never a
 // socket.
 
 import type { X509Certificate } from 'node:crypto';
@@ -40,7 +40,7 @@ export interface Responder {
 export interface Request extends Responder {
   readonly code: number;
   readonly oneway: boolean;
-  /** Recent wall time. It is read once for all requests that arrived in one chunk. */
+  /** The time by the wall clock. It is read once for all requests that arrived in one chunk. */
   readonly now: number;
   readonly header: HeaderView;
   /** The body is `buffer[bodyStart, bodyEnd)`. */
@@ -54,7 +54,7 @@ export interface Request extends Responder {
   keepBody(): KeptBody;
   /** Returns a responder that outlives the call. The handler may then return without responding. */
   defer(): Responder;
-  /** As `defer`, but copies the whole request so that it can be handled later. */
+  /** Works like `defer`, but copies the whole request so that it can be handled later. */
   hold(): HeldRequest;
   /**
    * Starts the response directly in the connection's output, for hot handlers. Write fields, `endHeader`, body and
@@ -62,7 +62,7 @@ export interface Request extends Responder {
    */
   begin(code: number): FrameWriter;
   /**
-   * As `defer`, without an object: the handler keeps `channel` and `opaque`, and hands the bytes of the answer to
+   * Works like `defer`, without an object: the handler keeps `channel` and `opaque`, and hands the bytes of the answer to
    * `channel.send(bytes, 1)` or, if there will be none, calls `channel.drop(1)`.
    */
   takeOver(): void;
@@ -70,7 +70,7 @@ export interface Request extends Responder {
 
 /** A held request. It must be either handled again or answered. */
 export interface HeldRequest extends Responder {
-  /** What it keeps of memory. */
+  /** The number of bytes that it keeps in memory. */
   readonly bytes: number;
   /** Dispatches the request again, even if its peer has disconnected. Handlers must not call this. */
   again(): void;
@@ -85,7 +85,7 @@ export type RequestHandler = (request: Request) => void;
 /** Intercepts requests before their handlers. It may pass a request on, answer it, or drop it. */
 export type RequestGate = (request: Request, handle: RequestHandler) => void;
 
-/** Access control. It sees every request from the network; clients in this process are checked where they come in. */
+/** Controls access. It sees every request from the network; clients in this process are checked where they come in. */
 export interface RequestGuard {
   /** Returns false if it has answered or held the request. */
   admits(request: Request): boolean;
@@ -93,7 +93,7 @@ export interface RequestGuard {
   trustsProxy(ip: string): boolean;
 }
 
-/** What a peer answered. */
+/** Holds a peer's answer. */
 export interface RemotingResponse {
   code: number;
   remark: string | undefined;
@@ -105,13 +105,13 @@ export interface RemotingResponse {
 /** Times the requests of a connection, for metrics. */
 export interface ChannelMeter {
   received(code: number, opaque: number, oneway: boolean, nowMs: number): void;
-  /** The request waits for messages (long polling). */
+  /** Notes that the request waits for messages (long polling). */
   waits(opaque: number): void;
   /** Gets the frames that go to the socket. No header is split between two pieces. */
   sent(pieces: readonly Uint8Array[]): void;
 }
 
-/** A connection, of either side. Both sides can send requests. */
+/** This is a connection of a client or a server. Both sides can send requests. */
 export interface Channel {
   /** Only the connection of a socket can have a meter. */
   readonly meter?: ChannelMeter | undefined;
@@ -119,20 +119,20 @@ export interface Channel {
   /** Only a connection within this process has it. It answers taken-over requests as `send` does, without frames. */
   readonly local?: AnswerWriter;
   readonly id: number;
-  /** `ip:port` of the peer. */
+  /** The `ip:port` of the peer. */
   readonly remoteAddress: string;
-  /** Peer address as in a record: 4 or 16 address bytes, then the port as i32. */
+  /** The peer's address as a record holds it: 4 or 16 address bytes, then the port as i32. */
   readonly remoteHost: Uint8Array;
   readonly localAddress: string;
   /** The certificate of a client that has passed mutual TLS. */
   readonly peerCertificate?: X509Certificate | undefined;
   readonly isOpen: boolean;
-  /** LanguageCode name of the last request frame, and its version. */
+  /** The name of the language in the last request frame, and the version in it. */
   readonly language: string;
   readonly version: number;
-  /** Requests of the peer that were taken over or deferred and not answered yet. */
+  /** The number of requests of the peer that were taken over or deferred and not answered yet. */
   readonly inFlight: number;
-  /** Bytes that the peer has not taken yet. */
+  /** The number of bytes that the peer has not taken yet. */
   readonly unsentBytes: number;
   /** Whether so much waits for the peer that it should get no long answer now. Only a socket can be backed up. */
   readonly isBackedUp?: boolean;
@@ -142,7 +142,7 @@ export interface Channel {
   sendOneway(code: number, ext?: ExtFields | null, body?: Uint8Array | null): void;
   /** Sends a request and waits. Rejects with GantryError REMOTING_TIMEOUT or REMOTING_CLOSED. */
   invoke(code: number, ext: ExtFields | null, body: Uint8Array | null, timeoutMs: number): Promise<RemotingResponse>;
-  /** As `invoke`, with a callback instead of a promise: for callers that send thousands a second. */
+  /** Works like `invoke` with a callback instead of a promise, for callers that send thousands a second. */
   request(
     code: number,
     ext: ExtFields | null,
@@ -159,9 +159,9 @@ export interface Channel {
    * is the number of taken-over requests that they answer. Their `slab` returns to `slabs` after the write.
    */
   send(bytes: Uint8Array, answered?: number, slab?: Buffer): void;
-  /** Output sent at the end of this loop turn. A frame that is begun must be ended before other code runs. */
+  /** This output is sent at the end of this loop turn. A frame that is begun must be ended before other code runs. */
   readonly output: FrameWriter;
-  /** Buffers for long answers. */
+  /** The pool of buffers for long answers. */
   readonly slabs: SlabPool;
   /** Pauses the input after the current request, until `resumeInput`. */
   holdInput(): void;

@@ -1,10 +1,10 @@
-// Times as people write them in tests: 500, '90s', '2h', '1h30m'.
+// Reads times as people write them in tests: 500, '90s', '2h', '1h30m'.
 
 import { shown } from '../common/index.ts';
 
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** Milliseconds of a number, or of a text such as '2h', '90s', '250ms' or '1h30m'. @throws TypeError */
+/** Returns the ms of a number, or of a text such as '2h', '90s', '250ms' or '1h30m'. @throws TypeError */
 export function toMs(duration: number | string): number {
   if (typeof duration === 'number') {
     if (duration >= 0 && Number.isFinite(duration)) return duration;

@@ -1,13 +1,13 @@
-// Fault switches that a test can change while clients are connected. For disk faults see `TestBroker.disk`.
+// Offers fault switches that a test can change while clients are connected. For disk faults see `TestBroker.disk`.
 
 import type { Broker } from '../broker/index.ts';
 import { checkArgument, is, type Rules, systemClock, type Warn } from '../common/index.ts';
 import type { GrpcProxy } from '../proxy/index.ts';
 import { type Request, RequestCode, type RequestHandler, ResponseCode } from '../remoting/index.ts';
 
-/** Faults to inject. A message request is a send, pull or pop; other requests, such as heartbeats, still work. */
+/** These faults can be injected. A message request is a send, pull or pop; other requests, such as heartbeats, still work. */
 export interface Faults {
-  /** Every request, of any kind, waits so many ms before it is handled. Default 0. */
+  /** Every request, of any kind, waits this many ms before it is handled. Default 0. */
   slow: number;
   /** Message requests are answered SYSTEM_BUSY, as under too much load. */
   busy: boolean;

@@ -1,4 +1,4 @@
-// A broker for tests, in their own process.
+// Offers a broker that runs inside the process of a test.
 
 export { ErrorCode, FakeClock, GantryError } from '../common/index.ts';
 export { type FaultRule, type Hold, type InjectedFault, MemoryFileSystem } from '../io/index.ts';

@@ -1,4 +1,4 @@
-// A consumer group's progress, for tests. It comes from the broker's tables, and includes pending retries.
+// Works out a consumer group's progress for a test. It comes from the broker's tables, and includes pending retries.
 
 import { type Broker, messagesOf, selectLater } from '../broker/index.ts';
 import { ReceivedMessage } from '../client/index.ts';
@@ -6,7 +6,7 @@ import { systemClock } from '../common/index.ts';
 import { PropertyName } from '../message/index.ts';
 import { isRetryTopic, popRetryTopicV1, popRetryTopicV2, retryTopic, SCHEDULE_TOPIC } from '../protocol/index.ts';
 
-/** Most loop turns to wait for dispatch, so a stuck store doesn't hang the test. */
+/** Dispatch is awaited for at most this many loop turns, so that a stuck store doesn't hang the test. */
 const MAX_TURNS = 10_000;
 const MESSAGES = 256;
 const BYTES = 64 * 1024 * 1024;
@@ -15,7 +15,7 @@ const BYTES = 64 * 1024 * 1024;
 export interface Rest {
   readonly topic: string;
   readonly queues: ReadonlyArray<{ readonly queueId: number; readonly consumed: number; readonly end: number }>;
-  /** Messages that were received and not acknowledged (pops). */
+  /** The number of popped messages that were received and not acknowledged (pops). */
   readonly inFlight: number;
   readonly lag: number;
 }
@@ -75,7 +75,7 @@ export function restOf(broker: Broker, group: string, topic: string): Rest {
   return { topic, queues, inFlight, lag: lag + inFlight };
 }
 
-/** The given topic, or else the group's topics, plus their retry topics. Empty if none is given or known. */
+/** Returns the given topic, or else the group's topics, together with their retry topics. The list is empty if none is given or known. */
 export function topicsOf(broker: Broker, group: string, topic?: string): string[] {
   const { consumers, offsets, topics } = broker.context;
   const known = [...(consumers.find(group)?.subscriptions.keys() ?? []), ...offsets.topicsOf(group)];
@@ -85,7 +85,7 @@ export function topicsOf(broker: Broker, group: string, topic?: string): string[
   return [...new Set([...wanted, ...[retryTopic(group), ...retries].filter((name) => topics.has(name))])];
 }
 
-/** Messages of a group that wait for their next try. */
+/** Counts the messages of a group that wait for their next try. */
 export async function waitingRetries(broker: Broker, group: string): Promise<number> {
   const { schedule } = broker.context;
   let count = 0;

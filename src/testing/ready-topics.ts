@@ -29,7 +29,7 @@ export function makeTopicsReady(nameServer: NameServer, broker: () => Broker): v
   });
 }
 
-/** Whether the topic has been made. */
+/** Creates a topic that is missing, and returns whether it did. */
 function create({ context }: Broker, topic: string): boolean {
   const { topics } = context;
   if (topics.has(topic)) return false;

@@ -1,4 +1,4 @@
-// The options of startBroker, and their checks. A setting that is misspelt or in the wrong place would otherwise make a test
+// Defines and checks the options of startBroker. A setting that is misspelt or in the wrong place would otherwise make a test
 // pass or fail for a reason that nobody can see.
 
 import { type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
@@ -35,31 +35,29 @@ export interface TestGroup {
 }
 
 export interface StartBrokerOptions {
-  /** Port of the broker. Default 0, a free one. */
+  /** The port of the broker. The default, 0, takes a free one. */
   port?: number;
-  /** Port of the name server. Default 0, a free one. */
+  /** The port of the name server. The default, 0, takes a free one. */
   namesrvPort?: number;
-  /** Name server to join, `host:port`; then none is started here. For tests with several brokers. */
+  /** The broker joins the name server at this `host:port`, and none is started. Use it for tests with several brokers. */
   namesrvAddress?: string;
-  /** Topics to create at startup: names, or settings by name. Others are created by their first send. */
+  /** These topics are created at the start. Give a list of names, or settings by name. Other topics are created by their first send. */
   topics?: readonly string[] | Readonly<Record<string, TestTopic>>;
-  /** Consumer groups to create at startup: names, or settings by name. Others are created by their first use. */
+  /** These consumer groups are created at the start. Give a list of names, or settings by name. Other groups are created by their first use. */
   groups?: readonly string[] | Readonly<Record<string, TestGroup>>;
-  /** Folder for all files; made if it is not there and left as it is at the end. Default: a disk in memory. */
+  /** All files go into this folder. It is created if needed, and left as it is at the end. By default, the disk is in memory. */
   dir?: string;
-  /**
-   * A disk in memory, to inject faults or to reopen after a crash. Default: a new one. Can't be used with `dir`.
-   */
+  /** Give a disk in memory to inject faults, or to reopen it after a crash. The default is a new one. It can't be combined with `dir`. */
   disk?: MemoryFileSystem;
-  /** Default: real time, which `TestBroker.advance` moves ahead. A FakeClock stands still until the test moves it. */
+  /** The broker's clock. The default runs in real time, which `TestBroker.advance` moves ahead. A FakeClock stands still until the test moves it. */
   clock?: Clock;
-  /** Seed for random choices, such as what survives a power cut. Default 1, so runs are repeatable. */
+  /** Seeds the random choices, such as what survives a power cut. The default is 1, so runs are repeatable. */
   seed?: number;
   /** A random source to use instead of `seed`. */
   random?: Random;
-  /** Faults to inject from the start. Change them later through `TestBroker.faults`. */
+  /** These faults are injected from the start. Change them later through `TestBroker.faults`. */
   faults?: Partial<Faults>;
-  /** Default: silent, but for warnings about these options and about arguments, which go to standard error. */
+  /** Gets the broker's log lines. By default they are dropped, but warnings about these options and about arguments go to standard error. */
   logger?: Logger;
   /** Settings of the broker, by RocketMQ's names. */
   config?: Partial<Omit<BrokerConfig, 'listenPort' | 'brokerIP1'>>;
@@ -162,7 +160,7 @@ function sectionOf(name: string): Section | undefined {
   return SECTION_NAMES.find((section) => Object.hasOwn(SECTIONS[section](), name));
 }
 
-/** What helps with a name that is unknown in a section, or among the options themselves. */
+/** Returns a hint for a name that is unknown in a section, or among the options themselves. */
 function hintFor(name: string, section?: Section): string | undefined {
   const chosen = CHOSEN_HERE.get(name);
   if (chosen !== undefined) return chosen;

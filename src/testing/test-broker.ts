@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-// A running test broker: its addresses, and helpers for messages, progress, time, faults and crashes.
+// Represents a running test broker. It has its addresses, and helpers for messages, progress, time, faults and crashes.
 
 import type { Broker } from '../broker/index.ts';
 import { type Message, type MessageContent, Producer, type ReceivedMessage, type SendResult } from '../client/index.ts';
@@ -34,17 +34,17 @@ import { travel } from './time-travel.ts';
  */
 export type CrashKind = 'kill' | 'power cut';
 
-/** What `publish` takes: a body, or a message without its topic. */
+/** `publish` takes a body, or a message without its topic. */
 export type MessageToPublish = Message['body'] | MessageContent;
 
 export interface WaitOptions {
-  /** Only this topic. Default: all that the group subscribes to or has read. */
+  /** Only this topic is waited for. By default, all topics that the group subscribes to or has read count. */
   topic?: string;
-  /** Timeout in real ms. Default 4000, so the wait fails with a reason before most test runners time out. */
+  /** The wait fails after this many ms of real time. The default is 4000, so that it fails with a reason before most test runners time out. */
   timeoutMs?: number;
 }
 
-/** @internal What a TestBroker is made of. */
+/** @internal */
 export interface TestBrokerDependencies {
   readonly broker: Broker;
   readonly proxy: GrpcProxy;
@@ -54,7 +54,7 @@ export interface TestBrokerDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly faults: Partial<Faults>;
-  /** Tells the test of a slip in an argument. */
+  /** Warns the test of a harmless mistake in an argument. */
   readonly warn: Warn;
   /** Starts another broker on a port and a disk. */
   readonly start: (port: number, disk: MemoryFileSystem | undefined) => Promise<Broker>;
@@ -63,18 +63,18 @@ export interface TestBrokerDependencies {
 const WAIT_RULES: Rules<WaitOptions> = { topic: is.text, timeoutMs: is.number() };
 const CRASH_KIND = is.oneOf('kill', 'power cut');
 const WAIT_MS = 4000;
-/** Ms between two polls of the consumers' progress. */
+/** The consumers' progress is polled at this interval, in ms. */
 const ASK_MS = 20;
 
 /** A running broker, and the name server that was started with it. */
 export class TestBroker {
-  /** `host:port` of the name server: what a client is given. */
+  /** The `host:port` of the name server. Give it to a client as `namesrvAddr`. */
   readonly namesrvAddress: string;
-  /** `host:port` of the broker. */
+  /** The `host:port` of the broker. */
   readonly address: string;
-  /** `host:port` for clients that speak gRPC (RocketMQ 5): their endpoints. */
+  /** The `host:port` for clients that speak gRPC (RocketMQ 5). Give it to them as their endpoints. */
   readonly grpcAddress: string;
-  /** Undefined if the broker joined an existing name server. */
+  /** The name server that was started with the broker. It is undefined if the broker joined an existing one. */
   readonly nameServer: NameServer | undefined;
   /** The injected faults. They can be changed at any time. */
   readonly faults: FaultSwitches;
@@ -87,7 +87,7 @@ export class TestBroker {
   #stopped: Promise<void> | undefined;
   /** Resolves when the last restart, crash or stop that was asked for is over. */
   #lastTurn: Promise<unknown> = Promise.resolve();
-  /** Told of each request. */
+  /** These functions are called for each request. */
   readonly #waiting = new Set<() => void>();
 
   /** @internal */
@@ -158,7 +158,7 @@ export class TestBroker {
 
   // --- Consumers
 
-  /** The offset that a group has committed: the next one to consume in a queue; -1 if there is none. */
+  /** Returns the offset that a group has committed in a queue, which is the next one to consume, or -1 if there is none. */
   committedOffset(group: string, topic: string, queueId = 0): number {
     checkArgument('group', group, is.text);
     checkArgument('topic', topic, is.text);
@@ -169,7 +169,7 @@ export class TestBroker {
     );
   }
 
-  /** Number of messages that a group has yet to consume, including unacknowledged ones and retries. */
+  /** Returns the number of messages that a group has yet to consume, including unacknowledged ones and retries. */
   lag(group: string, topic: string): number {
     checkArgument('group', group, is.text);
     if (topic !== undefined) checkArgument('topic', topic, is.text);
@@ -251,7 +251,7 @@ export class TestBroker {
     await travel(clock as MovableClock, toMs(duration), this.#broker);
   }
 
-  // --- The end, and what comes after
+  // --- Restarts, crashes and the stop
 
   /**
    * Restarts the broker on the same addresses. Without `kind` it stops cleanly. A crash needs a disk in memory.
@@ -308,7 +308,7 @@ export class TestBroker {
     return survivor;
   }
 
-  /** Stops both as an operator would: leaves the name server, answers, flushes, saves. May be called twice. */
+  /** Stops broker and name server as an operator would, so open requests are answered and everything is saved. May be called twice. */
   stop(): Promise<void> {
     this.#stopped ??= this.#inTurn(() => this.#stop());
     return this.#stopped;

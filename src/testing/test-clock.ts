@@ -1,11 +1,11 @@
-// A clock that runs in real time and can be moved ahead. Timers that it passes fire at once.
+// This clock runs in real time and can be moved ahead. Timers that it passes fire at once.
 
 import { type Clock, checkArgument, is, systemClock, type Timer } from '../common/index.ts';
 
 /** A clock that can be advanced. FakeClock is one too, and stands still otherwise. */
 export interface MovableClock extends Clock {
   /**
-   * Ms until the next one-shot timer with a delay of at least `leastDelay` (default 0); Infinity if there is none.
+   * Returns the ms until the next one-shot timer with a delay of at least `leastDelay` (default 0); Infinity if there is none.
    */
   nextMs(leastDelay?: number): number;
   /** Puts the clock ahead and runs what has fallen due. */
@@ -13,16 +13,16 @@ export interface MovableClock extends Clock {
 }
 
 interface Pending {
-  /** By `monotonic`. */
+  /** The monotonic time at which it is due. */
   at: number;
   readonly delay: number;
-  /** 0: it happens once. */
+  /** It is 0 for a timer that fires once. */
   readonly interval: number;
   readonly fn: () => void;
 }
 
 export class TestClock implements MovableClock {
-  /** Ms that it is ahead of the real time. */
+  /** The clock is this many ms ahead of the real time. */
   #ahead = 0;
   readonly #pending = new Set<Pending>();
   /** The real timer for the next due event, and its time. */
@@ -30,7 +30,7 @@ export class TestClock implements MovableClock {
   #alarmAt = Number.POSITIVE_INFINITY;
 
   now(): number {
-    // Whole, as the real one.
+    // The real clock gives whole ms too.
     return systemClock.now() + Math.floor(this.#ahead);
   }
 

@@ -4,7 +4,7 @@ import type { Broker } from '../broker/index.ts';
 import { systemClock } from '../common/index.ts';
 import type { MovableClock } from './test-clock.ts';
 
-/** Most steps for one advance, however long it is. */
+/** One advance takes at most this many steps, however long it is. */
 const MAX_STEPS = 10_000;
 /** The broker counts as idle after this many loop turns without a change. */
 const QUIET_TURNS = 6;
@@ -12,7 +12,7 @@ const QUIET_TURNS = 6;
 const QUIET_STEPS = 10;
 const LOOK_MS = 5000;
 const MAX_STEP_MS = 60_000;
-/** Most extra time to advance. Due messages arrive slightly late: at the end of a timer tick, or at the next poll. */
+/** The clock may be advanced this much further than asked. Due messages arrive slightly late: at the end of a timer tick, or at the next poll. */
 const MAX_MORE_MS = 5000;
 const MORE_MS = 100;
 

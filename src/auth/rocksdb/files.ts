@@ -1,4 +1,4 @@
-// The three kinds of files in a RocksDB folder, as far as RocketMQ's users and ACLs need them. All else is an error.
+// Reads and writes the three kinds of files in a RocksDB folder, as far as RocketMQ's users and ACLs need them. All else is an error.
 
 import {
   Cursor,
@@ -30,7 +30,7 @@ export interface Manifest {
 const DELETE = 0;
 const PUT = 1;
 const Tag = { COMPARATOR: 1, LOG: 2, NEXT_FILE: 3, LAST_SEQUENCE: 4, DELETED_TABLE: 6, NEW_TABLE: 103 } as const;
-/** Tags of numbers that don't matter here: next file, previous log, oldest log, highest column family. */
+/** These tags belong to numbers that don't matter here: next file, previous log, oldest log, highest column family. */
 const UNUSED_NUMBERS = [Tag.NEXT_FILE, 9, 10, 203];
 /** Tags with this bit are followed by a length, and may be skipped. */
 const SKIPPABLE = 1 << 13;
@@ -104,7 +104,7 @@ function isPut(type: number | undefined): boolean {
 }
 
 const FOOTER = 53;
-/** Format version 5, and the magic number of block-based tables. */
+/** A table ends with the format version 5 and the magic number of block-based tables. */
 const FOOTER_END = '05000000f7cff485b741e288';
 
 export function readTable(file: Buffer): Change[] {

@@ -1,4 +1,4 @@
-// A small RocksDB database, read and written as a whole. Java opens what is written here without a conversion.
+// Reads and writes a small RocksDB database as a whole. Java opens what is written here without a conversion.
 
 import { fchmodSync } from 'node:fs';
 import { errorText, GantryError } from '../../common/index.ts';

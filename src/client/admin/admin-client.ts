@@ -1,4 +1,4 @@
-// Does with a method what mqadmin does with a command. RocketMQ: DefaultMQAdminExt.
+// Offers as methods what mqadmin offers as commands. RocketMQ calls this DefaultMQAdminExt.
 
 import {
   checkArgument,
@@ -43,35 +43,35 @@ import {
 /** Settings of an AdminClient. */
 export interface AdminClientOptions extends ClosableOptions {}
 
-/** Which brokers to change: the masters of a cluster, or one broker. Without either, the masters of all clusters. */
+/** Says which brokers to change: the masters of one cluster, or one broker. With neither, the masters of all clusters are changed. */
 export interface Target {
   cluster?: string;
   brokerAddr?: string;
 }
 
 export interface TopicSettings extends Target {
-  /** Default 8. */
+  /** The number of queues that consumers read. The default is 8. */
   readQueueNums?: number;
-  /** Default 8. */
+  /** The number of queues that producers write to. The default is 8. */
   writeQueueNums?: number;
-  /** Bits: 4 read, 2 write. Default 6. */
+  /** The permission bits: 4 allows reads and 2 allows writes. The default is 6. */
   perm?: number;
-  /** Default false. */
+  /** Marks the topic as ordered in its configuration. The default is false. */
   order?: boolean;
   /** Attributes to set, for instance `message.type`. */
   attributes?: Readonly<Record<string, string>>;
 }
 
 export interface QueryOptions {
-  /** Limit of messages from each broker. Default 64. */
+  /** Each broker returns at most this many messages. The default is 64. */
   maxNum?: number;
-  /** Earliest store time: ms since the Unix epoch. Default 0. */
+  /** The earliest store time, in ms since the Unix epoch. The default is 0. */
   begin?: number;
-  /** Latest store time. Default: no limit. */
+  /** The latest store time, in ms since the Unix epoch. By default there is no limit. */
   end?: number;
-  /** `T` searches by tag. Default `K`: by key. */
+  /** `K`, the default, searches by key, and `T` searches by tag. */
   indexType?: 'K' | 'T';
-  /** With an index in RocksDB: continues behind `hour@topic@type@key@msgId@commitLogOffset`. */
+  /** If the index is in RocksDB, the search continues after this entry: `hour@topic@type@key@msgId@commitLogOffset`. */
   lastKey?: string;
 }
 
@@ -96,7 +96,7 @@ const QUERY_RULES: Rules<QueryOptions> = {
   indexType: is.oneOf('K', 'T'),
   lastKey: is.text,
 };
-/** RocketMQ: SubscriptionGroupConfig. */
+/** These are the fields of RocketMQ's SubscriptionGroupConfig. */
 const GROUP_RULES: Rules<Record<string, unknown>> = {
   groupName: is.text,
   consumeEnable: is.boolean,
@@ -116,7 +116,7 @@ const GROUP_RULES: Rules<Record<string, unknown>> = {
 };
 const KEY: Rule = { ...is.text, mend: (value) => (typeof value === 'number' ? String(value) : value) };
 
-/** Long.MAX_VALUE, like mqadmin. */
+/** This is Java's Long.MAX_VALUE, which mqadmin sends too. */
 const NO_END = '9223372036854775807';
 const REQUEST_TIMEOUT_MS = 5000;
 
@@ -138,7 +138,7 @@ export class AdminClient extends Closable {
     super({ requestTimeoutMs: REQUEST_TIMEOUT_MS, ...checkOptions('an AdminClient', options, CLOSABLE_RULES) });
   }
 
-  /** Does not connect yet. May be called again. */
+  /** Starts the client. It connects at its first request. A second call does nothing. */
   async start(): Promise<void> {
     if (this.#running) return;
     this.obeySignal();
@@ -154,7 +154,7 @@ export class AdminClient extends Closable {
     await this.client.release();
   }
 
-  /** Brokers by name and names by cluster. @throws BrokerError, GantryError REMOTING_..., CLIENT_STATE */
+  /** Returns the brokers by name, and the broker names of each cluster. @throws BrokerError, GantryError REMOTING_..., CLIENT_STATE */
   async clusterInfo(): Promise<ClusterInfo> {
     const response = await this.#nameServer('the cluster', RequestCode.GET_BROKER_CLUSTER_INFO, null);
     return parseClusterInfo(json(response));
@@ -219,7 +219,7 @@ export class AdminClient extends Closable {
     }
   }
 
-  /** Creates or changes a consumer group. `config`: fields of RocketMQ's SubscriptionGroupConfig. @throws as `createTopic` */
+  /** Creates or changes a consumer group. `config` holds fields of RocketMQ's SubscriptionGroupConfig. @throws as `createTopic` */
   async createSubscriptionGroup(
     group: string,
     config: Readonly<Record<string, unknown>> = {},
@@ -259,7 +259,7 @@ export class AdminClient extends Closable {
     return offsetByTime(this.client, queue, timestamp, boundary);
   }
 
-  /** First and next offset and the last store time of each queue. @throws as `topicQueues` */
+  /** Returns the first offset, the next offset and the last store time of each queue. @throws as `topicQueues` */
   async topicStats(topic: string): Promise<QueueStats[]> {
     const stats: QueueStats[] = [];
     for (const address of await this.#masters(topic)) {
@@ -271,7 +271,7 @@ export class AdminClient extends Closable {
     return stats;
   }
 
-  /** How far a group is behind in each queue, for one topic or for all that it has consumed. @throws as `topicQueues` */
+  /** Returns how far a group is behind in each queue, for one topic or for all that it has consumed. @throws as `topicQueues` */
   async consumerProgress(group: string, topic?: string): Promise<ConsumerProgress> {
     checkArgument('group', group, is.text);
     const queues: ConsumerProgress['queues'] = [];
@@ -286,7 +286,7 @@ export class AdminClient extends Closable {
     return { queues, consumeTps, diffTotal: queues.reduce((sum, queue) => sum + queue.diff, 0) };
   }
 
-  /** The members of a group and its subscriptions, undefined if nobody is online. @throws as `topicQueues` */
+  /** The members of a group and its subscriptions, or undefined if nobody is online. @throws as `topicQueues` */
   async consumerConnection(group: string): Promise<ConsumerConnection | undefined> {
     checkArgument('group', group, is.text);
     for (const address of await this.#masters(retryTopic(group))) {
@@ -304,7 +304,7 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Resets a group to a time (-1: the end) in all queues of a topic. Returns the new offsets.
+   * Moves a group to a time in all queues of a topic, and returns the new offsets. The time -1 means the end.
    * With `dryRun` a Gantry broker changes nothing.
    * @throws as `topicQueues`
    */
@@ -353,7 +353,7 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Finds a message by the id that a broker gave it, or with `topic` also by the one of its producer (UNIQ_KEY).
+   * Finds a message by the id that a broker gave it. With `topic`, the id that its producer gave it (UNIQ_KEY) works too.
    * @throws GantryError MESSAGE (no such id), REMOTING_...; BrokerError (no such message)
    */
   async viewMessage(id: string, topic?: string): Promise<ReceivedMessage> {
@@ -380,7 +380,7 @@ export class AdminClient extends Closable {
     return messages.filter((message) => message.keys.includes(key) || message.msgId === key);
   }
 
-  /** There may be several after a repeated send. @throws as `topicQueues` */
+  /** Finds messages by the id that their producer gave them. There may be several after a repeated send. @throws as `topicQueues` */
   async queryMessageByUniqueKey(topic: string, msgId: string, options: QueryOptions = {}): Promise<ReceivedMessage[]> {
     const messages = await this.#query(
       topic,

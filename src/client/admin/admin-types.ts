@@ -1,4 +1,4 @@
-// The answers to admin requests, and how they are read from JSON.
+// Defines the answers to admin requests, and reads them from JSON.
 
 import type { JsonValue } from '../../remoting/index.ts';
 import { type BrokerData, parseBrokerData } from '../connection/route.ts';
@@ -6,9 +6,9 @@ import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import { compareQueues, type MessageQueue } from '../message/queues.ts';
 
 export interface ClusterInfo {
-  /** Broker name to addresses. */
+  /** Maps each broker name to its addresses. */
   brokers: Record<string, BrokerData>;
-  /** Cluster to broker names. */
+  /** Maps each cluster to its broker names. */
   clusters: Record<string, string[]>;
 }
 
@@ -17,27 +17,27 @@ export interface QueueStats {
   minOffset: number;
   /** The offset of the next message. */
   maxOffset: number;
-  /** Store time of the last message; 0 if there is none. */
+  /** The store time of the last message, or 0 if there is none. */
   lastUpdateTimestamp: number;
 }
 
 export interface QueueProgress {
   queue: MessageQueue;
-  /** The offset of the next message. */
+  /** The offset that the next stored message will get. */
   brokerOffset: number;
   /** The offset of the next message to consume. */
   consumerOffset: number;
   pullOffset: number;
-  /** Messages that are not consumed. */
+  /** The number of messages that the group has yet to consume. */
   diff: number;
-  /** Store time of the last consumed message; 0 if there is none. */
+  /** The store time of the last consumed message, or 0 if there is none. */
   lastTimestamp: number;
 }
 
 export interface ConsumerProgress {
   queues: QueueProgress[];
   consumeTps: number;
-  /** Messages that are not consumed, in all queues. */
+  /** The number of messages that the group has yet to consume, in all queues together. */
   diffTotal: number;
 }
 
@@ -46,7 +46,7 @@ export interface ConsumerConnection {
   consumeType: string;
   messageModel: string;
   consumeFromWhere: string;
-  /** Topic to subscription expression. */
+  /** Maps each topic to the expression of its subscription. */
   subscriptions: Record<string, string>;
 }
 

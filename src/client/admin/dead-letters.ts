@@ -19,11 +19,11 @@ export interface ReplayOptions extends ClientOptions {
   /** The consumer group that gave the messages up. */
   group: string;
   /**
-   * Sends them to this topic, where all groups get them. Default: only the group gets them.
+   * Sends them to this topic, where all groups get them. By default, only the group gets them.
    * A group that consumes in order needs this.
    */
   topic?: string;
-  /** Limit. Default: all that are there at the start. */
+  /** At most this many are sent. By default, all that are there at the start are sent. */
   count?: number;
   /** Called for each message that is stored again. */
   onSent?: (message: ReceivedMessage, result: SendResult) => void;
@@ -37,7 +37,7 @@ const RULES: Rules<ReplayOptions> = {
   onSent: is.function,
 };
 
-/** Properties that are not sent again. */
+/** These properties describe the earlier delivery, so they are not sent again. */
 const DELIVERY_PROPERTIES = [
   PropertyName.DELAY,
   PropertyName.REAL_TOPIC,
@@ -139,13 +139,13 @@ async function hasUnread(
   return false;
 }
 
-/** A message that was given up in a retry topic of pops goes back there: its consumers may read no other one. */
+/** A message that failed in a pop retry topic goes back to that topic, because its consumers may read no other one. */
 function retryTopicOf({ properties }: ReceivedMessage, group: string): string {
   const last = properties.get(PropertyName.RETRY_TOPIC) ?? '';
   return normalTopicOf(last, group) === last ? retryTopic(group) : last;
 }
 
-/** A dead letter as it is sent again. */
+/** Encodes a dead letter so that it can be sent again, to `topic`. */
 export function deadLetterCopy(message: ReceivedMessage, topic: string): EncodedMessage {
   checkArgument('message', message, RECEIVED_ITSELF);
   checkArgument('topic', topic, is.text);

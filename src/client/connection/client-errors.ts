@@ -3,17 +3,17 @@
 import { checkArgument, GantryError, is } from '../../common/index.ts';
 import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
 
-/** RocketMQ's name of a response code, or the number. */
+/** Returns RocketMQ's name for a response code, or the number if it has none. */
 export function responseName(code: number): string {
   for (const [name, value] of Object.entries(ResponseCode)) if (value === code) return name;
   return String(code);
 }
 
-/** An error that a broker or name server answered. `code` is `RESPONSE`, `responseCode` the number that was answered. */
+/** A broker or name server has refused a request. `code` is always `RESPONSE`, and `responseCode` is the number in the answer. */
 export class BrokerError extends GantryError {
-  /** What the peer said; may be empty. */
+  /** The text that came with the refusal. It may be empty. */
   readonly remark: string;
-  /** `ip:port` of the peer. */
+  /** The `ip:port` of the server that refused. */
   readonly address: string;
   readonly #what: string;
 
@@ -36,7 +36,7 @@ export class BrokerError extends GantryError {
     this.#what = what;
   }
 
-  /** @internal A new error whose text goes on with `note`. */
+  /** @internal Returns a new error with `note` appended to its text. */
   withNote(note: string): BrokerError {
     return new BrokerError(this.#what, this.address, { code: this.responseCode!, remark: this.remark }, note);
   }

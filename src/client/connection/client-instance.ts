@@ -1,8 +1,6 @@
-// What the producers and consumers of one client share: its id, connections, routes, heartbeats and timers.
-// RocketMQ: MQClientInstance.
+// Holds what the producers and consumers of one client share: its id, connections, routes, heartbeats and timers. RocketMQ calls this MQClientInstance.
 //
-// Every 30 s: routes and heartbeats. Every 5 s: all consumer offsets are saved. master-watch.ts notices a failover sooner.
-// Every 20 s: queues are shared out again, after a failure every second, and at once when a broker says that a group has changed.
+// Routes are refreshed and heartbeats are sent every 30 s; master-watch.ts notices a failover sooner. Consumer offsets are saved every 5 s. Queues are shared out again every 20 s, every second after a failure, and at once when a broker says that a group has changed.
 
 import {
   type Clock,
@@ -49,7 +47,7 @@ export interface Answered {
 }
 
 export interface InstanceDefaults {
-  /** Used when the options name no instance. Default: process id and a random number. */
+  /** This name is used if the options give none. The default is the process id and a random number. */
   instanceName?: string;
 }
 
@@ -59,27 +57,27 @@ export interface InstanceDefaults {
  */
 export class ClientInstance {
   readonly settings: ClientSettings;
-  /** `ip@instanceName`. Brokers know the client by it. */
+  /** Brokers know the client by this id, which has the form `ip@instanceName`. */
   readonly clientId: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** For warnings that would repeat each second. */
+  /** Logs warnings that would otherwise repeat every second. */
   readonly repeated: RepeatedLog;
-  /** Warns of a slip in the arguments of a call. A text that repeats is logged once a minute. */
+  /** Warns of a harmless mistake in the arguments of a call. A text that repeats is logged once a minute. */
   readonly warn: Warn = (text) => this.repeated.warn(text, text);
   /** Requests of producers that wait for a reply message. */
   readonly replies: PendingReplies;
-  /** By client id: hears that a lite topic has gone to another client. A proxy speaks for many ids. */
+  /** Holds a listener for each client id, which learns that a lite topic has gone to another client. A proxy has many ids. */
   readonly liteUnsubscribes: Map<string, (liteTopic: string) => void> = new Map();
-  /** By producer group: answers a broker that asks about a transaction. */
+  /** Holds a function for each producer group, which answers a broker that asks about a transaction. */
   readonly transactionChecks: Map<string, (request: TransactionCheckRequest) => void> = new Map();
   #connections: Connections | undefined;
   #nameServers: NameServers | undefined;
   #routes: RouteTable | undefined;
   #watch: MasterWatch | undefined;
   #masterChanges = 0;
-  /** The pauses of `pauseAfterFailure`. */
+  /** Holds the sleeps of `pauseAfterFailure`, so that a new master can end them. */
   readonly #pauses: Waiter;
   readonly #uniqueIds: UniqueIds;
   readonly #producers = new Map<string, number>();
@@ -131,7 +129,7 @@ export class ClientInstance {
     return this.#masterChanges;
   }
 
-  /** A new UNIQ_KEY. */
+  /** Returns a new message id, for the property UNIQ_KEY. */
   nextMessageId(): string {
     return this.#uniqueIds.next(this.clock.now());
   }
@@ -223,7 +221,7 @@ export class ClientInstance {
     return this.#consumers.get(group);
   }
 
-  /** A request to a broker within requestTimeoutMs. @throws GantryError REMOTING_... */
+  /** Sends a request to a broker, and waits for the answer. @throws GantryError REMOTING_... */
   invokeBroker(
     address: string,
     code: number,
@@ -235,8 +233,7 @@ export class ClientInstance {
   }
 
   /**
-   * A request to the master of a queue that may be repeated without harm. If that master is away, the request waits for the next
-   * one and is sent there, all within `timeoutMs`.
+   * Sends a request to the master of a queue. If that master is away, the request waits for the next one and is sent there, all within `timeoutMs`. So it must be harmless to repeat.
    * @throws GantryError NO_ROUTE, REMOTING_...
    */
   async invokeMaster(
@@ -271,24 +268,23 @@ export class ClientInstance {
   }
 
   /**
-   * For a connection to a broker that this client doesn't make itself: calls `replaced` when that broker was master and another one
-   * is now. Returns a function that ends the watch.
+   * Calls `replaced` when the broker at `address` was master and another one takes over. This is for connections that the client doesn't make itself. Returns a function that ends the watch.
    */
   watchMaster(address: string, replaced: () => void): () => void {
     return this.connections.watch(address, replaced);
   }
 
-  /** The pause of a consumer before its next try. Another master ends it. `changes` is as for `awaitMaster`. */
+  /** Makes a consumer pause before its next try. A new master ends the pause early. `changes` is as for `awaitMaster`. */
   async pauseAfterFailure(changes: number, ms: number): Promise<void> {
     if (changes === this.#masterChanges && this.isRunning) await this.#pauses.sleep(ms);
   }
 
-  /** Address of the queue's master, for writes. @throws GantryError NO_ROUTE */
+  /** Returns the address of the queue's master, for writes. @throws GantryError NO_ROUTE */
   async masterAddress(queue: MessageQueue): Promise<string> {
     return this.#address(queue, () => this.routes.masterAddress(queue), 'no master');
   }
 
-  /** Address for reads: the broker of this id if it is there, else any of the name. @throws GantryError NO_ROUTE */
+  /** Returns an address to read from: that of `brokerId` if it is known, or else of any broker of that name. @throws GantryError NO_ROUTE */
   async readAddress(queue: MessageQueue, brokerId = 0): Promise<string> {
     return this.#address(queue, () => this.routes.readAddress(queue, brokerId), 'no broker');
   }
@@ -454,7 +450,7 @@ function idAddress(settings: ClientSettings): Uint8Array {
     const host = hostField(settings.clientIp, 0);
     return host.subarray(0, host.length - 4);
   } catch {
-    // clientIp may be any text, and the id only has to be unique. RocketMQ: createFakeIP.
+    // clientIp may be any text, and the id only has to be unique. As RocketMQ does, we use the time instead.
     const now = settings.clock.now();
     return Uint8Array.of(now >>> 24, now >>> 16, now >>> 8, now);
   }

@@ -1,4 +1,4 @@
-// The settings of all kinds of clients and their defaults. RocketMQ: ClientConfig.
+// Defines the settings that all kinds of clients share, and their defaults. RocketMQ: ClientConfig.
 
 import { homedir, networkInterfaces } from 'node:os';
 import {
@@ -20,30 +20,29 @@ import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { stderrLogger } from '../stderr-logger.ts';
 import { type ClientSecurity, clientSecurity, SECURITY_RULES, type SecurityOptions } from './client-security.ts';
 
-/** How a client reaches a cluster. */
+/** These options say how a client reaches a cluster. */
 export interface ClientOptions extends SecurityOptions {
-  /** Name servers as `host:port;host:port`, with or without `http://`. Default: the environment's NAMESRV_ADDR. */
+  /** The name servers, as `host:port;host:port`, with or without `http://`. The default is the environment variable NAMESRV_ADDR. */
   namesrvAddr?: string;
   /**
-   * Must differ between the clients of a machine.
-   * Default: process id and a random number; for broadcast consumers, which find their offsets by it, `DEFAULT`.
+   * The second part of the client id. It must differ between the clients of one machine. The default is the process id and a random number. For broadcast consumers, which find their offsets by this name, it is `DEFAULT`.
    */
   instanceName?: string;
-  /** First part of the client id. Default: the first address of this machine other than loopback. */
+  /** The first part of the client id. The default is the first address of this machine other than the loopback. */
   clientIp?: string;
-  /** Ms until a request other than a send or a pull fails. Default 3000. */
+  /** A request other than a send or a pull fails after this many ms. The default is 3000. */
   requestTimeoutMs?: number;
-  /** Ms until an attempt to connect fails. Default 3000. */
+  /** An attempt to connect fails after this many ms. The default is 3000. */
   connectTimeoutMs?: number;
-  /** Ms between questions for changed routes. A new master is found within a second, whatever this says. Default 30000. */
+  /** Routes are refreshed at this interval, in ms. A new master is found within a second anyway. The default is 30000. */
   pollNameServerIntervalMs?: number;
-  /** Ms between heartbeats. Default 30000. */
+  /** Heartbeats are sent at this interval, in ms. The default is 30000. */
   heartbeatBrokerIntervalMs?: number;
-  /** Ms between saves of all consumer offsets. A broker hears of an offset that has changed within 200 ms. Default 5000. */
+  /** All consumer offsets are saved at this interval, in ms. An offset that has changed is sent to its broker within 200 ms anyway. The default is 5000. */
   persistConsumerOffsetIntervalMs?: number;
-  /** Where broadcast consumers keep their offsets. Default: `.rocketmq_offsets` in the home folder, as for Java clients. */
+  /** Broadcast consumers keep their offsets in this folder. The default is `.rocketmq_offsets` in the home folder, as for Java clients. */
   localOffsetStoreDir?: string;
-  /** Default: warnings and errors go to standard error. */
+  /** Gets the client's log lines. By default, warnings and errors go to standard error. */
   logger?: Logger;
   clock?: Clock;
   random?: Random;

@@ -1,4 +1,4 @@
-// How a client signs and encrypts its requests: by its options, or else by the environment.
+// Decides how a client signs and encrypts its requests, from its options or else from the environment.
 
 import type { ConnectionOptions } from 'node:tls';
 import { checkArgument, GantryError, is, isRecord, type Rules } from '../../common/index.ts';
@@ -6,11 +6,11 @@ import { type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
 import type { Credentials, TlsDialer } from '../../remoting/index.ts';
 
 export interface SecurityOptions {
-  /** Who signs requests; null for nobody. Default: the environment's ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. */
+  /** Requests are signed with these credentials, or not at all if this is null. The default comes from the environment variables ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. */
   credentials?: Credentials | null | undefined;
   /**
    * Encrypts all connections. `true` checks servers as Node does; an object is passed to `tls.connect`.
-   * Default: the environment's GANTRY_TLS, GANTRY_TLS_CA, GANTRY_TLS_CERT and GANTRY_TLS_KEY.
+   * The default comes from the environment variables GANTRY_TLS, GANTRY_TLS_CA, GANTRY_TLS_CERT and GANTRY_TLS_KEY.
    */
   tls?: boolean | ConnectionOptions | TlsDialer | undefined;
 }
@@ -27,7 +27,7 @@ export const SECURITY_RULES: Rules<SecurityOptions> = {
   tls: { ...is.either(is.boolean, is.object), allowed: 'true, false, or an object with options of tls.connect' },
 };
 
-/** Options of a RemotingClient. */
+/** These can be passed to a RemotingClient as options. */
 export interface ClientSecurity {
   credentials: Credentials | undefined;
   tls: TlsDialer | undefined;
@@ -35,7 +35,10 @@ export interface ClientSecurity {
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** @throws GantryError CONFIG_VALUE */
+/**
+ * Works out the credentials and TLS settings of a client.
+ * @throws GantryError CONFIG_VALUE
+ */
 export function clientSecurity(
   options: SecurityOptions & { fs?: FileSystem } = {},
   environment: Environment = process.env,

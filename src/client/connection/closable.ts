@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-// What every producer, consumer and admin client shares: its checked options, and the ways to end it.
+// Holds what every producer, consumer and admin client has: checked options, and the ways to close it.
 
 import { checkFields, errorText, is, isRecord, type Logger, type Rules } from '../../common/index.ts';
 import { type AbortSignalLike, onAbort, SIGNAL, throwIfAborted } from './abort.ts';
@@ -9,7 +9,7 @@ import { CLIENT_RULES, type ClientOptions, clientOptionsIn, loggerIn } from './c
 
 /** Settings of every producer, consumer and admin client. */
 export interface ClosableOptions extends ClientOptions {
-  /** A shared instance. All ClientOptions here are ignored then. */
+  /** Several clients can share the connections of this instance. All other ClientOptions are ignored then. */
   client?: ClientInstance;
   /** When it is aborted, this client is closed. */
   signal?: AbortSignalLike | undefined;

@@ -1,5 +1,4 @@
-// The connections of one client. RemotingClient makes and mends them; here a connection counts as ready only after its owner has
-// had a turn on it: a broker has to hear of a consumer group before it may be asked for messages.
+// Holds the connections of one client. RemotingClient opens and reopens them. Here a connection counts as ready only after the client has greeted the peer, because a broker must hear of a consumer group before it is asked for messages.
 
 import { type Clock, checkArgument, GantryError, is } from '../../common/index.ts';
 import type { Channel, ExtFields, RemotingClient, RemotingResponse } from '../../remoting/index.ts';
@@ -9,15 +8,15 @@ import { isNetworkError } from './client-errors.ts';
 const MAX_UNSENT_BYTES = 32 * 1024 * 1024;
 const MAX_BEHIND_MS = 3000;
 
-/** What the owner of the connections is told. */
+/** The owner of the connections gets these events. */
 export interface ConnectionEvents {
-  /** There is a new connection, and nothing was sent over it yet. Must not reject. */
+  /** Called for a new connection, before anything else is sent over it. It must not reject. */
   connected(address: string, channel: Channel): Promise<void>;
-  /** An address cannot be connected to, or has not answered a request. */
+  /** Called when an address cannot be connected to, or has not answered a request. */
   failed(address: string): void;
 }
 
-/** A connection that is being made, or whose owner is having its turn. All who need it share the promise. */
+/** A connection that is being made, or on which the greeting is under way. All who need it share the promise. */
 interface Opening {
   readonly ready: Promise<Channel>;
   giveUp(error: GantryError): void;
@@ -28,15 +27,15 @@ export class Connections {
   readonly #remoting: RemotingClient;
   readonly #clock: Clock;
   readonly #events: ConnectionEvents;
-  /** Resolved once the owner has had its turn. */
+  /** Each promise resolves when `events.connected` has finished with its connection. */
   readonly #turns = new WeakMap<Channel, Promise<void>>();
   readonly #ready = new WeakSet<Channel>();
   readonly #opening = new Map<string, Opening>();
-  /** When a connection was first seen with more than MAX_UNSENT_BYTES. */
+  /** The time at which a connection was first seen with more than MAX_UNSENT_BYTES. */
   readonly #behindSince = new WeakMap<Channel, number>();
   /** The number of open requests by address. An entry of 0 stays until `takeUsed` has reported it. */
   readonly #requests = new Map<string, number>();
-  /** Connections of others, which count as open requests. */
+  /** Connections that others have made, and watch through us. They count as open requests. */
   readonly #others = new Set<{ address: string; abandoned(): void }>();
   #closed = false;
 
@@ -98,7 +97,7 @@ export class Connections {
     channel.sendOneway(code, ext, body);
   }
 
-  /** Counts an address as used until the returned function is called, and tells when it is abandoned. */
+  /** Counts an address as used until the returned function is called, and calls `abandoned` if `abandon` is called for it. */
   watch(address: string, abandoned: () => void): () => void {
     const other = { address, abandoned };
     this.#others.add(other);

@@ -2,24 +2,24 @@ import type { StoredMessage } from '../../message/index.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { ConsumerData } from './heartbeat.ts';
 
-/** A consumer as its ClientInstance sees it. */
+/** A ClientInstance sees its consumers through this interface. */
 export interface GroupConsumer {
   readonly group: string;
   topics(): Iterable<string>;
   heartbeatData(): ConsumerData;
-  /** Takes and gives away queues. False: try again soon. Never rejects. */
+  /** Takes and gives away queues. Returns false if it should be called again soon. Never rejects. */
   rebalance(): Promise<boolean>;
-  /** Never rejects. */
+  /** Saves the offsets. With `confirm` it waits for the brokers' answers. It never rejects. */
   persistOffsets(confirm: boolean): Promise<void>;
   /** Called when a broker resets offsets. */
   resetOffsets(topic: string, offsets: Array<[MessageQueue, number]>): Promise<void>;
   /** The offsets of a topic in memory. */
   offsets(topic: string): Array<[MessageQueue, number]>;
-  /** A ConsumerRunningInfo. */
+  /** Describes the consumer in the form of RocketMQ's ConsumerRunningInfo. */
   runningInfo(): object;
   /**
    * Consumes a message that a broker handed over. Resolves with a ConsumeMessageDirectlyResult.
-   * Undefined if there is no listener.
+   * Returns undefined if there is no listener.
    */
   consumeDirectly(message: StoredMessage, brokerName: string): Promise<object> | undefined;
 }

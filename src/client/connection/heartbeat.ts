@@ -1,11 +1,11 @@
-// What a client tells each broker: its id, its producer groups, and what its consumer groups subscribe to.
+// Builds what a client tells each broker: its id, its producer groups, and what its consumer groups subscribe to.
 // RocketMQ: HeartbeatData.
 
 import type { SubscriptionData } from '../message/subscription.ts';
 
-/** CLUSTERING: the members of a group share the messages. BROADCASTING: each member gets all. */
+/** With CLUSTERING, the members of a group share the messages. With BROADCASTING, each member gets all of them. */
 export type MessageModel = 'CLUSTERING' | 'BROADCASTING';
-/** Where a group without a saved offset begins. */
+/** Says where a group begins in a queue for which it has no saved offset. */
 export type ConsumeFromWhere = 'CONSUME_FROM_LAST_OFFSET' | 'CONSUME_FROM_FIRST_OFFSET' | 'CONSUME_FROM_TIMESTAMP';
 
 export interface ConsumerData {

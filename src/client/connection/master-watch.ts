@@ -1,4 +1,4 @@
-// Finds the new master after a failover. Unlike RocketMQ's clients, which wait for their next poll of the routes, up to 30 s.
+// Finds the new master after a failover. Unlike RocketMQ's clients, ours don't wait up to 30 s for the next poll of the routes.
 //
 // A master that is killed closes its connections, but one that is paused or cut off from its group says nothing, and a
 // consumer that waits for messages can't tell that from a quiet topic. So the name server is asked:
@@ -53,7 +53,7 @@ export class MasterWatch {
     this.#waiter.wakeAll();
   }
 
-  /** A request to this broker has failed, or was refused in a way that a deposed master refuses. */
+  /** Notes that a request to this broker has failed, or was refused in a way that a deposed master refuses. */
   failed(brokerName: string): void {
     const isFirst = !this.#failedAt.has(brokerName);
     this.#failedAt.set(brokerName, this.#deps.clock.monotonic());

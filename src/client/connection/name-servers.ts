@@ -55,7 +55,7 @@ export class NameServers {
     throw failure;
   }
 
-  /** Like `invoke`, but asks only this server. */
+  /** Works like `invoke`, but asks only this server. */
   invokeAt(address: string, code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<RemotingResponse> {
     return this.#connections.invoke(address, code, ext, body, this.#timeoutMs);
   }

@@ -1,4 +1,4 @@
-// Requests that wait for a reply message. A broker brings it with PUSH_REPLY_MESSAGE_TO_CLIENT. RocketMQ: RequestFutureHolder.
+// Holds the requests that wait for a reply message. A broker brings it with PUSH_REPLY_MESSAGE_TO_CLIENT. RocketMQ: RequestFutureHolder.
 
 import { type Clock, GantryError, type Timer } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';

@@ -42,7 +42,7 @@ export class RepeatedLog {
     this.#logger.warn(`${text}${more}`);
   }
 
-  /** The subject is well again: its next warning is logged at once. */
+  /** Notes that the trouble is over, so the subject's next warning is logged at once. */
   clear(subject: string): void {
     this.#said.delete(subject);
   }

@@ -1,4 +1,4 @@
-// The routes and broker addresses that a client knows. A route that the name server no longer has is kept,
+// Holds the routes and broker addresses that a client knows. A route that the name server no longer has is kept,
 // so that sends and pulls go on while a restarted name server does not know the brokers yet.
 
 import { type Clock, errorText, type Random } from '../../common/index.ts';
@@ -12,13 +12,13 @@ const KEEP_QUEUES_MS = 30_000;
 /** For this long, the return of a broker that has dropped out of a route is watched for. Later the regular poll finds it. */
 const WATCH_MISSING_MS = 600_000;
 
-/** A broker name has another master than before. Either address is undefined if there was or is none. */
+/** Called when the master of a broker name has changed. Either address is undefined if there was or is none. */
 export type MasterChanged = (brokerName: string, before: string | undefined, now: string | undefined) => void;
 
 /** Brokers of a route that have lost their master. */
 interface Outage {
   readonly brokers: ReadonlySet<string>;
-  /** The queues to send to before that. */
+  /** The queues that messages were sent to before the outage. */
   readonly queues: readonly MessageQueue[];
   readonly since: number;
 }
@@ -37,7 +37,7 @@ export class RouteTable {
   readonly #clock: Clock;
   readonly #repeated: RepeatedLog;
   readonly #routes = new Map<string, KnownRoute>();
-  /** By broker name, from the newest answer that named it. */
+  /** Maps each broker name to its addresses, from the newest answer that named it. */
   readonly #brokers = new Map<string, BrokerData>();
   /** Brokers that were seen with a slave. They stay here while it is away, since it may come back at any time. */
   readonly #replicated = new Set<string>();
@@ -52,7 +52,7 @@ export class RouteTable {
     this.#masterChanged = masterChanged;
   }
 
-  /** Topics whose route is known. */
+  /** Returns the topics whose route is known. */
   topics(): Iterable<string> {
     return this.#routes.keys();
   }
@@ -61,7 +61,7 @@ export class RouteTable {
     return this.#routes.get(topic)?.route;
   }
 
-  /** Queues to send to; empty if the route is unknown. */
+  /** Returns the queues to send to, or none if the route is unknown. */
   publishQueues(topic: string): readonly MessageQueue[] {
     return this.#routes.get(topic)?.publish ?? [];
   }
@@ -76,7 +76,7 @@ export class RouteTable {
     return isKept ? outage.queues : this.publishQueues(topic);
   }
 
-  /** Queues to read from; empty if the route is unknown. */
+  /** Returns the queues to read from, or none if the route is unknown. */
   subscribeQueues(topic: string): readonly MessageQueue[] {
     return this.#routes.get(topic)?.subscribe ?? [];
   }
@@ -91,7 +91,7 @@ export class RouteTable {
     }
   }
 
-  /** Like `refresh`, but rejects when no name server answers. Calls for the same topic share one request. */
+  /** Works like `refresh`, but rejects when no name server answers. Calls for the same topic share one request. */
   require(topic: string): Promise<boolean> {
     const running = this.#asking.get(topic);
     if (running !== undefined) return running;
@@ -101,7 +101,7 @@ export class RouteTable {
     return asking;
   }
 
-  /** Like `refresh`, but does nothing if the topic was asked for within `ageMs`. */
+  /** Works like `refresh`, but does nothing if the topic was asked for within `ageMs`. */
   async refreshIfOlder(topic: string, ageMs: number): Promise<boolean> {
     const at = this.#askedAt.get(topic);
     const isRecent = at !== undefined && this.#clock.monotonic() - at < ageMs;
@@ -151,7 +151,7 @@ export class RouteTable {
     return this.#replicated.has(brokerName);
   }
 
-  /** Brokers that have lost their master or dropped out of a route in the last minutes. */
+  /** Returns the brokers that have lost their master or dropped out of a route in the last minutes. */
   missingBrokers(): Set<string> {
     const names = new Set<string>();
     const since = this.#clock.monotonic() - WATCH_MISSING_MS;
@@ -166,7 +166,7 @@ export class RouteTable {
     return [...this.#routes].filter(([, known]) => names(known, brokerName)).map(([topic]) => topic);
   }
 
-  /** Few topics whose routes together name all these brokers. */
+  /** Returns a few topics whose routes together name all these brokers. */
   topicsCovering(brokerNames: readonly string[]): string[] {
     const open = new Set(brokerNames);
     const topics: string[] = [];
@@ -198,7 +198,7 @@ export class RouteTable {
     return brokerName === undefined ? undefined : this.#brokers.get(brokerName)?.brokerAddrs[MASTER_ID];
   }
 
-  /** The address of this broker id. If it is away: of the master, else of any slave. */
+  /** Returns the address of this broker id. If that broker is away, it returns the master's, or else that of any slave. */
   readAddress(queue: MessageQueue, brokerId: number): string | undefined {
     const brokerName = this.brokerOf(queue);
     const addresses = brokerName === undefined ? undefined : this.#brokers.get(brokerName)?.brokerAddrs;
@@ -215,7 +215,7 @@ export class RouteTable {
     return addresses[MASTER_ID] ?? Object.values(addresses)[0];
   }
 
-  /** Addresses of all known brokers. */
+  /** Returns the addresses of all known brokers. */
   brokerAddresses(mastersOnly: boolean): string[] {
     const list = new Set<string>();
     for (const { brokerAddrs } of this.#brokers.values()) {

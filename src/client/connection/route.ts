@@ -1,4 +1,4 @@
-// The route of a topic, as a name server sends it, and the queues in it. RocketMQ: TopicRouteData, TopicPublishInfo.
+// Reads the route of a topic, as a name server sends it, and lists the queues in it. RocketMQ: TopicRouteData, TopicPublishInfo.
 
 import { GantryError } from '../../common/index.ts';
 import { compareText, type MessageQueue } from '../message/queues.ts';
@@ -8,7 +8,7 @@ export interface QueueData {
   brokerName: string;
   readQueueNums: number;
   writeQueueNums: number;
-  /** Bits: 4 read, 2 write, 1 inherit. */
+  /** The permission bits: 4 allows reads, 2 allows writes, and 1 lets new topics inherit from this one. */
   perm: number;
   topicSysFlag: number;
 }
@@ -17,22 +17,22 @@ export interface QueueData {
 export interface BrokerData {
   cluster: string;
   brokerName: string;
-  /** Broker id (as text) to `ip:port`. */
+  /** Maps each broker id, as text, to its `ip:port`. */
   brokerAddrs: Readonly<Record<string, string>>;
 }
 
 /** A queue of a static topic. It keeps its number and offsets when it moves to another broker. */
 export interface LogicQueue {
-  /** Made up for clients: it stays the same when the queue moves. */
+  /** This name is made up for clients, and stays the same when the queue moves. */
   readonly brokerName: string;
   readonly queueId: number;
   /** The real name of its broker, undefined if none has it. */
   readonly at: string | undefined;
 }
 
-/** The route of a topic. */
+/** Says which brokers have a topic, and how many queues each of them has. */
 export interface TopicRoute {
-  /** `brokerA:4;brokerB:4` for an ordered topic; undefined otherwise. */
+  /** An ordered topic has its queue layout here, such as `brokerA:4;brokerB:4`. */
   orderTopicConf: string | undefined;
   queueDatas: QueueData[];
   brokerDatas: BrokerData[];
@@ -93,7 +93,7 @@ export function parseTopicRoute(json: unknown): TopicRoute {
 /** RocketMQ: MixAll.LOGICAL_QUEUE_MOCK_BROKER_PREFIX. */
 const LOGIC_BROKER_PREFIX = '__syslo__';
 const GLOBAL_SCOPE = '__global__';
-/** RocketMQ has no limit. Every client holds all queues in memory. */
+/** Unlike RocketMQ, we limit the number of queues, because every client holds all of them in memory. */
 const MAX_LOGIC_QUEUES = 65_536;
 
 export function isLogicBroker(brokerName: string): boolean {

@@ -1,4 +1,4 @@
-/** Requests that nobody waits for until their owner is closed. */
+/** Tracks requests that nobody waits for until their owner is closed. */
 export class Underway {
   readonly #all = new Set<Promise<void>>();
 
@@ -12,7 +12,7 @@ export class Underway {
     return this.#all.size;
   }
 
-  /** Resolves when those of now have ended. */
+  /** Resolves when the requests that are under way now have ended. */
   async ended(): Promise<void> {
     await Promise.all(this.#all);
   }

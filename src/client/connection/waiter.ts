@@ -1,4 +1,4 @@
-// Sleeps that can be ended early, so that a consumer closes at once although its loops pause between two tries.
+// Offers sleeps that can be ended early, so that a consumer closes at once although its loops pause between two tries.
 
 import type { Clock, Timer } from '../../common/index.ts';
 

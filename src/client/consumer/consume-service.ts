@@ -14,13 +14,11 @@ import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
 export type ConsumeStatus = 'CONSUME_SUCCESS' | 'RECONSUME_LATER';
 
 export interface ConsumeContext {
-  /** Where the messages come from. Its id is -1 for popped messages, which name their own queues. */
+  /** The queue that the messages come from. Its id is -1 for popped messages, each of which names its own queue. */
   readonly queue: MessageQueue;
-  /**
-   * Delay level before a failed message is tried again. 0 (default): the broker chooses. -1: it becomes a dead letter at once.
-   */
+  /** A listener may set the delay level after which a failed message is tried again. With 0, the default, the broker chooses. With -1 the message becomes a dead letter at once. */
   delayLevelWhenNextConsume: number;
-  /** With CONSUME_SUCCESS: index of the last message that is done. Those after it are tried again. Default: all are done. */
+  /** A listener that returns CONSUME_SUCCESS may set this to the index of the last message that is done. Those after it are tried again. By default, all are done. */
   ackIndex: number;
 }
 
@@ -30,16 +28,16 @@ export type MessageListener = (messages: readonly ReceivedMessage[], context: Co
 /** A message that could not be sent back is tried again here after this time. */
 const RETRY_HERE_MS = 5000;
 const MAX_EXPIRED_AT_ONCE = 16;
-/** Ten seconds with a broker's default levels. RocketMQ: ProcessQueue#cleanExpiredMsg. */
+/** As in RocketMQ, this level is used for messages whose listener takes too long. It is ten seconds by default. */
 const EXPIRED_DELAY_LEVEL = 3;
 
 export interface ConsumeServiceOptions {
   listener: MessageListener;
-  /** Listener calls at once. */
+  /** At most this many listener calls run at once. */
   concurrency: number;
-  /** Most messages of one call. */
+  /** One call gets at most this many messages. */
   batchSize: number;
-  /** Ms after which a message is sent back although its listener still runs. */
+  /** A message is sent back after this many ms, even if its listener still runs. */
   consumeTimeoutMs: number;
   group: string;
   messageModel: MessageModel;
@@ -71,7 +69,7 @@ export class ConsumeService {
     });
   }
 
-  /** By topic. */
+  /** Returns the numbers of consumed and failed messages for each topic. */
   get counts(): ReadonlyMap<string, ConsumeCounts> {
     return this.#calls.counts;
   }

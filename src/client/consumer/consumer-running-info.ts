@@ -1,4 +1,4 @@
-// The state of a consumer, which mqadmin consumerStatus asks for. RocketMQ: ConsumerRunningInfo.
+// Describes the state of a consumer, which mqadmin consumerStatus asks for. RocketMQ: ConsumerRunningInfo.
 
 import { wallTimeOf } from '../../common/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -19,7 +19,7 @@ export interface RunningInfoInput {
   queues: readonly ProcessQueue[];
   popQueues: readonly PopQueue[];
   committed: (queue: MessageQueue) => number;
-  /** By topic. */
+  /** The numbers of consumed and failed messages for each topic. */
   consumed: ReadonlyMap<string, ConsumeCounts>;
 }
 

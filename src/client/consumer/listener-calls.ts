@@ -12,7 +12,7 @@ export interface ConsumeCounts {
 
 export interface ListenerCallsOptions<C, S extends string> {
   listener: (messages: readonly ReceivedMessage[], context: C) => Promise<S>;
-  /** What the listener answers. Anything but `success` counts as `failure`. */
+  /** The two statuses that the listener can return. Anything but `success` counts as `failure`. */
   success: S;
   failure: S;
   group: string;
@@ -41,12 +41,12 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
     this.#options = options;
   }
 
-  /** By topic. */
+  /** Returns the numbers of consumed and failed messages for each topic. */
   get counts(): ReadonlyMap<string, ConsumeCounts> {
     return this.#counts;
   }
 
-  /** Returns whether the listener had success. Failures are logged. */
+  /** Returns whether the listener has succeeded. Failures are logged. */
   async call(messages: readonly ReceivedMessage[], context: C): Promise<boolean> {
     const { listener, success, failure, group, trace, clock, logger, timeoutMs } = this.#options;
     const since = clock.now();
@@ -68,7 +68,7 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
     }
     const ok = status === success;
     if (traced !== undefined) {
-      // The same cases as in RocketMQ's consume hooks.
+      // These are the cases that RocketMQ's consume hooks tell apart.
       let result: number = ok ? TraceResult.SUCCESS : TraceResult.FAILED;
       if (failed) result = TraceResult.EXCEPTION;
       else if (status === undefined) result = TraceResult.RETURNNULL;

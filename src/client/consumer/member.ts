@@ -1,4 +1,4 @@
-// What all kinds of consumers share: start, end and subscriptions.
+// Does what all kinds of consumers have in common: they start, close and keep subscriptions.
 
 import { GantryError, is, type Rule, shown } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
@@ -23,7 +23,7 @@ export abstract class Member implements GroupConsumer {
   protected readonly subscriptions: Subscriptions;
   /** Sleeps that end when the consumer is closed. */
   protected readonly waiter: Waiter;
-  /** Wall clock time. */
+  /** The time of the start, by the wall clock. */
   protected startedAt = 0;
   #state: 'created' | 'running' | 'closed' = 'created';
 

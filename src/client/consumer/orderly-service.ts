@@ -20,19 +20,19 @@ export type OrderlyStatus = 'SUCCESS' | 'SUSPEND_CURRENT_QUEUE_A_MOMENT';
 
 export interface OrderlyContext {
   readonly queue: MessageQueue;
-  /** Ms until the next try after a failure, 10 to 30000. -1 (default): the consumer's suspendCurrentQueueTimeMillis. */
+  /** A listener may set the pause before a failed message is tried again, from 10 to 30000 ms. With -1, the default, the consumer's option of this name applies. */
   suspendCurrentQueueTimeMillis: number;
 }
 
 /** Consumes messages of one queue, in order. A rejection counts as SUSPEND_CURRENT_QUEUE_A_MOMENT. */
 export type OrderlyListener = (messages: readonly ReceivedMessage[], context: OrderlyContext) => Promise<OrderlyStatus>;
 
-/** RocketMQ: REBALANCE_LOCK_INTERVAL, and the delay of its first round. */
+/** Locks are renewed at this interval. RocketMQ calls it REBALANCE_LOCK_INTERVAL. */
 export const LOCK_INTERVAL_MS = 20_000;
 const FIRST_LOCK_MS = 1000;
-/** RocketMQ: REBALANCE_LOCK_MAX_LIVE_TIME. */
+/** A lock is trusted for this long after its last renewal. RocketMQ calls this REBALANCE_LOCK_MAX_LIVE_TIME. */
 export const LOCK_LIVE_MS = 30_000;
-/** RocketMQ: RebalanceLockManager in the broker. */
+/** A broker forgets a lock after this time. */
 const BROKER_LOCK_MS = 60_000;
 const RELOCK_MS = 10;
 const RELOCK_FAILED_MS = 500;
@@ -41,9 +41,9 @@ const MAX_SUSPEND_MS = 30_000;
 
 export interface OrderlyServiceOptions {
   listener: OrderlyListener;
-  /** Listener calls at once, each for another queue. */
+  /** At most this many listener calls run at once, each for a different queue. */
   concurrency: number;
-  /** Most messages of one call. */
+  /** One call gets at most this many messages. */
   batchSize: number;
   suspendMs: number;
   /** After this many tries a message becomes a dead letter. */
@@ -84,7 +84,7 @@ export class OrderlyService {
     this.#needsLock = options.messageModel === 'CLUSTERING';
   }
 
-  /** By topic. */
+  /** Returns the numbers of consumed and failed messages for each topic. */
   get counts(): ReadonlyMap<string, ConsumeCounts> {
     return this.#calls.counts;
   }
@@ -117,7 +117,7 @@ export class OrderlyService {
     return await this.#options.listener(messages, newContext(queue));
   }
 
-  /** Locks a queue before it is taken. False: another member has it. */
+  /** Locks a queue before it is taken. Returns false if another member has it. */
   async lock(queue: MessageQueue): Promise<boolean> {
     if (this.#pool.isStopped) return false;
     const { locks } = this.#options;
@@ -174,7 +174,7 @@ export class OrderlyService {
     for (const taken of list) {
       if (taken.dropped) continue;
       const mine = ours.has(queueKey(taken.queue));
-      // RocketMQ: goes on with its messages, although another member may have consumed them meanwhile.
+      // Unlike RocketMQ, we don't go on with the queue's messages, because another member may have consumed them meanwhile.
       if (!mine || now - taken.lastLockAt > BROKER_LOCK_MS) {
         taken.locked = false;
         this.#options.logger.warn(`${this.#options.group}: the lock of ${queueText(taken.queue)} was lost`);
@@ -257,7 +257,7 @@ export class OrderlyService {
     return gone;
   }
 
-  /** A result counts as long as we hold the lock. RocketMQ: ignores it once the queue is to be given away. */
+  /** A result counts as long as we hold the lock. Unlike in RocketMQ, that is so even if the queue is about to be given away. */
   #commit(taken: ProcessQueue, offset: number): void {
     if (offset < 0 || (taken.dropped && !taken.locked)) return;
     this.#options.offsets.update(taken.queue, offset, false);

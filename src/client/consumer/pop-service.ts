@@ -17,9 +17,9 @@ import { type ConsumeContext, type ConsumeStatus, type MessageListener, newConte
 import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
 
 export interface PopLimits {
-  /** Ms that a popped message stays invisible to the group, 5000 to 300000. Default 60000. */
+  /** A popped message stays invisible to the group for this many ms, from 5000 to 300000. The default is 60000. */
   popInvisibleTime?: number;
-  /** Most messages of one pop, 1 to 32. Default 32. */
+  /** One pop takes at most this many messages, from 1 to 32. The default is 32. */
   popBatchNums?: number;
   /** No more is popped from a queue while more than this many of its messages are not consumed. Default 96. */
   popThresholdForQueue?: number;
@@ -27,9 +27,9 @@ export interface PopLimits {
 
 export interface PopServiceOptions extends PopLimits {
   listener: MessageListener;
-  /** Listener calls at once. */
+  /** At most this many listener calls run at once. */
   concurrency: number;
-  /** Most messages of one call. */
+  /** One call gets at most this many messages. */
   batchSize: number;
   group: string;
   initMode: 0 | 1;
@@ -43,7 +43,7 @@ export interface PopServiceOptions extends PopLimits {
   giveUp: (message: ReceivedMessage) => Promise<void>;
 }
 
-/** RocketMQ: BROKER_SUSPEND_MAX_TIME_MILLIS. */
+/** A broker may hold a pop for this long. RocketMQ calls this BROKER_SUSPEND_MAX_TIME_MILLIS. */
 const POLL_MS = 15_000;
 const RETRY_MS = 1000;
 const FLOW_CONTROL_MS = 50;
@@ -51,11 +51,11 @@ const BROKER_FLOW_CONTROL_MS = 20;
 /** Seconds until a failed message comes again, by the number of its tries. RocketMQ: DefaultMQPushConsumerImpl.popDelayLevel. */
 const RETRY_SECONDS = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 
-/** RocketMQ: PopProcessQueue. */
+/** The state of a queue that is popped from. RocketMQ calls this PopProcessQueue. */
 export interface PopQueue {
   readonly queue: MessageQueue;
   dropped: boolean;
-  /** Messages that are not consumed yet. */
+  /** The number of messages that are not consumed yet. */
   waiting: number;
   /** Monotonic time. */
   lastPopAt: number;
@@ -99,7 +99,7 @@ export class PopService {
     });
   }
 
-  /** By topic. */
+  /** Returns the numbers of consumed and failed messages for each topic. */
   get counts(): ReadonlyMap<string, ConsumeCounts> {
     return this.#calls.counts;
   }
@@ -121,7 +121,7 @@ export class PopService {
     }
   }
 
-  /** Stops to pop from all other topics. */
+  /** Stops popping from all other topics. */
   retain(topics: ReadonlySet<string>): void {
     for (const [key, from] of this.#queues) if (!topics.has(from.queue.topic)) this.#drop(key, from);
   }
@@ -189,7 +189,7 @@ export class PopService {
   #submit(from: PopQueue, messages: readonly ReceivedMessage[]): void {
     if (this.#pool.isStopped) return;
     const { batchSize, maxReconsumeTimes } = this.#options;
-    // RocketMQ: acknowledges messages without tries left, so they are lost. Here they become dead letters.
+    // Messages without tries left become dead letters. Unlike us, RocketMQ acknowledges them, so they are lost.
     const fresh = messages.filter((message) => message.reconsumeTimes <= maxReconsumeTimes);
     if (fresh.length < messages.length) {
       for (const message of messages) if (message.reconsumeTimes > maxReconsumeTimes) this.#giveUp(message);

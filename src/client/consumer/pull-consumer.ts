@@ -1,4 +1,4 @@
-// What programs see of the pull consumer; pull-member.ts does the work. RocketMQ: DefaultLitePullConsumer.
+// This is the public side of the pull consumer; pull-member.ts does the work. RocketMQ: DefaultLitePullConsumer.
 
 import { checkArgument, checkFields, is, isRecord, type Rules } from '../../common/index.ts';
 import { type Abortable, SIGNAL, throwIfAborted } from '../connection/abort.ts';
@@ -17,13 +17,12 @@ import { PullMember } from './pull-member.ts';
 export interface PullConsumerOptions extends ClosableOptions, PullLimits {
   /** The consumer group, under which offsets are kept. */
   group: string;
-  /** Where the group begins in a queue without a saved offset. Default CONSUME_FROM_LAST_OFFSET. */
+  /** Says where the group begins in a queue for which it has no saved offset. Default CONSUME_FROM_LAST_OFFSET. */
   consumeFromWhere?: ConsumeFromWhere;
-  /** For CONSUME_FROM_TIMESTAMP: ms since the Unix epoch. Default: half an hour before the consumer was made. */
+  /** With CONSUME_FROM_TIMESTAMP, the group begins at this time, in ms since the Unix epoch. The default is half an hour before the consumer was created. */
   consumeTimestamp?: number;
   /**
-   * True (default): messages count as consumed when `poll` is called again, and that is saved a moment later.
-   * False: only `commit` saves.
+   * If true, messages count as consumed when `poll` is called again, and their offsets are saved a moment later. If false, only `commit` saves offsets. The default is true.
    */
   autoCommit?: boolean;
   /** Nothing is pulled while more than this many messages wait for `poll`, in all queues together. Default 10000. */
@@ -31,9 +30,9 @@ export interface PullConsumerOptions extends ClosableOptions, PullLimits {
 }
 
 export interface PollOptions extends Abortable {
-  /** Ms to wait for the first message. Default 5000. */
+  /** `poll` waits this many ms for the first message. The default is 5000. */
   timeoutMs?: number | undefined;
-  /** Default 32. */
+  /** `poll` returns at most this many messages. The default is 32. */
   maxMessages?: number | undefined;
 }
 
@@ -91,7 +90,7 @@ export class PullConsumer extends Closable {
     await this.#member.start();
   }
 
-  /** Saves the offsets. The messages of the last `poll` do not count as consumed. May be called twice. */
+  /** Saves the offsets and closes the consumer. The messages of the last `poll` do not count as consumed. May be called twice. */
   override close(): Promise<void> {
     this.ignoreSignal();
     this.#closing ??= this.#member.close();
@@ -108,7 +107,7 @@ export class PullConsumer extends Closable {
     return this.#member.subscribe(topic, expression);
   }
 
-  /** Stops to read a topic. */
+  /** Stops reading a topic. */
   unsubscribe(topic: string): Promise<void> {
     return this.#member.unsubscribe(topic);
   }
@@ -183,7 +182,7 @@ export class PullConsumer extends Closable {
     return this.#member.paused();
   }
 
-  /** Offset of the next message that `poll` returns. Undefined if the queue is not assigned. */
+  /** Returns the offset of the next message that `poll` returns. Undefined if the queue is not assigned. */
   position(queue: MessageQueue): number | undefined {
     return this.#member.position(this.#queue(queue));
   }
@@ -209,7 +208,7 @@ export class PullConsumer extends Closable {
   }
 
   /**
-   * Messages one by one until the consumer is closed or the signal is aborted. A message counts as consumed when the next one is
+   * Yields messages one by one until the consumer is closed or the signal is aborted. A message counts as consumed when the next one is
    * taken. After a `break` the last one does not; call `commit` if it is done.
    */
   async *messages(options: Abortable = {}): AsyncGenerator<ReceivedMessage, void, undefined> {
@@ -226,7 +225,7 @@ export class PullConsumer extends Closable {
     }
   }
 
-  /** As `messages`. */
+  /** Lets `for await` loop over the consumer, as over `messages()`. */
   [Symbol.asyncIterator](): AsyncGenerator<ReceivedMessage, void, undefined> {
     return this.messages();
   }

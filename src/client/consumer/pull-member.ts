@@ -20,22 +20,22 @@ import type { ConsumeCounts } from './listener-calls.ts';
 import type { PullConsumerOptions } from './pull-consumer.ts';
 import { QueueMember } from './queue-member.ts';
 
-/** RocketMQ: DefaultLitePullConsumer.brokerSuspendMaxTimeMillis. */
+/** A broker may hold a pull for this long. RocketMQ calls this brokerSuspendMaxTimeMillis. */
 const SUSPEND_MS = 20_000;
 
-/** The working half of a PullConsumer. */
+/** Does the work behind a PullConsumer. */
 export class PullMember extends QueueMember {
   readonly #autoCommit: boolean;
   readonly #thresholdForAll: number;
-  /** The queues of `assign`. Undefined: the group shares the queues. */
+  /** The queues that `assign` has chosen. It is undefined if the group shares the queues. */
   #fixed: readonly MessageQueue[] | undefined;
-  /** The next offset to return, for queues that messages were returned of. */
+  /** The next offset to return, for each queue that has returned messages. */
   readonly #positions = new Map<string, { queue: MessageQueue; offset: number }>();
   readonly #consumed = new Map<string, ConsumeCounts>();
-  /** Waits for messages. */
+  /** `take` sleeps here until messages arrive. */
   readonly #arrival: Waiter;
   readonly #paused = new Set<string>();
-  /** Messages in all buffers. Undefined: they must be counted again. */
+  /** The number of messages in all buffers. It is undefined if they must be counted again. */
   #inHand: number | undefined;
   #turn = 0;
 

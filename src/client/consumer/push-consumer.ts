@@ -1,4 +1,4 @@
-// What programs see of the push consumer; push-member.ts does the work. RocketMQ: DefaultMQPushConsumer.
+// This is the public side of the push consumer; push-member.ts does the work. RocketMQ: DefaultMQPushConsumer.
 
 import { GantryError, is, type Rules } from '../../common/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
@@ -17,45 +17,42 @@ import { markListener } from './own-listener.ts';
 import type { PopLimits } from './pop-service.ts';
 import { PushMember } from './push-member.ts';
 
-/** Handles one message. Returning acknowledges it. Throwing, or a rejection, has it tried again. */
+/** Handles one message. If it returns, the message counts as consumed. If it throws or rejects, the message is tried again. */
 export type MessageHandler<Context = ConsumeContext> = (message: ReceivedMessage, context: Context) => unknown;
 
 /** Settings of a PushConsumer. It needs exactly one of `handler`, `orderlyHandler`, `listener` and `orderlyListener`. */
 export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLimits, TraceOptions {
   /** The consumer group. All members must subscribe to the same topics and tags. */
   group: string;
-  /** Called for each message, many calls at once. */
+  /** This function is called for each message. Many calls run at once. */
   handler?: MessageHandler;
-  /** Like `handler`, and otherwise as `orderlyListener`. */
+  /** This function is called for the messages of a queue in their order, one at a time. A message for which it throws blocks its queue until it succeeds. */
   orderlyHandler?: MessageHandler<OrderlyContext>;
-  /** Called for each message or batch, many calls at once. It answers with a status. */
+  /** This function is called for each message or batch, and returns a status. Many calls run at once. */
   listener?: MessageListener;
-  /**
-   * Called for the messages of a queue in their order, one call at a time. A failed message blocks its queue until it succeeds.
-   */
+  /** This function is called for the messages of a queue in their order, one call at a time, and returns a status. A failed message blocks its queue until it succeeds. */
   orderlyListener?: OrderlyListener;
-  /** CLUSTERING (default): the members share the messages. BROADCASTING: each member gets all, and there are no retries. */
+  /** With CLUSTERING, the default, the members share the messages. With BROADCASTING, each member gets all of them, and there are no retries. */
   messageModel?: MessageModel;
   /**
-   * False: a broker shares the queues out, and decides whether they are pulled or popped from (`mqadmin setConsumeMode`).
-   * All members of a group should have the same value. Not for ordered or broadcasting consumers. Default true.
+   * If false, a broker shares out the queues, and decides whether they are pulled or popped from (`mqadmin setConsumeMode`). Ordered and broadcasting consumers can't do that. All members of a group should have the same value. The default is true.
    */
   clientRebalance?: boolean;
-  /** Where the group begins in a queue without a saved offset. Default CONSUME_FROM_LAST_OFFSET. */
+  /** Says where the group begins in a queue for which it has no saved offset. Default CONSUME_FROM_LAST_OFFSET. */
   consumeFromWhere?: ConsumeFromWhere;
-  /** For CONSUME_FROM_TIMESTAMP: ms since the Unix epoch. Default: half an hour before the consumer was made. */
+  /** With CONSUME_FROM_TIMESTAMP, the group begins at this time, in ms since the Unix epoch. The default is half an hour before the consumer was created. */
   consumeTimestamp?: number;
-  /** Listener calls at once; with `orderlyListener` at most one for each queue. Default 20. */
+  /** At most this many calls run at once. An ordered consumer runs at most one for each queue. The default is 20. */
   concurrency?: number;
-  /** Most messages of one listener call. Default 1. */
+  /** One call of a listener gets at most this many messages. The default is 1. */
   consumeMessageBatchMaxSize?: number;
-  /** Tries before a message becomes a dead letter. Default -1: 16, with `orderlyListener` no limit. */
+  /** A failed message is tried again this often before it becomes a dead letter. The default, -1, means 16, or no limit for an ordered consumer. */
   maxReconsumeTimes?: number;
-  /** With `orderlyListener`: ms until a failed message is tried again, 10 to 30000. Default 1000. */
+  /** An ordered consumer tries a failed message again after this many ms, from 10 to 30000. The default is 1000. */
   suspendCurrentQueueTimeMillis?: number;
-  /** Minutes after which a message is tried again although its listener still runs. Default 15. Not with `orderlyListener`. */
+  /** A message is tried again after this many minutes, even if its listener still runs. Ordered consumers ignore this. The default is 15. */
   consumeTimeoutMinutes?: number;
-  /** Ms that `close` waits for running listeners. Default 10000. */
+  /** `close` waits at most this many ms for running listeners. The default is 10000. */
   closeTimeoutMs?: number;
 }
 
@@ -136,13 +133,13 @@ export class PushConsumer extends Closable {
     this.#member.subscribeSoon(topic, expression);
   }
 
-  /** Stops to consume a topic. */
+  /** Stops consuming a topic. */
   unsubscribe(topic: string): void {
     void this.#member.unsubscribe(topic);
   }
 
   /**
-   * Starts to consume. Resolves after the queues were shared out for the first time. Brokers that are away then are found later.
+   * Starts consuming. Resolves after the queues were shared out for the first time. Brokers that are away then are found later.
    * @throws GantryError CLIENT_STATE when started before, or when the instance has a consumer of this group already;
    * BrokerError when a broker refuses an SQL92 expression
    */
@@ -152,7 +149,7 @@ export class PushConsumer extends Closable {
     await this.#member.start();
   }
 
-  /** Stops to pull. Messages that were pulled before are still consumed. */
+  /** Stops pulling. Messages that were pulled before are still consumed. */
   pause(): void {
     this.#member.setPaused(true);
   }

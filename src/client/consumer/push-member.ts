@@ -1,4 +1,4 @@
-// RocketMQ: DefaultMQPushConsumerImpl. The way of a message:
+// Does the work behind a PushConsumer. RocketMQ calls this DefaultMQPushConsumerImpl. A message goes this way:
 //
 //   Rebalancer takes the queue -> PullLoop -> ProcessQueue -> ConsumeService or OrderlyService -> listener -> OffsetStore
 //
@@ -28,17 +28,16 @@ import { QueueMember } from './queue-member.ts';
 import { deadLetterTopic, SendBack } from './send-back.ts';
 
 const MINUTE_MS = 60_000;
-/** RocketMQ: DefaultMQPushConsumerImpl.BROKER_SUSPEND_MAX_TIME_MILLIS. */
+/** A broker may hold a pull for this long. RocketMQ calls this BROKER_SUSPEND_MAX_TIME_MILLIS. */
 const SUSPEND_MS = 15_000;
-/** In RocketMQ -1 means this for a concurrent consumer. */
+/** As in RocketMQ, a `maxReconsumeTimes` of -1 means this for a concurrent consumer. */
 const DEFAULT_MAX_RECONSUME_TIMES = 16;
-/** And this for an ordered one. */
+/** For an ordered consumer, -1 means this. */
 const ENDLESS_RECONSUME_TIMES = 0x7fff_ffff;
 const DEFAULT_SUSPEND_MS = 1000;
-/** How long a rebalance waits for the listener of a queue that is given away. RocketMQ: tryRemoveOrderMessageQueue. */
+/** A rebalance waits this long for the listener of a queue that is given away. */
 const RELEASE_WAIT_MS = 500;
 
-/** The working half of a PushConsumer. */
 export class PushMember extends QueueMember {
   readonly #clock: Clock;
   readonly #concurrency: number;
@@ -47,7 +46,7 @@ export class PushMember extends QueueMember {
   /** Either this or #orderly is set. */
   readonly #consume: ConsumeService | undefined;
   readonly #orderly: OrderlyService | undefined;
-  /** Only with clientRebalance=false, together with #consume. */
+  /** It exists only with clientRebalance=false, and then together with #consume. */
   readonly #pop: PopService | undefined;
   readonly #trace: MessageTrace | undefined;
   #paused = false;
@@ -297,7 +296,7 @@ export class PushMember extends QueueMember {
 
   /**
    * Returns whether the lock of a queue may be given up: not while its listener runs.
-   * RocketMQ: gives it up after 20 s in any case. Here it is not renewed and so expires at the broker.
+   * Unlike RocketMQ, we don't give it up after 20 s regardless. It is no longer renewed, and so expires at the broker.
    */
   async #releaseInOrder(orderly: OrderlyService, taken: ProcessQueue): Promise<boolean> {
     if (!taken.busy) return true;
@@ -334,7 +333,7 @@ export class PushMember extends QueueMember {
 
 /**
  * The topic that a dead letter was first sent to, which is the one that listeners know.
- * RocketMQ: the listener sees the dead letter topic.
+ * Unlike RocketMQ, we don't show a listener the dead letter topic.
  */
 function topicOfDeadLetter({ topic, properties }: StoredMessage, group: string): string | undefined {
   if (topic !== deadLetterTopic(group)) return undefined;

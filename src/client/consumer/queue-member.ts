@@ -1,4 +1,4 @@
-// What push and pull consumers share: queues, pull loops and offsets.
+// Holds what push and pull consumers have in common: queues, pull loops and offsets.
 
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumeFromWhere, MessageModel } from '../connection/heartbeat.ts';
@@ -20,7 +20,7 @@ export interface QueueMemberOptions extends PullLimits {
   messageModel?: MessageModel;
   /** Default CONSUME_FROM_LAST_OFFSET. */
   consumeFromWhere?: ConsumeFromWhere;
-  /** Ms since the Unix epoch. Default: half an hour ago. */
+  /** The time for CONSUME_FROM_TIMESTAMP, in ms since the Unix epoch. The default is half an hour ago. */
   consumeTimestamp?: number;
 }
 
@@ -76,7 +76,7 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
     void this.#pullLoop.run(taken);
   }
 
-  /** RocketMQ: keeps the old offset and so skips the first messages of a topic that was deleted and created again. */
+  /** Unlike RocketMQ, we drop the old offset. It would skip the first messages of a topic that was deleted and created again. */
   startOver(taken: ProcessQueue): void {
     this.store.remove(taken.queue);
     this.rebalancer.restart(taken, 0);

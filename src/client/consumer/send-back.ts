@@ -16,7 +16,7 @@ import { SendKernel } from '../producer/send-kernel.ts';
 const TIMEOUT_MS = 5000;
 /** These bits say how the body is compressed. A copy keeps no others. */
 const KEPT_FLAGS = SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK;
-/** Set by this client when it received the message. RocketMQ: copies keep them. */
+/** This client has set these properties when it received the message. Unlike in RocketMQ, copies don't keep them. */
 const NOTED_HERE = [PropertyName.MIN_OFFSET, PropertyName.MAX_OFFSET, PropertyName.CONSUME_START_TIME];
 const UNKNOWN_HOST_PREFIX = '0.0.0.0:';
 
@@ -40,7 +40,7 @@ export class SendBack {
 
   /**
    * If the broker refuses, a copy is sent to the retry topic instead.
-   * `delayLevel` 0: the broker chooses. -1: it becomes a dead letter.
+   * With a `delayLevel` of 0 the broker chooses the delay. With -1 the message becomes a dead letter.
    * @throws GantryError when the copy could not be sent either.
    */
   async sendBack(message: ReceivedMessage, delayLevel: number): Promise<void> {

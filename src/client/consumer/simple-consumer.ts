@@ -1,4 +1,4 @@
-// What programs see of the simple consumer; simple-member.ts does the work.
+// This is the public side of the simple consumer; simple-member.ts does the work.
 // It is the SimpleConsumer of RocketMQ 5, over the remoting protocol.
 
 import { checkArgument, checkFields, is, isRecord, type Rules } from '../../common/index.ts';
@@ -14,25 +14,25 @@ import { SimpleMember } from './simple-member.ts';
 export interface SimpleConsumerOptions extends ClosableOptions {
   /** The consumer group: each message goes to one of its members. */
   group: string;
-  /** Ms that `receive` waits for the first message. Default 15000. */
+  /** `receive` waits this many ms for the first message. The default is 15000. */
   awaitDurationMs?: number;
-  /** Ms that a received message stays invisible to the group, unless `receive` says otherwise. Default 60000. */
+  /** A received message stays invisible to the group for this many ms, unless `receive` says otherwise. The default is 60000. */
   invisibleDurationMs?: number;
-  /** Where the group begins in a queue that it has never read. Default CONSUME_FROM_LAST_OFFSET: after the last message. */
+  /** Says where the group begins in a queue that it has never read. The default, CONSUME_FROM_LAST_OFFSET, is after the last message. */
   consumeFromWhere?: 'CONSUME_FROM_LAST_OFFSET' | 'CONSUME_FROM_FIRST_OFFSET';
   /**
-   * True: messages of a queue come in order, and only after all earlier ones of it are acknowledged or visible again.
+   * If true, the messages of a queue come in order, and only after all earlier ones of it are acknowledged or visible again.
    * All members of a group should have the same value. Default false.
    */
   fifo?: boolean;
 }
 
 export interface ReceiveOptions extends Abortable {
-  /** Most messages that are taken from the broker at once, 1 to 32. Default 16. */
+  /** At most this many messages are taken from the broker at once, from 1 to 32. The default is 16. */
   maxMessages?: number | undefined;
-  /** Default: that of the consumer. */
+  /** The messages stay invisible to the group for this many ms. The default is the consumer's option of this name. */
   invisibleDurationMs?: number | undefined;
-  /** Default: that of the consumer. */
+  /** The call waits this many ms for the first message. The default is the consumer's option of this name. */
   awaitDurationMs?: number | undefined;
 }
 
@@ -110,7 +110,7 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Stops to receive from a topic. Messages that were received can still be acknowledged.
+   * Stops receiving from a topic. Messages that were received can still be acknowledged.
    *
    * @example
    * await consumer.unsubscribe('orders');
@@ -130,7 +130,7 @@ export class SimpleConsumer extends Closable {
    * const messages = await consumer.receive(32, 30_000);
    */
   receive(maxMessages?: number, invisibleDurationMs?: number, awaitDurationMs?: number): Promise<ReceivedMessage[]>;
-  /** The same with named arguments. Messages that arrive after an abort are given back to the broker. */
+  /** Receives messages, with named arguments. Messages that arrive after an abort are given back to the broker. */
   receive(options: ReceiveOptions): Promise<ReceivedMessage[]>;
   async receive(
     first?: ReceiveOptions | number,
@@ -146,7 +146,7 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. The loop outlives
+   * Yields messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. The loop outlives
    * brokers that are away. When it is left, messages that were taken from the broker and not handed out are given back.
    * @throws GantryError CLIENT_STATE (not started, or no topic), CONFIG_VALUE; BrokerError when a broker refuses for good
    *
@@ -159,7 +159,7 @@ export class SimpleConsumer extends Closable {
     );
   }
 
-  /** As `messages`. */
+  /** Lets `for await` loop over the consumer, as over `messages()`. */
   [Symbol.asyncIterator](): AsyncGenerator<ReceivedMessage, void, undefined> {
     return this.messages();
   }

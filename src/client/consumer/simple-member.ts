@@ -13,11 +13,11 @@ import type { ReceiveOptions, SimpleConsumerOptions } from './simple-consumer.ts
 
 const DEFAULT_AWAIT_MS = 15_000;
 const DEFAULT_INVISIBLE_MS = 60_000;
-/** With several topics or brokers, how long to wait at one before the next one's turn. */
+/** With several topics or brokers, a receive waits this long at one before it turns to the next. */
 const TURN_MS = 1000;
 const RETRY_MS = 1000;
 const DEFAULT_MESSAGES = 16;
-/** Refusals that a later try may not meet. */
+/** These refusals may pass, so a later try is worthwhile. */
 const PASSING_CODES = [
   ResponseCode.SYSTEM_ERROR,
   ResponseCode.SYSTEM_BUSY,
@@ -26,7 +26,7 @@ const PASSING_CODES = [
   ResponseCode.TOPIC_NOT_EXIST,
 ];
 
-/** The working half of a SimpleConsumer. */
+/** Does the work behind a SimpleConsumer. */
 export class SimpleMember extends Member {
   readonly #clock: Clock;
   readonly #kernel: PopKernel;
@@ -208,12 +208,12 @@ export class SimpleMember extends Member {
     });
   }
 
-  /** Makes messages visible again that the program never got. Never rejects: without it they come after their invisible time. */
+  /** Makes messages visible again that the program never got. If that fails, they come back after their invisible time. */
   async #giveBack(messages: readonly ReceivedMessage[]): Promise<void> {
     if (this.isRunning()) await Promise.allSettled(messages.map((message) => this.#kernel.giveBack(message)));
   }
 
-  /** The messages up to the first whose invisible time could not be started anew. The others come again by themselves. */
+  /** Starts the invisible time of the messages anew, and returns those before the first failure. The others come again by themselves. */
   async #renewed(messages: ReceivedMessage[], invisibleMs: number): Promise<ReceivedMessage[]> {
     const results = await Promise.allSettled(
       messages.map((message) => this.#kernel.changeInvisibleTime(message, invisibleMs)),
@@ -226,7 +226,7 @@ export class SimpleMember extends Member {
     return new GantryError('NO_ROUTE', `no route to ${this.subscriptions.topics().join(', ')} is known`);
   }
 
-  /** Each topic at each of its brokers. */
+  /** Returns one target for each topic at each of its brokers. */
   async #targets(refresh: boolean): Promise<MessageQueue[]> {
     const targets: MessageQueue[] = [];
     for (const topic of this.subscriptions.topics()) {

@@ -1,4 +1,4 @@
-// The topics of one consumer. Each change gets a new version.
+// Holds the topics of one consumer. Each change gets a new version.
 // Brokers refuse pulls with a version that no heartbeat has brought yet, so pulls carry the last one that was announced.
 
 import type { Clock } from '../../common/index.ts';
@@ -32,7 +32,7 @@ export class Subscriptions {
     return data === undefined ? undefined : { ...data, subVersion: this.#announced.get(topic) ?? 0 };
   }
 
-  /** `tell` sends the heartbeats. After it the versions of now count as announced. */
+  /** `tell` sends the heartbeats. When it is done, the current versions count as announced. */
   async announce(tell: () => Promise<void>): Promise<void> {
     const versions = this.list().map((data) => [data.topic, data.subVersion] as const);
     await tell();

@@ -27,13 +27,13 @@ import { type MessageQueue, queueText } from '../message/queues.ts';
 import { type SubscriptionData, wantsTag } from '../message/subscription.ts';
 import { unwrap } from './pull-kernel.ts';
 
-/** Queue id for a pop from any queue of the broker. */
+/** This queue id makes a pop take from any queue of the broker. */
 export const ANY_QUEUE = -1;
-/** RocketMQ: PROPERTY_FIRST_POP_TIME. */
+/** RocketMQ calls this property PROPERTY_FIRST_POP_TIME. */
 const FIRST_POP_TIME = '1ST_POP_TIME';
-/** Ms for the answer after the broker has stopped to wait for messages. RocketMQ: PullAPIWrapper#popAsync. */
+/** The answer may take this long after the broker has stopped waiting for messages. */
 const ANSWER_MS = 10_000;
-/** A broker says this, without looking at its queues, of a pop whose wait ended over half a second ago by its own clock. */
+/** A broker answers with this text, without looking at its queues, if by its own clock the pop's wait ended over half a second ago. */
 const TOO_LATE = 'timeout too much';
 /** A pop that doesn't wait may claim any time of birth. With one this far ahead, no broker finds it too old. */
 const NEVER_LATE_MS = 365 * 24 * 3_600_000;
@@ -58,7 +58,7 @@ export interface PopResult {
 
 export interface PopRequest {
   group: string;
-  /** Queue id ANY_QUEUE: any queue of the topic on this broker. */
+  /** With the queue id ANY_QUEUE, the pop takes from any queue of the topic on this broker. */
   queue: MessageQueue;
   subscription: SubscriptionData;
   maxMessages: number;
@@ -66,9 +66,9 @@ export interface PopRequest {
   invisibleMs: number;
   /** Ms that the broker may wait for messages. */
   pollMs: number;
-  /** Where a group without an offset begins: 0 at the first message, 1 after the last one. */
+  /** Says where a group without an offset begins: 0 at the first message, 1 after the last one. */
   initMode: 0 | 1;
-  /** Pop nothing from a queue that still has invisible messages. */
+  /** If true, nothing is popped from a queue that still has invisible messages. */
   inOrder: boolean;
 }
 
@@ -238,7 +238,7 @@ class PopAnswer {
   readonly #reviveQueueId: number;
   readonly #starts: ReadonlyMap<string, number>;
   readonly #counts: ReadonlyMap<string, number>;
-  /** Messages without a handle. */
+  /** Counts the messages for which the header gives no handle. */
   withoutHandle = 0;
 
   constructor({ ext }: RemotingResponse, request: PopRequest) {
@@ -297,7 +297,7 @@ function handleOf({ receiptHandle, msgId }: ReceivedMessage): Handle {
   return { ...handle, queueOffset };
 }
 
-/** Acknowledgements for one broker, one entry for each pop. */
+/** Collects the acknowledgements for one broker, with one entry for each pop. */
 class BatchAcks {
   readonly #group: string;
   readonly #pops = new Map<string, BatchAck>();

@@ -1,8 +1,8 @@
-// The messages of one queue that are pulled and not consumed yet.
+// Holds the messages of one queue that are pulled and not consumed yet.
 // The lowest of their offsets is saved, since a restart must begin there.
 // RocketMQ: ProcessQueue.
 //
-//   Pulled 10 to 14, consumed 11 and 13: held are 10, 12 and 14. Then `remove(10)` returns 12.
+// For example, offsets 10 to 14 are pulled, and 11 and 13 are consumed. The queue then holds 10, 12 and 14, and removing 10 returns 12 as the offset to save.
 
 import { assert, type Clock, type Logger } from '../../common/index.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -10,7 +10,7 @@ import type { MessageQueue } from '../message/queues.ts';
 
 interface Held {
   message: ReceivedMessage;
-  /** Wall clock time when the listener got the message, 0 before. */
+  /** The time by the wall clock at which the listener got the message, or 0 until then. */
   startedAt: number;
 }
 
@@ -24,16 +24,16 @@ export class ProcessQueue {
   lastPullAt: number;
   /** Wall clock time. */
   lastConsumeAt: number;
-  /** The queue's next offset at the time of the last pull, 0 before. */
+  /** The queue's next offset at the time of the last pull, or 0 before the first pull. */
   brokerMaxOffset = 0;
-  /** For ordered consumers: whether the broker holds a lock for us, and the monotonic time when it last said so. */
+  /** For ordered consumers, these say whether the broker holds a lock for us, and the monotonic time at which it last said so. */
   locked = false;
   lastLockAt = 0;
-  /** How often the lock could not be given up because the listener was running. */
+  /** Counts how often the lock could not be given up because the listener was running. */
   tryUnlockTimes = 0;
-  /** For ordered consumers: the queue waits for its turn or has it. */
+  /** For ordered consumers, this is true while the queue waits for its turn or has it. */
   scheduled = false;
-  /** For ordered consumers: the listener is running. */
+  /** For ordered consumers, this is true while the listener runs. */
   busy = false;
   /** Called when `busy` ends. */
   whenIdle: (() => void) | undefined;
@@ -53,12 +53,12 @@ export class ProcessQueue {
     this.lastConsumeAt = clock.now();
   }
 
-  /** Number of messages. */
+  /** The number of messages. */
   get count(): number {
     return this.#held.size;
   }
 
-  /** Bytes of their bodies. */
+  /** The total size of their bodies, in bytes. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -69,12 +69,12 @@ export class ProcessQueue {
     return -1;
   }
 
-  /** The highest offset that was ever put, -1 before. */
+  /** The highest offset that was ever put, or -1 if none was. */
   get lastOffset(): number {
     return this.#lastOffset;
   }
 
-  /** Difference between the highest and the lowest offset. */
+  /** The difference between the highest and the lowest offset. */
   get span(): number {
     return this.#held.size === 0 ? 0 : this.#lastOffset - this.firstOffset;
   }

@@ -10,18 +10,18 @@ import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { type SubscriptionData, wantsTag } from '../message/subscription.ts';
 
-/** The broker saves `commitOffset`. */
+/** With this flag, the broker saves `commitOffset`. */
 const FLAG_COMMIT = 1;
-/** The broker may wait for a message. */
+/** With this flag, the broker may wait for a message. */
 const FLAG_SUSPEND = 2;
-/** The request carries the subscription, so no heartbeat is needed. */
+/** With this flag, the request carries the subscription, so no heartbeat is needed. */
 const FLAG_SUBSCRIPTION = 4;
 
 export type PullStatus = 'FOUND' | 'NO_NEW_MSG' | 'NO_MATCHED_MSG' | 'OFFSET_ILLEGAL';
 
 export interface PullResult {
   status: PullStatus;
-  /** Where to pull next. */
+  /** The offset of the next pull. */
   nextBeginOffset: number;
   minOffset: number;
   maxOffset: number;
@@ -33,7 +33,7 @@ export interface PullRequest {
   queue: MessageQueue;
   offset: number;
   subscription: SubscriptionData;
-  /** Send the subscription along. */
+  /** If true, the request carries the subscription. */
   withSubscription: boolean;
   /** The broker saves this offset. */
   commitOffset: number | undefined;
@@ -119,7 +119,7 @@ export function readPullResult(
   };
   if (status !== 'FOUND') return result;
   const stored = decodeMessages(response.body);
-  // Only for static topics: the difference between offsets of the logic queue and those in the records.
+  // For a static topic, this is the difference between the offsets of the logic queue and those in the records.
   const delta = Number(response.ext['offsetDelta'] ?? 0);
   if (!Number.isSafeInteger(delta)) throw new GantryError('HEADER', `bad offsetDelta for ${queueText(request.queue)}`);
   const minOffset = String(result.minOffset);
@@ -139,7 +139,7 @@ export function readPullResult(
     }
   }
   if (bytes < response.body.length) {
-    // RocketMQ: skips the rest of such an answer silently. Here the next pull starts after the last message that could be read.
+    // Unlike RocketMQ, we don't skip the rest of such an answer in silence. The next pull starts after the last message that could be read.
     const last = stored[stored.length - 1];
     if (last !== undefined) result.nextBeginOffset = last.queueOffset + delta + 1;
     logger.error(

@@ -16,13 +16,13 @@ import type { ProcessQueue } from './process-queue.ts';
 import { PullKernel, type PullResult } from './pull-kernel.ts';
 
 export interface PullLimits {
-  /** Most messages of one pull. Default 32. */
+  /** One pull takes at most this many messages. The default is 32. */
   pullBatchSize?: number;
   /** A queue is not pulled from while more than this many of its messages are not consumed. Default 1000. */
   pullThresholdForQueue?: number;
-  /** The same limit in MiB of bodies. Default 100. */
+  /** A queue is not pulled from while its unconsumed bodies take more than this many MiB. The default is 100. */
   pullThresholdSizeForQueue?: number;
-  /** The same limit for the difference between their highest and lowest offset. Default 2000. */
+  /** A queue is not pulled from while its highest and lowest unconsumed offsets are further apart than this. The default is 2000. */
   consumeConcurrentlyMaxSpan?: number;
 }
 
@@ -35,7 +35,7 @@ export const PULL_RULES: Rules<PullLimits> = {
 };
 
 export interface PullManner {
-  /** Send the subscription along with each pull. */
+  /** If true, each pull carries the subscription. */
   withSubscription: boolean;
   /** Ms that a broker may hold a pull until a message comes. */
   suspendMs: number;
@@ -159,7 +159,7 @@ export class PullLoop {
 
   async #failed(error: unknown, taken: ProcessQueue, changes: number): Promise<void> {
     if (isResponse(error, ResponseCode.FLOW_CONTROL)) return this.#waiter.sleep(BROKER_FLOW_CONTROL_MS);
-    // The same text for all queues of a broker, so that it is logged once.
+    // The text is the same for all queues of a broker, so that it is logged once.
     const text = `${this.#owner.group}: ${errorText(error)}`;
     this.#client.repeated.warn(text, text);
     // The broker does not know the group or its newest subscription.
@@ -206,7 +206,7 @@ export class PullLoop {
   }
 }
 
-/** The broker names another offset although the queue has the one that was asked for. */
+/** Returns whether the broker names another offset although the queue has the one that was asked for. */
 function wasReset(taken: ProcessQueue, { status, minOffset, maxOffset }: PullResult): boolean {
   return status === 'OFFSET_ILLEGAL' && minOffset <= taken.nextOffset && taken.nextOffset <= maxOffset;
 }

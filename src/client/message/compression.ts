@@ -10,7 +10,7 @@ import { decodeZstd } from './zstd.ts';
 
 const deflate = promisify(zlib.deflate);
 
-/** RocketMQ: DefaultMQProducer.compressLevel. */
+/** As in RocketMQ, bodies are compressed at this level. */
 const LEVEL = 5;
 /** Smaller bodies are compressed faster on the event loop than in the thread pool. */
 const ASYNC_FROM = 65_536;
@@ -30,7 +30,7 @@ type ZstdDecompress = (body: Uint8Array, options: { maxOutputLength: number }) =
 const zstdDecompress = (zlib as unknown as { zstdDecompressSync?: ZstdDecompress }).zstdDecompressSync;
 
 /**
- * The body as the producer handed it in. Bodies that are not compressed come back as they are.
+ * Decompresses a stored body. Bodies that are not compressed come back as they are.
  * @throws GantryError MESSAGE for unknown kinds and for damaged bytes.
  */
 export function decompressBody(body: Uint8Array, sysFlag: number, maxBytes: number = MAX_INFLATED_BYTES): Uint8Array {

@@ -1,5 +1,5 @@
 // Turns a Message into what a send request carries.
-// The fields of its header have short names (RocketMQ: SendMessageRequestHeaderV2):
+// As in RocketMQ's SendMessageRequestHeaderV2, the fields of its header have short names:
 //
 //   a producerGroup | b topic | c defaultTopic | d defaultTopicQueueNums | e queueId | f sysFlag | g bornTimestamp | h flag
 //   i properties | j reconsumeTimes | k unitMode | l maxReconsumeTimes | m batch | n brokerName
@@ -24,23 +24,23 @@ import { checkPropertyText, checkSendTopic, checkUserProperty, QUEUE } from './v
 /** A message or a batch, encoded once for all tries to send it. */
 export interface EncodedMessage {
   topic: string;
-  /** UNIQ_KEY. For a batch: those of all messages, with commas. */
+  /** The UNIQ_KEY of the message. A batch has those of all its messages, separated by commas. */
   msgId: string;
   body: Uint8Array;
   sysFlag: number;
   flag: number;
-  /** Property text of the header. */
+  /** The properties, as the text that the header carries. */
   properties: string;
   batch: boolean;
-  /** A reply, which the broker pushes to the client that asked. */
+  /** True for a reply, which the broker pushes to the client that asked. */
   reply: boolean;
-  /** Only set when a consumer sends a message back. */
+  /** It is set only when a consumer sends a message back. */
   reconsumeTimes: number;
   maxReconsumeTimes: number | undefined;
 }
 
 export interface EncodeLimits {
-  /** Most body bytes, before compression. */
+  /** A body may have at most this many bytes before compression. */
   maxMessageSize: number;
   /** Bodies of at least this many bytes are compressed. */
   compressOverBytes: number;
@@ -49,7 +49,7 @@ export interface EncodeLimits {
 /** What the client adds to messages of transactions and to requests. */
 export interface SystemFields {
   properties: Readonly<Record<string, string>>;
-  /** Bits of the sysFlag. */
+  /** These bits are added to the sysFlag. */
   sysFlag?: number;
   reply?: boolean;
 }
@@ -175,7 +175,7 @@ export async function encodeChecked(
 }
 
 /**
- * All messages of a batch have one topic, no delay and the same waitStoreMsgOK. Together they have at most maxMessageSize bytes.
+ * Encodes a batch. All messages of a batch have one topic, no delay and the same waitStoreMsgOK. Together they have at most maxMessageSize bytes.
  * They are never compressed. @throws GantryError MESSAGE
  */
 export function encodeBatchMessage(
@@ -239,7 +239,7 @@ export interface SendHeaderInput {
   bornTimestamp: number;
 }
 
-/** Header fields of SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320). */
+/** Returns the header fields of SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320). */
 export function sendHeader(message: EncodedMessage, input: SendHeaderInput): ExtFields {
   checkArgument('message', message, is.object);
   checkArgument('queue', input?.queue, QUEUE);

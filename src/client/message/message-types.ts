@@ -1,4 +1,4 @@
-// The message that a program sends, the result of a send, and the message that a consumer receives.
+// Defines the message that a program sends, the result of a send, and the message that a consumer receives.
 
 import { isUtf8 } from 'node:buffer';
 import { checkArgument, errorText, GantryError, is, type Rule } from '../../common/index.ts';
@@ -10,23 +10,23 @@ import { runInTraceContext } from './trace-context.ts';
 /** A message to send. */
 export interface Message {
   topic: string;
-  /** At least one byte. A string is sent as UTF-8. */
+  /** The body needs at least one byte. A string is sent as UTF-8. */
   body: Uint8Array | string;
-  /** One tag. Consumers can filter by it. */
+  /** A message has at most one tag. Consumers can filter by it. */
   tags?: string;
-  /** Keys to find the message by later. A key may not contain a blank. */
+  /** The message can be found by these keys later. A key may not contain a blank. */
   keys?: string | readonly string[];
   /** The application's own properties. Names that RocketMQ reserves are refused. */
   properties?: Readonly<Record<string, string>>;
   /** A number for the application's own use. Default 0. */
   flag?: number;
-  /** Level of the broker's delays, from 1 on: 1s 5s 10s 30s 1m 2m ... 10m 20m 30m 1h 2h. Give at most one of the four delays. */
+  /** Delays the message by one of the broker's levels, counted from 1: 1s 5s 10s 30s 1m 2m ... 10m 20m 30m 1h 2h. Give at most one of `delayLevel`, `delayMs`, `delaySeconds` and `deliverAt`. */
   delayLevel?: number;
-  /** Deliver after this many milliseconds (RocketMQ 5 brokers with a timer). */
+  /** Delays the message by this many ms. It needs a RocketMQ 5 broker with a timer. */
   delayMs?: number;
-  /** The same in whole seconds. */
+  /** Delays the message by this many whole seconds. It needs a RocketMQ 5 broker with a timer. */
   delaySeconds?: number;
-  /** Deliver at this time, in ms since the Unix epoch (RocketMQ 5 brokers with a timer). */
+  /** Delivers the message at this time, in ms since the Unix epoch. It needs a RocketMQ 5 broker with a timer. */
   deliverAt?: number;
   /**
    * Messages with the same sharding key go to the same queue, also those of Java producers.
@@ -34,30 +34,30 @@ export interface Message {
    */
   shardingKey?: string;
   /**
-   * From 0 on; higher comes first. Needs a RocketMQ 5.5 broker, a topic of the type PRIORITY and a group that pops.
+   * Messages with a higher priority come first, and the lowest is 0. It needs a RocketMQ 5.5 broker, a topic of the type PRIORITY and a group that pops.
    * It chooses the queue, so it has no effect together with a delay or a sharding key.
    */
   priority?: number;
-  /** False: the broker may answer before the message is flushed or replicated. Default true. */
+  /** If false, the broker may answer before the message is flushed or replicated. Default true. */
   waitStoreMsgOK?: boolean;
 }
 
-/** All but SEND_OK mean: stored, but not yet as safely as the broker is configured to. */
+/** Every status but SEND_OK means that the message is stored, but not yet as safely as the broker's settings ask. */
 export type SendStatus = 'SEND_OK' | 'FLUSH_DISK_TIMEOUT' | 'FLUSH_SLAVE_TIMEOUT' | 'SLAVE_NOT_AVAILABLE';
 
-/** Where a message went. */
+/** Says where a message was stored. */
 export interface SendResult {
   status: SendStatus;
-  /** The id that the client gave it (UNIQ_KEY). Log this one. For a batch: all ids, with commas. */
+  /** The id that the client gave the message (UNIQ_KEY). This is the one to log. A batch has all its ids here, separated by commas. */
   msgId: string;
-  /** The id that the broker gave it, made of its address and the position in its log. For a batch: all ids, with commas. */
+  /** The id that the broker gave the message, made of its address and the position in its log. A batch has all its ids here, separated by commas. */
   offsetMsgId: string;
   queue: MessageQueue;
-  /** Position in the queue. For a batch: that of the first message. For a delayed message: that in the broker's delay topic. */
+  /** The position in the queue. For a batch it is that of the first message, and for a delayed message that in the broker's delay topic. */
   queueOffset: number;
   /** The broker's name for the transaction of a half message. */
   transactionId: string | undefined;
-  /** Only for timer messages: takes the message back with `Producer.recall`. */
+  /** A timer message has this handle, with which `Producer.recall` takes it back. */
   recallHandle: string | undefined;
 }
 
@@ -65,7 +65,7 @@ export interface ReceivedFrom {
   queue: MessageQueue;
   /** The topic to show for a message from a retry topic. */
   topic?: string;
-  /** Only for popped messages. */
+  /** Only popped messages have a handle and a time at which they become visible again. */
   handle?: string;
   visibleAt?: number;
 }
@@ -95,9 +95,9 @@ export interface MessageJson
   > {
   /** The body, if it is UTF-8 text. */
   body?: string;
-  /** The body, if it is not. */
+  /** The body in Base64, if it is not UTF-8 text. */
   bodyBase64?: string;
-  /** Why there is neither: the body cannot be decompressed. */
+  /** Says why the body cannot be decompressed. `body` and `bodyBase64` are missing then. */
   bodyError?: string;
   properties: Record<string, string>;
 }
@@ -109,7 +109,7 @@ export class ReceivedMessage {
   /** The queue that it was read from. */
   readonly queue: MessageQueue;
   readonly queueOffset: number;
-  /** Start of the record in the broker's CommitLog. */
+  /** The position of the record in the broker's CommitLog. */
   readonly physicalOffset: number;
   /** The id that the producer gave it (UNIQ_KEY), or the broker's if there is none. */
   readonly msgId: string;
@@ -124,12 +124,12 @@ export class ReceivedMessage {
   readonly flag: number;
   readonly sysFlag: number;
   readonly bornTimestamp: number;
-  /** `ip:port` of the producer. */
+  /** The `ip:port` of the producer. */
   readonly bornHost: string;
   readonly storeTimestamp: number;
-  /** `ip:port` of the broker. */
+  /** The `ip:port` of the broker. */
   readonly storeHost: string;
-  /** Bytes of the record in the broker. */
+  /** The size of the record in the broker's log, in bytes. */
   readonly storeSize: number;
   /** The body as it was stored, perhaps compressed. */
   readonly storedBody: Uint8Array;
@@ -166,17 +166,17 @@ export class ReceivedMessage {
     if ((stored.sysFlag & SysFlag.COMPRESSED) === 0) this.#body = stored.body;
   }
 
-  /** How often consuming it has failed. */
+  /** Says how often consuming this message has failed. */
   get reconsumeTimes(): number {
     return this.#reconsumeTimes;
   }
 
-  /** Acknowledges a popped message (POP_CK). It changes with the invisible time. */
+  /** A popped message is acknowledged with this handle (POP_CK). It changes whenever the invisible time is changed. */
   get receiptHandle(): string | undefined {
     return this.#receiptHandle;
   }
 
-  /** When a popped message is delivered again unless it is acknowledged: ms since the Unix epoch, by the broker's clock. */
+  /** A popped message is delivered again at this time unless it is acknowledged. The time is in ms since the Unix epoch, by the broker's clock. */
   get visibleAt(): number | undefined {
     return this.#visibleAt;
   }
@@ -196,7 +196,7 @@ export class ReceivedMessage {
     return Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('utf8');
   }
 
-  /** The value of a body that is JSON. `T` is taken on trust. @throws GantryError JSON; as `body` */
+  /** Parses the body as JSON. The type `T` is not checked. @throws GantryError JSON; as `body` */
   json<T = unknown>(): T {
     const text = this.text();
     try {
@@ -230,13 +230,13 @@ export class ReceivedMessage {
     return runInTraceContext(this.properties, checkArgument('work', work, is.function));
   }
 
-  /** @internal The message has a new handle. */
+  /** @internal Gives the message a new handle. */
   renew(receiptHandle: string, visibleAt: number): void {
     this.#receiptHandle = receiptHandle;
     this.#visibleAt = visibleAt;
   }
 
-  /** @internal A listener is given the message. */
+  /** @internal Notes that a listener is given the message. */
   consumeStarts(now: number): void {
     (this.properties as Map<string, string>).set(PropertyName.CONSUME_START_TIME, String(now));
   }
@@ -255,7 +255,7 @@ export class ReceivedMessage {
   }
 }
 
-/** @internal The JSON of a received message passes too. */
+/** @internal Accepts a received message, or its JSON. */
 export const RECEIVED: Rule = {
   allowed: 'a message that a consumer has received',
   passes: (value) =>
@@ -263,5 +263,5 @@ export const RECEIVED: Rule = {
     typeof (value as ReceivedMessage).topic === 'string',
 };
 
-/** @internal A copy doesn't pass. */
+/** @internal Accepts a received message, but no copy of one. */
 export const RECEIVED_ITSELF: Rule = { ...RECEIVED, passes: is.having('', 'renew').passes };

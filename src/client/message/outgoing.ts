@@ -18,20 +18,20 @@ import { decompressBody } from './compression.ts';
 import type { Message } from './message-types.ts';
 import { activeTraceContext } from './trace-context.ts';
 
-/** All that a message to send may have besides its topic. Exactly one of `body`, `json` and `bodyBase64` is needed. */
+/** Holds the fields of a message to send, without its topic. Exactly one of `body`, `json` and `bodyBase64` is needed. */
 export interface MessageContent extends Partial<Omit<Message, 'topic' | 'tags' | 'properties' | 'deliverAt'>> {
   /** A value to send as JSON text. `ReceivedMessage.json` reads it. */
   json?: unknown;
   /** The body in Base64, as `JSON.stringify` writes a received message whose body is not text. */
   bodyBase64?: string;
-  /** One tag. Consumers can filter by it. */
+  /** A message has at most one tag. Consumers can filter by it. */
   tags?: string | undefined;
   /**
    * The application's own properties. Names that RocketMQ reserves are refused. The properties of a received message may be
    * given; those that RocketMQ added on its way are left out.
    */
   properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string>;
-  /** Deliver at this time: a Date, or ms since the Unix epoch (RocketMQ 5 brokers with a timer). */
+  /** Delivers the message at this time, given as a Date or in ms since the Unix epoch. It needs a RocketMQ 5 broker with a timer. */
   deliverAt?: number | Date;
   /** The official gRPC client's name for `tags`. */
   tag?: string;
@@ -43,7 +43,7 @@ export interface MessageContent extends Partial<Omit<Message, 'topic' | 'tags' |
   messageGroup?: string;
 }
 
-/** What can be sent: a Message, one with `json` instead of a body, or a received message, also after JSON.stringify and JSON.parse. */
+/** A producer can send a Message, one with `json` instead of a body, or a received message, even after JSON.stringify and JSON.parse. */
 export interface OutgoingMessage extends MessageContent {
   topic: string;
 }
@@ -97,7 +97,7 @@ const RULES: Rules<OutgoingMessage> = {
   waitStoreMsgOK: is.boolean,
 };
 
-/** The official gRPC client's names, and ours. */
+/** Pairs the official gRPC client's names with ours. */
 const OTHER_NAMES = [
   ['tag', 'tags'],
   ['delay', 'delayMs'],
@@ -105,10 +105,10 @@ const OTHER_NAMES = [
   ['messageGroup', 'shardingKey'],
 ] as const;
 
-/** Properties that tell of the way of a message. A message that is sent on goes a new way. */
+/** These properties describe an earlier delivery, so a message that is sent on loses them. */
 const DELIVERY_PROPERTIES: ReadonlySet<string> = new Set([...RESERVED_PROPERTIES, ...Object.values(PropertyName)]);
 
-/** The fields of a received message that tell of its way, as it has them itself and as its JSON does. */
+/** These fields of a received message, or of its JSON, describe its delivery and are not sent on. */
 const RECEIVED_FIELDS: ReadonlySet<string> = new Set(
   (
     'queue queueOffset physicalOffset msgId offsetMsgId sysFlag bornTimestamp bornHost storeTimestamp storeHost storeSize ' +
@@ -140,7 +140,7 @@ export function checkMessage(given: OutgoingMessage, warn: Warn): Message {
   return message;
 }
 
-/** What is left of a received message without its way. A spread copy of one lacks `body`, which is a getter. */
+/** Returns a received message without the fields of its delivery. A spread copy of one lacks `body`, which is a getter. */
 function contentOf(received: object): OutgoingMessage {
   const content = Object.fromEntries(Object.entries(received).filter(([name]) => !RECEIVED_FIELDS.has(name)));
   const { storedBody, sysFlag } = received as { storedBody?: unknown; sysFlag?: unknown };

@@ -35,14 +35,14 @@ export function queueEntries(value: JsonValue | undefined): Array<[MessageQueue,
   return entries;
 }
 
-/** A Map that `toJson` writes in Java's form. */
+/** Returns a Map that `toJson` writes in Java's form. */
 export function queueMap<T>(entries: Iterable<readonly [MessageQueue, T]>): Map<MessageQueue, T> {
   const map = new Map<MessageQueue, T>();
   for (const [queue, value] of entries) map.set(plainQueue(queue), value);
   return map;
 }
 
-/** Undefined if `value` is no object or has no such field. */
+/** Returns a field, or undefined if `value` is not an object or has no such field. */
 export function jsonField(value: JsonValue, name: string): JsonValue | undefined {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Map) return undefined;
   return value[name];

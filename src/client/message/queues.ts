@@ -1,15 +1,15 @@
-// Keys, JSON and text for a queue.
+// Turns a queue into a key, into JSON or into text.
 
 import type { MessageQueue } from '../../protocol/index.ts';
 
 export { compareQueues, compareText, type MessageQueue } from '../../protocol/index.ts';
 
-/** Unique, since neither topics nor queue ids contain `@`. */
+/** Returns a key that is unique, since neither topics nor queue ids contain `@`. */
 export function queueKey(queue: MessageQueue): string {
   return `${queue.topic}@${queue.queueId}@${queue.brokerName}`;
 }
 
-/** Only the fields that belong into JSON. */
+/** Copies only the fields that belong in JSON. */
 export function plainQueue(queue: MessageQueue): MessageQueue {
   return { brokerName: queue.brokerName, queueId: queue.queueId, topic: queue.topic };
 }

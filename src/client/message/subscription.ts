@@ -1,11 +1,11 @@
-// What a consumer wants of a topic. Brokers filter by the hash of the tag, and the client again by its text,
+// Says what a consumer wants of a topic. Brokers filter by the hash of the tag, and the client again by its text,
 // since two tags may have the same hash. RocketMQ: SubscriptionData, FilterAPI, MessageSelector.
 
 import { checkArgument, GantryError, is, isRecord, javaStringHash, type Rule } from '../../common/index.ts';
 import { SUB_ALL, tagsOf } from '../../protocol/index.ts';
 
 /**
- * Which messages of a topic are wanted.
+ * Selects the messages of a topic that a consumer gets.
  * @example consumer.subscribe('orders', MessageSelector.bySql("price > 100 AND region IN ('eu', 'us')"));
  */
 export class MessageSelector {
@@ -17,12 +17,12 @@ export class MessageSelector {
     this.expression = checkArgument('expression', expression, is.text);
   }
 
-  /** By tags: `TagA || TagB`, or `*`. */
+  /** Selects messages by their tag: `TagA || TagB`, or `*` for all. */
   static byTag(expression: string): MessageSelector {
     return new MessageSelector('TAG', expression);
   }
 
-  /** By an SQL92 expression over the properties. The broker needs `enablePropertyFilter`. */
+  /** Selects messages by an SQL92 expression over the properties. The broker needs `enablePropertyFilter`. */
   static bySql(expression: string): MessageSelector {
     return new MessageSelector('SQL92', expression);
   }
@@ -33,13 +33,13 @@ const SELECTOR: Rule = {
   passes: (value) => typeof value === 'string' || (isRecord(value) && typeof value['expression'] === 'string'),
 };
 
-/** As in the JSON of heartbeats. */
+/** A subscription has this form in the JSON of heartbeats. */
 export interface SubscriptionData {
   classFilterMode: boolean;
   codeSet: number[];
   expressionType: 'TAG' | 'SQL92';
   subString: string;
-  /** Time of the last change. Brokers ignore older entries. */
+  /** The time of the last change. Brokers ignore older entries. */
   subVersion: number;
   tagsSet: string[];
   topic: string;

@@ -6,13 +6,13 @@
 import { createRequire } from 'node:module';
 import type * as OpenTelemetry from '@opentelemetry/api';
 
-/** Where every copy of the API, version 1, keeps what a program has registered. */
+/** Every copy of version 1 of the API keeps what a program has registered under this symbol. */
 const REGISTERED = Symbol.for('opentelemetry.js.api.1');
 /** The proxy stores the trace context of a gRPC client under this name. */
 const GRPC_TRACE_CONTEXT = 'TRACE_CONTEXT';
 const TRACEPARENT = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(-|$)/;
 
-/** Null if it can't be loaded, as in a bundle that has left it out. */
+/** The API is null if it can't be loaded, as in a bundle that has left it out. */
 let loaded: typeof OpenTelemetry | null | undefined;
 
 function api(): typeof OpenTelemetry | undefined {

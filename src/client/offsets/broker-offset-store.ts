@@ -8,7 +8,7 @@ import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { OffsetStore } from './offset-store.ts';
 import { OffsetTable } from './offset-table.ts';
 
-/** An offset that has changed is sent after this time, so that a failover repeats little. Unlike RocketMQ, which waits up to 5 s. */
+/** An offset that has changed is sent after this time, so that a failover repeats little. Unlike us, RocketMQ waits up to 5 s. */
 const SAVE_CHANGES_MS = 200;
 
 export class BrokerOffsetStore implements OffsetStore {

@@ -1,4 +1,4 @@
-// Where a group begins in a queue. RocketMQ: RebalancePushImpl#computePullFromWhere.
+// Finds where a group begins in a queue. RocketMQ: RebalancePushImpl#computePullFromWhere.
 
 import { checkArgument, GantryError, is } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
@@ -10,7 +10,7 @@ import { type MessageQueue, queueText } from '../message/queues.ts';
 import { QUEUE } from '../message/validators.ts';
 import type { OffsetStore } from './offset-store.ts';
 
-/** Which offset to take if several messages have the same time, or none has it. */
+/** Says which offset to take if several messages have the same time, or none has it. */
 export type Boundary = 'LOWER' | 'UPPER';
 
 const BOUNDARY = {
@@ -53,7 +53,7 @@ export async function offsetByTime(
 }
 
 /**
- * The saved offset, else one by the rule `from`. 0 is good for the first message: the first pull corrects it.
+ * Returns the saved offset, or else the one that `from` asks for. 0 will do for the first message, because the first pull corrects it.
  * @throws as `maxOffset`
  */
 export async function initialOffset(

@@ -13,7 +13,7 @@ export class LocalOffsetStore implements OffsetStore {
   readonly #fs: FileSystem;
   readonly #logger: Logger;
   readonly #folder: string;
-  /** What is in the file. */
+  /** The offsets that are in the file. */
   readonly #saved = new OffsetTable();
   /** Fields of the file that a newer RocketMQ has written. */
   #others: JsonObject = {};

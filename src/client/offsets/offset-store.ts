@@ -1,5 +1,4 @@
-// RocketMQ: OffsetStore. The newest offsets are in memory. They are saved every 5 s, when a queue is given up, and at the end.
-// A broker is also told of each change within a moment.
+// Keeps a group's offsets. The newest are in memory. They are saved every 5 s, when a queue is given up, and at the end. A broker also gets each change within a moment. RocketMQ calls this OffsetStore.
 
 import type { MessageQueue } from '../message/queues.ts';
 
@@ -7,7 +6,7 @@ import type { MessageQueue } from '../message/queues.ts';
 export interface OffsetStore {
   /** Sets the offset in memory. With `increaseOnly` a lower value is ignored. */
   update(queue: MessageQueue, offset: number, increaseOnly: boolean): void;
-  /** Like `update`, but ignores later updates until `remove`. A listener that ends late must not undo a reset. */
+  /** Works like `update`, but ignores later updates until `remove`. A listener that ends late must not undo a reset. */
   updateAndFreeze(queue: MessageQueue, offset: number): void;
   /** The offset in memory. */
   peek(queue: MessageQueue): number | undefined;

@@ -1,4 +1,4 @@
-// The offsets in memory. RocketMQ: ControllableOffset.
+// Holds the offsets in memory. RocketMQ: ControllableOffset.
 
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 

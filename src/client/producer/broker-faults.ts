@@ -15,7 +15,7 @@ const OUT_MS: ReadonlyArray<readonly [took: number, out: number]> = [
 const FAILED_MS = 10_000;
 
 interface Fault {
-  /** Monotonic time. */
+  /** The broker is avoided until this monotonic time. */
   until: number;
   refused: boolean;
 }
@@ -32,7 +32,7 @@ export class BrokerFaults {
     this.#note(brokerName, tookMs, false);
   }
 
-  /** `refused`: the broker answered with an error. */
+  /** Notes a failed send. `refused` is true if the broker has answered with an error. */
   failed(brokerName: string, refused: boolean): void {
     this.#note(brokerName, FAILED_MS, refused);
   }

@@ -1,6 +1,4 @@
-// Sends notes about sent and consumed messages to the trace topic, for tools like mqadmin queryMsgTraceById. RocketMQ:
-// AsyncTraceDispatcher, TraceDataEncoder. A note is a line of fields with 0x01 between them and 0x02 at the end. A missing field
-// is "null".
+// Sends notes about sent and consumed messages to the trace topic, for tools like mqadmin queryMsgTraceById. RocketMQ calls this AsyncTraceDispatcher. A note is a line of fields with 0x01 between them and 0x02 at the end. A missing field is "null".
 //
 //   Pub            time region group topic msgId tags keys broker bodyLength costMs messageType offsetMsgId success
 //   SubBefore      time region group requestId msgId retryTimes keys
@@ -27,7 +25,7 @@ export interface TraceOptions {
 /** @internal */
 export const TRACE_RULES: Rules<TraceOptions> = { enableMsgTrace: is.boolean, customizedTraceTopic: is.text };
 
-/** RocketMQ: the ordinals of ConsumeReturnType. */
+/** These are the numbers of RocketMQ's ConsumeReturnType. */
 export const TraceResult = { SUCCESS: 0, TIME_OUT: 1, EXCEPTION: 2, RETURNNULL: 3, FAILED: 4 } as const;
 
 export interface TracedCall {
@@ -37,7 +35,7 @@ export interface TracedCall {
   since: number;
 }
 
-/** RocketMQ: the ordinals of MessageType. */
+/** These are the numbers of RocketMQ's MessageType. */
 const MESSAGE_TYPE = { NORMAL: 0, HALF: 1, COMMIT: 2, DELAY: 3 } as const;
 const DEFAULT_REGION = 'DefaultRegion';
 const FLUSH_MS = 5000;
@@ -80,7 +78,7 @@ export class MessageTrace {
     this.#kernel = new SendKernel(client, { group: traceGroup, sendTimeoutMs: SEND_TIMEOUT_MS });
   }
 
-  /** Undefined unless the options ask for a trace. */
+  /** Returns a trace if the options ask for one. */
   static of(
     client: ClientInstance,
     group: string,
@@ -91,7 +89,7 @@ export class MessageTrace {
     return new MessageTrace(client, group, kind, options.customizedTraceTopic ?? TRACE_TOPIC);
   }
 
-  /** Notes a message that was stored. `since`: wall clock time when the send began. */
+  /** Notes a message that was stored. `since` is the time by the wall clock at which the send began. */
   sent(message: EncodedMessage, address: string, response: RemotingResponse, result: SendResult, since: number): void {
     if (message.topic.startsWith(this.#topic) || response.ext['TRACE_ON'] === 'false') return;
     const properties = parseProperties(message.properties);
@@ -125,7 +123,7 @@ export class MessageTrace {
     this.#add({ topic: message.topic, keys: allKeys(message.msgId, keys), text });
   }
 
-  /** Notes the end of a transaction. `fromCheck`: a broker had asked for it. */
+  /** Notes the end of a transaction. `fromCheck` is true if a broker had asked for it. */
   ended(
     message: { topic: string; msgId: string; tags: string | undefined; keys: string | undefined },
     address: string,
@@ -143,7 +141,7 @@ export class MessageTrace {
   /** Notes that a listener gets messages. Returns undefined if none of them is traced. */
   before(messages: readonly ReceivedMessage[]): TracedCall | undefined {
     const traced = messages.filter(({ properties }) => properties.get(PropertyName.TRACE_ON) !== 'false');
-    // RocketMQ: messages without a region are not traced, for instance those of batches.
+    // As in RocketMQ, messages without a region are not traced, for instance those of batches.
     const region = traced.at(-1)?.properties.get(PropertyName.MSG_REGION);
     if (region === undefined) return undefined;
     const call = { messages: traced, requestId: this.#client.nextMessageId(), region, since: this.#client.clock.now() };
@@ -152,7 +150,7 @@ export class MessageTrace {
     return call;
   }
 
-  /** Notes that the listener has ended. `result`: a TraceResult. */
+  /** Notes that the listener has ended. `result` is a TraceResult. */
   after(call: TracedCall, result: number): void {
     const now = this.#client.clock.now();
     const cost = Math.trunc((now - call.since) / call.messages.length);

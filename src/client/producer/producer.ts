@@ -1,4 +1,4 @@
-// RocketMQ: DefaultMQProducer.
+// This is the public side of the producer; send-kernel.ts chooses queues and retries. RocketMQ calls this DefaultMQProducer.
 
 import {
   checkArgument,
@@ -27,27 +27,27 @@ import { type QueueSelector, SendKernel } from './send-kernel.ts';
 export interface ProducerOptions extends ClosableOptions, TraceOptions {
   /** The producer group. */
   group: string;
-  /** Ms for all tries of a send together. Default 3000. */
+  /** All tries of one send together may take this many ms. The default is 3000. */
   sendTimeoutMs?: number;
-  /** Further tries after a failure, on another broker if there is one. Default 2. */
+  /** A failed send is tried again this often, on another broker if there is one. The default is 2. */
   retryTimesWhenSendFailed?: number;
-  /** Ms for each try but the last. Default -1: all that is left of `sendTimeoutMs`. */
+  /** Each try but the last may take this many ms. The default, -1, gives it all that is left of `sendTimeoutMs`. */
   sendMsgMaxTimeoutPerRequest?: number;
-  /** Also try another broker when a message was stored, but not as safely as asked. It is stored twice then. Default false. */
+  /** If true, another broker is tried when a message was stored, but not as safely as asked. It is stored twice then. The default is false. */
   retryAnotherBrokerWhenNotStoreOK?: boolean;
-  /** Avoid brokers for some seconds after they failed or took more than half a second. Default false. */
+  /** If true, brokers are avoided for some seconds after they failed or took more than half a second. Default false. */
   sendLatencyEnable?: boolean;
   /** Bodies of at least this many bytes are compressed (zlib). Default 4096. */
   compressMsgBodyOverHowmuch?: number;
-  /** Most bytes of a body, or of a whole batch. Default 4 MiB. */
+  /** A body, or a whole batch, may have at most this many bytes. The default is 4 MiB. */
   maxMessageSize?: number;
   /** A topic that does not exist yet gets the route of this one. Default TBW102. */
   createTopicKey?: string;
-  /** Number of queues of a topic that a send creates. Default 4. */
+  /** A topic that a send creates gets this many queues. The default is 4. */
   defaultTopicQueueNums?: number;
   /**
    * The brokers of these topics hear of the group at the start, not only at the first send.
-   * A transaction producer is then asked about transactions of an earlier run. Default: none.
+   * A transaction producer is then asked about transactions of an earlier run. By default there are none.
    */
   topics?: readonly string[];
 }
@@ -69,11 +69,11 @@ export const PRODUCER_RULES: Rules<ProducerOptions> = {
   topics: is.listOf(is.text),
 };
 
-/** After an abort the message may have been stored, as after a time-out. */
+/** Options of one send. After an abort the message may have been stored, as after a time-out. */
 export interface SendOptions extends Abortable {
-  /** Ms for all tries. Default: the producer's sendTimeoutMs. */
+  /** All tries together may take this many ms. The default is the producer's `sendTimeoutMs`. */
   timeoutMs?: number;
-  /** Send to this queue, and to no other after a failure. */
+  /** The message goes to this queue. No other is tried after a failure. */
   queue?: MessageQueue;
   /** Chooses the queue. No other is tried after a failure. */
   selector?: (queues: readonly MessageQueue[], message: Message) => MessageQueue;
@@ -90,13 +90,13 @@ export interface Sending {
   readonly selector: QueueSelector | undefined;
 }
 
-/** Like SendResult, with the ids of each message. */
+/** The result of `sendBatch` also lists the ids of each message. */
 export interface BatchSendResult extends SendResult {
   msgIds: string[];
   offsetMsgIds: string[];
 }
 
-/** A body, or a message without a topic. */
+/** A reply is a body, or a message without a topic. */
 export type Reply = Message['body'] | MessageContent;
 
 /** RocketMQ: MixAll.REPLY_MESSAGE_FLAG. */
@@ -158,7 +158,7 @@ export class Producer extends Closable {
     return this.#state === 'running';
   }
 
-  /** Connects only if `topics` were given; otherwise the first send does. @throws GantryError CLIENT_STATE when started before */
+  /** Starts the producer. It connects now if `topics` were given, and otherwise at the first send. @throws GantryError CLIENT_STATE when started before */
   async start(): Promise<void> {
     if (this.#state !== 'created') throw new GantryError('CLIENT_STATE', `the producer is ${this.#state}`);
     this.obeySignal();
@@ -170,7 +170,7 @@ export class Producer extends Closable {
     await this.client.heartbeatAll();
   }
 
-  /** Sends that still run fail. May be called twice. */
+  /** Closes the producer. Sends that still run fail. May be called twice. */
   override close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -375,7 +375,7 @@ export class Producer extends Closable {
   }
 }
 
-/** RocketMQ: MixAll.getReplyTopic. */
+/** Returns the topic through which a cluster carries replies. */
 function replyTopic(cluster: string): string {
   return `${cluster}_REPLY_TOPIC`;
 }

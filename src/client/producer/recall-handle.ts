@@ -4,7 +4,7 @@ import { decodeRecallHandle, encodeRecallHandle } from '../../message/index.ts';
 export interface RecallHandle {
   topic: string;
   brokerName: string;
-  /** When the message is due by the broker's clock: ms since the Unix epoch. */
+  /** The time at which the message is due by the broker's clock, in ms since the Unix epoch. */
   timestamp: number;
   /** The message's UNIQ_KEY. */
   msgId: string;

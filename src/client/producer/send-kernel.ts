@@ -23,7 +23,7 @@ const RETRY_CODES: ReadonlySet<number> = new Set([
   ResponseCode.NO_BUYER_ID,
   ResponseCode.NOT_IN_CURRENT_UNIT,
   ResponseCode.GO_AWAY,
-  // Not in RocketMQ. A queue of a static topic has moved, and a new route says where it is.
+  // Unlike RocketMQ, we also retry when a queue of a static topic has moved. A new route says where it is.
   ResponseCode.NOT_LEADER_FOR_QUEUE,
 ]);
 
@@ -34,13 +34,13 @@ const STATUS: ReadonlyMap<number, SendStatus> = new Map([
   [ResponseCode.SLAVE_NOT_AVAILABLE, 'SLAVE_NOT_AVAILABLE'],
 ]);
 
-/** An error tells of so many earlier tries, each in so many characters. */
+/** An error lists at most this many earlier tries, each in at most this many characters. */
 const MAX_TRIES_LISTED = 3;
 const MAX_TRY_CHARACTERS = 300;
 
 export interface SendKernelOptions {
   group: string;
-  /** As in ProducerOptions, like all below. */
+  /** This option and the following ones mean the same as in ProducerOptions. */
   sendTimeoutMs?: number;
   retryTimesWhenSendFailed?: number;
   sendMsgMaxTimeoutPerRequest?: number;
@@ -170,7 +170,7 @@ export class SendKernel {
     );
   }
 
-  /** While no broker of a topic has a master, these are its queues of before, so that a send waits for the election. */
+  /** Returns the queues to choose from. While no broker of the topic has a master, these are its earlier queues, so that a send waits for the election. */
   #queuesToTry(topic: string, isKeyed: boolean): readonly MessageQueue[] | Promise<readonly MessageQueue[]> {
     const { routes } = this.#client;
     const writable = routes.publishQueues(topic);
@@ -245,7 +245,7 @@ function positive(limit = -1): number {
   return limit < 0 ? Number.POSITIVE_INFINITY : limit;
 }
 
-/** How many queues after `turn` the first one with a suitable broker is, or -1. */
+/** Returns the distance from `turn` to the first queue with a suitable broker, or -1. */
 function stepTo(queues: readonly MessageQueue[], turn: number, passes: (brokerName: string) => boolean): number {
   for (let step = 0; step < queues.length; step++) {
     if (passes(queues[(turn + step) % queues.length]!.brokerName)) return step;
@@ -271,7 +271,7 @@ function whyNoQueue(route: TopicRoute | undefined): string {
   return `the topic exists, but ${without.map(({ brokerName }) => brokerName).join(' and ')} has no master now`;
 }
 
-/** A new error that also tells of the earlier tries. The given one stays as it is, since many sends may share it. */
+/** Returns a new error that also lists the earlier tries. The given one stays as it is, since many sends may share it. */
 function withHistory(error: unknown, failures: readonly string[], tries: number): unknown {
   if (failures.length === 0 || !(error instanceof GantryError)) return error;
   const others = failures.filter((text) => text !== error.message);

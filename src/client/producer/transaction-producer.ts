@@ -14,7 +14,7 @@ import type { OutgoingMessage } from '../message/outgoing.ts';
 import { queueText } from '../message/queues.ts';
 import { PRODUCER_RULES, Producer, type ProducerOptions, type SendOptions } from './producer.ts';
 
-/** UNKNOW (RocketMQ's spelling): not decided yet, the broker asks again later. */
+/** Says how a local transaction ended. UNKNOW, in RocketMQ's spelling, means that it is not decided yet, so the broker asks again later. */
 export type LocalTransactionState = 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW';
 
 /** The half message with the ids that it was stored with. */
@@ -30,7 +30,7 @@ export type TransactionChecker = (message: ReceivedMessage) => Promise<LocalTran
 export interface TransactionProducerOptions extends ProducerOptions {
   /** Decides transactions that the broker asks about. */
   check: TransactionChecker;
-  /** Limit of checks that run at once. For all others the broker asks again later. Default 2000. */
+  /** At most this many checks run at once. The broker asks again later for all others. The default is 2000. */
   checkRequestHoldMax?: number;
 }
 
@@ -43,7 +43,7 @@ const RULES: Rules<TransactionProducerOptions> = {
 export interface TransactionSendResult extends SendResult {
   transactionId: string;
   state: LocalTransactionState;
-  /** What the local transaction threw; the state is UNKNOW then. */
+  /** Holds what the local transaction threw, if it did. The state is UNKNOW then. */
   error: unknown;
 }
 
@@ -85,7 +85,7 @@ export class TransactionProducer extends Producer {
   }
 
   /**
-   * As Producer.start.
+   * Starts the producer, as `Producer.start` does.
    * @throws GantryError CLIENT_STATE, also when the instance has a transaction producer of this group already
    */
   override async start(): Promise<void> {

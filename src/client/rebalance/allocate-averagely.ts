@@ -6,9 +6,7 @@ import { averagely } from '../../protocol/index.ts';
 import { compareQueues, compareText, type MessageQueue } from '../message/queues.ts';
 import { QUEUE } from '../message/validators.ts';
 
-/**
- * The queues of one member. The first members get one more if the number is not even. The inputs need not be sorted.
- */
+/** Returns the queues of one member. If they can't be shared evenly, the first members get one more. The inputs need not be sorted. */
 export function allocateAveragely(
   clientId: string,
   queues: readonly MessageQueue[],

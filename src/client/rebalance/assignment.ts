@@ -15,7 +15,7 @@ export interface QueueAssignment {
 }
 
 /**
- * Undefined if the broker does not know yet.
+ * Returns the queues of this member, or undefined if the broker does not know them yet.
  * @throws BrokerError, GantryError REMOTING_...
  */
 export async function queryAssignment(

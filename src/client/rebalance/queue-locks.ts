@@ -7,7 +7,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import { jsonField } from '../message/queue-json.ts';
 import { type MessageQueue, plainQueue, queueKey } from '../message/queues.ts';
 
-/** RocketMQ: the time limit of lockBatchMQ and unlockBatchMQ. */
+/** As in RocketMQ, a request to lock or unlock may take this long. */
 const TIMEOUT_MS = 1000;
 
 export class QueueLocks {

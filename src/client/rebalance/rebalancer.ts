@@ -21,18 +21,18 @@ export interface RebalanceOwner {
   readonly group: string;
   readonly messageModel: MessageModel;
   topics(): Iterable<string>;
-  /** The queues that the program chose. Undefined: the group shares them. */
+  /** Returns the queues that the program chose, or undefined if the group shares them. */
   fixedQueues?(topic: string): readonly MessageQueue[] | undefined;
   /**
    * Asks a broker which queues this member has; undefined if it does not know yet.
-   * Absent: the members share the queues by themselves.
+   * Without this function, the members share the queues by themselves.
    */
   readonly assignedQueues?: ((topic: string) => Promise<readonly MessageQueue[] | undefined>) | undefined;
-  /** Where to begin in a new queue. If it rejects, the next round tries again. */
+  /** Returns the offset at which to begin in a new queue. If it rejects, the next round tries again. */
   initialOffset(queue: MessageQueue): Promise<number>;
-  /** Locks a queue before it is taken. False: another member still has it. */
+  /** Locks a queue before it is taken. Returns false if another member still has it. */
   readonly lockQueue?: ((queue: MessageQueue) => Promise<boolean>) | undefined;
-  /** Saves the offset of a queue that was dropped. False: it cannot be given up yet, and this is called again. */
+  /** Saves the offset of a queue that was dropped. Returns false if it cannot be given up yet, and is called again later. */
   queueRemoved(taken: ProcessQueue): Promise<boolean>;
   /** Called when the queues of a topic have changed, before the first pull from new ones. */
   queuesChanged(topic: string): Promise<void>;
@@ -52,12 +52,12 @@ export class Rebalancer {
     this.#owner = owner;
   }
 
-  /** Without dropped ones. */
+  /** Returns the queues of this member, without the dropped ones. */
   queues(): ProcessQueue[] {
     return [...this.#taken.values()].filter((taken) => !taken.dropped);
   }
 
-  /** With the dropped ones that are not given up yet. */
+  /** Returns the queues of this member, with the dropped ones that are not given up yet. */
   held(): ProcessQueue[] {
     return [...this.#taken.values()];
   }

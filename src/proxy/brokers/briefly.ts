@@ -1,4 +1,4 @@
-// Waiting for work that is useful, but must not use up a client's time if a server does not answer.
+// Waits for work that is useful, but must not use up a client's time if a server does not answer.
 
 import type { Clock } from '../../common/index.ts';
 

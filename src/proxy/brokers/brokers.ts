@@ -1,4 +1,4 @@
-// The gRPC services' interface to brokers. The broker of the same process is called directly, and all others over the
+// This is the interface through which the gRPC services reach brokers. The broker of the same process is called directly, and all others over the
 // network. Both get remoting requests, so the rules for sends, pops and acknowledgements stay in the broker.
 
 import type { Socket } from 'node:net';
@@ -14,7 +14,7 @@ export interface TopicQueues {
   readonly brokerName: string;
   readonly readQueueNums: number;
   readonly writeQueueNums: number;
-  /** Bits: 4 read, 2 write. */
+  /** The permission bits: 4 allows reads and 2 allows writes. */
   readonly perm: number;
   readonly topicSysFlag: number;
 }
@@ -27,17 +27,17 @@ export interface Queue {
 /** The state of a broker name. It is `failing` if the last request to its master has just failed. */
 export type Presence = 'here' | 'failing' | 'masterless';
 
-/** What the proxy wants to know of a topic. */
+/** Holds what the proxy needs to know of a topic. */
 export interface TopicInfo {
-  /** In the order of the brokers' names, so that all proxies give a message group the same queue. */
+  /** They are in the order of the brokers' names, so that all proxies give a message group the same queue. */
   readonly queues: readonly TopicQueues[];
   /** True if the topic takes messages, but its route has no writable queue now. That happens while slaves act as masters. */
   readonly awaitsMaster: boolean;
-  /** Its attribute message.type: NORMAL, FIFO, DELAY, ... */
+  /** The topic's attribute message.type, such as NORMAL, FIFO or DELAY. */
   readonly messageType: string;
 }
 
-/** What the proxy wants to know of a consumer group. RocketMQ: SubscriptionGroupConfig. */
+/** Holds what the proxy needs to know of a consumer group. RocketMQ: SubscriptionGroupConfig. */
 export interface GroupInfo {
   readonly consumeMessageOrderly: boolean;
   readonly retryMaxTimes: number;
@@ -49,13 +49,13 @@ export interface GroupInfo {
   readonly attributes: ReadonlyMap<string, string>;
 }
 
-/** Who stands behind a client id. */
+/** Describes the client behind a client id. */
 export interface ClientIdentity {
   readonly clientId: string;
-  /** `ip:port`. */
+  /** Both addresses have the form `ip:port`. */
   readonly remoteAddress: string;
   readonly localAddress: string;
-  /** LanguageCode name, as x-mq-language says it. */
+  /** The name of the LanguageCode, from the header x-mq-language. */
   readonly language: string;
   /** Handles a broker's request to the client, with the message concerned, if any. Undefined means no response. */
   asked(
@@ -69,7 +69,7 @@ export interface ClientIdentity {
 
 /** The groups that a client belongs to, as its heartbeats say. */
 export interface Membership {
-  /** Groups for which the client gets transaction checks. They are the topics that it publishes. */
+  /** The client gets transaction checks for these groups. They are the topics that it publishes. */
   readonly producers: readonly string[];
   readonly consumer: ConsumerMembership | undefined;
 }
@@ -78,7 +78,7 @@ export interface ConsumerMembership {
   readonly group: string;
   readonly isPush: boolean;
   readonly isLite: boolean;
-  /** Undefined if unknown; the earlier subscriptions then stay valid. */
+  /** It is undefined if they are not known. The earlier subscriptions then stay valid. */
   readonly subscriptions: ReadonlyArray<{ topic: string; expression: string; isSql: boolean }> | undefined;
 }
 
@@ -98,13 +98,13 @@ export interface BrokerRequest {
 export interface BrokerLink {
   /** Rejects with GantryError REMOTING_... or ProxyError when there was no answer. */
   ask(request: BrokerRequest): Promise<RemotingResponse>;
-  /** As `ask`, without a promise, for requests that come once a message. It ignores `waitsFor`. */
+  /** Works like `ask` without a promise, for requests that come once a message. It ignores `waitsFor`. */
   call(request: BrokerRequest, listener: AnswerListener): void;
   /** Tells the brokers of the client's groups: at first, when they change, and every few seconds. */
   register(membership: Membership): Promise<void>;
   /** Takes the client out of its groups at the brokers, until it registers again. */
   leave(): void;
-  /** The client has gone. */
+  /** Closes the link, because the client has gone. */
   close(): void;
 }
 
@@ -127,7 +127,7 @@ export interface Brokers {
   /** The topic as it was last looked up; undefined if it has to be looked up. */
   knownTopic(name: string): TopicInfo | undefined;
   presenceOf(brokerName: string): Presence;
-  /** During a failover: the queues that the topic had before it. */
+  /** During a failover, this returns the queues that the topic had before it. */
   keptQueues(topic: string): readonly Queue[] | undefined;
   /** Returns the group, and creates it if brokers allow that. Otherwise returns undefined. `fresh` bypasses the cache. */
   group(name: string, fresh?: boolean): Promise<GroupInfo | undefined>;

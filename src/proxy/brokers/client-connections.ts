@@ -1,4 +1,4 @@
-// The connections to brokers that the proxy keeps for one of its clients. A broker tells clients apart by their connections,
+// Holds the connections to brokers that the proxy keeps for one of its clients. A broker tells clients apart by their connections,
 // so through these it lists the client as a member of its groups, notices when it has gone, and can ask it questions.
 
 import {
@@ -21,7 +21,7 @@ export interface KeptRequest {
 /** Hands a broker's request to the client. Returns undefined if there will be no answer. */
 export type AskClient = (request: KeptRequest) => Promise<RemotingResponse> | undefined;
 
-/** What brokers ask of clients. */
+/** Brokers send these requests to clients. */
 const ASKED = [
   RequestCode.CHECK_TRANSACTION_STATE,
   RequestCode.NOTIFY_CONSUMER_IDS_CHANGED,
@@ -39,7 +39,7 @@ export function keptRequest(request: Request): KeptRequest {
 export class ClientConnections {
   readonly #brokers: RemotingClient;
   readonly #askClient: AskClient;
-  /** Broker names by address. */
+  /** Maps each address to its broker name. */
   readonly #names = new Map<string, string>();
 
   /** `greeting` returns the heartbeat that is sent first on each new connection, if there is one. */

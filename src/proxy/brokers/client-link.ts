@@ -1,4 +1,4 @@
-// One gRPC client's way to all brokers. A master in this process is called directly. Sends, pops and acknowledgements for
+// Connects one gRPC client with all brokers. A master in this process is called directly. Sends, pops and acknowledgements for
 // other brokers share the proxy's connections; only the client's heartbeats have connections of their own.
 
 import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts';
@@ -19,7 +19,7 @@ import { heartbeatBody } from './heartbeat.ts';
 import { type OwnBroker, OwnLink } from './own-broker.ts';
 import type { Topics } from './topics.ts';
 
-/** What the links of all clients share. At least one of `own` and `cluster` is there. */
+/** The links of all clients share these. At least one of `own` and `cluster` is there. */
 export interface LinkDependencies {
   readonly own: OwnBroker | undefined;
   readonly cluster: Cluster | undefined;
@@ -44,7 +44,7 @@ export class ClientLink implements BrokerLink {
    * clients go on receiving for minutes before they name their subscriptions again.
    */
   readonly #receivedFrom = new Map<string, string>();
-  /** Changes when the client leaves, so that a registration under way does not bring it back. */
+  /** It changes when the client leaves, so that a registration under way does not bring it back. */
   #generation = 0;
 
   constructor(deps: LinkDependencies, client: ClientIdentity) {
@@ -65,7 +65,7 @@ export class ClientLink implements BrokerLink {
     else this.#callCluster(request, listener);
   }
 
-  /** Only a refusal by the broker of this process fails the call. The others are told again with the next heartbeat. */
+  /** Only a refusal by the broker of this process fails the call. The others get the next heartbeat anyway. */
   async register(membership: Membership): Promise<void> {
     const { clock, cluster, own } = this.#deps;
     const body = heartbeatBody(this.#client.clientId, membership);

@@ -1,5 +1,4 @@
-// What the brokers of a cluster know of topics and groups, read from their tables. Masters are asked first, and slaves if no
-// master answers. RocketMQ: ClusterMetadataService.
+// Reads what the brokers of a cluster know of topics and groups from their tables. Masters are asked first, and slaves if no master answers. RocketMQ calls this ClusterMetadataService.
 
 import type { BrokerData, TopicRoute } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
@@ -17,7 +16,7 @@ import type { GroupInfo } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
 import type { OwnBroker } from './own-broker.ts';
 
-/** What a topic's route does not tell. */
+/** Holds the settings of a topic that its route does not show. */
 export interface TopicSettings {
   /** Its attribute message.type, if it has one. */
   readonly messageType: string | undefined;
@@ -27,7 +26,7 @@ export interface TopicSettings {
 
 type Members = Pick<BrokerData, 'brokerName' | 'brokerAddrs'>;
 
-/** Key of a master's address. */
+/** A master's address has this key. */
 const MASTER = '0';
 
 export class ClusterTables {
@@ -40,7 +39,7 @@ export class ClusterTables {
     this.#own = own;
   }
 
-  /** Undefined if the brokers of the route say that they have no such topic. @throws GantryError if none answers */
+  /** Returns the settings of a topic, or undefined if the brokers of the route say that they have no such topic. @throws GantryError if none answers */
   async topic(name: string, { brokerDatas }: TopicRoute): Promise<TopicSettings | undefined> {
     const addresses = this.#addresses(brokerDatas);
     if (addresses.length === 0) return undefined;

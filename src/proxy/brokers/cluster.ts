@@ -1,8 +1,8 @@
-// The brokers that the name servers know, Java's too, reached over the client of the remoting protocol.
+// Reaches the brokers that the name servers know, including Java's, through our client of the remoting protocol.
 //
 // A request goes to the master of the broker name, and to a slave while there is no master. Whether a slave serves it is
 // that slave's decision. The client watches for new masters, and the route is asked for again when a request fails, so a new
-// master is used moments after it has registered. RocketMQ: ClusterServiceManager, which waits for its next poll of the routes.
+// master is used moments after it has registered. Unlike us, RocketMQ waits for its next poll of the routes.
 
 import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
@@ -16,14 +16,14 @@ export interface ClusterReach extends SecurityOptions {
   readonly namesrvAddr: string;
   /** The cluster whose groups and users are looked up. */
   readonly clusterName: string;
-  /** Maximum age of cached topics and groups. */
+  /** Cached topics and groups are refreshed after this many ms. */
   readonly refreshMs: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
 }
 
-/** Where a request goes. The topic's route tells the broker's addresses. */
+/** Says where a request goes. The topic's route tells the broker's addresses. */
 export interface Target {
   readonly brokerName: string;
   readonly topic: string;
@@ -33,7 +33,7 @@ export interface Target {
 const AVOID_MS = 10_000;
 /** After failures, a route is asked for at most at this interval. */
 const MIN_REFRESH_MS = 100;
-/** What a broker answers when it is not the master any more, among other reasons. */
+/** A broker answers with these codes when it is not the master any more, among other reasons. */
 const REFUSALS: ReadonlySet<number> = new Set([
   ResponseCode.SERVICE_NOT_AVAILABLE,
   ResponseCode.SLAVE_NOT_AVAILABLE,
@@ -46,7 +46,7 @@ export class Cluster {
   readonly #clock: Clock;
   /** Every broker name that has been in a route. */
   readonly #seen = new Set<string>();
-  /** By address. */
+  /** The time of the last failure at each address. */
   readonly #failedAt = new Map<string, number>();
 
   constructor({ clock, clusterName, credentials, logger, namesrvAddr, random, refreshMs, tls }: ClusterReach) {

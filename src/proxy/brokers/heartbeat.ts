@@ -1,9 +1,9 @@
-// The body of a HEART_BEAT request for a client of the proxy. RocketMQ: HeartbeatData.
+// Builds the body of a HEART_BEAT request for a client of the proxy. RocketMQ: HeartbeatData.
 
 import { buildSubscription } from '../../filter/index.ts';
 import type { Membership } from './brokers.ts';
 
-/** Any number but 0: the broker then keeps what it knows of subscriptions that are left out. */
+/** Any number but 0 will do. The broker then keeps what it knows of subscriptions that are left out. */
 const FINGERPRINT = 1;
 
 export function heartbeatBody(clientId: string, { producers, consumer }: Membership): Uint8Array {

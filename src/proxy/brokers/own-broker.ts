@@ -1,4 +1,4 @@
-// The broker that runs in the proxy's own process. Its tables are read directly, and each client gets a connection to it
+// Wraps the broker that runs in the proxy's own process. Its tables are read directly, and each client gets a connection to it
 // that needs no socket, so the broker treats that client like any other.
 
 import type { Broker } from '../../broker/index.ts';
@@ -24,7 +24,7 @@ import type { Cluster } from './cluster.ts';
 
 export type TopicConfig = NonNullable<ReturnType<Broker['context']['topics']['select']>>;
 
-/** As RocketMQ: the defaultTopicQueueNums of its clients. */
+/** A new topic gets this many queues, as it does from RocketMQ's clients (defaultTopicQueueNums). */
 const QUEUES = 4;
 
 /** The response to a waiting request that got no messages. */

@@ -1,4 +1,4 @@
-// All brokers that a proxy serves: those that the name servers know, and the one in its own process, if there is one.
+// Joins all brokers that a proxy serves: those that the name servers know, and the one in its own process, if there is one.
 // Unlike RocketMQ, there is no local mode that serves only that one.
 
 import { AccessControl, type AuthConfig, authConfigOf, RemoteAccounts } from '../../auth/index.ts';
@@ -32,9 +32,9 @@ import { Remembered } from './remembered.ts';
 import { Topics } from './topics.ts';
 
 export interface ClusterOptions extends ClusterReach {
-  /** Default: no access control. */
+  /** By default, there is no access control. */
   readonly auth?: AuthConfig;
-  /** How often a proxy without a broker of its own tells the brokers its findings. */
+  /** A proxy without a broker of its own sends its findings to the brokers at this interval, in ms. */
   readonly heartbeatMs: number;
 }
 
@@ -48,7 +48,7 @@ export interface RelayDependencies extends LinkDependencies {
 /** Loads and opens the relay for clients of the remoting protocol. */
 export type OpenRelay = (deps: RelayDependencies) => Promise<RemotingService>;
 
-/** A finding about credentials stands for this long after the last refusal. */
+/** A finding about credentials stays valid for this long after the last refusal. */
 const DENIED_MS = 300_000;
 
 export class ProxyBrokers implements Brokers {

@@ -1,4 +1,4 @@
-// Which queue a message goes to, and which broker is asked for messages. RocketMQ: MessageQueueSelector.
+// Chooses which queue a message goes to, and which broker is asked for messages. RocketMQ: MessageQueueSelector.
 
 import { javaStringHash, type Random } from '../../common/index.ts';
 import type { Brokers, Queue, TopicQueues } from './brokers.ts';
@@ -63,7 +63,7 @@ export function brokerToRead(queues: readonly TopicQueues[], name: string, rando
 const MULTIPLIER = 2862933555777941757n;
 const TWO_31 = 2 ** 31;
 
-/** Guava's jump hash, as in Java's proxy. So a message group gets the same queue through either proxy. */
+/** This is Guava's jump hash, as in Java's proxy. So a message group gets the same queue through either proxy. */
 export function consistentHash(key: number, buckets: number): number {
   let state = BigInt.asIntN(64, BigInt(key));
   for (let candidate = 0; ; ) {

@@ -1,4 +1,4 @@
-// A cache of what other servers have answered. An entry that is in use is refreshed in the background, so no caller waits.
+// Caches what other servers have answered. An entry that is in use is refreshed in the background, so no caller waits.
 // One that nobody has used for a while is not served again: it may describe something that was deleted since.
 
 import type { Clock } from '../../common/index.ts';
@@ -22,7 +22,7 @@ export class Remembered<T> {
   readonly #clock: Clock;
   readonly #refreshMs: number;
   readonly #ask: Ask<T>;
-  /** In the order of their last look-ups. */
+  /** The entries are in the order of their last look-ups. */
   readonly #entries = new Map<string, Entry<T>>();
 
   constructor(clock: Clock, refreshMs: number, ask: Ask<T>) {

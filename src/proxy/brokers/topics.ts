@@ -1,4 +1,4 @@
-// The queues of each topic in the whole cluster. They come from the topic's route, except those of a master in this process:
+// Finds the queues of each topic in the whole cluster. They come from the topic's route, except those of a master in this process:
 // its table is read directly, so that a change there counts at once, and it is served even when no name server answers.
 // RocketMQ: TopicRouteService.
 
@@ -13,7 +13,7 @@ import { Remembered } from './remembered.ts';
 
 export interface TopicsDependencies {
   readonly own: OwnBroker | undefined;
-  /** Undefined for a broker that has no name server. */
+  /** It is undefined for a broker that has no name server. */
   readonly others: { readonly cluster: Cluster; readonly tables: ClusterTables } | undefined;
   readonly refreshMs: number;
   readonly clock: Clock;
@@ -22,7 +22,7 @@ export interface TopicsDependencies {
 
 /** A topic that exists. */
 interface Found {
-  /** What another broker has told, and when. Undefined if the broker of this process has the topic. */
+  /** The settings that another broker has reported, and their time. It is undefined if the broker of this process has the topic. */
   remote?: { readonly settings: TopicSettings; readonly at: number };
   /** The last result, with what it was made from. A send reuses it as long as these are the same. */
   made?: {
@@ -47,7 +47,7 @@ export class Topics {
     this.#warnings = new SeldomWarning(deps.clock, deps.logger);
   }
 
-  /** Undefined if the topic has to be looked up. */
+  /** Returns the cached topic, or undefined if it has to be looked up. */
   known(name: string): TopicInfo | undefined {
     const found = this.#found.known(name);
     return found && this.#infoOf(name, found);
@@ -59,7 +59,7 @@ export class Topics {
     return found && this.#infoOf(name, found);
   }
 
-  /** As `fresh`, but from the cache if the topic is there. */
+  /** Works like `fresh`, but answers from the cache if the topic is there. */
   async get(name: string): Promise<TopicInfo | undefined> {
     return this.known(name) ?? (await this.fresh(name));
   }

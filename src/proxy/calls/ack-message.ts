@@ -1,5 +1,4 @@
-// AckMessage. Each entry is one request to its broker, unless enableBatchAck is on. Gantry's broker stores the requests
-// of a loop turn together. RocketMQ: AckMessageActivity.
+// Serves AckMessage. Each entry is one request to its broker, unless enableBatchAck is on. Gantry's broker stores the requests of a loop turn together. RocketMQ calls this AckMessageActivity.
 
 import { type AnswerListener, ResponseCode } from '../../remoting/index.ts';
 import { ackMessage as ackHeld, ackRequest } from '../clients/held-messages.ts';
@@ -44,7 +43,7 @@ export function ackMessage(deps: ProxyDependencies, { call, session }: Caller, r
   batches?.send();
 }
 
-/** One acknowledgement on its way to a broker, and then its AckMessageResultEntry. */
+/** Follows one acknowledgement to its broker, and then writes its AckMessageResultEntry. */
 class Ack implements AnswerListener, ResultEntry {
   status: Status = OK;
   readonly #answer: EntriesAnswer;

@@ -1,4 +1,4 @@
-// What the calls share that write their responses themselves. Field numbers are those of protocol/definition.ts.
+// Helps the calls that write their responses by hand, for speed. Field numbers are those of protocol/definition.ts.
 
 import { Code } from '../protocol/codes.ts';
 import { OK, status } from '../protocol/proxy-error.ts';
@@ -37,7 +37,7 @@ export function writeStatus(out: WireWriter, field: number, status: Status): voi
   out.end(start);
 }
 
-/** What became of one message of a request. */
+/** Says what became of one message of a request. */
 export interface ResultEntry {
   readonly status: Status;
   writeTo(out: WireWriter): void;

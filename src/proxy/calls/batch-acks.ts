@@ -6,7 +6,7 @@ import { type AnswerListener, RequestCode } from '../../remoting/index.ts';
 import type { BrokerLink } from '../brokers/brokers.ts';
 import { type Held, TIMEOUT_MS } from '../clients/held-messages.ts';
 
-/** Limits for the messages of a request, and for the bits of a check point. They keep a body below 1 MiB. */
+/** These limit the messages of a request, and the bits of a check point. They keep a body below 1 MiB. */
 const MAX_MESSAGES = 1000;
 const MAX_BITS = 2048;
 

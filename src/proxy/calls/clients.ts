@@ -1,5 +1,4 @@
-// Heartbeat, Telemetry and NotifyClientTermination: they track clients and carry control commands. RocketMQ:
-// ClientActivity.
+// Serves Heartbeat, Telemetry and NotifyClientTermination, which track clients and carry control commands. RocketMQ calls this ClientActivity.
 
 import type { ConsumerMembership, GroupInfo } from '../brokers/brokers.ts';
 import type { ClientSession } from '../clients/client-session.ts';
@@ -26,8 +25,7 @@ const CONSUMERS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * RocketMQ: refuses a client that has sent no settings. Go and Python clients send none for minutes after a restart, so
- * we use the heartbeat's own data.
+ * Unlike RocketMQ, we accept a client that has sent no settings, and use the heartbeat's own data. Go and Python clients send none for minutes after a restart.
  */
 export async function heartbeat(
   deps: ProxyDependencies,

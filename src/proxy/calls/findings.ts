@@ -1,4 +1,4 @@
-// What the proxy says in its log and to `gantry doctor` about clients and messages that it can't serve as they expect.
+// Reports, in the log and to `gantry doctor`, the clients and messages that the proxy can't serve as they expect.
 
 import type { Brokers } from '../brokers/brokers.ts';
 import type { StoredRecord } from '../messages/stored-records.ts';

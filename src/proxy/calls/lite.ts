@@ -1,4 +1,4 @@
-// SyncLiteSubscription: sets the lite topics that a client subscribes to. RocketMQ: LiteSubscriptionService.
+// Serves SyncLiteSubscription, which sets the lite topics that a client subscribes to. RocketMQ: LiteSubscriptionService.
 
 import { type JsonObject, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { readable } from '../brokers/queue-choice.ts';
@@ -15,7 +15,7 @@ import { topicOf } from './routes.ts';
 const TIMEOUT_MS = 2_000;
 const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const;
 const PARTIAL_ADD = 0;
-/** RocketMQ: what clients may have above their quota, since they add before they remove. */
+/** As in RocketMQ, clients may exceed their quota by this much, since they add before they remove. */
 const QUOTA_BUFFER = 300;
 
 export async function syncLiteSubscription(
@@ -78,7 +78,7 @@ async function tellBrokers(
   );
 }
 
-/** RocketMQ: OffsetOption, with a policy's number as its value. */
+/** Converts an option to RocketMQ's OffsetOption. A policy has its number as the value. */
 function optionOf({ offset, offsetType, policy, tailN, timestamp }: OffsetOption): { type: string; value: number } {
   switch (offsetType) {
     case 'policy':

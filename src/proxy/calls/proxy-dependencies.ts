@@ -1,4 +1,4 @@
-// What the handlers of calls are given.
+// Defines what the handlers of calls are given.
 
 import type { Clock, Logger, Random } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
@@ -19,11 +19,11 @@ export interface ProxyDependencies {
   readonly pushPollMs: number;
   readonly sessions: ClientSessions;
   readonly renewal: AutoRenewal;
-  /** For calls that add lite subscriptions, of all clients together. */
+  /** Limits the calls that add lite subscriptions, for all clients together. */
   readonly liteAdds: RateLimit;
 }
 
-/** Who called, and the call itself. */
+/** Holds a call, and the session of the client that made it. */
 export interface Caller {
   readonly session: ClientSession;
   readonly call: GrpcCall;

@@ -1,4 +1,4 @@
-// PullMessage and the offset calls, for clients that choose their queues. RocketMQ: answers UNIMPLEMENTED.
+// Serves PullMessage and the offset calls, for clients that choose their queues. Unlike us, RocketMQ answers UNIMPLEMENTED.
 
 import { buildSubscription } from '../../filter/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -23,7 +23,7 @@ import { reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const TIMEOUT_MS = 3_000;
-/** RocketMQ: PullSysFlag: the broker may hold the request; the subscription comes along. */
+/** These are bits of RocketMQ's PullSysFlag: the broker may hold the request, and the request carries the subscription. */
 const SUSPEND = 2;
 const WITH_SUBSCRIPTION = 4;
 
@@ -37,7 +37,7 @@ export async function pullMessage(deps: ProxyDependencies, caller: Caller, reque
   const topic = request.messageQueue?.topic?.name ?? '';
   const records = outcome === OK ? storedRecords(pulled!.body, false) : [];
   let nextOffset = Number(pulled?.ext['nextBeginOffset'] ?? request.offset);
-  // The answer ends before a body that can't be decoded. The next pull is told of it, and is moved past it.
+  // The answer ends before a body that can't be decoded. The next pull gets an error for it, and an offset past it.
   const unreadable = records.find(({ bodyFault }) => bodyFault !== undefined);
   if (unreadable !== undefined) {
     records.length = records.indexOf(unreadable);

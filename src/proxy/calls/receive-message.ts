@@ -1,5 +1,4 @@
-// ReceiveMessage: a pop, whose messages go out as a stream: status, messages, time of delivery. RocketMQ: ReceiveMessageActivity,
-// ReceiveMessageResponseStreamWriter, ConsumerProcessor.
+// Serves ReceiveMessage with a pop. The answer is a stream: a status, the messages, and the time of delivery. RocketMQ calls this ReceiveMessageActivity.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../filter/index.ts';
@@ -25,11 +24,11 @@ import { reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { ANY_QUEUE, topicOf } from './routes.ts';
 
-/** RocketMQ: ConsumeInitMode.MAX. */
+/** A new group begins after the last message. RocketMQ calls this ConsumeInitMode.MAX. */
 const INIT_MAX = 1;
 /** The client is answered this long before its deadline. RocketMQ: longPollingReserveTimeInMillis. */
 const RESERVE_MS = 100;
-/** How long an answer may take after the broker has stopped waiting. */
+/** An answer may take this long after the broker has stopped waiting. */
 const ANSWER_MS = 10_000;
 
 const TAKES_NOTHING = status(Code.TOO_MANY_REQUESTS, 'the client does not take its messages');
@@ -50,7 +49,7 @@ function endStream({ clock }: ProxyDependencies, { call }: Caller, out: WireWrit
   endAnswer(call, out);
 }
 
-/** What a client asks for, checked. */
+/** Holds the checked arguments of a receive. */
 interface ReceiveArguments {
   readonly group: string;
   readonly groupInfo: GroupInfo;
@@ -170,7 +169,7 @@ function heldBy({ group, topic }: ReceiveArguments, { handles, message, queueOff
   return { group, topic, messageId: message.messageId.toString(), handle, liteTopic };
 }
 
-/** Ms that the broker may wait. @throws ProxyError if the client's deadline is too short */
+/** Returns for how many ms the broker may wait. @throws ProxyError if the client's deadline is too short */
 function pollTimeMs(
   { clock, config }: ProxyDependencies,
   { call, session }: Caller,
@@ -186,7 +185,7 @@ function pollTimeMs(
   if (left >= minMs) return Math.trunc(left - RESERVE_MS);
   const version = String(call.headers['x-mq-client-version'] ?? '');
   const text = 'The deadline time remaining is not enough for polling, please check network condition';
-  // RocketMQ: older clients do not know the other code; the versions are compared as texts.
+  // Older clients do not know the other code. As RocketMQ does, we compare the versions as texts.
   throw new ProxyError(version < '5.0.3' ? Code.BAD_REQUEST : Code.ILLEGAL_POLLING_TIME, text);
 }
 

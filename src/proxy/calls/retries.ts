@@ -1,5 +1,4 @@
-// ChangeInvisibleDuration and ForwardMessageToDeadLetterQueue. RocketMQ: ChangeInvisibleDurationActivity,
-// ForwardMessageToDLQActivity.
+// Serves ChangeInvisibleDuration and ForwardMessageToDeadLetterQueue. RocketMQ calls these ChangeInvisibleDurationActivity and ForwardMessageToDLQActivity.
 
 import type { Taken } from '../clients/auto-renewal.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
@@ -19,7 +18,7 @@ import type {
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { checkInvisibleTime } from './receive-message.ts';
 
-/** Shortest time after which a push consumer's failed message comes back. */
+/** A push consumer's failed message comes back after this time at the earliest. */
 const MIN_RETRY_MS = 1_000;
 /** A policy may name any time, but a broker's timer takes no more than three days by default. */
 const MAX_RETRY_MS = 86_400_000;

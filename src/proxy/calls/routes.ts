@@ -18,7 +18,7 @@ import type {
 } from '../protocol/types.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
-/** RocketMQ: any queue of a broker. */
+/** As in RocketMQ, this id stands for any queue of a broker. */
 export const ANY_QUEUE = -1;
 
 /** The topic from the cache, if it is there. @throws as `lookUpTopic` */
@@ -49,8 +49,7 @@ export async function queryRoute(
 }
 
 /**
- * The queues of one broker. RocketMQ: lists read-only queues first, and slaves too. We don't, because the Node client
- * uses only queues with number 0 and would send to them.
+ * Returns the queues of one broker. Unlike RocketMQ, we list no slaves and don't put read-only queues first, because the Node client uses only queues with number 0 and would send to them.
  */
 function queuesOf(
   data: TopicQueues,
@@ -93,8 +92,7 @@ export async function queryAssignment(
 }
 
 /**
- * Returns the endpoints that the client connected to. RocketMQ: substitutes its own port, which is wrong behind a
- * mapped port.
+ * Returns the endpoints that the client connected to. Unlike RocketMQ, we don't substitute our own port, which would be wrong behind a mapped port.
  */
 function endpointsFor(asked: Endpoints | null, { call }: Caller): Endpoints {
   if (asked !== null && asked.addresses.length > 0) return asked;

@@ -1,4 +1,4 @@
-// SendMessage, for all types of messages. RocketMQ: SendMessageActivity, ProducerProcessor.
+// Serves SendMessage, for all types of messages. RocketMQ: SendMessageActivity, ProducerProcessor.
 
 import { decodeOffsetMessageId, type MessageTypeName } from '../../message/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryOrDeadLetterTopic } from '../../protocol/index.ts';
@@ -75,7 +75,7 @@ function isChecked({ config }: ProxyDependencies, topic: string): boolean {
   return config.enableTopicMessageTypeCheck && !isRetryOrDeadLetterTopic(topic);
 }
 
-/** One message on its way to a broker, and then its SendResultEntry. */
+/** Follows one message to its broker, and then writes its SendResultEntry. */
 class Send implements AnswerListener, ResultEntry {
   readonly type: MessageTypeName;
   status: Status = OK;
@@ -106,7 +106,7 @@ class Send implements AnswerListener, ResultEntry {
     this.#message = message;
   }
 
-  /** Messages with the same key go to the same queue. Empty for any queue. */
+  /** Messages with the same key go to the same queue. The key is empty if any queue will do. */
   get queueKey(): string {
     const { liteTopic, messageGroup } = this.#message;
     const key = messageGroup.length > 0 ? messageGroup : liteTopic;

@@ -1,4 +1,4 @@
-// EndTransaction: a producer commits its half message or rolls it back. RocketMQ: EndTransactionActivity, TransactionProcessor.
+// Serves EndTransaction, with which a producer commits its half message or rolls it back. RocketMQ: EndTransactionActivity, TransactionProcessor.
 
 import { SysFlag } from '../../message/index.ts';
 import { RequestCode } from '../../remoting/index.ts';

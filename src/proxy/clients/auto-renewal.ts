@@ -16,22 +16,22 @@ import { retryDelayMs } from './retry-policy.ts';
 
 export interface Taken {
   readonly held: Held;
-  /** Set only if the message was being renewed. */
+  /** The number of earlier failures. It is set only if the message was being renewed. */
   readonly failures?: number;
 }
 
 interface Renewed {
-  /** With the newest handle. */
+  /** The message, with its newest handle. */
   held: Held;
   readonly failures: number;
-  /** Monotonic time. */
+  /** The monotonic time at which the client got the message. */
   readonly since: number;
   tries: number;
   /** The renewal in progress. It replaces the handle. */
   renewing?: Promise<void> | undefined;
 }
 
-/** Messages of one client by message id and the handle that it has. */
+/** Holds the messages of one client, by message id and the handle that the client has. */
 type OfClient = Map<string, Renewed>;
 
 export class AutoRenewal {
@@ -50,7 +50,7 @@ export class AutoRenewal {
     this.#timer = clock.every(config.renewSchedulePeriodMillis, () => this.#scan());
   }
 
-  /** `failures`: how often the message has failed before. */
+  /** Begins to renew a message that has failed `failures` times before. */
   add(session: ClientSession, held: Held, failures: number): void {
     let messages = this.#clients.get(session);
     if (messages === undefined) {
@@ -120,7 +120,7 @@ export class AutoRenewal {
     }
   }
 
-  /** It lasts at least until the next scan. */
+  /** Returns the length of the next renewal, which lasts at least until the next scan. */
   #renewalMs({ silentMs }: ClientSession): number {
     const { defaultInvisibleTimeMills, renewAheadTimeMillis, renewSchedulePeriodMillis } = this.#config;
     return Math.round(Math.max(defaultInvisibleTimeMills - silentMs, renewAheadTimeMillis + renewSchedulePeriodMillis));

@@ -1,4 +1,4 @@
-// The state of one client, kept by client id. A connection can carry several clients, and a client can have several
+// Holds the state of one client, kept by client id. A connection can carry several clients, and a client can have several
 // connections. It may also keep working for minutes without a telemetry stream.
 
 import type { Clock } from '../../common/index.ts';
@@ -23,7 +23,7 @@ export class ClientSession implements AskedClient {
   command: ((command: TelemetryCommand) => void) | undefined;
   /** Ends that stream. */
   endStream: () => void = () => {};
-  /** Set once the client has subscribed to lite topics. */
+  /** It is set once the client has subscribed to lite topics. */
   lite: { group: string; topic: string } | undefined;
   lastCall: GrpcCall | undefined;
   readonly #clock: Clock;

@@ -1,4 +1,4 @@
-// All clients by id. A client is forgotten after `channelExpiredTimeout` of silence. RocketMQ: GrpcChannelManager.
+// Holds all clients by id. A client is forgotten after `channelExpiredTimeout` of silence. RocketMQ: GrpcChannelManager.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';

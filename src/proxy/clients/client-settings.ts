@@ -1,4 +1,4 @@
-// The settings sent to a client: its own, overridden by those of the proxy and its group. Some clients fail to start or
+// Builds the settings that are sent to a client: its own, overridden by those of the proxy and its group. Some clients fail to start or
 // crash if a field is missing. RocketMQ: GrpcClientSettingsManager.
 
 import type { GroupInfo } from '../brokers/brokers.ts';

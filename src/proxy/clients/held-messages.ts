@@ -1,5 +1,4 @@
-// Operations on a held message: acknowledge it, change its invisible time, or dead-letter it. Each is one request to
-// the broker in the receipt handle. RocketMQ: ConsumerProcessor, ProducerProcessor.
+// Acknowledges a held message, changes its invisible time, or makes it a dead letter. Each is one request to the broker that the receipt handle names. RocketMQ does this in ConsumerProcessor and ProducerProcessor.
 
 import type { Clock } from '../../common/index.ts';
 import { realTopicOf } from '../../message/index.ts';

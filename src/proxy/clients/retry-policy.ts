@@ -1,15 +1,15 @@
-// How often a failed message of a push consumer is tried again, and after what pauses. RocketMQ: GroupRetryPolicy.
+// Says how often a failed message of a push consumer is tried again, and after what pauses. RocketMQ: GroupRetryPolicy.
 
 import type { GroupInfo } from '../brokers/brokers.ts';
 import { timeOf } from '../messages/times.ts';
 import { LanguageOfAgent } from '../protocol/codes.ts';
 import type { RetryPolicy, Settings } from '../protocol/types.ts';
 
-/** RocketMQ: CustomizedRetryPolicy. */
+/** These are the pauses of RocketMQ's CustomizedRetryPolicy. */
 const STEPS_MS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200].map(
   (seconds) => seconds * 1000,
 );
-/** RocketMQ: ExponentialRetryPolicy. */
+/** These are the defaults of RocketMQ's ExponentialRetryPolicy. */
 const EXPONENTIAL = { initial: 5000, max: 7_200_000, multiplier: 2 };
 /** Only this many pauses are compared when an exponential policy is fitted to steps. */
 const MAX_FITTED_PAUSES = 64;
@@ -18,7 +18,7 @@ const NODE_WITH_WRONG_UNIT = /^1\.0\.[0-8](?!\d)/;
 
 type Exponential = typeof EXPONENTIAL;
 
-/** Deliveries that a message has before it goes to the dead letters. */
+/** Returns the number of deliveries that a message has before it goes to the dead letters. */
 export function maxAttempts({ retryMaxTimes }: GroupInfo): number {
   return retryMaxTimes + 1;
 }
@@ -32,7 +32,7 @@ export function retryDelayMs(group: GroupInfo, failures: number): number {
 }
 
 /**
- * The policy as it is told to a client. The proxy keeps the pauses of most messages itself, but an ordered message is
+ * The policy as it is sent to a client. The proxy keeps the pauses of most messages itself, but an ordered message is
  * tried again inside the client. The client for Node can do that only with an exponential policy.
  */
 export function retryPolicyFor({ userAgent }: Settings, group: GroupInfo): RetryPolicy {

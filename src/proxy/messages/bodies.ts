@@ -1,4 +1,4 @@
-// Body compression. gRPC clients support only gzip; remoting clients use zlib, LZ4 or zstd.
+// Decompresses bodies. gRPC clients support only gzip; remoting clients use zlib, LZ4 or zstd.
 
 import { decompressBody } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';

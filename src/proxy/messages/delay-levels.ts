@@ -1,4 +1,4 @@
-// Delay levels, for brokers without a timer (useDelayLevel). RocketMQ: ProxyConfig#computeDelayLevel.
+// Chooses delay levels, for brokers without a timer (useDelayLevel). RocketMQ: ProxyConfig#computeDelayLevel.
 
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 

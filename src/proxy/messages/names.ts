@@ -1,4 +1,4 @@
-// Which topics and groups clients of the proxy may name. RocketMQ: GrpcValidator, Validators.
+// Checks which topics and groups clients of the proxy may name. RocketMQ: GrpcValidator, Validators.
 
 import { isSystemGroup, isSystemTopic, LEGAL_NAME, MAX_GROUP_LENGTH, MAX_TOPIC_LENGTH } from '../../protocol/index.ts';
 import { Code } from '../protocol/codes.ts';
@@ -7,7 +7,7 @@ import type { Resource } from '../protocol/types.ts';
 
 const LITE_NAME = /^[a-zA-Z0-9_-]+$/;
 
-/** The last valid names. Calls come in runs. */
+/** These are the last valid names. The next call usually has the same ones, and then skips the check. */
 let lastTopic: string | undefined;
 let lastGroup: string | undefined;
 

@@ -9,11 +9,11 @@ import { Slot, type StoredRecord, storedRecords } from './stored-records.ts';
 export interface PoppedMessage {
   readonly message: StoredRecord;
   readonly handles: QueueHandles;
-  /** As in its handle. For a retried message that is its place in the retry topic. */
+  /** The offset that the handle names. For a retried message, that is its place in the retry topic. */
   readonly queueOffset: number;
 }
 
-/** RocketMQ: the delivery counts of an ordered pop, for a queue or for one of its offsets. */
+/** Holds numbers from a pop's header, such as the delivery counts of an ordered pop, by queue or by offset. */
 type Counts = ReadonlyMap<string, number>;
 
 /**
@@ -77,7 +77,7 @@ function countDeliveries(message: StoredRecord, counts: Counts): void {
   if (count > 0) message.reconsumeTimes = count;
 }
 
-/** The same for a lite pop. A handle names the message's place in its lite topic, not in the parent's queue. */
+/** Works like `poppedMessages`, for a lite pop. A handle names the message's place in its lite topic, not in the parent's queue. */
 export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
   const counts = (ext['orderCountInfo'] ?? '').split(';');
   const common = { ...timesOf(ext), startOffset: 0, brokerName, queueId: 0 };

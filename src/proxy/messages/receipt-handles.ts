@@ -14,7 +14,7 @@ const NINTH_WORD = /^(?:[^ ]* ){8}(\d{1,15})(?: |$)/;
 
 export interface ProxyHandle extends ReceiptHandle {
   readonly queueOffset: number;
-  /** -1 if the handle does not say. */
+  /** It is -1 if the handle does not have it. */
   readonly commitLogOffset: number;
   readonly text: string;
 }
@@ -46,7 +46,7 @@ export class QueueHandles {
     return proxyHandle(this.#common, commitLogOffset, `${this.#start}${queueOffset} ${commitLogOffset}`, queueOffset);
   }
 
-  /** Undefined unless `text` is one of these handles. */
+  /** Parses `text` if it is one of these handles, and returns undefined otherwise. */
   read(text: string): ProxyHandle | undefined {
     const from = this.#start.length;
     if (text.slice(0, from) !== this.#start) return undefined;
@@ -71,11 +71,11 @@ function digitsIn(text: string, start: number, end: number): number {
   return value;
 }
 
-/** Consumers acknowledge the messages of a pop one after the other. */
+/** The handles of the last pop are kept, because consumers acknowledge its messages one after the other. */
 let lastRead: QueueHandles | undefined;
 
 /**
- * RocketMQ: answers an invalid handle with INTERNAL_SERVER_ERROR, which its Java client retries for ever.
+ * Parses a handle. Unlike RocketMQ, we don't answer an invalid one with INTERNAL_SERVER_ERROR, which its Java client retries for ever.
  * @throws ProxyError INVALID_RECEIPT_HANDLE
  */
 export function readHandle(text: string): ProxyHandle {
@@ -113,7 +113,7 @@ function invalid(why: string): ProxyError {
   return new ProxyError(Code.INVALID_RECEIPT_HANDLE, `the receipt handle cannot be read: ${why}`);
 }
 
-/** Ms since the epoch at which the message is visible again. */
+/** Returns the time, in ms since the Unix epoch, at which the message is visible again. */
 export function visibleAt({ invisibleTimeMs, popTime }: ReceiptHandle): number {
   return popTime + invisibleTimeMs;
 }

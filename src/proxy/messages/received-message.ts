@@ -1,4 +1,4 @@
-// From a stored message to the one that a client receives. Field numbers are those of protocol/definition.ts.
+// Converts a stored message to the one that a client receives. Field numbers are those of protocol/definition.ts.
 // RocketMQ: GrpcConverter.
 
 import { hash } from 'node:crypto';
@@ -30,7 +30,7 @@ export class MessageWriter {
     this.#topic = Text.of(topic);
   }
 
-  /** A whole response of ReceiveMessage or PullMessage. */
+  /** Writes a whole response of ReceiveMessage or PullMessage. */
   response(record: StoredRecord, popped?: PoppedMessage): void {
     const out = this.#out;
     const response = out.beginMessage();
@@ -40,7 +40,7 @@ export class MessageWriter {
     out.endMessage(response);
   }
 
-  /** The fields of a Message. */
+  /** Writes the fields of a Message. */
   fields(record: StoredRecord, popped?: PoppedMessage): void {
     const out = this.#out;
     const topic = out.begin(1);
@@ -99,7 +99,7 @@ function numberIn(text: Text | undefined): number {
   return text === undefined ? Number.NaN : Number(text.toString());
 }
 
-/** A message of two texts, if there are both. */
+/** Writes a message of two texts, unless one of them is missing. */
 function writePair(out: WireWriter, field: number, first: Text | undefined, second: Text | undefined): void {
   if (first === undefined || second === undefined) return;
   const start = out.begin(field);

@@ -54,7 +54,7 @@ export function checkBody(config: ProxyConfig, { length }: Uint8Array): void {
   if (max > 0 && length > max) refuse(Code.MESSAGE_BODY_TOO_LARGE, `message body cannot exceed the max ${max}`);
 }
 
-/** Flags of the record: how the body is encoded, and whether it is half of a transaction. */
+/** Returns the flags of the record, which say how the body is encoded, and whether it is half of a transaction. */
 export function sysFlagOf({ bodyEncoding, messageType }: SentMessage): number {
   const compressed = bodyEncoding === Encoding.GZIP ? SysFlag.COMPRESSED : 0;
   const prepared = messageType === MessageType.TRANSACTION ? SysFlag.TRANSACTION_PREPARED : 0;
@@ -209,7 +209,7 @@ function checkText(text: Text, code: number, what: string): void {
   checkCharacters(text, code, what);
 }
 
-/** RocketMQ: CharMatcher.javaIsoControl. */
+/** Refuses control characters. As in RocketMQ, these are the ISO control characters. */
 function checkCharacters(text: Text, code: number, what: string | Text): void {
   if (!text.isPlain && /\p{Cc}/u.test(text.toString())) refuse(code, `${what} cannot contain control character`);
 }

@@ -1,4 +1,4 @@
-// Reads what a client is told about stored messages. Bodies and texts stay in the bytes of their records.
+// Reads what a client gets of stored messages. Bodies and texts stay in the bytes of their records.
 
 import { isUtf8 } from 'node:buffer';
 import { bufferOf, viewOf } from '../../common/index.ts';
@@ -65,15 +65,15 @@ export class StoredRecord {
   bornHost: Text = NO_TEXT;
   storeHost: Text = NO_TEXT;
   messageId: Text = NO_TEXT;
-  /** Any bytes. */
+  /** The body may be any bytes, although it is held as a Text. */
   body: Text = NO_TEXT;
   isGzip = false;
-  /** Why the body could not be decompressed. It then has the bytes that are stored. */
+  /** Says why the body could not be decompressed. It then has the bytes that are stored. */
   bodyFault: string | undefined = undefined;
   readonly system: Array<Text | undefined> = new Array(SLOT_NAMES.length);
-  /** Name, value, name, value, ... */
+  /** The user properties, with names and values in turn. */
   readonly user: Text[] = [];
-  /** For `typeOfSigns`. */
+  /** The bits from which `typeOfSigns` finds the type of the message. */
   signs = 0;
 
   private constructor(numbers: RecordView | StoredMessage) {
@@ -85,7 +85,7 @@ export class StoredRecord {
     this.reconsumeTimes = numbers.reconsumeTimes;
   }
 
-  /** Undefined if the record must be decoded first: it is packed, has no id, or has properties that are not UTF-8. */
+  /** Reads a record where it lies. Returns undefined if it must be decoded first: it is packed, has no id, or has properties that are not UTF-8. */
   static inPlace(bytes: Buffer, words: DataView, view: RecordView): StoredRecord | undefined {
     if ((view.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) !== 0) return undefined;
     const record = new StoredRecord(view);
@@ -123,7 +123,7 @@ export class StoredRecord {
     let pairStart = start;
     let nameEnd = -1;
     for (let at = start; at <= end; at++) {
-      // Four bytes at a time, up to the next one that is as low as the separators.
+      // This skips four bytes at a time, up to the next byte that is as low as the separators.
       while (at + 4 <= end) {
         const four = words.getInt32(at, true);
         const low = (four - ABOVE_ENDS) & ~four & HIGH_BITS;

@@ -1,8 +1,8 @@
-// Times of the protocol: seconds and nanoseconds. Here they are milliseconds.
+// Converts between our milliseconds and the protocol's seconds and nanoseconds.
 
 import type { Timestamp } from '../protocol/types.ts';
 
-/** Ms of a duration or of a point in time; 0 if it is absent. */
+/** Returns a duration or a point in time in ms, or 0 if it is absent. */
 export function msOf(time: Timestamp | null | undefined): number {
   return time ? time.seconds * 1000 + Math.trunc((time.nanos ?? 0) / 1e6) : 0;
 }

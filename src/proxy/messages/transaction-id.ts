@@ -1,12 +1,12 @@
 // The transaction id contains the half message's position. So any proxy can end the transaction, without keeping state.
-// RocketMQ: uses the UNIQ_KEY, and its proxy forgets the position after 30 s.
+// Unlike us, RocketMQ uses the UNIQ_KEY, and its proxy forgets the position after 30 s.
 //
 //   base64url of   brokerName commitLogOffset queueOffset UNIQ_KEY      one space between; the broker's name may hold some
 
 export interface TransactionId {
   readonly brokerName: string;
   readonly messageId: string;
-  /** In the queue of half messages. */
+  /** The offset in the queue of half messages. */
   readonly queueOffset: number;
   readonly commitLogOffset: number;
 }
@@ -15,7 +15,7 @@ export function encodeTransactionId({ brokerName, commitLogOffset, messageId, qu
   return Buffer.from(`${brokerName} ${commitLogOffset} ${queueOffset} ${messageId}`).toString('base64url');
 }
 
-/** undefined if it is none of ours. */
+/** Returns undefined if the id is not one of ours. */
 export function decodeTransactionId(text: string): TransactionId | undefined {
   const match = /^(.+) (\d{1,15}) (\d{1,15}) (\S+)$/.exec(Buffer.from(text, 'base64url').toString('utf8'));
   if (match === null) return undefined;

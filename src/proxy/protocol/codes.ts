@@ -1,4 +1,4 @@
-// The numbers of the protocol's enumerations. Zero is "unspecified" wherever it is not listed.
+// Defines the numbers of the protocol's enumerations. Zero is "unspecified" wherever it is not listed.
 
 /** The outcome of a call. It is part of the response, whose gRPC status is OK. */
 export const Code = {

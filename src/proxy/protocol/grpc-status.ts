@@ -1,4 +1,4 @@
-// gRPC's own status codes. Application results go into the response, with the gRPC status OK.
+// Defines gRPC's own status codes. Application results go into the response, with the gRPC status OK.
 
 export const GrpcStatus = {
   OK: 0,
@@ -24,7 +24,7 @@ export class StreamFault extends Error {
 
 const UNITS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 
-/** Ms that the header grpc-timeout (`20S`, `2980m`) gives; Infinity without one. */
+/** Converts the header grpc-timeout (`20S`, `2980m`) to ms. Without one, it returns Infinity. */
 export function timeoutMs(text: string | undefined): number {
   const match = text === undefined ? null : /^(\d{1,8})([HMSmun])$/.exec(text);
   return match === null ? Number.POSITIVE_INFINITY : Number(match[1]) * UNITS[match[2]!]!;

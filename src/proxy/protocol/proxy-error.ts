@@ -1,11 +1,11 @@
-// Errors in a call. The client gets them as a code and a text in the response. RocketMQ: ResponseBuilder.
+// Defines the errors of calls. The client gets them as a code and a text in the response. RocketMQ: ResponseBuilder.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
 import { Code, codeName } from './codes.ts';
 import type { Status } from './types.ts';
 
-/** A call that ends with this code. */
+/** Ends a call with this code. */
 export class ProxyError extends Error {
   readonly code: number;
 
@@ -31,7 +31,7 @@ export function status(code: number, message: string = codeName(code)): Status {
   return { code, message };
 }
 
-/** What a broker's refusal means. */
+/** Converts a broker's refusal to the error that the client gets. */
 export function refusalOf({ code, remark }: Pick<RemotingResponse, 'code' | 'remark'>): ProxyError {
   const text = remark ?? String(code);
   if (code === ResponseCode.TOPIC_NOT_EXIST)

@@ -1,4 +1,4 @@
-// All protobuf definitions of the proxy, parsed. The program that runs Gantry may use the same copy of the protobuf
+// Parses all protobuf definitions of the proxy. The program that runs Gantry may use the same copy of the protobuf
 // library, so we change only objects that we have made, and rely on none of the library's global options.
 
 import protobuf from 'protobufjs';

@@ -1,4 +1,4 @@
-// The protobuf definitions that are not RocketMQ's: two well-known types, and gRPC's health and reflection.
+// Holds the protobuf definitions that are not RocketMQ's: two well-known types, and gRPC's health and reflection.
 
 const timeFile = (name: string): string => `
 syntax = "proto3";

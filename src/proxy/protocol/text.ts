@@ -1,4 +1,4 @@
-// Texts that stay where they lie. Most go from a request into a record, or back, and are never needed as strings.
+// Handles texts as ranges of bytes. Most go from a request into a record, or back, and are never needed as strings.
 
 import { sameBytes } from '../../common/index.ts';
 
@@ -22,7 +22,7 @@ export class Text {
     return new Text(bytes, 0, bytes.length);
   }
 
-  /** In bytes. */
+  /** The length in bytes. */
   get length(): number {
     return this.end - this.start;
   }

@@ -1,4 +1,4 @@
-// The protocol's messages as objects. After decoding, absent numbers, strings and lists are 0, '' and []. Absent
+// Defines the protocol's messages as objects. After decoding, absent numbers, strings and lists are 0, '' and []. Absent
 // messages and optional fields are null. For encoding, fields may be left out.
 
 export interface Timestamp {
@@ -243,7 +243,7 @@ export interface Settings {
   metric: { on: boolean; endpoints?: Endpoints | null } | null;
 }
 
-/** Of the commands at most one is there. */
+/** At most one of the commands is set. */
 export interface TelemetryCommand {
   status?: Status | null;
   settings?: Settings | null;

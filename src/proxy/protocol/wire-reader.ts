@@ -1,6 +1,15 @@
 // Reads protobuf fields in place, for the requests that come once a message. All others go through codec.ts.
 //
-//   field number << 3 | wire type, as a varint      0: a varint   1: 8 bytes   2: a length and bytes   3, 4: a group   5: 4 bytes
+// A message is a row of fields. Each begins with a tag, `field number << 3 | wire type`. Tags, lengths and integers are varints: seven bits in each byte, the lowest first, and the high bit says that another byte follows.
+//
+//   0a  04  12 02 54 31  28  96 01
+//   │   │   ╰─────────╯  │   ╰───╯ 0x16 + (0x01 << 7) = 150
+//   │   │   │            ╰ field 5, wire type 0: a varint
+//   │   │   ╰ a nested message, whose field 2 is the text "T1"
+//   │   ╰ 4 bytes follow
+//   ╰ field 1, wire type 2: a length and bytes
+//
+// `next` moves over one field and only notes where it lies. The caller knows from the field's number whether to take it as a text, as bytes or as a nested message, and nothing is copied for any of them. Our requests don't use the wire types 1 (8 bytes), 5 (4 bytes), 3 and 4 (the start and end of a group), so those are skipped.
 
 import { isUtf8 } from 'node:buffer';
 import { Repeated, Text } from './text.ts';
@@ -15,11 +24,11 @@ const MAX_GROUP_DEPTH = 100;
 
 const NAMES = new Repeated((bytes) => checkedText(bytes, 0, bytes.length).toString());
 
-/** The fields of one message. Every method throws an Error that says what is wrong with the bytes. */
+/** Reads the fields of one message. Every method throws an Error that says what is wrong with the bytes. */
 export class WireReader {
   /**
    * The number of the current field; negative if it is a varint. So a field of the wrong type counts as unknown, as
-   * protobuf demands. 0 for the other wire types, which these requests don't use.
+   * protobuf demands. It is 0 for the other wire types, which these requests don't use.
    */
   field = 0;
   /** The value of a varint, cut to 32 bits. */
@@ -37,14 +46,14 @@ export class WireReader {
     this.#end = end;
   }
 
-  /** Moves to the next field. False at the end of the message. */
+  /** Moves to the next field. Returns false at the end of the message. */
   next(): boolean {
     if (this.#at === this.#end) return false;
     this.#read(this.#uint32(), 0);
     return true;
   }
 
-  /** Rounded beyond 2^53. */
+  /** The value of a varint. It is rounded beyond 2^53. */
   get int64(): number {
     return this.#high * 0x1_0000_0000 + (this.int32 >>> 0);
   }
@@ -61,7 +70,7 @@ export class WireReader {
     return checkedText(this.#bytes, this.#start, this.#at);
   }
 
-  /** A text that most requests repeat. */
+  /** Returns a text that most requests repeat, such as a topic. Its string comes from a cache. */
   name(): string {
     return NAMES.of(this.#bytes, this.#start, this.#at);
   }
@@ -93,7 +102,7 @@ export class WireReader {
     this.#at += length;
   }
 
-  /** A tag or a length. */
+  /** Reads a tag or a length. */
   #uint32(): number {
     const at = this.#at;
     if (at < this.#end && this.#bytes[at]! < 0x80) return this.#bytes[this.#at++]!;
@@ -122,7 +131,7 @@ export class WireReader {
 }
 
 function checkedText(bytes: Buffer, start: number, end: number): Text {
-  // Turns negative with a byte outside 0x20 to 0x7e.
+  // This turns negative at a byte outside 0x20 to 0x7e.
   let outside = 0;
   for (let at = start; at < end; at++) outside |= (bytes[at]! - 0x20) | (0x7e - bytes[at]!);
   if (outside < 0 && !isUtf8(bytes.subarray(start, end))) throw new Error('a text is not valid UTF-8');

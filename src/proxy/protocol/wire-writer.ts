@@ -1,4 +1,11 @@
-// Writes bytes, and protobuf fields, into a buffer that is used again and again.
+// Writes bytes, and protobuf fields, into a buffer that is used again and again. wire-reader.ts explains the encoding.
+//
+// A nested message has its length in front, but that length is known only after its content is written. Instead of measuring first, `begin` leaves one byte for it, which is enough up to 127 bytes. For longer content, `end` moves the content up to make room:
+//
+//   begin           tag  __
+//   content         tag  __  content…
+//   end, short      tag  len content…
+//   end, long       tag  len len content…
 
 import { writeDigits } from '../../common/index.ts';
 import { copy } from '../../message/index.ts';
@@ -8,14 +15,14 @@ import type { Text } from './text.ts';
 export const HEAD_BYTES = 5;
 const FIRST_BYTES = 16 * 1024;
 const KEPT_BYTES = 1024 * 1024;
-/** Enough for a tag and a varint, or for the digits of a number. */
+/** This is enough for a tag and a varint, or for the digits of a number. */
 const NUMBER_ROOM = 24;
 /** Up to this length a loop is faster than a native call. */
 const SHORT_STRING = 36;
 const TWO_32 = 0x1_0000_0000;
 
 export class WireWriter {
-  /** `[0, length)` are written. Replaced when it grows. */
+  /** The bytes `[0, length)` of this buffer are written. It is replaced when it has to grow. */
   bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
   length = 0;
 
@@ -26,7 +33,7 @@ export class WireWriter {
     return this;
   }
 
-  /** What was written from `start` on. Valid until `clear`. */
+  /** Returns what was written from `start` on. The view is valid until `clear`. */
   view(start = 0): Buffer {
     return this.bytes.subarray(start, this.length);
   }
@@ -56,9 +63,9 @@ export class WireWriter {
     else this.putString(String(value));
   }
 
-  // Fields. One whose value is undefined is left out.
+  // The next methods write fields. A field whose value is undefined is left out.
 
-  /** An int32 or int64. */
+  /** Writes an int32 or int64. */
   int(field: number, value: number | undefined): void {
     if (value === undefined) return;
     this.#ensure(NUMBER_ROOM);

@@ -1,6 +1,6 @@
 // Serves clients of the remoting protocol, which use the proxy as their name server and then send everything through it.
 // Requests are passed on to the broker that they name. Each client gets its own connections to the brokers, so that they
-// can track it and call it back. RocketMQ: RemotingProtocolServer tracks these clients itself.
+// can track it and call it back. Unlike us, RocketMQ's proxy tracks these clients itself.
 //
 // If there is a broker in this process, its server takes the client's connection, and serves it as on its own port. Only
 // the requests that concern other brokers are diverted to here.
@@ -39,11 +39,11 @@ interface Client {
 
 type Answer = Promise<RemotingResponse | undefined>;
 
-/** Response timeout, in addition to the time that the broker may hold the request. */
+/** An answer may take this long, in addition to the time for which the broker may hold the request. */
 const ANSWER_MS = 3_000;
 const WAITING_ANSWER_MS = 10_000;
 const STOP_GRACE_MS = 1_500;
-/** Property of messages that other clusters send here. */
+/** This property marks messages that other clusters send here. */
 const TRANSFER_FLAG = 'TRANSFER_FLAG';
 /** Clients make up a broker name with this prefix for the queues of a static topic. */
 const LOGIC_BROKER_PREFIX = '__syslo__';
@@ -72,7 +72,7 @@ const SENDS: ReadonlySet<number> = new Set([
   RequestCode.SEND_MESSAGE_V2,
   RequestCode.SEND_BATCH_MESSAGE,
 ]);
-/** Their headers have names of one letter. */
+/** The headers of these requests have names of one letter. */
 const SHORT_HEADERS: ReadonlySet<number> = new Set([RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_BATCH_MESSAGE]);
 
 export class RemotingRelay {
@@ -238,7 +238,7 @@ export class RemotingRelay {
     return await link.ask(request).finally(() => link.close());
   }
 
-  /** Never rejects. A broker that is slow to answer does not make the client's request time out. */
+  /** Passes a request on to all other brokers, and never rejects. A broker that is slow to answer does not make the client's request time out. */
   async #tellAll(client: Client, request: KeptRequest): Answer {
     const { clock, logger } = this.#deps;
     let refusal: RemotingResponse | undefined;

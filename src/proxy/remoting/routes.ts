@@ -1,4 +1,4 @@
-// Routes for remoting clients, with the proxy's address in place of each broker's. RocketMQ: GetTopicRouteActivity.
+// Builds routes for remoting clients, with the proxy's address in place of each broker's. RocketMQ: GetTopicRouteActivity.
 
 import {
   addressText,
@@ -20,7 +20,7 @@ export function proxyAddress(channel: Channel, host: string): string {
   return addressText(host === '' ? came.host : host, came.port);
 }
 
-/** In the words of a name server. */
+/** Returns the text with which a name server says that it has no route. */
 export function noRouteText(topic: string): string {
   return `No topic route info in name server for the topic: ${topic}\n${FAQ}`;
 }

@@ -7,7 +7,7 @@ import type { GrpcCall } from './grpc-call.ts';
 export interface CallerFacts {
   readonly remoteAddress: string;
   readonly localAddress: string;
-  /** LanguageCode name, OTHER if the client does not say. */
+  /** The name of the LanguageCode, or OTHER if the client does not say. */
   readonly language: string;
 }
 

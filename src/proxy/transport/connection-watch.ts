@@ -1,4 +1,4 @@
-// Decides when a gRPC connection has had its time. A client that merely stands still, at a breakpoint or in long
+// Decides when a gRPC connection should be closed. A client that merely stands still, at a breakpoint or in long
 // synchronous work, keeps its connection, as with RocketMQ.
 
 import type { Clock } from '../../common/index.ts';
@@ -8,15 +8,15 @@ import type { GrpcConnection } from './grpc-connection.ts';
 export interface WatchOptions {
   readonly clock: Clock;
   readonly budget: MemoryBudget;
-  /** A connection without a call for so long is closed. */
+  /** A connection without a call for this long is closed. */
   readonly idleMs: number;
 }
 
-/** How often `check` is called. */
+/** `check` is called at this interval. */
 export const SWEEP_MS = 30_000;
-/** The longest that a connection without calls waits for its client to wake up. RocketMQ's own ping comes that late. */
+/** A connection without calls waits at most this long for its client to wake up. RocketMQ's own ping comes that late. */
 const MAX_STANDSTILL_MS = 2 * 3_600_000;
-/** The checks for which a peer may hold scarce memory without progress, or a connection that we have ended. */
+/** For this many checks, a peer may hold scarce memory without progress, or keep open a connection that we have ended. */
 const MAX_STALLED_CHECKS = 2;
 
 export class ConnectionWatch {
@@ -25,7 +25,7 @@ export class ConnectionWatch {
   /** The connection's `activeAt` when it was last pinged, and whether that ping was answered. */
   #pingedFor: number | undefined;
   #isAwake = false;
-  /** What the connection had received and not yet sent at the last check. */
+  /** The bytes that the connection had received, and those that it had not sent yet, at the last check. */
   #received = 0;
   #unsent = 0;
   #stalledChecks = 0;

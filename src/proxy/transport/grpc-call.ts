@@ -9,18 +9,18 @@ import { framed, isOneMessage, MessageReader } from './message-reader.ts';
 
 /** The other end of a connection. */
 export interface GrpcPeer {
-  /** `ip:port`. */
+  /** Both addresses have the form `ip:port`. */
   readonly remoteAddress: string;
   readonly localAddress: string;
 }
 
-/** What a call wants of its connection. */
+/** A call reaches its connection through this interface. */
 export interface CallOutput {
   /** Whether the client has left so much unread that it should be given no more for now. */
   readonly isBackedUp: boolean;
   /** False once the connection has closed. */
   readonly isConnected: boolean;
-  /** Ends the connection without a word. */
+  /** Closes the connection at once, without a GOAWAY. */
   destroy(): void;
   /** Sends the messages in `frames[0, length)`, and behind the last ones the status. The bytes are copied. */
   send(call: GrpcCall, frames: Uint8Array, length: number, status: StatusLine | undefined): void;
@@ -28,7 +28,7 @@ export interface CallOutput {
 
 export interface StatusLine {
   readonly status: number;
-  /** Escaped; empty for none. */
+  /** The text is escaped already. It is empty if there is none. */
   readonly text: string;
 }
 
@@ -61,7 +61,7 @@ export class GrpcCall {
   /** The length of the longest message. A handler may lower it before the first one arrives. */
   messageLimit = 0;
 
-  // The connection's notes.
+  // The connection keeps its state for this call in the following fields.
   /** The flow-control window: bytes that may be sent before the client's next window update. */
   window: number;
   /** Bytes that the client may send before our next window update. */
@@ -81,7 +81,7 @@ export class GrpcCall {
 
   readonly #output: CallOutput;
   readonly #beganAt: number;
-  /** Only for messages that are compressed, or don't come one to a frame. */
+  /** It is made only for messages that are compressed, or that don't come one to a frame. */
   #reader: MessageReader | undefined;
   #open = true;
   #input: CallReader | undefined;
@@ -101,7 +101,7 @@ export class GrpcCall {
     return this.#beganAt + timeoutMs(this.headers['grpc-timeout']);
   }
 
-  /** Buffered bytes of an incomplete message. */
+  /** The number of buffered bytes of an incomplete message. */
   get carried(): number {
     return this.#reader?.carried ?? 0;
   }
@@ -153,7 +153,7 @@ export class GrpcCall {
     this.endWith(frames, frames.length, line);
   }
 
-  /** As `end`, with any number of messages that have their heads already: `frames[0, length)`. */
+  /** Works like `end`, with any number of messages that have their heads already: `frames[0, length)`. */
   endWith(frames: Uint8Array, length: number, status: StatusLine = OK): void {
     if (!this.#open) return;
     this.#open = false;
@@ -195,13 +195,13 @@ export class GrpcCall {
     }
   }
 
-  /** The client has sent its last byte. */
+  /** Called when the client has sent its last byte. */
   endInput(): void {
     if (this.carried > 0) this.abort(GrpcStatus.INTERNAL, 'the request ends in the middle of a message');
     if (this.#open) this.#input?.ended?.(this);
   }
 
-  /** The client has gone. */
+  /** Called when the client has gone. */
   cancel(): void {
     if (!this.#open) return;
     this.#open = false;

@@ -1,5 +1,17 @@
-// The streams of one HTTP/2 connection (RFC 9113), with only what gRPC needs. The answers of a loop turn leave in one
-// write. We don't use node:http2, or grpc-js on top of it: with it a send cost 64 µs of CPU.
+// Keeps the streams of one HTTP/2 connection (RFC 9113), with only what gRPC needs. We don't use node:http2, or grpc-js on top of it: with it a send cost 64 µs of CPU.
+//
+// Each call is one stream. A usual call, such as a send, takes this way:
+//
+//   socket ─► Http2Input ─┬─ HEADERS ─► HeaderDecoder ─► onHeaders: creates a GrpcCall, and finds its handler
+//                         └─ DATA ─────────────────────► onData: gives the message to the call's reader
+//                                                           │
+//   socket ◄─ Http2Output ◄─ HEADERS, DATA, HEADERS ◄─ send ◄┘   The last HEADERS frame carries the status.
+//
+// What makes this cheap is what it leaves out. A call has no Node stream and no promise. A message that fills exactly one DATA frame is handed on where it lies in the socket's chunk. The headers of an answer are constant bytes. All answers of a loop turn leave in one write.
+//
+// Flow control has two directions. We may send only what both the call's window and the connection's window allow; the rest waits in `call.waiting` until a WINDOW_UPDATE comes. input-windows.ts decides how much the client may send.
+//
+// A client's mistake on one stream resets that stream. A mistake that leaves the state of the connection unknown, such as a broken header block, is a ConnectionFault and ends the connection with GOAWAY.
 
 import type { Duplex } from 'node:stream';
 import { type Clock, guarded, IdTable, type Logger } from '../../common/index.ts';
@@ -35,7 +47,7 @@ export interface ConnectionOptions {
   readonly method: (path: string) => ((call: GrpcCall) => void) | undefined;
 }
 
-/** What a connection tells its server. */
+/** A connection reports to its server through this interface. */
 export interface ConnectionOwner {
   /** Reports what was done about a peer's mistake, and why. */
   complain(text: string): void;
@@ -49,7 +61,7 @@ const MAX_UNSENT_BYTES = 8 * 1024 * 1024;
 const MAX_UNREAD_BYTES = 16 * 1024 * 1024;
 /** A limit of calls that can't be reached, because there are fewer stream numbers. It is not announced. */
 const NO_CALL_LIMIT = 2 ** 30;
-/** Rate limit for calls that are reset: the burst, and the number per second. More counts as a flood. */
+/** These limit the calls that are reset, as a burst and as a number per second. More counts as a flood. */
 const CANCELS = 2000;
 const CANCELS_PER_SECOND = 200;
 
@@ -131,7 +143,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     this.#endIfQuiet();
   }
 
-  /** Says good-bye and waits for nothing. */
+  /** Sends GOAWAY and closes at once, without waiting for the calls under way. */
   abandon(): void {
     this.close();
     this.#output.flush();
@@ -365,7 +377,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     }
   }
 
-  /** Goes on with what waits for room. */
+  /** Sends what has waited for room in the windows, and then the status if the call has ended. */
   #pump(call: GrpcCall): void {
     while (call.waiting.length > 0) {
       const [bytes] = call.waiting as [Buffer];

@@ -1,4 +1,4 @@
-// All gRPC connections, with TLS and without, and gRPC's own services for health and reflection.
+// Holds all gRPC connections, with TLS and without, and adds gRPC's own services for health and reflection.
 // RocketMQ: GrpcServer, ProxyAndTlsProtocolNegotiator.
 
 import type { Socket } from 'node:net';
@@ -11,9 +11,9 @@ import { Health } from './health.ts';
 import { Reflection } from './reflection.ts';
 
 export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget'> {
-  /** The budget of another server of this process, to share it. Default: a budget of its own. */
+  /** Give the budget of another server of this process to share it. By default, the server has one of its own. */
   readonly budget?: MemoryBudget;
-  /** Tells whether the start is over, for health checks. It must not reject. Default: it is. */
+  /** Tells whether the start is over, for health checks. It must not reject. By default, the start counts as over. */
   readonly canServe?: () => Promise<boolean>;
 }
 

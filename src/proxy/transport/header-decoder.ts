@@ -1,9 +1,16 @@
-// Decodes HTTP/2 request headers (HPACK, RFC 7541). Most are indexes into a table of earlier headers.
+// Decodes HTTP/2 request headers (HPACK, RFC 7541). Both ends keep the same table of earlier headers, so after a client's first call most of its headers are a single byte: an index into that table.
 //
-//   1iiiiiii                   header i of the tables
-//   01iiiiii [name] value      name i or a text; the header joins the table
-//   0000iiii, 0001iiii         the same, and it does not join
-//   001iiiii                   the table's new size
+//   index    1 … 61             62, 63, …
+//            the static table   the headers that the client has added, the newest first, at most 4096 bytes
+//
+// The first bits of a byte say what follows:
+//
+//   1iiiiiii                   The header is entry i.
+//   01iiiiii [name] value      The name is that of entry i, or a text if i is 0. The header is added to the table.
+//   0000iiii, 0001iiii         These have the same form, but the header is not added.
+//   001iiiii                   The table gets a new size.
+//
+// A table entry keeps all that was worked out when its bytes were decoded: its place in WANTED, its string, and whether it is valid. So a header that comes as an index costs no decoding, no check and no new string.
 
 import { FieldKind, isValidValue, kindOfName, withField } from './header-rules.ts';
 import { ConnectionFault, Fault } from './http2-protocol.ts';
@@ -36,7 +43,7 @@ const WANTED = [
 export type Headers = Readonly<Record<(typeof WANTED)[number], string | undefined>>;
 
 interface Name {
-  /** Its index in WANTED, or -1. */
+  /** Its index in WANTED, or -1 if the proxy does not read this header. */
   readonly slot: number;
   readonly length: number;
   /** Its FieldKind. */
@@ -48,14 +55,14 @@ interface Header {
   readonly value: string;
   /** The kind of its name, or MALFORMED if the value is not allowed. */
   readonly kind: number;
-  /** What it counts in the table. */
+  /** The number of bytes that it takes in the table. */
   readonly bytes: number;
 }
 
-/** What an entry counts beside its texts. */
+/** An entry takes this many bytes in the table besides its texts. */
 const ENTRY_BYTES = 32;
 
-/** RFC 7541, appendix A: `name=value`, in order from 1 on. */
+/** This is the static table of RFC 7541, appendix A, written as `name=value` in order from index 1 on. */
 const STATIC: readonly Header[] = (
   ':authority :method=GET :method=POST :path=/ :path=/index.html :scheme=http :scheme=https :status=200 :status=204 :status=206 ' +
   ':status=304 :status=400 :status=404 :status=500 accept-charset accept-encoding=gzip,_deflate accept-language accept-ranges accept ' +
@@ -72,14 +79,14 @@ const STATIC: readonly Header[] = (
 
 /** The default table size. We never ask for more. */
 const TABLE_BYTES = 4096;
-/** Of all headers of a call, counted as entries. */
+/** All headers of a call together may have this many bytes, counted as entries of the table. */
 export const MAX_HEADER_BYTES: number = 64 * 1024;
 const DECODED = Buffer.allocUnsafeSlow(2 * MAX_HEADER_BYTES);
 
 export class HeaderDecoder {
   /** The FieldKind bits of the last block. */
   fields = 0;
-  /** The newest last. */
+  /** The entries that the client has added, with the newest last. */
   #table: Header[] = [];
   /** Entries before this one are gone. */
   #first = 0;
@@ -88,7 +95,7 @@ export class HeaderDecoder {
   #block: Buffer = Buffer.alloc(0);
   #at = 0;
   #end = 0;
-  /** Of the last text that was read. */
+  /** The length of the last text that was read. */
   #textLength = 0;
 
   /** Decodes `block[start, end)`, at most MAX_HEADER_BYTES. @throws ConnectionFault */
@@ -154,7 +161,7 @@ export class HeaderDecoder {
     this.#first = 0;
   }
 
-  /** A number whose first bits are the last `bits` of the next byte. */
+  /** Reads a number that begins in the last `bits` of the next byte. If those are all ones, more bytes follow. */
   #integer(bits: number): number {
     const max = (1 << bits) - 1;
     let value = this.#byte() & max;

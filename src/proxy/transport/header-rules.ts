@@ -1,4 +1,4 @@
-// What makes a request malformed (RFC 9113, 8.2 and 8.3). The kind of a header is worked out once, when its bytes are
+// Decides what makes a request malformed (RFC 9113, 8.2 and 8.3). The kind of a header is worked out once, when its bytes are
 // decoded. So a header that is sent as an index into the table costs only a few operations on bits.
 
 /** The bits of a header. A block has the bits of all its headers. */
@@ -28,7 +28,7 @@ const KINDS: ReadonlyMap<string, number> = new Map([
   ['upgrade', FieldKind.MALFORMED],
 ]);
 
-/** Visible ASCII, without the colon and upper-case letters. */
+/** A name consists of visible ASCII, without the colon and upper-case letters. */
 const REGULAR_NAME = /^[!-9;-@[-~]+$/;
 const FORBIDDEN_IN_VALUE = /[\0\r\n]/;
 

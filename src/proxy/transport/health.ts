@@ -1,4 +1,4 @@
-// The service grpc.health.v1.Health, for load balancers and the probes of Kubernetes. Such probes can't sign their
+// Serves grpc.health.v1.Health, for load balancers and the probes of Kubernetes. Such probes can't sign their
 // requests, so it needs no credentials, and it tells nothing but whether the proxy serves.
 
 import type { Clock, Timer } from '../../common/index.ts';
@@ -14,7 +14,7 @@ const RESPONSE = codecOf<{ status: number }>('HealthCheckResponse', PACKAGE);
 
 export const ServingStatus = { SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } as const;
 
-/** How often a proxy that is still starting looks again, while somebody watches. */
+/** A proxy that is still starting checks again at this interval, while somebody watches. */
 const RETRY_MS = 1_000;
 
 export class Health {
@@ -24,7 +24,7 @@ export class Health {
   ]);
   readonly #clock: Clock;
   readonly #canServe: () => Promise<boolean>;
-  /** The watching calls, with the status that each was told last. */
+  /** The watching calls, with the status that each was sent last. */
   readonly #watchers = new Map<GrpcCall, number | undefined>();
   #hasStarted = false;
   #isStopping = false;

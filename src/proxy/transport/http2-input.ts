@@ -19,7 +19,7 @@ import {
 
 /** Gets the frames of a connection. Each method may throw a ConnectionFault. */
 export interface FrameListener {
-  /** The connection has begun as HTTP/2. */
+  /** Called when the connection has begun as HTTP/2. */
   onPreface(): void;
   /** `fields` are the FieldKind bits of the block. */
   onHeaders(id: number, headers: Headers, fields: number, isLast: boolean): void;
@@ -35,7 +35,7 @@ export interface FrameListener {
 export class Http1Request extends Error {}
 
 const HTTP1_START = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /;
-/** The most frames of one header block. Without a limit, empty frames could go on for ever. */
+/** One header block may have this many frames. Without a limit, empty frames could go on for ever. */
 const MAX_HEADER_FRAMES = 128;
 /** A shorter frame is likely to hold one whole message, which is read fastest in one piece. */
 const MIN_STREAMED_BYTES = 16 * 1024;

@@ -1,4 +1,4 @@
-// A connection's output: the frames of a loop turn leave in one write. Our headers are constant, and encoded once.
+// Collects a connection's output. The frames of a loop turn leave in one write. Our headers are constant, and encoded once.
 
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../common/index.ts';
@@ -9,22 +9,22 @@ import type { StatusLine } from './grpc-call.ts';
 import { DEFAULT_FRAME_BYTES, Flag, FRAME_HEAD, FrameType } from './http2-protocol.ts';
 import { ACCEPTED_ENCODINGS } from './message-reader.ts';
 
-/** HPACK: entry 8 of the static table, and literals that are not added to the dynamic table. */
+/** In HPACK, these are entry 8 of the static table and a literal that is not added to the dynamic table. */
 const STATUS_200 = Buffer.from([0x88]);
 const HEADERS = Buffer.concat([STATUS_200, literal('content-type', 'application/grpc')]);
-/** HPACK: our dynamic table has the size 0. */
+/** In HPACK, this says that our dynamic table has the size 0. */
 const NO_TABLE = Buffer.from([0x20]);
 const EMPTY = Buffer.alloc(0);
 const STATUS_OK = literal('grpc-status', '0');
 /** A client whose compression is unknown gets UNIMPLEMENTED, and gRPC asks that it is told the known ones. */
 const ENCODINGS = literal('grpc-accept-encoding', ACCEPTED_ENCODINGS);
 const FIRST_BYTES = 4096;
-/** Shared by all connections, so that an idle one holds no buffer. */
+/** All connections share this pool, so that an idle one holds no buffer. */
 const SLABS = new SlabPool(2 * 1024 * 1024);
 
 export class Http2Output {
   maxFrameBytes: number = DEFAULT_FRAME_BYTES;
-  /** The peer has set the size of our header table. It may insist that the next headers confirm that (RFC 7541, 4.2). */
+  /** True when the peer has set the size of our header table. It may insist that the next headers confirm that (RFC 7541, 4.2). */
   owesTableSize = false;
   readonly #socket: Duplex;
   readonly #clock: Clock;
@@ -55,7 +55,7 @@ export class Http2Output {
     this.#headerBlock(0, id, HEADERS);
   }
 
-  /** The headers of an answer in plain text, for a request that is not gRPC. */
+  /** Writes the headers of an answer in plain text, for a request that is not gRPC. */
   textHeaders(id: number, httpStatus: number): void {
     const block = [literal(':status', String(httpStatus)), literal('content-type', 'text/plain; charset=utf-8')];
     if (httpStatus === 405) block.push(literal('allow', 'POST'));
@@ -66,7 +66,7 @@ export class Http2Output {
     this.#headerBlock(Flag.END_STREAM, id, statusBlock(line));
   }
 
-  /** An answer without a message. */
+  /** Writes an answer without a message. */
   onlyStatus(id: number, line: StatusLine): void {
     this.#headerBlock(Flag.END_STREAM, id, Buffer.concat([HEADERS, statusBlock(line)]));
   }
@@ -164,7 +164,7 @@ function statusBlock({ status, text }: StatusLine): Buffer {
   return Buffer.concat(block);
 }
 
-/** A header that joins no table. */
+/** Encodes a header that is not added to the table. */
 function literal(name: string, value: string): Buffer {
   return Buffer.concat([Buffer.from([0]), text(name), text(value)]);
 }

@@ -1,7 +1,7 @@
-// Numbers of HTTP/2 (RFC 9113), and the limits that we announce.
+// Defines the numbers of HTTP/2 (RFC 9113), and the limits that we announce.
 
 export const PREFACE: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-/** Bytes in front of a frame's payload. */
+/** The head in front of a frame's payload has this many bytes. */
 export const FRAME_HEAD = 9;
 /** Every peer must take frames of this size. */
 export const DEFAULT_FRAME_BYTES = 16_384;
@@ -11,7 +11,7 @@ export const MAX_WINDOW: number = 2 ** 31 - 1;
 
 /** The longest frame that we read or write. */
 export const MAX_FRAME_BYTES: number = 64 * 1024;
-/** What a client may send on a new call, and on the whole connection, before it hears from us. */
+/** A client may send this many bytes on a new call, and on the whole connection, before it hears from us. */
 export const CALL_WINDOW: number = 128 * 1024;
 export const CONNECTION_WINDOW: number = 16 * 1024 * 1024;
 

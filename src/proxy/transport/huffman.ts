@@ -1,6 +1,12 @@
-// The Huffman code of header texts (RFC 7541, appendix B). It is canonical: the codes follow from their lengths.
+// Decodes the Huffman code of header texts (RFC 7541, appendix B). The code is canonical, so the codes follow from their lengths.
+//
+// Decoding walks down a tree, one step for each bit, until it reaches a leaf, which is a byte. To save steps, STEPS holds the result of four steps from each node. Each half of an input byte then takes one look-up:
+//
+//   STEPS[node << 4 | four bits]  =  next node << 9  |  256 if a byte is complete  |  that byte
+//
+// The loop has no branch for a complete byte. It always stores the low byte of the step, and moves on only if that byte is complete.
 
-/** Bits of the code of each byte. */
+/** The length of each byte's code, in bits. */
 const LENGTHS: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28,
   28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10,
@@ -32,7 +38,7 @@ const INVALID = 256;
 const TREE: Int16Array = buildTree();
 /** For each node and four bits: the next node << 9 | 256 if they complete a byte | that byte. */
 const STEPS: Int32Array = new Int32Array(16 * (INVALID + 1)).map((_, i) => stepOf(i >> 4, i & 15));
-/** 1 for the nodes at which a text may end. Valid padding is fewer than 8 bits, all of them 1. */
+/** It has a 1 for each node at which a text may end. Valid padding is fewer than 8 bits, all of them 1. */
 const MAY_END = new Uint8Array(INVALID + 1);
 for (let ones = 0, node = 0; ones < 8; ones++, node = TREE[2 * node + 1]!) MAY_END[node] = 1;
 

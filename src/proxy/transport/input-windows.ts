@@ -86,7 +86,7 @@ export class InputWindows {
     claim.release();
   }
 
-  /** Returns by how much it has grown. */
+  /** Sets the unclaimed bytes of a call, and returns by how much they have grown. */
   #setUnclaimed(call: GrpcCall, bytes: number): number {
     const more = bytes - call.unclaimed;
     call.unclaimed = bytes;

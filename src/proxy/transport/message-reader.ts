@@ -19,7 +19,7 @@ export class MessageReader {
   /** The length of the unfinished message with its head, or 0 if that is not known yet. */
   expected = 0;
 
-  /** `encoding`: what the header grpc-encoding says. */
+  /** `encoding` is the value of the header grpc-encoding. */
   constructor(limit: number, encoding: string | undefined) {
     this.#limit = limit;
     this.#encoding = encoding;
@@ -91,7 +91,7 @@ export function isOneMessage(bytes: Buffer, start: number, end: number, limit: n
   return length >= 0 && length <= limit && bytes[start] === 0 && bytes.readUInt32BE(start + 1) === length;
 }
 
-/** A message with its head. */
+/** Returns a copy of a message with its head in front. */
 export function framed(message: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + message.length);
   bytes[0] = 0;

@@ -1,4 +1,4 @@
-// Answers to requests that are not gRPC, such as those of a browser, curl or a load balancer's HTTP check.
+// Answers requests that are not gRPC, such as those of a browser, curl or a load balancer's HTTP check.
 
 import { GrpcStatus } from '../protocol/grpc-status.ts';
 import type { GrpcCall } from './grpc-call.ts';

@@ -1,4 +1,4 @@
-// gRPC's reflection, by which tools such as grpcurl learn the services and messages of a server. As in RocketMQ, it
+// Serves gRPC's reflection, by which tools such as grpcurl learn the services and messages of a server. As in RocketMQ, it
 // needs no credentials, because it tells only the published definitions.
 
 import { codecOf } from '../protocol/codec.ts';
@@ -27,7 +27,7 @@ export class Reflection {
       (call) => this.#serve(call),
     ]),
   );
-  /** Made at the first request, since most servers never get one. */
+  /** They are made at the first request, since most servers never get one. */
   #files: readonly FileDescriptor[] | undefined;
 
   #serve(call: GrpcCall): void {

@@ -1,4 +1,4 @@
-// What gRPC's own services, health and reflection, have in common.
+// Holds what gRPC's own services, health and reflection, have in common.
 
 import { errorText } from '../../common/index.ts';
 import type { Codec } from '../protocol/codec.ts';
