@@ -22,7 +22,7 @@ export interface Attempt {
 
 const CHANGES: readonly Action[] = ['Create', 'Update', 'Delete'];
 
-/** Whether the audit log names the request even if it is allowed. */
+/** Returns whether the audit log names the request even if it is allowed. */
 export function isChange(need: Need): boolean {
   return CHANGES.includes(need.actions[0]!);
 }
@@ -33,7 +33,7 @@ export class AccessControl {
   readonly accounts: Accounts;
   readonly audit: AuditLog;
   readonly clock: Clock;
-  /** Whether a peer may name the real client in a PROXY header. A forged one would get around `sourceIps`. */
+  /** Says whether a peer may name the real client in a PROXY header. A forged one would get around `sourceIps`. */
   readonly trustsProxy: (ip: string) => boolean;
 
   constructor(config: AuthConfig, accounts: Accounts, deps: { clock: Clock; logger: Logger }) {
@@ -110,7 +110,7 @@ export class AccessControl {
     return reason;
   }
 
-  /** The account, or why it can't be used. */
+  /** Returns the account, or why it can't be used. */
   #usable(username: string): Account | string {
     if (username === '') return 'username cannot be null.';
     const account = this.accounts.get(username);

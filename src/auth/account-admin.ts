@@ -1,4 +1,4 @@
-// Serves the ten requests with which mqadmin manages users and ACLs. RocketMQ: AdminBrokerProcessor.
+// Serves the ten requests with which mqadmin manages users and ACLs. RocketMQ calls this AdminBrokerProcessor.
 
 import { GantryError } from '../common/index.ts';
 import { type RemotingServer, type Request, RequestCode, ResponseCode, withBodyLimit } from '../remoting/index.ts';
@@ -20,7 +20,7 @@ import {
 interface Call {
   readonly request: Request;
   readonly store: AccountStore;
-  /** Whether the caller is a super user. Without access control everybody is. */
+  /** Says whether the caller is a super user. Without access control everybody is. */
   readonly isSuper: boolean;
   changed(what: string): void;
 }

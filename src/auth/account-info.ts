@@ -1,4 +1,4 @@
-// Reads and writes users and ACLs as requests and answers carry them. RocketMQ: UserInfo and AclInfo.
+// Reads and writes users and ACLs as requests and answers carry them. RocketMQ calls these UserInfo and AclInfo.
 
 import { isAddressRange } from './address-ranges.ts';
 import { type Fields, listIn, objectsIn, refuse, textIn, textsIn } from './fields.ts';

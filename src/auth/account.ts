@@ -1,4 +1,4 @@
-// Holds a user with its ACL, in a form that decides quickly. RocketMQ: AclAuthorizationHandler.
+// Holds a user with its ACL, in a form that decides quickly. RocketMQ calls this AclAuthorizationHandler.
 
 import { addressMatcher } from './address-ranges.ts';
 import type { Need, PolicyEntry, User } from './model.ts';

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import { ipBytes, plainIp } from '../remoting/index.ts';
 
-/** Whether the text is an IP address, or a range such as 10.0.0.0/8. */
+/** Returns whether the text is an IP address, or a range such as 10.0.0.0/8. */
 export function isAddressRange(text: string): boolean {
   const [, ip = '', bits = '0'] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
   return isIP(ip) !== 0 && Number(bits) <= (isIP(ip) === 4 ? 32 : 128);

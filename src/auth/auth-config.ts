@@ -1,4 +1,4 @@
-// Checks and parses the settings of access control. RocketMQ: AuthConfig.
+// Checks and parses the settings of access control. RocketMQ calls this AuthConfig.
 
 import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
@@ -42,7 +42,7 @@ export function authConfigOf(settings: Settings | undefined): AuthConfig {
   };
 }
 
-/** Whether the file has the switch of RocketMQ 4.x. */
+/** Returns whether the file has the switch of RocketMQ 4.x. */
 export function hasOldSwitch(settings: Settings): boolean {
   return ['aclEnable', 'enableACL'].some((key) => settings.knows(key) && settings.value(key) === true);
 }
@@ -69,7 +69,7 @@ export function listOf(text: string | undefined): string[] {
   return (text ?? '').split(/[\s,;]+/).filter((item) => item !== '');
 }
 
-/** The user with which this server signs its own requests. @throws GantryError CONFIG_VALUE */
+/** Returns the user with which this server signs its own requests. @throws GantryError CONFIG_VALUE */
 export function innerCredentials(settings: Settings | undefined): Credentials | undefined {
   return settings && credentialsIn(settings, 'innerClientAuthenticationCredentials', 'accessKey', 'secretKey');
 }

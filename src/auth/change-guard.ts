@@ -1,5 +1,5 @@
-// Protects a name server or a controller. Unlike RocketMQ's, they can require a signature for every request that changes
-// something. They keep no users: the two that their settings name may change everything, and anyone may read.
+// Protects a name server or a controller. Unlike RocketMQ's, they can require a signature for every request that
+// changes something. They keep no users: the two that their settings name may change everything, and anyone may read.
 
 import type { Settings } from '../common/config/index.ts';
 import type { Clock, Logger } from '../common/index.ts';

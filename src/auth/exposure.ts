@@ -1,12 +1,12 @@
 import { type Logger, raiseFinding } from '../common/index.ts';
 import { addressMatcher } from './address-ranges.ts';
 
-/** Whether other machines can reach a server that listens on this address. */
+/** Returns whether other machines can reach a server that listens on this address. */
 function isExposed(host: string): boolean {
   return host !== 'localhost' && !addressMatcher(['127.0.0.0/8', '::1'])(host);
 }
 
-/** The warning for a server that other machines can use without a password; undefined if they can't. */
+/** Returns the warning for a server that other machines can use without a password, or undefined if they can't. */
 export function exposureWarning(host: string, authenticates: boolean): string | undefined {
   if (authenticates || !isExposed(host)) return undefined;
   return (
@@ -15,7 +15,7 @@ export function exposureWarning(host: string, authenticates: boolean): string | 
   );
 }
 
-/** The warning for a name server or controller that other machines can change without a password. */
+/** Returns the warning for a name server or controller that other machines can change without a password. */
 export function changeExposureWarning(host: string, server: string, requiresSignature: boolean): string | undefined {
   if (requiresSignature || !isExposed(host)) return undefined;
   return (
@@ -25,8 +25,8 @@ export function changeExposureWarning(host: string, server: string, requiresSign
 }
 
 /**
- * Logs what other machines can do on a broker without a password. Returns the warning if that is everything. With access
- * control, an open port for replicas is a finding, because the operator means to keep others out.
+ * Logs what other machines can do on a broker without a password. Returns the warning if that is everything. With
+ * access control, an open port for replicas is a finding, because the operator means to keep others out.
  */
 export function reportExposure(
   broker: { readonly host: string; readonly authenticates: boolean; readonly hasOpenReplicaPort: boolean },

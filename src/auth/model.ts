@@ -1,4 +1,5 @@
-// Defines users and their permissions. In each list of names, the position counted from 1 is the number in Java's files.
+// Defines users and their permissions. In each list of names, the position counted from 1 is the number in Java's
+// files.
 
 export const USER_TYPES = ['Super', 'Normal'] as const;
 export const USER_STATES = ['enable', 'disable'] as const;

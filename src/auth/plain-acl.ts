@@ -1,4 +1,4 @@
-// Reads plain_acl.yml, the file of access control in RocketMQ 4.x. RocketMQ: AuthMigrator.
+// Reads plain_acl.yml, the file of access control in RocketMQ 4.x. RocketMQ calls this AuthMigrator.
 
 import { isDeepStrictEqual } from 'node:util';
 import { parseDocument } from 'yaml';

@@ -1,4 +1,4 @@
-// A proxy's view of the users that the brokers keep. RocketMQ: ProxyAuthenticationMetadataProvider.
+// A proxy's view of the users that the brokers keep. RocketMQ calls this ProxyAuthenticationMetadataProvider.
 
 import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../common/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';

@@ -150,7 +150,10 @@ export class RemotingGuard implements RequestGuard {
     return loading !== undefined;
   }
 
-  /** Checks the topic of the stored message. Unlike us, RocketMQ believes the topic in the header, so any consumer can fetch any message by guessing offsets. */
+  /**
+   * Checks the topic of the stored message. Unlike us, RocketMQ believes the topic in the header, so any consumer can
+   * fetch any message by guessing offsets.
+   */
   #waitsForTopic(request: Request, username: string, sourceIp: string): boolean {
     const { code, header } = request;
     const { enabled, whitelist } = this.#access.config.authorization;

@@ -23,8 +23,8 @@ const PROOF_BYTES = 32;
 const MAX_HELD_BYTES = 4096;
 
 /**
- * Challenges the peer, and tells `done` whether its answer is right. The socket is paused then, with all other bytes put
- * back. `done` is not called if the peer stays silent.
+ * Challenges the peer, and tells `done` whether its answer is right. The socket is paused then, with all other bytes
+ * put back. `done` is not called if the peer stays silent.
  */
 export function askLogin(socket: Socket, credentials: Credentials, done: (isRight: boolean) => void): void {
   const challenge = Buffer.concat([MARK, randomBytes(CHALLENGE_BYTES - MARK.length)]);

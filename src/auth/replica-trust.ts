@@ -12,7 +12,7 @@ const AUTHORITY = 'gantryHaTrustCertPath';
 
 export class ReplicaTrust {
   readonly credentials: Credentials | undefined;
-  /** Whether the settings say which certificates replicas have. */
+  /** Says whether the settings say which certificates replicas have. */
   readonly namesCertificates: boolean;
   readonly #tls: Tls;
   /** Each subject is a list of attributes such as `CN=broker-0`, all of which a certificate must have. */
@@ -48,7 +48,7 @@ export class ReplicaTrust {
     return this.namesCertificates && (isNamed || this.#subjects.length === 0) && isIssued !== false;
   }
 
-  /** Whether a request comes from a replica. One proof counts for the whole connection. */
+  /** Returns whether a request comes from a replica. One proof counts for the whole connection. */
   sent(request: Request): boolean {
     const { channel } = request;
     if (this.#proven.has(channel)) return true;

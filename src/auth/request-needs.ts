@@ -1,4 +1,6 @@
-// Says which permissions each remoting request needs. RocketMQ keeps this in DefaultAuthorizationContextBuilder and the annotations of its headers. A request without a rule needs Update on the cluster; unlike us, RocketMQ lets every user send it.
+// Says which permissions each remoting request needs. RocketMQ keeps this in DefaultAuthorizationContextBuilder and the
+// annotations of its headers. A request without a rule needs Update on the cluster; unlike us, RocketMQ lets every user
+// send it.
 
 import { isRetryTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
 import { RequestCode } from '../remoting/index.ts';
@@ -8,7 +10,7 @@ import type { Action, Need } from './model.ts';
 /** A rule may look at these facts. */
 export interface RequestFacts {
   readonly cluster: string;
-  /** A header field; empty if it is missing. */
+  /** Returns a header field; empty if it is missing. */
   field(name: string): string;
   body(): Fields;
 }
@@ -58,7 +60,7 @@ function group(actions: Actions, name = 'consumerGroup'): Rule {
   return ({ field }) => [groupNeed(field(name), actions)];
 }
 
-/** The group, and the topic if the request names one. */
+/** Returns the group, and the topic if the request names one. */
 function groupAndTopic(actions: Actions, name = 'consumerGroup'): Rule {
   return ({ field }) => consuming(field(name), field('topic') === '' ? [] : [field('topic')], actions);
 }
@@ -119,7 +121,8 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   [group(SUB, 'group'), 'CONSUMER_SEND_MSG_BACK'],
   [group(SUB_OR_GET), 'GET_CONSUMER_LIST_BY_GROUP'],
   [ifGiven('consumerGroup', group(SUB)), 'UNREGISTER_CLIENT'],
-  // Unlike RocketMQ, we accept Sub as well as Get here. Otherwise a consumer with only Sub could not find where to start.
+  // Unlike RocketMQ, we accept Sub as well as Get here. Otherwise a consumer with only Sub could not find where to
+  // start.
   [topic(SUB_OR_GET), 'GET_MAX_OFFSET', 'GET_MIN_OFFSET', 'SEARCH_OFFSET_BY_TIMESTAMP'],
   [
     inBody('consumerDataSet', (data) => consuming(textIn(data, 'groupName'), topicsIn(data, 'subscriptionDataSet'))),
@@ -165,7 +168,8 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   [all(groupAndTopic(GET), each('topicList', ';', topicNeed)), 'GET_CONSUME_STATS'],
   [all(groupAndTopic(GET, 'compareGroup'), each('filterGroups', ',', groupNeed)), 'QUERY_CORRECTION_OFFSET'],
 
-  // The next rules are about the broker itself. Name servers tell everybody the names of topics and groups, so these lists need no permission.
+  // The next rules are about the broker itself. Name servers tell everybody the names of topics and groups, so these
+  // lists need no permission.
   [anyUser, 'GET_ALL_TOPIC_CONFIG', 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG', 'GET_SYSTEM_TOPIC_LIST_FROM_BROKER'],
   [cluster(GET), 'GET_BROKER_CONFIG', 'GET_BROKER_RUNTIME_INFO', 'GET_BROKER_CONSUME_STATS', 'VIEW_BROKER_STATS_DATA'],
   [cluster(GET), 'GET_ALL_CONSUMER_OFFSET', 'GET_ALL_DELAY_OFFSET', 'GET_ALL_MESSAGE_REQUEST_MODE'],

@@ -47,7 +47,7 @@ export class SigningKey {
   }
 }
 
-/** The names of the signed fields, in order. */
+/** Returns the names of the signed fields, in order. */
 export function signedNames(header: HeaderView): string[] {
   // Old clients add this field after they have signed.
   const late = header.version <= PeerVersion.V4_9_3 ? '_UNIQUE_KEY_QUERY' : undefined;
@@ -95,7 +95,7 @@ export class Signers {
     );
   }
 
-  /** Whether one of them has signed the request. */
+  /** Returns whether one of them has signed the request. */
   signed(request: Request): boolean {
     const claimed = request.header.get('AccessKey');
     return this.#keys.some(([name, key]) => name === claimed && this.#check.passes(request, key, undefined));

@@ -42,7 +42,7 @@ export function tlsOf(settings: Settings | undefined, { clock, fs, logger }: Dep
   return new Tls(config, { clock, logger, read });
 }
 
-/** Whether the settings say anything about TLS. */
+/** Returns whether the settings say anything about TLS. */
 export function hasTlsSettings(settings: Settings): boolean {
   return TLS_SETTINGS.settings.some(({ key }) => settings.isGiven(key));
 }

@@ -186,8 +186,8 @@ for (const kind of ['push', 'ordered push', 'pull'] as const) {
         await world.done('the deletion', admin.deleteTopic('T'));
         if (round === 'second') await world.done('a while', new Promise<void>((done) => clock.after(30_000, done)));
         await make();
-        await send(`${round} life`);
-        const seconds = await world.until(`the ${round} life`, () => got.includes(`${round} life`));
+        await send(`${round} run`);
+        const seconds = await world.until(`the ${round} run`, () => got.includes(`${round} run`));
         assert.ok(seconds < 3, `${round}: ${seconds} s`);
       }
     }));

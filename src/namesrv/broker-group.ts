@@ -20,7 +20,7 @@ export interface MinBrokerChange {
   notify: string[];
 }
 
-/** The smallest id; the group must not be empty. */
+/** Returns the smallest id; the group must not be empty. */
 export function minimumId(group: BrokerGroup): number {
   return Math.min(...group.addrs.keys());
 }
@@ -32,7 +32,10 @@ export function dropOtherIds(group: BrokerGroup, brokerAddr: string, brokerId: n
   }
 }
 
-/** The group as routes and cluster information show it; with `acting`, its smallest id stands in for a missing master. */
+/**
+ * Returns the group as routes and cluster information show it; with `acting`, its smallest id stands in for a missing
+ * master.
+ */
 export function brokerData(group: BrokerGroup, acting: boolean): BrokerData {
   const data: BrokerData = {
     brokerAddrs: addresses(group, acting),

@@ -1,10 +1,14 @@
-// Holds the settings that clients keep at the name server, by namespace. RocketMQ: KVConfigManager.
-// Each change saves the whole table as `{"configTable":{namespace:{key:value}}}`. A power cut leaves the old or the new table.
+// Holds the settings that clients keep at the name server, by namespace. RocketMQ calls this KVConfigManager. Each
+// change saves the whole table as `{"configTable":{namespace:{key:value}}}`. A power cut leaves the old or the new
+// table.
 
 import { FieldError, type JsonObject, type Kept, type Logger, toJson, withKept } from '../common/index.ts';
 import { type FileSystem, loadSaved, makeDirectoryDurably, saveDurably } from '../io/index.ts';
 
-/** This namespace holds the queue layouts of ordered topics. A key is a topic, and its value looks like `broker-a:4;broker-b:4`. */
+/**
+ * This namespace holds the queue layouts of ordered topics. A key is a topic, and its value looks like
+ * `broker-a:4;broker-b:4`.
+ */
 export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG';
 
 type KvTable = Map<string, Map<string, string>>;
@@ -26,7 +30,8 @@ export class KvConfig {
   }
 
   /**
-   * Loads the table from `path`. If that is missing or damaged, it warns once and loads `path.bak`. Without either, the table is empty.
+   * Loads the table from `path`. If that is missing or damaged, it warns once and loads `path.bak`. Without either, the
+   * table is empty.
    * @throws GantryError CONFIG_FILE when there are files but none can be read
    */
   static open(path: string, { fs, logger }: KvConfigDependencies): KvConfig {
@@ -39,13 +44,13 @@ export class KvConfig {
     return config;
   }
 
-  /** The value; undefined if there is none. */
+  /** Returns the value, or undefined if there is none. */
   get(namespace: string | undefined, key: string | undefined): string | undefined {
     if (namespace === undefined || key === undefined) return undefined;
     return this.#table.get(namespace)?.get(key);
   }
 
-  /** All keys and values of a namespace; undefined if it has never been written to. */
+  /** Returns all keys and values of a namespace, or undefined if it has never been written to. */
   namespace(namespace: string | undefined): Record<string, string> | undefined {
     const values = namespace === undefined ? undefined : this.#table.get(namespace);
     return values === undefined ? undefined : Object.fromEntries(values);

@@ -20,7 +20,10 @@ export class LostBrokers {
     if (this.#lost.size > MAX_LOST_BROKERS) this.#lost.delete(this.#lost.keys().next().value!);
   }
 
-  /** Notes that a broker has registered that was not registered before. At a new address, it stands for a lost one of its name. */
+  /**
+   * Notes that a broker has registered that was not registered before. At a new address, it stands for a lost one of
+   * its name.
+   */
   arrived(brokerName: string, address: string): void {
     if (this.#lost.delete(address)) return;
     const moved = [...this.#lost.values()].find(({ broker }) => broker.brokerName === brokerName);

@@ -1,5 +1,6 @@
-// The settings of a name server, and how they are shown and changed while it runs (GET_NAMESRV_CONFIG, UPDATE_NAMESRV_CONFIG).
-// These are the keys of RocketMQ's NamesrvConfig that have an effect here; common/config has the whole table.
+// The settings of a name server, and how they are shown and changed while it runs (GET_NAMESRV_CONFIG,
+// UPDATE_NAMESRV_CONFIG). These are the keys of RocketMQ's NamesrvConfig that have an effect here; common/config has
+// the whole table.
 
 import {
   type ConfigOf,
@@ -50,20 +51,22 @@ export class NamesrvSettings {
     this.config = settings.fill(defaultNamesrvConfig());
   }
 
-  /** The path that a setting names; undefined if it names none. */
+  /** Returns the path that a setting names, or undefined if it names none. */
   path(key: 'kvConfigPath' | 'configStorePath'): string | undefined {
     return this.#settings.text(key);
   }
 
   /**
-   * Sets the values that are known only after the start, such as the port. They are shown in place of those in the settings.
+   * Sets the values that are known only after the start, such as the port. They are shown in place of those in the
+   * settings.
    */
   show(values: Readonly<Record<string, string>>): void {
     this.#shown = values;
   }
 
   /**
-   * The settings of a name server and of its listening side, and all that were given, as `key=value` lines in alphabetical order.
+   * Returns the settings of a name server and of its listening side, and all that were given, as `key=value` lines in
+   * alphabetical order.
    */
   list(parts: readonly string[] = OWN_PARTS): string {
     const own = new Set(NAMESRV_TABLES.filter((table) => parts.includes(table.part)).flatMap(keysOf));
@@ -76,8 +79,9 @@ export class NamesrvSettings {
   }
 
   /**
-   * Changes settings, given as properties text, and their lines in the configuration file. If one is refused, none is changed.
-   * Unlike RocketMQ, we don't ignore unknown keys and unreadable values, and don't write all settings over the file.
+   * Changes settings, given as properties text, and their lines in the configuration file. If one is refused, none is
+   * changed. Unlike RocketMQ, we don't ignore unknown keys and unreadable values, and don't write all settings over the
+   * file.
    */
   update(properties: string): UpdateRefused | undefined {
     let changes: Map<string, string>;

@@ -29,7 +29,10 @@ export interface NameServerOptions {
   readonly host: string;
   /** The port to listen on. 0 takes a free one. */
   readonly port: number;
-  /** The KV configuration is kept in this file, unless the settings name another. RocketMQ uses `~/namesrv/kvConfig.json`. */
+  /**
+   * The KV configuration is kept in this file, unless the settings name another. RocketMQ uses
+   * `~/namesrv/kvConfig.json`.
+   */
   readonly kvConfigPath: string;
   /** The settings of a namesrv.conf, from `readNamesrvSettings`. Without them, RocketMQ's defaults apply. */
   readonly settings?: Settings;
@@ -47,7 +50,8 @@ const STOP_GRACE_MS = 1_000;
  * A running name server.
  *
  * ```ts
- * const nameServer = await NameServer.start({ host: '127.0.0.1', port: 9876, kvConfigPath, deps: { fs, clock, logger } });
+ * const deps = { fs, clock, logger };
+ * const nameServer = await NameServer.start({ host: '127.0.0.1', port: 9876, kvConfigPath, deps });
  * await nameServer.stop();
  * ```
  */
@@ -61,7 +65,10 @@ export class NameServer {
   readonly #timers: Timer[] = [];
   #stopped: Promise<void> | undefined;
 
-  /** Starts a name server. @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE if the KV configuration cannot be read. */
+  /**
+   * Starts a name server.
+   * @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE if the KV configuration cannot be read.
+   */
   static async start(options: NameServerOptions): Promise<NameServer> {
     const { fs } = options.deps;
     const logger = withFailStop(options.deps.logger);
@@ -160,7 +167,7 @@ function settingsOf(options: NameServerOptions): Settings {
   return readNamesrvSettings({ overrides });
 }
 
-/** An address of this machine that stands for all of its addresses. */
+/** Returns an address of this machine that stands for all of its addresses. */
 function reachable(host: string): string {
   if (host === '0.0.0.0') return '127.0.0.1';
   return host === '::' ? '::1' : host;

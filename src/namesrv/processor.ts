@@ -1,9 +1,11 @@
 // Answers the requests to a name server, with Java's codes and remarks.
 // RocketMQ does this in DefaultRequestProcessor and ClientRequestProcessor. There are two differences:
 //
-// Unlike RocketMQ, we put quotes around all JSON keys, which every client can read. It writes numeric keys without them to clients before V4_9_4 and in a few other answers.
+// Unlike RocketMQ, we put quotes around all JSON keys, which every client can read. It writes numeric keys without them
+// to clients before V4_9_4 and in a few other answers.
 //
-// Unlike RocketMQ, we answer a request that lacks its broker or topic with SYSTEM_ERROR and the name of the missing field. It answers some of them with success, although nothing was done.
+// Unlike RocketMQ, we answer a request that lacks its broker or topic with SYSTEM_ERROR and the name of the missing
+// field. It answers some of them with success, although nothing was done.
 
 import { type Clock, crc32, type Logger } from '../common/index.ts';
 import {
@@ -44,7 +46,7 @@ export interface ProcessorDependencies {
   readonly settings: NamesrvSettings;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Sends NOTIFY_MIN_BROKER_ID_CHANGE to a broker, one-way. Must not throw. */
+  /** Sends NOTIFY_MIN_BROKER_ID_CHANGE to a broker, one-way. It must not throw. */
   readonly notifyBroker: (address: string, ext: ExtFields) => void;
 }
 

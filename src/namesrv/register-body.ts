@@ -1,5 +1,5 @@
-// Reads the body of REGISTER_BROKER, which lists the topics of a broker. It is the JSON of RegisterBrokerBody, or of old brokers only the topic
-// table. Brokers with `compressedRegister` may send this instead, compressed with zlib:
+// Reads the body of REGISTER_BROKER, which lists the topics of a broker. It is the JSON of RegisterBrokerBody, or of
+// old brokers only the topic table. Brokers with `compressedRegister` may send this instead, compressed with zlib:
 //
 //   i32 n + n bytes   DataVersion, JSON
 //   i32               number of topics, and for each
@@ -8,14 +8,18 @@
 //   i32               number of queue mappings (peers from V5_0_0 on only), and for each
 //     i32 n + n bytes   TopicQueueMappingInfo, JSON
 //
-// The short text of a topic has no topicSysFlag. Numbers may come as strings, and fields may be missing, as Java reads them.
+// The short text of a topic has no topicSysFlag. Numbers may come as strings, and fields may be missing, as Java reads
+// them.
 
 import { inflateSync } from 'node:zlib';
 import { errorText, GantryError, viewOf } from '../common/index.ts';
 import { type JsonValue, PeerVersion, parseJson } from '../remoting/index.ts';
 import type { DataVersion, QueueData, QueueMappingInfo, RegisteredTables, RegisteredTopic } from './route-data.ts';
 
-/** A decompressed body may have this many bytes; 20,000 topics take about 2 MB. A larger one would block the event loop for too long. */
+/**
+ * A decompressed body may have this many bytes; 20,000 topics take about 2 MB. A larger one would block the event loop
+ * for too long.
+ */
 const MAX_INFLATED = 8 * 1024 * 1024;
 
 /** Smaller bodies are not remembered: parsing them takes less than a millisecond. */
@@ -77,8 +81,9 @@ export function readQueueDatas(body: Uint8Array): QueueData[] {
 }
 
 /**
- * Reads the bodies of registrations and remembers the last large one of each connection: a broker sends its whole table every
- * 30 s, and the same bytes need no second parse. The tables that are handed out are shared, so nobody may change them.
+ * Reads the bodies of registrations and remembers the last large one of each connection: a broker sends its whole table
+ * every 30 s, and the same bytes need no second parse. The tables that are handed out are shared, so nobody may change
+ * them.
  */
 export class RegisterBodies {
   readonly #last = new Map<number, { bytes: Buffer; compressed: boolean; tables: RegisteredTables }>();
@@ -99,7 +104,7 @@ export class RegisterBodies {
   }
 }
 
-/** The error for a body that cannot be read. It begins with Java's words. */
+/** Returns the error for a body that cannot be read. It begins with Java's words. */
 function badBody(what: string, cause: unknown): GantryError {
   return new GantryError('BODY', `Failed to decode ${what}, ${errorText(cause)}`, { cause, responseCode: 1 });
 }
@@ -110,7 +115,7 @@ function object(value: JsonValue | undefined, what: string): Record<string, Json
   throw new Error(`${what} is not an object`);
 }
 
-/** A whole number, also one that is written as a string. */
+/** Returns a whole number, also one that is written as a string. */
 function integer(value: JsonValue | undefined, fallback: number, what: string): number {
   if (value === undefined || value === null) return fallback;
   const number = typeof value === 'string' && /^-?\d+$/.test(value) ? Number(value) : value;
@@ -118,7 +123,7 @@ function integer(value: JsonValue | undefined, fallback: number, what: string): 
   throw new Error(`${what} is not a whole number`);
 }
 
-/** A string, or undefined. */
+/** Returns a string, or undefined. */
 function text(value: JsonValue | undefined): string | undefined {
   return typeof value === 'string' ? value : undefined;
 }

@@ -1,5 +1,5 @@
-// Defines the types of the route tables and of their answers. JSON.stringify of an answer gives the body that RocketMQ sends
-// (TopicRouteData, ClusterInfo, BrokerMemberGroup): the fields are in alphabetical order, as Java writes them.
+// Defines the types of the route tables and of their answers. JSON.stringify of an answer gives the body that RocketMQ
+// sends (TopicRouteData, ClusterInfo, BrokerMemberGroup): the fields are in alphabetical order, as Java writes them.
 
 /** The version of a broker's topic table. Two are equal only if all three fields are. */
 export interface DataVersion {
@@ -85,7 +85,7 @@ export const Perm = { INHERIT: 1, WRITE: 2, READ: 4 } as const;
 /** The broker id of a master. */
 export const MASTER_ID = 0;
 
-/** Whether two versions are the same in all fields. */
+/** Returns whether two versions are the same in all fields. */
 export function sameDataVersion(a: DataVersion, b: DataVersion): boolean {
   return a.counter === b.counter && a.stateVersion === b.stateVersion && a.timestamp === b.timestamp;
 }

@@ -1,5 +1,6 @@
-// Holds the route tables: the addresses of the brokers, and their queues of each topic. RocketMQ: RouteInfoManager.
-// It has no socket, clock or log: callers pass the time in, and get back which channels to close and which brokers to tell.
+// Holds the route tables: the addresses of the brokers, and their queues of each topic. RocketMQ calls this
+// RouteInfoManager. It has no socket, clock or log: callers pass the time in, and get back which channels to close and
+// which brokers to tell.
 
 import { SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
 import {
@@ -55,7 +56,9 @@ export interface Registration extends BrokerIdentity {
   enableActingMaster: boolean | undefined;
   /** If it is undefined, DEFAULT_BROKER_TIMEOUT_MS applies. */
   heartbeatTimeoutMs: number | undefined;
-  /** Only Gantry's DLedger masters send a term. A Java leader has none, and its state version says nothing of its term. */
+  /**
+   * Only Gantry's DLedger masters send a term. A Java leader has none, and its state version says nothing of its term.
+   */
   term?: number | undefined;
   tables: RegisteredTables;
   /** The Channel.id of the connection. When it ends, the broker is removed. */
@@ -63,11 +66,13 @@ export interface Registration extends BrokerIdentity {
 }
 
 /**
- * The outcome is `ignored` if another address holds this id with a later term or state version; that is answered as success. It is `refused` for a first registration with exactly one topic, which can only be an increment that came too early.
+ * The outcome is `ignored` if another address holds this id with a later term or state version; that is answered as
+ * success. It is `refused` for a first registration with exactly one topic, which can only be an increment that came
+ * too early.
  */
 export interface RegisterResult {
   outcome: 'registered' | 'ignored' | 'refused';
-  /** True if this broker was not registered before. */
+  /** It is true if this broker was not registered before. */
   fresh: boolean;
   /** A slave gets the address of its master here, if that is alive. */
   masterAddr: string | undefined;
@@ -116,7 +121,10 @@ export class RouteInfo {
     this.#settings = settings;
   }
 
-  /** Takes in a registration at `now`, in ms of the monotonic clock: a wall clock that is set ahead must not end every broker. */
+  /**
+   * Takes in a registration at `now`, in ms of the monotonic clock: a wall clock that is set ahead must not end every
+   * broker.
+   */
   registerBroker(r: Registration, now: number): RegisterResult {
     const result: RegisterResult = {
       outcome: 'registered',
@@ -128,7 +136,8 @@ export class RouteInfo {
     const key = liveKey(r.clusterName, r.brokerAddr);
     const known = this.#groups.get(r.brokerName);
     const heldBy = known?.addrs.get(r.brokerId);
-    // Unlike RocketMQ, we make these two checks before the tables change, so a refused broker leaves no entry without addresses.
+    // Unlike RocketMQ, we make these two checks before the tables change, so a refused broker leaves no entry without
+    // addresses.
     if (known !== undefined && heldBy !== undefined && heldBy !== r.brokerAddr && this.#isOlder(r, heldBy)) {
       dropOtherIds(known, r.brokerAddr, r.brokerId);
       this.#live.delete(key);
@@ -201,13 +210,13 @@ export class RouteInfo {
     return undefined;
   }
 
-  /** Notes that a broker is alive (BROKER_HEARTBEAT, QUERY_DATA_VERSION). Does nothing for an unknown broker. */
+  /** Notes that a broker is alive (BROKER_HEARTBEAT, QUERY_DATA_VERSION). It does nothing for an unknown broker. */
   touch(clusterName: string, brokerAddr: string, now: number): void {
     const live = this.#live.get(liveKey(clusterName, brokerAddr));
     if (live !== undefined) live.lastUpdate = now;
   }
 
-  /** The version that this broker registered last; undefined if it is not registered. */
+  /** Returns the version that this broker registered last, or undefined if it is not registered. */
   dataVersionOf(clusterName: string, brokerAddr: string): DataVersion | undefined {
     return this.#live.get(liveKey(clusterName, brokerAddr))?.dataVersion;
   }
@@ -223,8 +232,8 @@ export class RouteInfo {
   }
 
   /**
-   * Removes the brokers that registered over a connection that ended.
-   * Unlike RocketMQ, we remove all of them at once. It removes one, and the others when they have been silent for too long.
+   * Removes the brokers that registered over a connection that ended. Unlike RocketMQ, we remove all of them at once.
+   * It removes one, and the others when they have been silent for too long.
    */
   channelClosed(channelId: number): ExpiredBroker[] {
     const gone: ExpiredBroker[] = [];
@@ -235,7 +244,7 @@ export class RouteInfo {
     return gone;
   }
 
-  /** The route of a topic; undefined if no registered broker has queues of it. */
+  /** Returns the route of a topic, or undefined if no registered broker has queues of it. */
   pickupTopicRoute(topic: string): TopicRouteData | undefined {
     const queues = this.#topics.get(topic);
     if (queues === undefined) return undefined;
@@ -263,7 +272,7 @@ export class RouteInfo {
     return route;
   }
 
-  /** All brokers and clusters. */
+  /** Returns all brokers and clusters. */
   clusterInfo(): ClusterInfo {
     const brokers: Array<[string, BrokerData]> = [];
     for (const [name, group] of this.#groups) brokers.push([name, brokerData(group, false)]);
@@ -272,7 +281,7 @@ export class RouteInfo {
     return { brokerAddrTable: Object.fromEntries(brokers), clusterAddrTable: Object.fromEntries(clusters) };
   }
 
-  /** All addresses of one broker name; none if it is unknown. */
+  /** Returns all addresses of one broker name, or none if it is unknown. */
   brokerMemberGroup(clusterName: string | undefined, brokerName: string | undefined): BrokerMemberGroup {
     const group = brokerName === undefined ? undefined : this.#groups.get(brokerName);
     return { brokerAddrs: group === undefined ? {} : addresses(group, false), brokerName, cluster: clusterName };
@@ -282,13 +291,13 @@ export class RouteInfo {
     return { topicList: [...this.#topics.keys()] };
   }
 
-  /** Returns the topics with queues on a broker of the cluster; none if the cluster is unknown. */
+  /** Returns the topics with queues on a broker of the cluster, or none if the cluster is unknown. */
   topicsByCluster(clusterName: string): TopicList {
     const members = this.#clusters.get(clusterName);
     return { topicList: members === undefined ? [] : this.#topicsWhere((queues) => hasAny(queues, members)) };
   }
 
-  /** The names of clusters and brokers (each has a topic of that name), and some broker's address. */
+  /** Returns the names of clusters and brokers (each has a topic of that name), and some broker's address. */
   systemTopics(): TopicList {
     const names = new Set<string>();
     for (const [cluster, members] of this.#clusters) {
@@ -301,7 +310,10 @@ export class RouteInfo {
     return { topicList: [...names] };
   }
 
-  /** Returns the topics of units (`unit`), those with subscriptions across units (`unitSub`), or those that have such subscriptions but belong to no unit (`unitSubOnly`). */
+  /**
+   * Returns the topics of units (`unit`), those with subscriptions across units (`unitSub`), or those that have such
+   * subscriptions but belong to no unit (`unitSubOnly`).
+   */
   unitTopics(kind: 'unit' | 'unitSub' | 'unitSubOnly'): TopicList {
     return {
       topicList: this.#topicsWhere((queues) => {
@@ -329,8 +341,8 @@ export class RouteInfo {
   }
 
   /**
-   * Takes the write permission from all topics of a broker, until it is given back or the master restarts. Returns their number.
-   * Unlike in RocketMQ, a change of a topic at the broker does not give it back.
+   * Takes the write permission from all topics of a broker, until it is given back or the master restarts. Returns
+   * their number. Unlike in RocketMQ, a change of a topic at the broker does not give it back.
    */
   wipeWritePerm(brokerName: string): number {
     const count = this.#topicsWhere((queues) => queues.has(brokerName)).length;
@@ -339,8 +351,8 @@ export class RouteInfo {
   }
 
   /**
-   * Gives the topics of a broker their own permissions back, or read and write if nothing was taken. Returns their number.
-   * Unlike RocketMQ, we don't always grant read and write, which would let producers write to read-only topics.
+   * Gives the topics of a broker their own permissions back, or read and write if nothing was taken. Returns their
+   * number. Unlike RocketMQ, we don't always grant read and write, which would let producers write to read-only topics.
    */
   addWritePerm(brokerName: string): number {
     if (!this.#writeWiped.delete(brokerName)) return this.#changePerm(brokerName, () => Perm.READ | Perm.WRITE);
@@ -422,7 +434,8 @@ export class RouteInfo {
         return this.unregisterBroker({ clusterName, brokerName: group.brokerName, brokerAddr, brokerId });
       }
     }
-    // Another broker has taken over the address. Unlike RocketMQ, we drop the entry, instead of finding it expired at each scan.
+    // Another broker has taken over the address. Unlike RocketMQ, we drop the entry, instead of finding it expired at
+    // each scan.
     this.#live.delete(liveKey(live.clusterName, live.brokerAddr));
     return undefined;
   }
@@ -456,7 +469,8 @@ export class RouteInfo {
 
   #forgetTopic(topic: string): void {
     this.#topics.delete(topic);
-    // Unlike RocketMQ, we drop the mapping, so that a later plain topic of the same name doesn't look like a static one.
+    // Unlike RocketMQ, we drop the mapping, so that a later plain topic of the same name doesn't look like a static
+    // one.
     this.#queueMappings.delete(topic);
   }
 

@@ -11,9 +11,10 @@ const REFRESH_MS = 20_000;
 const openRelay: OpenRelay = async (deps) => new (await import('./remoting/remoting-relay.ts')).RemotingRelay(deps);
 
 /**
- * The broker of this process and all others that its name servers know, for `ProxyOptions.brokers`.
+ * Returns the broker of this process and all others that its name servers know, for `ProxyOptions.brokers`.
  * @param createTopics says whether a client's first use creates a topic (the setting gantryCreateTopics).
- * @param others says how the other brokers are reached. By default, the broker's own name servers and TLS are used, without credentials.
+ * @param others says how the other brokers are reached. By default, the broker's own name servers and TLS are used,
+ * without credentials.
  */
 export async function localBrokers(
   broker: Broker,
@@ -40,7 +41,7 @@ export async function localBrokers(
   return new ProxyBrokers(options, openRelay, new OwnBroker(broker, createTopics));
 }
 
-/** All brokers that the name servers know, for a proxy that has no broker in its process. */
+/** Returns all brokers that the name servers know, for a proxy that has no broker in its process. */
 export async function clusterBrokers(options: ClusterOptions): Promise<Brokers> {
   const { ProxyBrokers } = await import('./brokers/proxy-brokers.ts');
   return new ProxyBrokers(options, openRelay);

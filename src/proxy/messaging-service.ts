@@ -1,4 +1,4 @@
-// Maps each gRPC method to its decoder, handler and encoder. RocketMQ: GrpcMessagingApplication.
+// Maps each gRPC method to its decoder, handler and encoder. RocketMQ calls this GrpcMessagingApplication.
 
 import { GrpcGuard } from '../auth/index.ts';
 import { errorText, reportBroken } from '../common/index.ts';
@@ -25,7 +25,10 @@ import { WireReader } from './protocol/wire-reader.ts';
 import type { CallReader, GrpcCall } from './transport/grpc-call.ts';
 import { endWithoutRequest } from './transport/standard-calls.ts';
 
-/** This limits requests other than sends and acks. Every two bytes can become an object, so the limit for bodies would be too wide. */
+/**
+ * This limits requests other than sends and acks. Every two bytes can become an object, so the limit for bodies would
+ * be too wide.
+ */
 const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
 
 export type CallHandler = (call: GrpcCall) => void;
@@ -127,7 +130,8 @@ export class MessagingService {
   }
 
   /**
-   * Serves the stream for a client's settings and commands. Refused settings get a status and a normal end. Unlike RocketMQ, we don't end it with a gRPC error, which makes Node and Python clients hang.
+   * Serves the stream for a client's settings and commands. Refused settings get a status and a normal end. Unlike
+   * RocketMQ, we don't end it with a gRPC error, which makes Node and Python clients hang.
    */
   #telemetry(call: GrpcCall): void {
     const codec = codecOf<TelemetryCommand>('TelemetryCommand');

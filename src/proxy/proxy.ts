@@ -1,5 +1,5 @@
 // Opens the proxy's ports, which serve both gRPC and remoting clients. The gRPC service is loaded at the first
-// connection, to keep the start fast. RocketMQ: ProxyStartup, GrpcServer, MultiProtocolRemotingServer.
+// connection, to keep the start fast. In RocketMQ, see ProxyStartup, GrpcServer and MultiProtocolRemotingServer.
 
 import { createServer, type Server, type Socket } from 'node:net';
 import { tlsOf } from '../auth/index.ts';
@@ -29,10 +29,13 @@ export interface ProxyOptions {
   /** A stop waits this many ms for calls under way. The default is 1500. */
   readonly stopGraceMs?: number;
   /**
-   * A receive of a push consumer waits at most this many ms for messages. By default, only the settings limit it. Such a consumer does not finish its shutdown before its receives have ended, so tests want this short.
+   * A receive of a push consumer waits at most this many ms for messages. By default, only the settings limit it. Such
+   * a consumer does not finish its shutdown before its receives have ended, so tests want this short.
    */
   readonly pushPollMs?: number;
-  /** Returns the brokers to serve, from `localBrokers` or `clusterBrokers`. It is called when the first client connects. */
+  /**
+   * Returns the brokers to serve, from `localBrokers` or `clusterBrokers`. It is called when the first client connects.
+   */
   readonly brokers: () => Promise<Brokers>;
   readonly clock: Clock;
   readonly random: Random;
@@ -96,8 +99,9 @@ export class GrpcProxy {
   }
 
   /**
-   * Ends all connections as `close` does, but keeps the ports open. Clients that connect wait until `resume`. If they were
-   * refused, they would pause for a second or more, and fail all calls meanwhile. The test broker uses this when it restarts.
+   * Ends all connections as `close` does, but keeps the ports open. Clients that connect wait until `resume`. If they
+   * were refused, they would pause for a second or more, and fail all calls meanwhile. The test broker uses this when
+   * it restarts.
    */
   async suspend(): Promise<void> {
     this.#waiting ??= [];
@@ -239,7 +243,7 @@ function listen(server: Server, host: string, port: number): Promise<number> {
   });
 }
 
-/** The settings of a file as the proxy wants them. */
+/** Returns the settings of a file as the proxy wants them. */
 export function proxyConfigOf(settings: Settings): ProxyConfig {
   return settings.fill(defaultProxyConfig());
 }

@@ -1,4 +1,5 @@
-// Converts the addresses of peers between text (`ip:port`, IPv6 in brackets) and the bytes that a record and a message id hold.
+// Converts the addresses of peers between text (`ip:port`, IPv6 in brackets) and the bytes that a record and a message
+// id hold.
 
 import { isIPv4, isIPv6 } from 'node:net';
 import { GantryError } from '../common/index.ts';
@@ -27,7 +28,7 @@ export function plainIp(ip: string): string {
 }
 
 /**
- * The 4 or 16 bytes of an IP address.
+ * Returns the 4 or 16 bytes of an IP address.
  * @throws GantryError ADDRESS if it is none.
  */
 export function ipBytes(ip: string): Uint8Array {

@@ -1,4 +1,4 @@
-// What strangers send to an open port.
+// Sends the bytes that other programs may send to an open port.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

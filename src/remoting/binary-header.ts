@@ -77,7 +77,8 @@ function decodeFields(buffer: Buffer, start: number, end: number, view: HeaderVi
 }
 
 /**
- * Parses the fields into an object. It is used if there are many, or if an absent value may override an earlier duplicate.
+ * Parses the fields into an object. It is used if there are many, or if an absent value may override an earlier
+ * duplicate.
  */
 function parseFields(buffer: Buffer, start: number, end: number, view: HeaderView): void {
   const fields: Record<string, string> = {};
@@ -97,7 +98,7 @@ function parseFields(buffer: Buffer, start: number, end: number, view: HeaderVie
   view.parsed = fields;
 }
 
-/** The binary header of a frame that we send. `code` must fit into 16 bits or arrives truncated. */
+/** Returns the binary header of a frame that we send. `code` must fit into 16 bits or arrives truncated. */
 export function encodeBinaryHeader(
   code: number,
   opaque: number,
@@ -132,7 +133,7 @@ export function encodeBinaryHeader(
   return header;
 }
 
-/** A whole frame with a binary header and no remark. */
+/** Returns a whole frame with a binary header and no remark. */
 export function encodeBinaryFrame(
   code: number,
   opaque: number,

@@ -14,7 +14,7 @@ export function refuseBody(request: Request, limit: number): boolean {
   return true;
 }
 
-/** The handler for bodies of up to `limit` bytes; longer ones are refused. */
+/** Returns the handler for bodies of up to `limit` bytes; longer ones are refused. */
 export function withBodyLimit(handler: RequestHandler, limit: number): RequestHandler {
   return (request) => {
     if (!refuseBody(request, limit)) handler(request);

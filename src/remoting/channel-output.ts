@@ -14,7 +14,7 @@ const OWN_PIECE_BYTES = 4 * 1024;
 const SEAL_BYTES = 256 * 1024;
 
 export class ChannelOutput {
-  /** Bytes that the socket has been given and the peer has not taken. */
+  /** The number of bytes that the socket has been given and the peer has not taken. */
   unsent = 0;
   meter: ChannelMeter | undefined;
   readonly #hub: ConnectionHub;
@@ -25,7 +25,7 @@ export class ChannelOutput {
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #slabs: Buffer[] = [];
-  /** Bytes of answers that are still being made. */
+  /** The number of bytes of answers that are still being made. */
   #reserved = 0;
   /** Bytes queued in socket and kernel at the last check. */
   #queueSize = 0;
@@ -46,8 +46,8 @@ export class ChannelOutput {
   }
 
   /**
-   * Whether the peer should get no more for now. Answers that wait for the disk are not the peer's fault, so they count
-   * only while all connections together hold too much.
+   * Says whether the peer should get no more for now. Answers that wait for the disk are not the peer's fault, so they
+   * count only while all connections together hold too much.
    */
   get isBackedUp(): boolean {
     const { unsentBytes } = this;
@@ -56,7 +56,7 @@ export class ChannelOutput {
     return budget !== undefined && unsentBytes + this.#reserved > budget.unsent.share(Number.POSITIVE_INFINITY);
   }
 
-  /** Whether a peer that was backed up has caught up. */
+  /** Says whether a peer that was backed up has caught up. */
   get hasDrained(): boolean {
     return this.unsent <= this.#hub.limits.unsentLimit / 2 && !this.isBackedUp;
   }
@@ -121,7 +121,7 @@ export class ChannelOutput {
     this.#writer.abandon();
   }
 
-  /** Whether the peer has read none of the pending output for `stallMs`. */
+  /** Returns whether the peer has read none of the pending output for `stallMs`. */
   isStalled(now: number): boolean {
     const size = this.#socket.writableLength + queuedInKernel(this.#socket);
     if (size !== this.#queueSize) this.#progressAt = now;
@@ -178,7 +178,7 @@ export class ChannelOutput {
   }
 }
 
-/** Bytes that libuv holds because the kernel's buffer is full; 0 where Node does not tell. */
+/** The number of bytes that libuv holds because the kernel's buffer is full, or 0 where Node does not tell. */
 function queuedInKernel(socket: Socket): number {
   const handle = (socket as { _handle?: { writeQueueSize?: number } | null })._handle;
   return handle?.writeQueueSize ?? 0;

@@ -1,5 +1,5 @@
-// This is one connection, of a client or a server. Incoming frames are handled in place, a limited number in each loop turn. Answers to
-// our own requests are matched by `opaque`. Output is in channel-output.ts.
+// This is one connection, of a client or a server. Incoming frames are handled in place, a limited number in each loop
+// turn. Answers to our own requests are matched by `opaque`. Output is in channel-output.ts.
 
 import type { Socket } from 'node:net';
 import { errorText, GantryError, guarded, reportBroken } from '../common/index.ts';
@@ -32,7 +32,7 @@ export interface ChannelOptions {
   handler: FrameHandler;
   /** Looks at the first bytes of an accepted connection. */
   preamble?: Preamble | undefined;
-  /** Says how the headers of our own requests are encoded. Default JSON. */
+  /** Says how the headers of our own requests are encoded. The default is JSON. */
   serializeType?: SerializeType;
   /** Decides by its first byte whether an accepted connection is encrypted. */
   tls?: Tls | undefined;
@@ -65,9 +65,9 @@ export class SocketChannel implements ServedChannel {
   #open = true;
   #gone = false;
   #error: Error | undefined;
-  /** True once the peer has sent its last byte. */
+  /** It is true once the peer has sent its last byte. */
   #inputEnded = false;
-  /** True while the connection is being ended, when input is thrown away. */
+  /** It is true while the connection is being ended, when input is thrown away. */
   #discardsInput = false;
   /** The socket ends once the output has been written. */
   #endAfterFlush = false;
@@ -78,7 +78,7 @@ export class SocketChannel implements ServedChannel {
   #inputQueued = false;
   /** Says for how many ms back-pressure that still lasts has held the socket's input. The next read sets it to 0. */
   #waitedMs = 0;
-  /** True while a handler has paused the input after its request. */
+  /** It is true while a handler has paused the input after its request. */
   #held = false;
   /** The number of held requests. They are answered even if the peer has ended its side. */
   #waiting = 0;
@@ -213,7 +213,9 @@ export class SocketChannel implements ServedChannel {
     else if (this.#waiting === 0) this.#endInput();
   }
 
-  /** Whether reading is paused: the peer doesn't read its answers, a handler holds the input, or memory is short. */
+  /**
+   * Says whether reading is paused: the peer doesn't read its answers, a handler holds the input, or memory is short.
+   */
   get #stopped(): boolean {
     return this.#throttled || this.#held || this.#reader.isWaiting;
   }
@@ -534,9 +536,7 @@ export class SocketChannel implements ServedChannel {
     this.#resumeReading();
   }
 
-  /**
-   * Keeps serving until no request is in flight, then ends the connection. That loses the fewest requests.
-   */
+  /** Keeps serving until no request is in flight, then ends the connection. That loses the fewest requests. */
   endWhenQuiet(): void {
     this.#endWhenQuiet = true;
     this.#queueOutput();

@@ -1,5 +1,6 @@
-// Defines the numbers of the protocol: request codes, response codes, languages, flags and versions, by RocketMQ's names. They are what
-// peers send, so none may ever be renumbered. `docs/formats/remoting.md` says where they stand in a frame.
+// Defines the numbers of the protocol: request codes, response codes, languages, flags and versions, by RocketMQ's
+// names. They are what peers send, so none may ever be renumbered. `docs/formats/remoting.md` says where they stand in
+// a frame.
 
 /** Says what a request asks for. These are the codes of RocketMQ 5.5.0. */
 export const RequestCode = {

@@ -1,4 +1,5 @@
-// Holds what all connections of one server (or one client) share: the loop turn, the output buffers, the limits, the sweep.
+// Holds what all connections of one server (or one client) share: the loop turn, the output buffers, the limits, the
+// sweep.
 //
 // Work is batched by loop turn. First sockets are read. Then the turn-end callbacks run (a broker writes its log
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
@@ -15,13 +16,16 @@ export interface ConnectionLimits {
   frameLimit: number;
   /** At most this many frames of one connection are handled in one turn. The default is 256. */
   turnMessages: number;
-  /** This lower limit applies while other connections send too, since they mostly wait for that turn to end. The default is 64. */
+  /**
+   * This lower limit applies while other connections send too, since they mostly wait for that turn to end. The default
+   * is 64.
+   */
   sharedTurnMessages: number;
   /** We stop reading from a peer that has left this many bytes unread. The default is 8 MiB. */
   unsentLimit: number;
-  /** A connection is closed if its peer reads none of the pending output for this long. Default 60,000 ms. */
+  /** A connection is closed if its peer reads none of the pending output for this long. The default is 60,000 ms. */
   stallMs: number;
-  /** A connection without a byte in either direction for this long is closed. Default 120,000 ms. */
+  /** A connection without a byte in either direction for this long is closed. The default is 120,000 ms. */
   idleMs: number;
 }
 
@@ -44,7 +48,7 @@ export interface HubMember {
   sweep(now: number): void;
 }
 
-/** Bytes that one read of a socket takes at most, and the share of a connection in a turn. */
+/** The number of bytes that one read of a socket takes at most, and the share of a connection in a turn. */
 export const CHUNK_BYTES = 65_536;
 
 /** Turns count as shared for this long after the sending connection last changed. */
@@ -74,13 +78,19 @@ export class ConnectionHub {
   /** All sockets read into this one buffer. */
   readonly chunk: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   readonly members: Set<HubMember> = new Set();
-  /** Monotonic time at the start of the turn. Idle and stalled connections are found by it, even when the wall clock is set. */
+  /**
+   * The monotonic time at the start of the turn. Idle and stalled connections are found by it, even when the wall clock
+   * is set.
+   */
   now: number;
   /** The time by the wall clock at which the current input was read. Requests, and so messages, get this time. */
   wallClock = 0;
   /** The number of the current turn. */
   turn = 0;
-  /** Called when a connection drains its output, has fewer requests in flight, or closes. It is set only during a shutdown. */
+  /**
+   * Called when a connection drains its output, has fewer requests in flight, or closes. It is set only during a
+   * shutdown.
+   */
   watcher: (() => void) | undefined;
 
   /**
@@ -99,7 +109,7 @@ export class ConnectionHub {
   #input: HubMember[] = [];
   #holdTimer: Timer | undefined;
   #holdOver = false;
-  /** Monotonic time at which the hold began, or 0 if there is none. */
+  /** The monotonic time at which the hold began, or 0 if there is none. */
   #holdSince = 0;
   #lastSender: HubMember | undefined;
   #sharedUntil = 0;
@@ -151,7 +161,7 @@ export class ConnectionHub {
     this.clock.soon(this.#endTurnLater);
   }
 
-  /** Whether more than one connection has sent recently. */
+  /** Says whether more than one connection has sent recently. */
   get isShared(): boolean {
     return this.clock.monotonic() < this.#sharedUntil;
   }
@@ -184,8 +194,8 @@ export class ConnectionHub {
   }
 
   /**
-   * Whether connections that used their share must keep waiting. Holds time out, so a stalled owner can report that
-   * itself.
+   * Returns whether connections that used their share must keep waiting. Holds time out, so a stalled owner can report
+   * that itself.
    */
   #holds(): boolean {
     const pressed = this.pressed();

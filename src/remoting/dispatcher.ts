@@ -134,7 +134,7 @@ class FrameRequest implements Request {
 class DeferredResponder implements Responder {
   readonly channel: ServedChannel;
   readonly opaque: number;
-  /** Whether somebody waits for the answer. */
+  /** Says whether somebody waits for the answer. */
   #open: boolean;
   /** A long request is likely to be held in memory until it is answered, so it keeps its claim that long. */
   readonly #claim: Claim | undefined;

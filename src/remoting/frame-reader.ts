@@ -42,17 +42,17 @@ export class FrameReader {
     this.#claimFor = claimFor;
   }
 
-  /** Whether the next frame waits for its claim. Until then `read` takes no bytes. */
+  /** Says whether the next frame waits for its claim. Until then `read` takes no bytes. */
   get isWaiting(): boolean {
     return this.#claim !== undefined && !this.#claim.isGranted;
   }
 
-  /** Bytes of an unfinished frame that wait for the rest. */
+  /** The number of bytes of an unfinished frame that wait for the rest. */
   get carried(): number {
     return this.#carried;
   }
 
-  /** The size of the unfinished frame; 0 if it is not known yet. */
+  /** The size of the unfinished frame, or 0 if it is not known yet. */
   get expected(): number {
     return this.#total;
   }

@@ -61,7 +61,7 @@ export class FrameWriter {
     this.slabs = slabs;
   }
 
-  /** Whether a frame was begun and not ended. */
+  /** Says whether a frame was begun and not ended. */
   get isOpen(): boolean {
     return this.#frameStart >= 0;
   }
@@ -158,7 +158,10 @@ export class FrameWriter {
     }
   }
 
-  /** Makes room for `size` body bytes, which the caller writes to `bytes` from the returned position on before anything else. */
+  /**
+   * Makes room for `size` body bytes, which the caller writes to `bytes` from the returned position on before anything
+   * else.
+   */
   reserve(size: number): number {
     this.ensure(size);
     const at = this.length;

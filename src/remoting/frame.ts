@@ -10,8 +10,8 @@ import { decodeJsonHeader } from './header-scanner.ts';
 import type { HeaderView } from './header-view.ts';
 
 /**
- * Decodes the frame whose header word is at `start` (behind the length) and that ends at `end`; returns where its body begins.
- * `layouts` remembers earlier headers, so that similar ones need no scan.
+ * Decodes the frame whose header word is at `start` (behind the length) and that ends at `end`; returns where its body
+ * begins. `layouts` remembers earlier headers, so that similar ones need no scan.
  * @throws GantryError FRAME if it cannot be decoded.
  */
 export function decodeFrame(

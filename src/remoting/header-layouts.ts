@@ -1,4 +1,5 @@
-// Caches the layouts of headers. A client's header is nearly always an earlier one with a few values changed, such as the opaque, the time and the queue id. Comparing it with the earlier one is cheaper than scanning it.
+// Caches the layouts of headers. A client's header is nearly always an earlier one with a few values changed, such as
+// the opaque, the time and the queue id. Comparing it with the earlier one is cheaper than scanning it.
 //
 //   first     {"code":310,"extFields":{"a":"group","e":"3","g":"1795994119136"},"opaque":1234}
 //   second    {"code":310,"extFields":{"a":"group","e":"0","g":"1795994119207"},"opaque":1235}
@@ -13,9 +14,12 @@
 //   3. Otherwise it is scanned. If it differs only inside quoted values, those bytes become free too. If it differs
 //      elsewhere, it replaces the layout.
 //
-// This is safe because only plain bytes of values can be free, and they must stay plain: no quote and no backslash. So no string ends at another place, all fields keep their positions, and the scanner would give the same result. A test compares the two.
+// This is safe because only plain bytes of values can be free, and they must stay plain: no quote and no backslash. So
+// no string ends at another place, all fields keep their positions, and the scanner would give the same result. A test
+// compares the two.
 //
-// A value without a free byte is the same in every matching header. So its decoded text is kept with the layout, and a handler can keep what it has worked out from such values in `notes`.
+// A value without a free byte is the same in every matching header. So its decoded text is kept with the layout, and a
+// handler can keep what it has worked out from such values in `notes`.
 
 import type { HeaderView } from './header-view.ts';
 import { TextMask } from './text-mask.ts';
@@ -23,7 +27,10 @@ import { TextMask } from './text-mask.ts';
 /** The cache has this many slots. The length of a header chooses its slot. */
 const SLOTS = 128;
 const MAX_HEADER_BYTES = 2048;
-/** After this many misses in a slot, only one miss in this many updates it. Clients whose headers never match then cost little. */
+/**
+ * After this many misses in a slot, only one miss in this many updates it. Clients whose headers never match then cost
+ * little.
+ */
 const MAX_MISSES = 64;
 
 const BACKSLASH = 0x5c;
@@ -88,12 +95,12 @@ export class HeaderLayout {
     }
   }
 
-  /** A mask over a field's value: 0xff for each byte that may differ between headers, 0 for the others. */
+  /** Returns a mask over a field's value: 0xff for each byte that may differ between headers, or 0 for the others. */
   freeOf(index: number): Uint8Array {
     return this.#freeBytes.subarray(this.#ranges[4 * index + 2], this.#ranges[4 * index + 3]);
   }
 
-  /** Whether the value of a field may differ from one header to the next. */
+  /** Returns whether the value of a field may differ from one header to the next. */
   varies(index: number): boolean {
     return this.freeOf(index).includes(0xff);
   }

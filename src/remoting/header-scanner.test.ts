@@ -130,7 +130,7 @@ describe('scanJsonHeader', () => {
 describe('decodeJsonHeader beyond the scanner', () => {
   const cases: Array<[name: string, text: string, expected: Partial<Decoded>]> = [
     ['numbers as strings', '{"code":"34","opaque":"-7","version":"513"}', { code: 34, opaque: -7, version: 513 }],
-    ['language as ordinal', '{"language":9}', { language: 'GO' }],
+    ['language as a number', '{"language":9}', { language: 'GO' }],
     ['an unknown language', '{"language":"KLINGON"}', { language: 'OTHER' }],
     ['a null value is absent', '{"extFields":{"a":"x","b":null}}', { ext: { a: 'x' } }],
     ['a later null hides an earlier value', '{"extFields":{"a":"x","a":null}}', { ext: {} }],

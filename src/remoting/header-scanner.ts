@@ -1,4 +1,5 @@
-// Scans a JSON header in one pass, and creates no string or object for it. It only notes in a HeaderView where each field lies, so a handler decodes just the fields that it reads. docs/formats/remoting.md describes the header.
+// Scans a JSON header in one pass, and creates no string or object for it. It only notes in a HeaderView where each
+// field lies, so a handler decodes just the fields that it reads. docs/formats/remoting.md describes the header.
 //
 //   {"code":310,"extFields":{"a":"group","topic":"T\u0031"},"flag":0,"opaque":7}
 //           ╰─╯               ^   ╰───╯   ╰───╯   ╰─────╯          ^          ^
@@ -12,7 +13,9 @@
 //      such object inside it, `extFields`.
 //   3. The general parser reads all else that Java accepts, such as fractions, nested values and escaped keys.
 //
-// The scanner never throws and never guesses. At anything unexpected its functions return -1 or false, and the parser starts again from the first byte. So the parser alone decides what is an error, and the scanner must only agree with it where it gives a result.
+// The scanner never throws and never guesses. At anything unexpected its functions return -1 or false, and the parser
+// starts again from the first byte. So the parser alone decides what is an error, and the scanner must only agree with
+// it where it gives a result.
 //
 // Three things make it fast:
 //
@@ -70,7 +73,8 @@ const NULL = Buffer.from('null');
 const LANGUAGES = LANGUAGE_NAMES.map((name) => Buffer.from(name));
 
 /**
- * Decodes the JSON header `buffer[start, end)` into `view`; one that is like an earlier one in `layouts` is not scanned again.
+ * Decodes the JSON header `buffer[start, end)` into `view`; one that is like an earlier one in `layouts` is not scanned
+ * again.
  * @throws GantryError FRAME if it is not a header.
  */
 export function decodeJsonHeader(
@@ -238,7 +242,7 @@ function scanFields(buffer: Buffer, words: DataView, start: number, end: number,
   }
 }
 
-/** Whether four bytes are a letter, the quote that ends a name, a colon, and the quote that begins a value. */
+/** Returns whether four bytes are a letter, the quote that ends a name, a colon, and the quote that begins a value. */
 function isLetterKey(four: number): boolean {
   const letter = four & 0xff;
   return (four & ~0xff) === LETTER_KEY_REST && letter !== QUOTE && letter !== BACKSLASH;
@@ -273,7 +277,9 @@ function skipSpace(buffer: Buffer, start: number, end: number): number {
 }
 
 /**
- * Scans a string from after its opening quote. The result is packed: `result >> 1` is the position of the closing quote, and `result & 1` is 1 if the string has escapes. It is -1 if the string does not end or an escape is invalid. Control characters are accepted, as in fastjson.
+ * Scans a string from after its opening quote. The result is packed: `result >> 1` is the position of the closing
+ * quote, and `result & 1` is 1 if the string has escapes. It is -1 if the string does not end or an escape is invalid.
+ * Control characters are accepted, as in fastjson.
  */
 function scanString(buffer: Buffer, words: DataView, start: number, end: number): number {
   let escapes = 0;
@@ -288,7 +294,7 @@ function scanString(buffer: Buffer, words: DataView, start: number, end: number)
   }
 }
 
-/** Returns the end of the escape at `i`; -1 if it is invalid. */
+/** Returns the end of the escape at `i`, or -1 if it is invalid. */
 function skipEscape(buffer: Buffer, i: number, end: number): number {
   if (i + 6 <= end && buffer[i + 1] === LETTER_U) {
     const digits =
@@ -304,14 +310,16 @@ const LOW_BITS = 0x01010101;
 const HIGH_BITS = 0x80808080 | 0;
 
 /**
- * Returns the position of the first quote or backslash from `start` on. If there is none before `end`, the result is at least `end`. Four bytes are tested at once, which the example shows for a quote, with the first byte on the left:
+ * Returns the position of the first quote or backslash from `start` on. If there is none before `end`, the result is at
+ * least `end`. Four bytes are tested at once, which the example shows for a quote, with the first byte on the left:
  *
  *   the bytes           'a'  'b'  '"'  'c'
  *   q = four ^ QUOTES    43   40   00   41     A quote has become zero.
  *   q - LOW_BITS         42   3f   ff   3f     Zero wraps around to ff, and borrows from the next byte.
  *   & ~q & HIGH_BITS     00   00   80   00     A high bit stays only if the subtraction has set it.
  *
- * The borrow can mark a later byte by mistake, but never an earlier one, so the first mark is always right. The last word may reach beyond `end`, but not beyond the buffer; callers compare the result with `end`.
+ * The borrow can mark a later byte by mistake, but never an earlier one, so the first mark is always right. The last
+ * word may reach beyond `end`, but not beyond the buffer; callers compare the result with `end`.
  */
 function findSpecial(buffer: Buffer, words: DataView, start: number, end: number): number {
   let i = start;
@@ -327,7 +335,7 @@ function findSpecial(buffer: Buffer, words: DataView, start: number, end: number
   return i;
 }
 
-/** Returns the end of an integer without leading zeros; -1 if there is none, or no delimiter follows. */
+/** Returns the end of an integer without leading zeros, or -1 if there is none, or no delimiter follows. */
 function skipInteger(buffer: Buffer, start: number, end: number): number {
   let i = start;
   if (i < end && buffer[i] === MINUS) i++;
@@ -358,7 +366,7 @@ function isDelimiter(buffer: Buffer, i: number, end: number): boolean {
   return byte === COMMA || byte === CLOSE || byte <= 0x20;
 }
 
-/** Returns where a string, an integer, a boolean or a null ends; -1 for anything else. */
+/** Returns where a string, an integer, a boolean or a null ends, or -1 for anything else. */
 function skipScalar(buffer: Buffer, words: DataView, i: number, end: number): number {
   switch (buffer[i]) {
     case QUOTE: {

@@ -56,7 +56,7 @@ export class HeaderView {
   #viewed: Buffer = EMPTY;
   #words: DataView = viewOf(EMPTY);
 
-  /** A DataView over exactly `buffer`. Only codecs call this. */
+  /** Returns a DataView over exactly `buffer`. Only codecs call this. */
   wordsOf(buffer: Buffer): DataView {
     if (buffer !== this.#viewed) {
       this.#viewed = buffer;
@@ -101,7 +101,10 @@ export class HeaderView {
     return this.#text(this.remarkStart, this.remarkEnd, this.remarkEscaped);
   }
 
-  /** Returns the number of a field's range, or -1 if the field is absent or in `parsed`. The last of duplicate keys wins. `name` is ASCII. */
+  /**
+   * Returns the number of a field's range, or -1 if the field is absent or in `parsed`. The last of duplicate keys
+   * wins. `name` is ASCII.
+   */
   indexOf(name: string): number {
     const indexes = this.layout?.indexes;
     let index = indexes?.get(name);
@@ -133,7 +136,7 @@ export class HeaderView {
     return this.base + this.ranges[4 * index + 3]!;
   }
 
-  /** The text of the value in range `index`. */
+  /** Returns the text of the value in range `index`. */
   valueAt(index: number): string {
     const { layout } = this;
     const known = layout?.texts[index];
@@ -143,7 +146,7 @@ export class HeaderView {
     return text;
   }
 
-  /** The text of a field; undefined if absent. The last of duplicate keys wins. */
+  /** Returns the text of a field, or undefined if absent. The last of duplicate keys wins. */
   get(name: string): string | undefined {
     if (this.parsed !== undefined) {
       const value = this.parsed[name];
@@ -214,7 +217,7 @@ export class HeaderView {
     return escaped ? unescapeText(this.buffer, start, end) : this.buffer.toString('utf8', start, end);
   }
 
-  /** The value of a decimal field; undefined if absent. */
+  /** Returns the value of a decimal field, or undefined if absent. */
   #number(name: string): number | undefined {
     if (this.parsed !== undefined) {
       const value = this.parsed[name];
@@ -247,12 +250,15 @@ function notANumber(name: string, text: string): GantryError {
   return new GantryError('HEADER', notANumberText(name, text), { responseCode: 1 });
 }
 
-/** Returns Java's text for a missing field. Unlike us, RocketMQ only logs it, and most of its handlers then fail with a NullPointerException. */
+/**
+ * Returns Java's text for a missing field. Unlike us, RocketMQ only logs it, and most of its handlers then fail with a
+ * NullPointerException.
+ */
 export function missingText(name: string): string {
   return `the custom field <${name}> is null`;
 }
 
-/** The text of Java's NumberFormatException, plus the field's name, which Java omits. */
+/** Returns the text of Java's NumberFormatException, plus the field's name, which Java omits. */
 export function notANumberText(name: string, text: string): string {
   return `the custom field <${name}> is not a number of its size: For input string: "${text.slice(0, 64)}"`;
 }

@@ -3,7 +3,7 @@
 import type { ConnectionHub } from './connection-hub.ts';
 
 export class InputBacklog {
-  /** The bytes that wait are those from `at` on. Undefined if there are none. */
+  /** The bytes that wait are those from `at` on. It is undefined if there are none. */
   bytes: Buffer | undefined;
   at = 0;
   readonly #hub: ConnectionHub;
@@ -14,7 +14,7 @@ export class InputBacklog {
     this.#hub = hub;
   }
 
-  /** Whether `buffer` will be overwritten by later input. */
+  /** Returns whether `buffer` will be overwritten by later input. */
   isReused(buffer: Buffer): boolean {
     return buffer.buffer === this.#hub.chunk.buffer || buffer.buffer === this.#slab?.buffer;
   }

@@ -2,7 +2,10 @@
 
 /** Maps a byte to its value as a hexadecimal digit, or to -1 if it is not one. */
 export const HEX_VALUE: Int8Array = hexTable();
-/** Maps the letter of a short escape to the byte that it stands for. It has 0 for `u`, and for bytes that may not follow a backslash. */
+/**
+ * Maps the letter of a short escape to the byte that it stands for. It has 0 for `u`, and for bytes that may not follow
+ * a backslash.
+ */
 export const SHORT_ESCAPE: Uint8Array = shortEscapes();
 
 const BACKSLASH = 0x5c;
@@ -25,7 +28,7 @@ function shortEscapes(): Uint8Array {
   return table;
 }
 
-/** The UTF-16 unit of the four digits at `at`. They were checked by the scanner. */
+/** Returns the UTF-16 unit of the four digits at `at`. They were checked by the scanner. */
 function unitAt(buffer: Uint8Array, at: number): number {
   return (
     (HEX_VALUE[buffer[at]!]! << 12) |
@@ -36,9 +39,9 @@ function unitAt(buffer: Uint8Array, at: number): number {
 }
 
 /**
- * Writes the UTF-8 of the JSON string content `buffer[start, end)` (without its quotes, checked by the scanner) to `target` from
- * `at` on, and returns where it ended. What it writes is never longer than `end - start` bytes.
- * As in RocketMQ, half of a surrogate pair becomes `?`.
+ * Writes the UTF-8 of the JSON string content `buffer[start, end)` (without its quotes, checked by the scanner) to
+ * `target` from `at` on, and returns where it ended. What it writes is never longer than `end - start` bytes. As in
+ * RocketMQ, half of a surrogate pair becomes `?`.
  */
 export function unescapeInto(buffer: Uint8Array, start: number, end: number, target: Uint8Array, at: number): number {
   let i = start;

@@ -1,5 +1,5 @@
-// This is a connection without a socket, for a client in the same process, such as the proxy. Requests are passed as fields and
-// never encoded. They reach the same handlers as requests from the network, so every rule exists once.
+// This is a connection without a socket, for a client in the same process, such as the proxy. Requests are passed as
+// fields and never encoded. They reach the same handlers as requests from the network, so every rule exists once.
 
 import { bufferOf, IdTable } from '../common/index.ts';
 import { COPY_LIMIT } from './channel-output.ts';
@@ -126,7 +126,10 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     });
   }
 
-  /** Works like `ask` without a promise, for callers that send thousands a second. The bytes of fields may change as soon as it returns. */
+  /**
+   * Works like `ask` without a promise, for callers that send thousands a second. The bytes of fields may change as
+   * soon as it returns.
+   */
   call(code: number, ext: LocalFields, body: Uint8Array | undefined, listener: AnswerListener, flag = 0): void {
     if (!this.#open) {
       listener.failed(this.#asked.closedError(code));

@@ -36,7 +36,7 @@ export interface Claimant {
 export class Claim {
   readonly bytes: number;
   isGranted = false;
-  /** Undefined once the request has arrived whole. */
+  /** It is undefined once the request has arrived whole. */
   claimant: Claimant | undefined;
   /** The number of checks since it was granted, and since its peer last sent something. */
   checks = 0;
@@ -65,7 +65,7 @@ export class Claim {
   }
 }
 
-/** Bytes that connections hold without a claim. Each connection adds and subtracts its own. */
+/** The number of bytes that connections hold without a claim. Each connection adds and subtracts its own. */
 export class SharedSum {
   bytes = 0;
   readonly #limit: number;

@@ -26,7 +26,7 @@ export class PendingCalls {
     this.#peer = peer;
   }
 
-  /** An opaque that no open call has. */
+  /** Returns an opaque that no open call has. */
   nextOpaque(): number {
     do this.#opaque = (this.#opaque + 1) | 0;
     while (this.#calls.has(this.#opaque));

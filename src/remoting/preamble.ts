@@ -21,9 +21,7 @@ export interface ProxiedPeer {
   port: number;
 }
 
-/**
- * Inspects a connection's first bytes until it finds where the frames start.
- */
+/** Inspects a connection's first bytes until it finds where the frames start. */
 export class Preamble {
   #bytes: Buffer = Buffer.alloc(0);
   /** The real peer, once a PROXY header has named it. */
@@ -35,7 +33,7 @@ export class Preamble {
     this.#isTrusted = isTrusted;
   }
 
-  /** Bytes that wait for more. */
+  /** The number of bytes that wait for more. */
   get carried(): number {
     return this.#bytes.length;
   }

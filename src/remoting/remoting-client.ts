@@ -1,4 +1,5 @@
-// Keeps one outgoing connection for each address, and opens it on demand. Requests from the peer go to registered handlers.
+// Keeps one outgoing connection for each address, and opens it on demand. Requests from the peer go to registered
+// handlers.
 
 import type { Socket } from 'node:net';
 import { type Clock, GantryError, type Logger } from '../common/index.ts';
@@ -18,7 +19,7 @@ export interface RemotingClientOptions {
   logger: Logger;
   /** An attempt to connect fails after this many ms. The default is 3000. */
   connectTimeoutMs?: number;
-  /** Says how the headers of our requests are encoded. Default JSON. */
+  /** Says how the headers of our requests are encoded. The default is JSON. */
   serializeType?: SerializeType;
   /** Replaces some of the DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
@@ -78,7 +79,7 @@ export class RemotingClient {
     this.#hub.onTurnEnd(fn);
   }
 
-  /** The open connection to an address, if there is one. */
+  /** Returns the open connection to an address, if there is one. */
   channel(address: string): Channel | undefined {
     const channel = this.#channels.get(address);
     return channel?.isOpen === true ? channel : undefined;
@@ -93,8 +94,8 @@ export class RemotingClient {
   }
 
   /**
-   * Sends a request and waits for its answer; `timeoutMs` includes connecting. A peer that is shutting down (GO_AWAY) is
-   * connected to once more.
+   * Sends a request and waits for its answer; `timeoutMs` includes connecting. A peer that is shutting down (GO_AWAY)
+   * is connected to once more.
    * @throws GantryError REMOTING_CONNECT, REMOTING_TIMEOUT, REMOTING_CLOSED or ADDRESS.
    */
   async invoke(

@@ -20,7 +20,7 @@ import { UnsupportedCodes } from './unsupported-codes.ts';
 export interface RemotingServerOptions {
   clock: Clock;
   logger: Logger;
-  /** Says how sockets are read. Default `onread` on Node, and `data` on other runtimes. */
+  /** Says how sockets are read. The default is `onread` on Node, and `data` on other runtimes. */
   reading?: 'onread' | 'data';
   /** Replaces some of the DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
@@ -114,16 +114,17 @@ export class RemotingServer {
   }
 
   /**
-   * Calls `fn` at the end of each loop turn that had input or output, before the turn's answers are written: the place to commit
-   * what a turn's requests have appended. It costs nothing beyond the call; `clock.soon` would cost a callback of its own.
+   * Calls `fn` at the end of each loop turn that had input or output, before the turn's answers are written: the place
+   * to commit what a turn's requests have appended. It costs nothing beyond the call; `clock.soon` would cost a
+   * callback of its own.
    */
   onTurnEnd(fn: () => void): void {
     this.#hub.onTurnEnd(fn);
   }
 
   /**
-   * Applies back-pressure: while `pressed` returns true, connections that exceed their share of a turn are paused. They resume
-   * at `ease`, when the pressure is gone, or after `limitMs` (default and maximum: a second).
+   * Applies back-pressure: while `pressed` returns true, connections that exceed their share of a turn are paused. They
+   * resume at `ease`, when the pressure is gone, or after `limitMs` (default and maximum: a second).
    */
   holdWhile(pressed: () => boolean, limitMs?: () => number): void {
     this.#hub.pressed = pressed;
@@ -192,7 +193,8 @@ export class RemotingServer {
    * Stops accepting, waits up to `graceMs` for requests in flight, and ends all connections. Requests that arrive
    * meanwhile are still answered.
    *
-   * Unlike RocketMQ with `enableShutdownGracefully`, we don't answer GO_AWAY. A 5.5.0 client would reconnect to the closed port and use up its timeout there.
+   * Unlike RocketMQ with `enableShutdownGracefully`, we don't answer GO_AWAY. A 5.5.0 client would reconnect to the
+   * closed port and use up its timeout there.
    */
   async close(graceMs = 5_000): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));

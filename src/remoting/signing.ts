@@ -1,9 +1,9 @@
-// Signs outgoing requests. RocketMQ: AclClientRPCHook.
+// Signs outgoing requests. RocketMQ calls this AclClientRPCHook.
 
 import { createHmac } from 'node:crypto';
 import type { ExtFields } from './types.ts';
 
-/** A user's name and password. RocketMQ: SessionCredentials. */
+/** A user's name and password. RocketMQ calls this SessionCredentials. */
 export interface Credentials {
   readonly accessKey: string;
   readonly secretKey: string;

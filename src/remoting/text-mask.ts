@@ -1,4 +1,5 @@
-// Compares bytes with a JSON text of which some bytes are free: they may be any plain character of a string. The text is cut into pieces once, so that each comparison takes few reads:
+// Compares bytes with a JSON text of which some bytes are free: they may be any plain character of a string. The text
+// is cut into pieces once, so that each comparison takes few reads:
 //
 //   text     {"code":310,"extFields":{"e":"3","f":"0"}}
 //   free                                   ^
@@ -18,7 +19,10 @@ const HIGH_BITS = 0x80808080 | 0;
 const RUN_BYTES = 16;
 
 export class TextMask {
-  /** These hold the start of each run of 16 fixed bytes, and each run as two doubles, which are the widest values that V8 reads. */
+  /**
+   * These hold the start of each run of 16 fixed bytes, and each run as two doubles, which are the widest values that
+   * V8 reads.
+   */
   readonly #runStarts: Int32Array;
   readonly #runs: Float64Array;
   /** Each word of the rest has three numbers here: its place, its text, and its free bytes. */

@@ -41,7 +41,7 @@ export function nodeTls(): typeof tls {
   return process.getBuiltinModule('node:tls');
 }
 
-/** The certificates of a PEM text. @throws if one of them is damaged. */
+/** Returns the certificates of a PEM text. @throws if one of them is damaged. */
 export function certificatesIn(pem: string): X509Certificate[] {
   return (pem.match(CERTIFICATES) ?? []).map((one) => new X509Certificate(one));
 }
@@ -79,7 +79,7 @@ export class TlsFiles {
     if (fault !== undefined) deps.logger.warn(`${fault}: peers that check it will not connect`);
   }
 
-  /** The newest usable content. It is the same object until a file changes. */
+  /** Returns the newest usable content. It is the same object until a file changes. */
   current(): LoadedTls {
     const now = this.#deps.clock.monotonic();
     if (now - this.#readAt >= RELOAD_MS) {

@@ -44,7 +44,10 @@ export function readableKey(pem: string, password: string | undefined): string {
   }
 }
 
-/** The contents of the DER values that follow each other in `bytes`. Each value is a tag, a length and its content. */
+/**
+ * Returns the contents of the DER values that follow each other in `bytes`. Each value is a tag, a length and its
+ * content.
+ */
 function itemsOf(bytes: Buffer = Buffer.alloc(0)): Buffer[] {
   const items: Buffer[] = [];
   for (let at = 0; at + 2 <= bytes.length; ) {
@@ -63,7 +66,10 @@ function hashed(algorithm: string, bytes: Buffer, iterations: number): Buffer {
   return digest;
 }
 
-/** The first 20 bytes of the key that RFC 7292, appendix B, derives. The password is UTF-16 with a zero at its end. */
+/**
+ * Returns the first 20 bytes of the key that RFC 7292, appendix B, derives. The password is UTF-16 with a zero at its
+ * end.
+ */
 function pkcs12Key({ iterations, password, salt }: Secret): Buffer {
   const repeated = (bytes: Buffer): Buffer => Buffer.alloc(SHA1_BLOCK * Math.ceil(bytes.length / SHA1_BLOCK), bytes);
   const forKeys = Buffer.from([1]);

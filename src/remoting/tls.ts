@@ -1,5 +1,5 @@
-// Provides TLS for the connections that a server accepts and opens. One port serves both kinds: the first byte tells them apart.
-// RocketMQ does this in TlsHelper and TlsModeHandler.
+// Provides TLS for the connections that a server accepts and opens. One port serves both kinds: the first byte tells
+// them apart. RocketMQ does this in TlsHelper and TlsModeHandler.
 
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -16,12 +16,12 @@ export interface TlsConfig {
   readonly mode?: TlsMode;
   /** Without a key, a self-signed certificate is made on first use. */
   readonly server?: TlsPaths;
-  /** Whether clients must show a certificate. Default none. */
+  /** Says whether clients must show a certificate. The default is none. */
   readonly clientAuth?: 'none' | 'optional' | 'require';
-  /** Whether outgoing connections use TLS. */
+  /** Says whether outgoing connections use TLS. */
   readonly outgoing?: boolean;
   readonly client?: TlsPaths;
-  /** Whether outgoing connections check the server's certificate. */
+  /** Says whether outgoing connections check the server's certificate. */
   readonly authServer?: boolean;
   /** Limits the ciphers and versions. */
   readonly limits?: Pick<SecureContextOptions, 'ciphers' | 'minVersion' | 'maxVersion'>;
@@ -43,7 +43,10 @@ export class Tls implements TlsDialer {
   readonly #warnings: SeldomWarning;
   readonly #clientFiles: TlsFiles | undefined;
   #serverFiles: TlsFiles | undefined;
-  /** There is one server for each application protocol. They never listen, but do the handshakes of the sockets that we hand them. */
+  /**
+   * There is one server for each application protocol. They never listen, but do the handshakes of the sockets that we
+   * hand them.
+   */
   readonly #servers = new Map<string | undefined, { server: Server; loaded: LoadedTls }>();
   /** Handshakes in progress, by the two ends of the connection. */
   readonly #handshakes = new Map<string, (socket: TLSSocket) => void>();
@@ -177,7 +180,10 @@ export class Tls implements TlsDialer {
   }
 }
 
-/** The certificate that the client of an accepted connection has shown, if the handshake has found it trustworthy. */
+/**
+ * Returns the certificate that the client of an accepted connection has shown, if the handshake has found it
+ * trustworthy.
+ */
 export function peerCertificateOf(socket: Socket): X509Certificate | undefined {
   return 'encrypted' in socket && (socket as TLSSocket).authorized
     ? (socket as TLSSocket).getPeerX509Certificate()

@@ -1,5 +1,5 @@
-// Defines the interfaces between the network layer and request handlers. A handler gets a request with a responder, never a
-// socket.
+// Defines the interfaces between the network layer and request handlers. A handler gets a request with a responder,
+// never a socket.
 
 import type { X509Certificate } from 'node:crypto';
 import type { GantryError } from '../common/index.ts';
@@ -8,7 +8,10 @@ import type { HeaderView } from './header-view.ts';
 import type { KeptBody } from './kept-body.ts';
 import type { SlabPool } from './slab-pool.ts';
 
-/** Header fields of a response or of a request that we send; null and undefined fields are left out, all others become text. */
+/**
+ * Header fields of a response or of a request that we send; null and undefined fields are left out, all others become
+ * text.
+ */
 export type ExtFields = Record<string, string | number | boolean | null | undefined>;
 
 /** Header fields of a request that stays in this process. A Buffer stands for its UTF-8 text. */
@@ -48,9 +51,7 @@ export interface Request extends Responder {
   readonly bodyStart: number;
   readonly bodyEnd: number;
   bodyCopy(): Uint8Array;
-  /**
-   * Keeps the body beyond the handler's call; at most once a request. Usually goes with `channel.holdInput()`.
-   */
+  /** Keeps the body beyond the handler's call; at most once a request. Usually goes with `channel.holdInput()`. */
   keepBody(): KeptBody;
   /** Returns a responder that outlives the call. The handler may then return without responding. */
   defer(): Responder;
@@ -62,8 +63,8 @@ export interface Request extends Responder {
    */
   begin(code: number): FrameWriter;
   /**
-   * Works like `defer`, without an object: the handler keeps `channel` and `opaque`, and hands the bytes of the answer to
-   * `channel.send(bytes, 1)` or, if there will be none, calls `channel.drop(1)`.
+   * Works like `defer`, without an object: the handler keeps `channel` and `opaque`, and hands the bytes of the answer
+   * to `channel.send(bytes, 1)` or, if there will be none, calls `channel.drop(1)`.
    */
   takeOver(): void;
 }
@@ -77,8 +78,8 @@ export interface HeldRequest extends Responder {
 }
 
 /**
- * Handles one request. A throw answers SYSTEM_ERROR with the text (GantryError: its responseCode); returning without answering
- * or deferring is a fault of the handler and is answered SYSTEM_ERROR too.
+ * Handles one request. A throw answers SYSTEM_ERROR with the text (GantryError: its responseCode); returning without
+ * answering or deferring is a fault of the handler and is answered SYSTEM_ERROR too.
  */
 export type RequestHandler = (request: Request) => void;
 
@@ -89,7 +90,7 @@ export type RequestGate = (request: Request, handle: RequestHandler) => void;
 export interface RequestGuard {
   /** Returns false if it has answered or held the request. */
   admits(request: Request): boolean;
-  /** Whether a PROXY header from this address is believed. */
+  /** Returns whether a PROXY header from this address is believed. */
   trustsProxy(ip: string): boolean;
 }
 
@@ -134,7 +135,7 @@ export interface Channel {
   readonly inFlight: number;
   /** The number of bytes that the peer has not taken yet. */
   readonly unsentBytes: number;
-  /** Whether so much waits for the peer that it should get no long answer now. Only a socket can be backed up. */
+  /** Says whether so much waits for the peer that it should get no long answer now. Only a socket can be backed up. */
   readonly isBackedUp?: boolean;
   /** Counts the buffer of an answer that waits for the disk. The same number with a minus takes it back. */
   reserveOutput?(bytes: number): void;

@@ -5,9 +5,12 @@ import { checkArgument, is, type Rules, systemClock, type Warn } from '../common
 import type { GrpcProxy } from '../proxy/index.ts';
 import { type Request, RequestCode, type RequestHandler, ResponseCode } from '../remoting/index.ts';
 
-/** These faults can be injected. A message request is a send, pull or pop; other requests, such as heartbeats, still work. */
+/**
+ * These faults can be injected. A message request is a send, pull or pop; other requests, such as heartbeats, still
+ * work.
+ */
 export interface Faults {
-  /** Every request, of any kind, waits this many ms before it is handled. Default 0. */
+  /** Every request, of any kind, waits this many ms before it is handled. The default is 0. */
   slow: number;
   /** Message requests are answered SYSTEM_BUSY, as under too much load. */
   busy: boolean;
@@ -52,7 +55,7 @@ export class FaultSwitches implements Faults {
   #proxy: GrpcProxy | undefined;
   /** Called for each request, whatever becomes of it. */
   readonly #onRequest: () => void;
-  /** True while a delayed request is being dispatched. */
+  /** It is true while a delayed request is being dispatched. */
   #waited = false;
 
   constructor(faults: Partial<Faults>, onRequest: () => void, warn: Warn) {

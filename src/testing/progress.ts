@@ -30,7 +30,7 @@ export async function dispatched({ context }: Broker): Promise<void> {
   }
 }
 
-/** The messages of a queue from an offset on. */
+/** Returns the messages of a queue from an offset on. */
 async function read(broker: Broker, topic: string, queueId: number, from: number): Promise<ReceivedMessage[]> {
   const { config, store } = broker.context;
   const queue = { topic, brokerName: config.brokerName, queueId };
@@ -44,7 +44,7 @@ async function read(broker: Broker, topic: string, queueId: number, from: number
   return messages;
 }
 
-/** All messages of a topic, in the order in which they were stored. */
+/** Returns all messages of a topic, in the order in which they were stored. */
 export async function messagesOfTopic(broker: Broker, topic: string): Promise<ReceivedMessage[]> {
   const { store } = broker.context;
   const all: ReceivedMessage[] = [];
@@ -60,7 +60,7 @@ function queuesOf(broker: Broker, topic: string): number[] {
   return ids.sort((a, b) => a - b);
 }
 
-/** A group's remaining work in a topic. A queue that it has never read counts in full. */
+/** Returns a group's remaining work in a topic. A queue that it has never read counts in full. */
 export function restOf(broker: Broker, group: string, topic: string): Rest {
   const { offsets, pop, store } = broker.context;
   let inFlight = 0;
@@ -75,7 +75,10 @@ export function restOf(broker: Broker, group: string, topic: string): Rest {
   return { topic, queues, inFlight, lag: lag + inFlight };
 }
 
-/** Returns the given topic, or else the group's topics, together with their retry topics. The list is empty if none is given or known. */
+/**
+ * Returns the given topic, or else the group's topics, together with their retry topics. The list is empty if none is
+ * given or known.
+ */
 export function topicsOf(broker: Broker, group: string, topic?: string): string[] {
   const { consumers, offsets, topics } = broker.context;
   const known = [...(consumers.find(group)?.subscriptions.keys() ?? []), ...offsets.topicsOf(group)];

@@ -10,9 +10,7 @@ const READ_AND_WRITE = 6;
 /** The number of queues that a topic gets when a producer's first send creates it. */
 const QUEUES = 4;
 
-/**
- * With several brokers this does nothing: the first send then creates the topic on all of them.
- */
+/** With several brokers this does nothing: the first send then creates the topic on all of them. */
 export function makeTopicsReady(nameServer: NameServer, broker: () => Broker): void {
   const brokers = new Set<string | undefined>([broker().context.config.brokerName]);
   nameServer.setGate((request, handle) => {

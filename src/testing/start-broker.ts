@@ -1,7 +1,8 @@
 // Starts a broker and a name server inside a test's process, on free loopback ports. The disk is in memory unless a
 // folder is given. Any RocketMQ client can connect. `stop` releases everything.
 //
-// Files are small here (16 MiB of CommitLog each), so that memory is taken as it is filled; `storeConfig` sets them otherwise.
+// Files are small here (16 MiB of CommitLog each), so that memory is taken as it is filled; `storeConfig` sets them
+// otherwise.
 
 import { Broker } from '../broker/index.ts';
 import { AdminClient, stderrLogger } from '../client/index.ts';

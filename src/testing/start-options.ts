@@ -1,5 +1,5 @@
-// Defines and checks the options of startBroker. A setting that is misspelt or in the wrong place would otherwise make a test
-// pass or fail for a reason that nobody can see.
+// Defines and checks the options of startBroker. A setting that is misspelt or in the wrong place would otherwise make
+// a test pass or fail for a reason that nobody can see.
 
 import { type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
 import type { TopicSettings } from '../client/index.ts';
@@ -27,9 +27,9 @@ export type TestTopic = Omit<TopicSettings, 'cluster' | 'brokerAddr'>;
 
 /** A group's settings: fields of RocketMQ's SubscriptionGroupConfig. */
 export interface TestGroup {
-  /** True for a group that reads FIFO topics. Default false. */
+  /** It is true for a group that reads FIFO topics. The default is false. */
   consumeMessageOrderly?: boolean;
-  /** Failures after which a message becomes a dead letter. Default 16. */
+  /** Failures after which a message becomes a dead letter. The default is 16. */
   retryMaxTimes?: number;
   readonly [field: string]: unknown;
 }
@@ -39,17 +39,34 @@ export interface StartBrokerOptions {
   port?: number;
   /** The port of the name server. The default, 0, takes a free one. */
   namesrvPort?: number;
-  /** The broker joins the name server at this `host:port`, and none is started. Use it for tests with several brokers. */
+  /**
+   * The broker joins the name server at this `host:port`, and none is started. Use it for tests with several brokers.
+   */
   namesrvAddress?: string;
-  /** These topics are created at the start. Give a list of names, or settings by name. Other topics are created by their first send. */
+  /**
+   * These topics are created at the start. Give a list of names, or settings by name. Other topics are created by their
+   * first send.
+   */
   topics?: readonly string[] | Readonly<Record<string, TestTopic>>;
-  /** These consumer groups are created at the start. Give a list of names, or settings by name. Other groups are created by their first use. */
+  /**
+   * These consumer groups are created at the start. Give a list of names, or settings by name. Other groups are created
+   * by their first use.
+   */
   groups?: readonly string[] | Readonly<Record<string, TestGroup>>;
-  /** All files go into this folder. It is created if needed, and left as it is at the end. By default, the disk is in memory. */
+  /**
+   * All files go into this folder. It is created if needed, and left as it is at the end. By default, the disk is in
+   * memory.
+   */
   dir?: string;
-  /** Give a disk in memory to inject faults, or to reopen it after a crash. The default is a new one. It can't be combined with `dir`. */
+  /**
+   * Give a disk in memory to inject faults, or to reopen it after a crash. The default is a new one. It can't be
+   * combined with `dir`.
+   */
   disk?: MemoryFileSystem;
-  /** The broker's clock. The default runs in real time, which `TestBroker.advance` moves ahead. A FakeClock stands still until the test moves it. */
+  /**
+   * The broker's clock. The default runs in real time, which `TestBroker.advance` moves ahead. A FakeClock stands still
+   * until the test moves it.
+   */
   clock?: Clock;
   /** Seeds the random choices, such as what survives a power cut. The default is 1, so runs are repeatable. */
   seed?: number;
@@ -57,15 +74,20 @@ export interface StartBrokerOptions {
   random?: Random;
   /** These faults are injected from the start. Change them later through `TestBroker.faults`. */
   faults?: Partial<Faults>;
-  /** Gets the broker's log lines. By default they are dropped, but warnings about these options and about arguments go to standard error. */
+  /**
+   * Gets the broker's log lines. By default they are dropped, but warnings about these options and about arguments go
+   * to standard error.
+   */
   logger?: Logger;
-  /** Settings of the broker, by RocketMQ's names. */
+  /** The settings of the broker, by RocketMQ's names. */
   config?: Partial<Omit<BrokerConfig, 'listenPort' | 'brokerIP1'>>;
-  /** Settings of the store, by RocketMQ's names. */
+  /** The settings of the store, by RocketMQ's names. */
   storeConfig?: Partial<Omit<MessageStoreConfig, 'storePathRootDir'>>;
-  /** Settings of the name server, by RocketMQ's names. */
+  /** The settings of the name server, by RocketMQ's names. */
   namesrvConfig?: Partial<NamesrvConfig>;
-  /** Settings of the gRPC proxy, by RocketMQ's names. Its port is a free one unless `grpcServerPort` names another. */
+  /**
+   * The settings of the gRPC proxy, by RocketMQ's names. Its port is a free one unless `grpcServerPort` names another.
+   */
   proxyConfig?: Partial<ProxyConfig>;
 }
 
@@ -145,7 +167,10 @@ function checkSection(section: Section, settings: object, warn: Warn): object {
   return checkFields(settings, rules, { what: section, warn, hint });
 }
 
-/** A setting takes values of the type of its default. Ranges aren't checked, since tests want tiny files and short times. */
+/**
+ * A setting takes values of the type of its default. Ranges aren't checked, since tests want tiny files and short
+ * times.
+ */
 function ruleLike(fallback: unknown): Rule {
   if (typeof fallback === 'number') return is.number();
   if (typeof fallback === 'boolean') return is.boolean;

@@ -40,7 +40,10 @@ export type MessageToPublish = Message['body'] | MessageContent;
 export interface WaitOptions {
   /** Only this topic is waited for. By default, all topics that the group subscribes to or has read count. */
   topic?: string;
-  /** The wait fails after this many ms of real time. The default is 4000, so that it fails with a reason before most test runners time out. */
+  /**
+   * The wait fails after this many ms of real time. The default is 4000, so that it fails with a reason before most
+   * test runners time out.
+   */
   timeoutMs?: number;
 }
 
@@ -116,7 +119,7 @@ export class TestBroker {
     return this.#broker;
   }
 
-  /** The in-memory disk; undefined if a folder is used. `restart` replaces it. */
+  /** The in-memory disk, or undefined if a folder is used. `restart` replaces it. */
   get disk(): MemoryFileSystem | undefined {
     return this.#disk;
   }
@@ -149,7 +152,7 @@ export class TestBroker {
     return producer;
   }
 
-  /** All of a topic's messages on this broker, consumed or not, in the order in which they were stored. */
+  /** Returns all of a topic's messages on this broker, consumed or not, in the order in which they were stored. */
   async messages(topic: string): Promise<ReceivedMessage[]> {
     checkArgument('topic', topic, is.text);
     await dispatched(this.#broker);
@@ -158,7 +161,9 @@ export class TestBroker {
 
   // --- Consumers
 
-  /** Returns the offset that a group has committed in a queue, which is the next one to consume, or -1 if there is none. */
+  /**
+   * Returns the offset that a group has committed in a queue, which is the next one to consume, or -1 if there is none.
+   */
   committedOffset(group: string, topic: string, queueId = 0): number {
     checkArgument('group', group, is.text);
     checkArgument('topic', topic, is.text);
@@ -233,7 +238,7 @@ export class TestBroker {
 
   // --- Time
 
-  /** The broker's time, in ms since the Unix epoch. */
+  /** Returns the broker's time, in ms since the Unix epoch. */
   now(): number {
     return this.#deps.clock.now();
   }
@@ -253,9 +258,7 @@ export class TestBroker {
 
   // --- Restarts, crashes and the stop
 
-  /**
-   * Restarts the broker on the same addresses. Without `kind` it stops cleanly. A crash needs a disk in memory.
-   */
+  /** Restarts the broker on the same addresses. Without `kind` it stops cleanly. A crash needs a disk in memory. */
   async restart(kind?: CrashKind): Promise<void> {
     if (this.#stopped !== undefined) throw new GantryError('CLIENT_STATE', 'the test broker is stopped');
     await this.#inTurn(() => this.#restart(kind));
@@ -308,7 +311,10 @@ export class TestBroker {
     return survivor;
   }
 
-  /** Stops broker and name server as an operator would, so open requests are answered and everything is saved. May be called twice. */
+  /**
+   * Stops broker and name server as an operator would, so open requests are answered and everything is saved. It may be
+   * called twice.
+   */
   stop(): Promise<void> {
     this.#stopped ??= this.#inTurn(() => this.#stop());
     return this.#stopped;

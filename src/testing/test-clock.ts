@@ -5,7 +5,8 @@ import { type Clock, checkArgument, is, systemClock, type Timer } from '../commo
 /** A clock that can be advanced. FakeClock is one too, and stands still otherwise. */
 export interface MovableClock extends Clock {
   /**
-   * Returns the ms until the next one-shot timer with a delay of at least `leastDelay` (default 0); Infinity if there is none.
+   * Returns the ms until the next one-shot timer with a delay of at least `leastDelay` (default 0), or Infinity if
+   * there is none.
    */
   nextMs(leastDelay?: number): number;
   /** Puts the clock ahead and runs what has fallen due. */

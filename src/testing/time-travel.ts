@@ -12,7 +12,10 @@ const QUIET_TURNS = 6;
 const QUIET_STEPS = 10;
 const LOOK_MS = 5000;
 const MAX_STEP_MS = 60_000;
-/** The clock may be advanced this much further than asked. Due messages arrive slightly late: at the end of a timer tick, or at the next poll. */
+/**
+ * The clock may be advanced this much further than asked. Due messages arrive slightly late: at the end of a timer
+ * tick, or at the next poll.
+ */
 const MAX_MORE_MS = 5000;
 const MORE_MS = 100;
 
@@ -45,14 +48,14 @@ async function quiet(broker: Broker): Promise<void> {
   }
 }
 
-/** A string that changes whenever the broker stores or delivers something. */
+/** Returns a string that changes whenever the broker stores or delivers something. */
 function position({ context }: Broker): string {
   const { wrote, dispatched } = context.store.watermarks;
   const { queueOffset, slotMs } = context.timer.position ?? { queueOffset: 0, slotMs: 0 };
   return `${wrote} ${dispatched} ${queueOffset} ${slotMs}`;
 }
 
-/** Whether everything is delivered that is due. */
+/** Returns whether everything is delivered that is due. */
 function isDone({ context }: Broker): boolean {
   const { clock, revive, schedule, timer } = context;
   const { position } = timer;

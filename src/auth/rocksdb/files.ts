@@ -1,4 +1,5 @@
-// Reads and writes the three kinds of files in a RocksDB folder, as far as RocketMQ's users and ACLs need them. All else is an error.
+// Reads and writes the three kinds of files in a RocksDB folder, as far as RocketMQ's users and ACLs need them. All
+// else is an error.
 
 import {
   Cursor,
@@ -23,7 +24,7 @@ export interface Manifest {
   logNumber: number;
   lastSequence: number;
   readonly tables: Set<number>;
-  /** Whether Gantry wrote it. Its log is never empty then. */
+  /** Says whether Gantry wrote it. Its log is never empty then. */
   isOurs: boolean;
 }
 
@@ -72,7 +73,9 @@ function readNewTable(edit: Cursor): number {
   return number;
 }
 
-/** A manifest without tables: all content is in the log `logNumber`. The manifest itself has the next number. */
+/**
+ * Returns a manifest without tables: all content is in the log `logNumber`. The manifest itself has the next number.
+ */
 export function manifestFile(logNumber: number, lastSequence: number): Buffer {
   const numbers = [Tag.LOG, logNumber, Tag.NEXT_FILE, logNumber + 2, Tag.LAST_SEQUENCE, lastSequence];
   return recordFile(Buffer.from([Tag.COMPARATOR, ...sized('leveldb.BytewiseComparator'), ...numbers.flatMap(varint)]));

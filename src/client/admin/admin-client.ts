@@ -40,10 +40,13 @@ import {
   type QueueStats,
 } from './admin-types.ts';
 
-/** Settings of an AdminClient. */
+/** The settings of an AdminClient. */
 export interface AdminClientOptions extends ClosableOptions {}
 
-/** Says which brokers to change: the masters of one cluster, or one broker. With neither, the masters of all clusters are changed. */
+/**
+ * Says which brokers to change: the masters of one cluster, or one broker. With neither, the masters of all clusters
+ * are changed.
+ */
 export interface Target {
   cluster?: string;
   brokerAddr?: string;
@@ -146,7 +149,7 @@ export class AdminClient extends Closable {
     this.client.acquire();
   }
 
-  /** Closes the connections. May be called twice. */
+  /** Closes the connections. It may be called twice. */
   override async close(): Promise<void> {
     if (!this.#running) return;
     this.#running = false;
@@ -154,31 +157,37 @@ export class AdminClient extends Closable {
     await this.client.release();
   }
 
-  /** Returns the brokers by name, and the broker names of each cluster. @throws BrokerError, GantryError REMOTING_..., CLIENT_STATE */
+  /**
+   * Returns the brokers by name, and the broker names of each cluster.
+   * @throws BrokerError, GantryError REMOTING_..., CLIENT_STATE
+   */
   async clusterInfo(): Promise<ClusterInfo> {
     const response = await this.#nameServer('the cluster', RequestCode.GET_BROKER_CLUSTER_INFO, null);
     return parseClusterInfo(json(response));
   }
 
-  /** All topics that the name server knows. @throws as `clusterInfo` */
+  /** Returns all topics that the name server knows. @throws as `clusterInfo` */
   async topicList(): Promise<string[]> {
     const response = await this.#nameServer('the topics', RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, null);
     return strings(jsonField(json(response), 'topicList'));
   }
 
-  /** The route of a topic; undefined if the name server knows none. @throws as `clusterInfo` */
+  /** Returns the route of a topic, or undefined if the name server knows none. @throws as `clusterInfo` */
   async topicRoute(topic: string): Promise<TopicRoute | undefined> {
     checkArgument('topic', topic, is.text);
     return this.client.nameServers.topicRoute(topic);
   }
 
-  /** The queues that a topic's consumers read. @throws GantryError NO_ROUTE, and as `clusterInfo` */
+  /** Returns the queues that a topic's consumers read. @throws GantryError NO_ROUTE, and as `clusterInfo` */
   async topicQueues(topic: string): Promise<readonly MessageQueue[]> {
     await this.#route(topic);
     return this.client.routes.subscribeQueues(topic);
   }
 
-  /** Creates or changes a topic. @throws GantryError MESSAGE (illegal name), NO_ROUTE (no such cluster); as `clusterInfo` */
+  /**
+   * Creates or changes a topic.
+   * @throws GantryError MESSAGE (illegal name), NO_ROUTE (no such cluster); as `clusterInfo`
+   */
   async createTopic(topic: string, given: TopicSettings = {}): Promise<void> {
     checkTopic(topic);
     const settings = this.#check('the settings of a topic', given, TOPIC_RULES);
@@ -219,7 +228,10 @@ export class AdminClient extends Closable {
     }
   }
 
-  /** Creates or changes a consumer group. `config` holds fields of RocketMQ's SubscriptionGroupConfig. @throws as `createTopic` */
+  /**
+   * Creates or changes a consumer group. `config` holds fields of RocketMQ's SubscriptionGroupConfig.
+   * @throws as `createTopic`
+   */
   async createSubscriptionGroup(
     group: string,
     config: Readonly<Record<string, unknown>> = {},
@@ -244,17 +256,20 @@ export class AdminClient extends Closable {
     }
   }
 
-  /** The first offset that a queue holds. @throws GantryError NO_ROUTE, REMOTING_...; BrokerError */
+  /** Returns the first offset that a queue holds. @throws GantryError NO_ROUTE, REMOTING_...; BrokerError */
   minOffset(queue: MessageQueue): Promise<number> {
     return minOffset(this.client, queue);
   }
 
-  /** The offset that the next message of a queue will get. @throws as `minOffset` */
+  /** Returns the offset that the next message of a queue will get. @throws as `minOffset` */
   maxOffset(queue: MessageQueue): Promise<number> {
     return maxOffset(this.client, queue);
   }
 
-  /** The offset of the first message stored at `timestamp` (ms since the Unix epoch) or later. @throws as `minOffset` */
+  /**
+   * Returns the offset of the first message stored at `timestamp` (ms since the Unix epoch) or later.
+   * @throws as `minOffset`
+   */
   offsetByTime(queue: MessageQueue, timestamp: number, boundary: Boundary = 'LOWER'): Promise<number> {
     return offsetByTime(this.client, queue, timestamp, boundary);
   }
@@ -271,7 +286,10 @@ export class AdminClient extends Closable {
     return stats;
   }
 
-  /** Returns how far a group is behind in each queue, for one topic or for all that it has consumed. @throws as `topicQueues` */
+  /**
+   * Returns how far a group is behind in each queue, for one topic or for all that it has consumed.
+   * @throws as `topicQueues`
+   */
   async consumerProgress(group: string, topic?: string): Promise<ConsumerProgress> {
     checkArgument('group', group, is.text);
     const queues: ConsumerProgress['queues'] = [];
@@ -286,7 +304,10 @@ export class AdminClient extends Closable {
     return { queues, consumeTps, diffTotal: queues.reduce((sum, queue) => sum + queue.diff, 0) };
   }
 
-  /** The members of a group and its subscriptions, or undefined if nobody is online. @throws as `topicQueues` */
+  /**
+   * Returns the members of a group and its subscriptions, or undefined if nobody is online.
+   * @throws as `topicQueues`
+   */
   async consumerConnection(group: string): Promise<ConsumerConnection | undefined> {
     checkArgument('group', group, is.text);
     for (const address of await this.#masters(retryTopic(group))) {
@@ -353,7 +374,8 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Finds a message by the id that a broker gave it. With `topic`, the id that its producer gave it (UNIQ_KEY) works too.
+   * Finds a message by the id that a broker gave it. With `topic`, the id that its producer gave it (UNIQ_KEY) works
+   * too.
    * @throws GantryError MESSAGE (no such id), REMOTING_...; BrokerError (no such message)
    */
   async viewMessage(id: string, topic?: string): Promise<ReceivedMessage> {
@@ -380,7 +402,10 @@ export class AdminClient extends Closable {
     return messages.filter((message) => message.keys.includes(key) || message.msgId === key);
   }
 
-  /** Finds messages by the id that their producer gave them. There may be several after a repeated send. @throws as `topicQueues` */
+  /**
+   * Finds messages by the id that their producer gave them. There may be several after a repeated send.
+   * @throws as `topicQueues`
+   */
   async queryMessageByUniqueKey(topic: string, msgId: string, options: QueryOptions = {}): Promise<ReceivedMessage[]> {
     const messages = await this.#query(
       topic,
@@ -391,7 +416,10 @@ export class AdminClient extends Closable {
     return messages.filter((message) => message.properties.get(PropertyName.UNIQ_KEY) === msgId);
   }
 
-  /** The state and statistics of a broker, by RocketMQ's names. @throws BrokerError, GantryError REMOTING_... */
+  /**
+   * Returns the state and statistics of a broker, by RocketMQ's names.
+   * @throws BrokerError, GantryError REMOTING_...
+   */
   async brokerRuntimeInfo(brokerAddr: string): Promise<Record<string, string>> {
     checkArgument('brokerAddr', brokerAddr, is.text);
     const response = await this.#broker('runtime info', brokerAddr, RequestCode.GET_BROKER_RUNTIME_INFO, null);

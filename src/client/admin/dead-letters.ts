@@ -14,7 +14,7 @@ import { type MessageQueue, queueKey } from '../message/queues.ts';
 import { checkGroup, checkTopic } from '../message/validators.ts';
 import { SendKernel } from '../producer/send-kernel.ts';
 
-/** Settings of `replayDeadLetters`. */
+/** The settings of `replayDeadLetters`. */
 export interface ReplayOptions extends ClientOptions {
   /** The consumer group that gave the messages up. */
   group: string;
@@ -59,7 +59,8 @@ const POLL_MS = 3000;
  *
  * @example
  * const count = await replayDeadLetters({ namesrvAddr: '127.0.0.1:9876', group: 'GID_orders' });
- * @throws GantryError CONFIG_VALUE, NO_ROUTE, CLIENT_STATE (the group consumes in order, so `topic` is needed), REMOTING_...;
+ * @throws GantryError CONFIG_VALUE, NO_ROUTE, CLIENT_STATE (the group consumes in order, so `topic` is needed),
+ * REMOTING_...;
  * BrokerError
  */
 export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
@@ -126,7 +127,9 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
   }
 }
 
-/** A queue may hold fewer messages than its offsets say, as when retention removes some meanwhile. That is no failure. */
+/**
+ * A queue may hold fewer messages than its offsets say, as when retention removes some meanwhile. That is no failure.
+ */
 async function hasUnread(
   consumer: PullConsumer,
   queues: readonly MessageQueue[],

@@ -2,7 +2,10 @@
 
 import { is, type Rule } from '../../common/index.ts';
 
-/** This is the part of an AbortSignal that we use. It is spelt out so that our types need neither Node's nor the browser's. */
+/**
+ * This is the part of an AbortSignal that we use. It is spelt out so that our types need neither Node's nor the
+ * browser's.
+ */
 export interface AbortSignalLike {
   readonly aborted: boolean;
   readonly reason?: unknown;
@@ -38,7 +41,7 @@ export function throwIfAborted(signal: AbortSignalLike | undefined): void {
   if (signal?.aborted) throw signal.reason;
 }
 
-/** The outcome of `work`, unless the signal is aborted first. The work itself goes on. */
+/** Returns the outcome of `work`, unless the signal is aborted first. The work itself goes on. */
 export function abortable<T>(signal: AbortSignalLike | undefined, work: Promise<T>): Promise<T> {
   if (signal === undefined) return work;
   return new Promise((resolve, reject) => {

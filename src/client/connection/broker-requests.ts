@@ -1,5 +1,5 @@
-// Answers the requests that brokers send to a client. The remoting layer answers all others "not supported".
-// RocketMQ: ClientRemotingProcessor.
+// Answers the requests that brokers send to a client. The remoting layer answers all others "not supported". RocketMQ
+// calls this ClientRemotingProcessor.
 
 import { errorText } from '../../common/index.ts';
 import { decodeMessages, PropertyName, parseProperties } from '../../message/index.ts';
@@ -116,7 +116,7 @@ function consumeDirectly(client: ClientInstance, request: Request): void {
 function checkTransaction(client: ClientInstance, request: Request): void {
   const { channel } = request;
   const stored = decodeMessages(request.bodyCopy())[0];
-  // RocketMQ: the message names the group; the header may name another one.
+  // As in RocketMQ, the group in the message counts, although the header may name another one.
   const group = stored?.properties.get(PropertyName.PGROUP);
   const check = group === undefined ? undefined : client.transactionChecks.get(group);
   if (stored === undefined || check === undefined) {

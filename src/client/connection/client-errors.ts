@@ -9,7 +9,10 @@ export function responseName(code: number): string {
   return String(code);
 }
 
-/** A broker or name server has refused a request. `code` is always `RESPONSE`, and `responseCode` is the number in the answer. */
+/**
+ * A broker or name server has refused a request. `code` is always `RESPONSE`, and `responseCode` is the number in the
+ * answer.
+ */
 export class BrokerError extends GantryError {
   /** The text that came with the refusal. It may be empty. */
   readonly remark: string;
@@ -48,12 +51,12 @@ export function expectSuccess(what: string, address: string, response: RemotingR
   return response;
 }
 
-/** Whether a peer answered with this response code. */
+/** Returns whether a peer answered with this response code. */
 export function isResponse(error: unknown, responseCode: number): boolean {
   return error instanceof BrokerError && error.responseCode === responseCode;
 }
 
-/** Whether the peer could not be reached or did not answer. */
+/** Returns whether the peer could not be reached or did not answer. */
 export function isNetworkError(error: unknown): boolean {
   return (
     error instanceof GantryError &&
@@ -61,7 +64,7 @@ export function isNetworkError(error: unknown): boolean {
   );
 }
 
-/** Whether a request failed in a way that another master of its broker would mend. */
+/** Returns whether a request failed in a way that another master of its broker would mend. */
 export function isMasterAway(error: unknown): boolean {
   return isNetworkError(error) || (error instanceof GantryError && error.code === 'NO_ROUTE');
 }

@@ -1,6 +1,9 @@
-// Holds what the producers and consumers of one client share: its id, connections, routes, heartbeats and timers. RocketMQ calls this MQClientInstance.
+// Holds what the producers and consumers of one client share: its id, connections, routes, heartbeats and timers.
+// RocketMQ calls this MQClientInstance.
 //
-// Routes are refreshed and heartbeats are sent every 30 s; master-watch.ts notices a failover sooner. Consumer offsets are saved every 5 s. Queues are shared out again every 20 s, every second after a failure, and at once when a broker says that a group has changed.
+// Routes are refreshed and heartbeats are sent every 30 s; master-watch.ts notices a failover sooner. Consumer offsets
+// are saved every 5 s. Queues are shared out again every 20 s, every second after a failure, and at once when a broker
+// says that a group has changed.
 
 import {
   type Clock,
@@ -68,7 +71,10 @@ export class ClientInstance {
   readonly warn: Warn = (text) => this.repeated.warn(text, text);
   /** Requests of producers that wait for a reply message. */
   readonly replies: PendingReplies;
-  /** Holds a listener for each client id, which learns that a lite topic has gone to another client. A proxy has many ids. */
+  /**
+   * Holds a listener for each client id, which learns that a lite topic has gone to another client. A proxy has many
+   * ids.
+   */
   readonly liteUnsubscribes: Map<string, (liteTopic: string) => void> = new Map();
   /** Holds a function for each producer group, which answers a broker that asks about a transaction. */
   readonly transactionChecks: Map<string, (request: TransactionCheckRequest) => void> = new Map();
@@ -233,7 +239,8 @@ export class ClientInstance {
   }
 
   /**
-   * Sends a request to the master of a queue. If that master is away, the request waits for the next one and is sent there, all within `timeoutMs`. So it must be harmless to repeat.
+   * Sends a request to the master of a queue. If that master is away, the request waits for the next one and is sent
+   * there, all within `timeoutMs`. So it must be harmless to repeat.
    * @throws GantryError NO_ROUTE, REMOTING_...
    */
   async invokeMaster(
@@ -259,8 +266,8 @@ export class ClientInstance {
   }
 
   /**
-   * Waits at most `ms` for another master, after a request to the master of a queue has failed. `changes` is the value that
-   * `masterChanges` had before that request. It returns early if no other master can be expected.
+   * Waits at most `ms` for another master, after a request to the master of a queue has failed. `changes` is the value
+   * that `masterChanges` had before that request. It returns early if no other master can be expected.
    */
   async awaitMaster(queue: MessageQueue, changes: number, ms: number): Promise<void> {
     const brokerName = this.#routes?.brokerOf(queue);
@@ -268,13 +275,16 @@ export class ClientInstance {
   }
 
   /**
-   * Calls `replaced` when the broker at `address` was master and another one takes over. This is for connections that the client doesn't make itself. Returns a function that ends the watch.
+   * Calls `replaced` when the broker at `address` was master and another one takes over. This is for connections that
+   * the client doesn't make itself. Returns a function that ends the watch.
    */
   watchMaster(address: string, replaced: () => void): () => void {
     return this.connections.watch(address, replaced);
   }
 
-  /** Makes a consumer pause before its next try. A new master ends the pause early. `changes` is as for `awaitMaster`. */
+  /**
+   * Makes a consumer pause before its next try. A new master ends the pause early. `changes` is as for `awaitMaster`.
+   */
   async pauseAfterFailure(changes: number, ms: number): Promise<void> {
     if (changes === this.#masterChanges && this.isRunning) await this.#pauses.sleep(ms);
   }
@@ -284,7 +294,10 @@ export class ClientInstance {
     return this.#address(queue, () => this.routes.masterAddress(queue), 'no master');
   }
 
-  /** Returns an address to read from: that of `brokerId` if it is known, or else of any broker of that name. @throws GantryError NO_ROUTE */
+  /**
+   * Returns an address to read from: that of `brokerId` if it is known, or else of any broker of that name.
+   * @throws GantryError NO_ROUTE
+   */
   async readAddress(queue: MessageQueue, brokerId = 0): Promise<string> {
     return this.#address(queue, () => this.routes.readAddress(queue, brokerId), 'no broker');
   }
@@ -444,7 +457,7 @@ function notStarted(): never {
   throw new GantryError('CLIENT_STATE', 'the client is not started');
 }
 
-/** The address bytes of a UNIQ_KEY. */
+/** Returns the address bytes of a UNIQ_KEY. */
 function idAddress(settings: ClientSettings): Uint8Array {
   try {
     const host = hostField(settings.clientIp, 0);

@@ -1,4 +1,4 @@
-// Defines the settings that all kinds of clients share, and their defaults. RocketMQ: ClientConfig.
+// Defines the settings that all kinds of clients share, and their defaults. RocketMQ calls this ClientConfig.
 
 import { homedir, networkInterfaces } from 'node:os';
 import {
@@ -22,10 +22,14 @@ import { type ClientSecurity, clientSecurity, SECURITY_RULES, type SecurityOptio
 
 /** These options say how a client reaches a cluster. */
 export interface ClientOptions extends SecurityOptions {
-  /** The name servers, as `host:port;host:port`, with or without `http://`. The default is the environment variable NAMESRV_ADDR. */
+  /**
+   * The name servers, as `host:port;host:port`, with or without `http://`. The default is the environment variable
+   * NAMESRV_ADDR.
+   */
   namesrvAddr?: string;
   /**
-   * The second part of the client id. It must differ between the clients of one machine. The default is the process id and a random number. For broadcast consumers, which find their offsets by this name, it is `DEFAULT`.
+   * The second part of the client id. It must differ between the clients of one machine. The default is the process id
+   * and a random number. For broadcast consumers, which find their offsets by this name, it is `DEFAULT`.
    */
   instanceName?: string;
   /** The first part of the client id. The default is the first address of this machine other than the loopback. */
@@ -34,13 +38,21 @@ export interface ClientOptions extends SecurityOptions {
   requestTimeoutMs?: number;
   /** An attempt to connect fails after this many ms. The default is 3000. */
   connectTimeoutMs?: number;
-  /** Routes are refreshed at this interval, in ms. A new master is found within a second anyway. The default is 30000. */
+  /**
+   * Routes are refreshed at this interval, in ms. A new master is found within a second anyway. The default is 30000.
+   */
   pollNameServerIntervalMs?: number;
   /** Heartbeats are sent at this interval, in ms. The default is 30000. */
   heartbeatBrokerIntervalMs?: number;
-  /** All consumer offsets are saved at this interval, in ms. An offset that has changed is sent to its broker within 200 ms anyway. The default is 5000. */
+  /**
+   * All consumer offsets are saved at this interval, in ms. An offset that has changed is sent to its broker within 200
+   * ms anyway. The default is 5000.
+   */
   persistConsumerOffsetIntervalMs?: number;
-  /** Broadcast consumers keep their offsets in this folder. The default is `.rocketmq_offsets` in the home folder, as for Java clients. */
+  /**
+   * Broadcast consumers keep their offsets in this folder. The default is `.rocketmq_offsets` in the home folder, as
+   * for Java clients.
+   */
   localOffsetStoreDir?: string;
   /** Gets the client's log lines. By default, warnings and errors go to standard error. */
   logger?: Logger;
@@ -74,13 +86,13 @@ export const CLIENT_RULES: Rules<ClientOptions> = {
   fs: is.having('a FileSystem', 'open', 'rename'),
 };
 
-/** The logger of options that are not checked yet. */
+/** Returns the logger of options that are not checked yet. */
 export function loggerIn(options: unknown): Logger {
   const logger = (options as ClientOptions | null | undefined)?.logger;
   return LOGGER.passes(logger) ? logger! : stderrLogger;
 }
 
-/** The ClientOptions among the options of a producer or consumer. */
+/** Returns the ClientOptions among the options of a producer or consumer. */
 export function clientOptionsIn(options: ClientOptions): ClientOptions {
   return Object.fromEntries(Object.entries(options).filter(([name]) => Object.hasOwn(CLIENT_RULES, name)));
 }
@@ -122,7 +134,7 @@ export function parseNamesrvAddr(text: string | undefined): string[] {
   return addresses;
 }
 
-/** The first IPv4 address of this machine other than loopback, else 127.0.0.1. */
+/** Returns the first IPv4 address of this machine other than loopback, else 127.0.0.1. */
 export function localAddress(): string {
   for (const list of Object.values(networkInterfaces())) {
     for (const item of list ?? []) if (item.family === 'IPv4' && !item.internal) return item.address;

@@ -6,7 +6,10 @@ import { type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
 import type { Credentials, TlsDialer } from '../../remoting/index.ts';
 
 export interface SecurityOptions {
-  /** Requests are signed with these credentials, or not at all if this is null. The default comes from the environment variables ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. */
+  /**
+   * Requests are signed with these credentials, or not at all if this is null. The default comes from the environment
+   * variables ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY.
+   */
   credentials?: Credentials | null | undefined;
   /**
    * Encrypts all connections. `true` checks servers as Node does; an object is passed to `tls.connect`.

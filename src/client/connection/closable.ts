@@ -7,7 +7,7 @@ import { type AbortSignalLike, onAbort, SIGNAL, throwIfAborted } from './abort.t
 import { ClientInstance, type InstanceDefaults } from './client-instance.ts';
 import { CLIENT_RULES, type ClientOptions, clientOptionsIn, loggerIn } from './client-options.ts';
 
-/** Settings of every producer, consumer and admin client. */
+/** The settings of every producer, consumer and admin client. */
 export interface ClosableOptions extends ClientOptions {
   /** Several clients can share the connections of this instance. All other ClientOptions are ignored then. */
   client?: ClientInstance;
@@ -21,7 +21,7 @@ export const CLOSABLE_RULES: Rules<ClosableOptions> = {
   signal: is.harmless(SIGNAL),
 };
 
-/** The checked options of a constructor. @throws GantryError CONFIG_VALUE */
+/** Returns the checked options of a constructor. @throws GantryError CONFIG_VALUE */
 export function checkOptions<T extends ClosableOptions>(owner: string, options: T, rules: Rules<T>): T {
   const shared = isRecord(options) ? options.client : undefined;
   const logger: Logger = shared instanceof ClientInstance ? shared.logger : loggerIn(options);

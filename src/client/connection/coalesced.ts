@@ -1,4 +1,5 @@
-// Runs a piece of work, never twice at the same time. All requests that come during a run are served by one more run after it.
+// Runs a piece of work, never twice at the same time. All requests that come during a run are served by one more run
+// after it.
 
 export class Coalesced {
   readonly #work: () => Promise<void>;

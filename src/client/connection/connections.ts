@@ -1,4 +1,6 @@
-// Holds the connections of one client. RemotingClient opens and reopens them. Here a connection counts as ready only after the client has greeted the peer, because a broker must hear of a consumer group before it is asked for messages.
+// Holds the connections of one client. RemotingClient opens and reopens them. Here a connection counts as ready only
+// after the client has greeted the peer, because a broker must hear of a consumer group before it is asked for
+// messages.
 
 import { type Clock, checkArgument, GantryError, is } from '../../common/index.ts';
 import type { Channel, ExtFields, RemotingClient, RemotingResponse } from '../../remoting/index.ts';
@@ -46,7 +48,7 @@ export class Connections {
     remoting.onConnect((address, channel) => this.#turns.set(channel, events.connected(address, channel)));
   }
 
-  /** The connection to an address. @throws GantryError REMOTING_CONNECT, or CLIENT_STATE after `close`. */
+  /** Returns the connection to an address. @throws GantryError REMOTING_CONNECT, or CLIENT_STATE after `close`. */
   get(address: string): Promise<Channel> {
     if (this.#closed) return Promise.reject(new GantryError('CLIENT_STATE', 'the client is closed'));
     const channel = this.#remoting.channel(address);
@@ -54,7 +56,7 @@ export class Connections {
     return (this.#opening.get(address) ?? this.#open(address)).ready;
   }
 
-  /** Whether there is a connection. */
+  /** Returns whether there is a connection. */
   has(address: string): boolean {
     return this.#remoting.channel(address) !== undefined;
   }
@@ -97,14 +99,17 @@ export class Connections {
     channel.sendOneway(code, ext, body);
   }
 
-  /** Counts an address as used until the returned function is called, and calls `abandoned` if `abandon` is called for it. */
+  /**
+   * Counts an address as used until the returned function is called, and calls `abandoned` if `abandon` is called for
+   * it.
+   */
   watch(address: string, abandoned: () => void): () => void {
     const other = { address, abandoned };
     this.#others.add(other);
     return () => void this.#others.delete(other);
   }
 
-  /** The addresses that have open requests, or have had a request since the last call. */
+  /** Returns the addresses that have open requests, or have had a request since the last call. */
   takeUsed(): string[] {
     const used = new Set(this.#requests.keys());
     for (const { address } of this.#others) used.add(address);

@@ -7,13 +7,13 @@ export interface GroupConsumer {
   readonly group: string;
   topics(): Iterable<string>;
   heartbeatData(): ConsumerData;
-  /** Takes and gives away queues. Returns false if it should be called again soon. Never rejects. */
+  /** Takes and gives away queues. Returns false if it should be called again soon. It never rejects. */
   rebalance(): Promise<boolean>;
   /** Saves the offsets. With `confirm` it waits for the brokers' answers. It never rejects. */
   persistOffsets(confirm: boolean): Promise<void>;
   /** Called when a broker resets offsets. */
   resetOffsets(topic: string, offsets: Array<[MessageQueue, number]>): Promise<void>;
-  /** The offsets of a topic in memory. */
+  /** Returns the offsets of a topic in memory. */
   offsets(topic: string): Array<[MessageQueue, number]>;
   /** Describes the consumer in the form of RocketMQ's ConsumerRunningInfo. */
   runningInfo(): object;

@@ -1,5 +1,5 @@
 // Builds what a client tells each broker: its id, its producer groups, and what its consumer groups subscribe to.
-// RocketMQ: HeartbeatData.
+// RocketMQ calls this HeartbeatData.
 
 import type { SubscriptionData } from '../message/subscription.ts';
 
@@ -17,7 +17,7 @@ export interface ConsumerData {
   subscriptionDataSet: SubscriptionData[];
 }
 
-/** The body of a HEART_BEAT request. */
+/** Returns the body of a HEART_BEAT request. */
 export function heartbeatBody(
   clientID: string,
   producerGroups: Iterable<string>,

@@ -8,7 +8,7 @@ export class KeepAlive {
     this.#channel.port1.on('message', () => {});
   }
 
-  /** Lets the process end. May be called twice. */
+  /** Lets the process end. It may be called twice. */
   release(): void {
     this.#channel.port1.close();
   }

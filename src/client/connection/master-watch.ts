@@ -1,4 +1,5 @@
-// Finds the new master after a failover. Unlike RocketMQ's clients, ours don't wait up to 30 s for the next poll of the routes.
+// Finds the new master after a failover. Unlike RocketMQ's clients, ours don't wait up to 30 s for the next poll of the
+// routes.
 //
 // A master that is killed closes its connections, but one that is paused or cut off from its group says nothing, and a
 // consumer that waits for messages can't tell that from a quiet topic. So the name server is asked:
@@ -15,7 +16,10 @@ import type { RouteTable } from './route-table.ts';
 import { Waiter } from './waiter.ts';
 
 const TICK_MS = 500;
-/** A broker counts as failing for this long after a failure. It is longer than the pause of a consumer between two tries. */
+/**
+ * A broker counts as failing for this long after a failure. It is longer than the pause of a consumer between two
+ * tries.
+ */
 const FAILING_MS = 2000;
 /** Requests that wait for a new master. Further ones fail at once, so that an outage fills no memory. */
 const MAX_WAITING = 1000;
@@ -26,7 +30,7 @@ export interface MasterWatchDependencies {
   readonly connections: Connections;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether the broker at this address answers promptly. Must not reject. */
+  /** Says whether the broker at this address answers promptly. It must not reject. */
   readonly answers: (address: string) => Promise<boolean>;
 }
 
@@ -66,8 +70,8 @@ export class MasterWatch {
   }
 
   /**
-   * Waits at most `ms` before the next try at a broker that has failed. If it has replicas, the wait lasts until there is another
-   * master. Otherwise it only lasts until the name server has said whether the broker has another address.
+   * Waits at most `ms` before the next try at a broker that has failed. If it has replicas, the wait lasts until there
+   * is another master. Otherwise it only lasts until the name server has said whether the broker has another address.
    */
   async awaitMaster(brokerName: string, ms: number): Promise<void> {
     if (this.#stopped) return;
@@ -105,7 +109,8 @@ export class MasterWatch {
     try {
       const route = await nameServers.topicRoute(topic);
       if (route === undefined) return routes.putLast(topic);
-      // A name server that has just started knows only some of the brokers. A master that answers is not given up for that.
+      // A name server that has just started knows only some of the brokers. A master that answers is not given up for
+      // that.
       const alive = await Promise.all(routes.mastersLostBy(topic, route).map(answers));
       if (!alive.includes(true) && !this.#stopped) routes.put(topic, route);
     } catch (error) {

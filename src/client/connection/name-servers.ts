@@ -61,7 +61,7 @@ export class NameServers {
   }
 
   /**
-   * The route of a topic; undefined if the name server knows none.
+   * Returns the route of a topic, or undefined if the name server knows none.
    * @throws BrokerError for other answers, GantryError REMOTING_...
    */
   async topicRoute(topic: string): Promise<TopicRoute | undefined> {

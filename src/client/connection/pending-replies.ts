@@ -1,4 +1,5 @@
-// Holds the requests that wait for a reply message. A broker brings it with PUSH_REPLY_MESSAGE_TO_CLIENT. RocketMQ: RequestFutureHolder.
+// Holds the requests that wait for a reply message. A broker brings it with PUSH_REPLY_MESSAGE_TO_CLIENT. RocketMQ
+// calls this RequestFutureHolder.
 
 import { type Clock, GantryError, type Timer } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
@@ -23,7 +24,9 @@ export class PendingReplies {
     return this.#waiting.size;
   }
 
-  /** Resolves with the reply. Rejects with REMOTING_TIMEOUT after `timeoutMs`, or with the error of `fail` or `failAll`. */
+  /**
+   * Resolves with the reply. Rejects with REMOTING_TIMEOUT after `timeoutMs`, or with the error of `fail` or `failAll`.
+   */
   expect(correlationId: string, timeoutMs: number, owner: object): Promise<ReceivedMessage> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => {

@@ -9,7 +9,10 @@ import { type BrokerData, isLogicBroker, MASTER_ID, publishQueues, subscribeQueu
 
 /** For this long, messages with a sharding key keep the queues of a broker that has lost its master. */
 const KEEP_QUEUES_MS = 30_000;
-/** For this long, the return of a broker that has dropped out of a route is watched for. Later the regular poll finds it. */
+/**
+ * For this long, the return of a broker that has dropped out of a route is watched for. Later the regular poll finds
+ * it.
+ */
 const WATCH_MISSING_MS = 600_000;
 
 /** Called when the master of a broker name has changed. Either address is undefined if there was or is none. */
@@ -67,8 +70,8 @@ export class RouteTable {
   }
 
   /**
-   * The queues that a sharding key chooses from. They stay the same during a failover. Otherwise keys would move to other queues
-   * for some seconds, and their messages would overtake each other.
+   * Returns the queues that a sharding key chooses from. They stay the same during a failover. Otherwise keys would
+   * move to other queues for some seconds, and their messages would overtake each other.
    */
   keyedQueues(topic: string): readonly MessageQueue[] {
     const outage = this.#routes.get(topic)?.outage;
@@ -140,13 +143,13 @@ export class RouteTable {
     if (this.#routes.delete(topic)) this.#dropUnnamedBrokers();
   }
 
-  /** The addresses of the masters that a topic would lose without a replacement if this became its route. */
+  /** Returns the addresses of the masters that a topic would lose without a replacement if this became its route. */
   mastersLostBy(topic: string, route: TopicRoute): string[] {
     const known = this.#routes.get(topic);
     return known === undefined ? [] : [...lostMasters(known, route, publishQueues(topic, route)).values()];
   }
 
-  /** Whether another broker could take over if the master of this name fails. */
+  /** Returns whether another broker could take over if the master of this name fails. */
   hasReplicas(brokerName: string): boolean {
     return this.#replicated.has(brokerName);
   }
@@ -161,7 +164,7 @@ export class RouteTable {
     return names;
   }
 
-  /** The topics whose routes name a broker, or did so before its outage. */
+  /** Returns the topics whose routes name a broker, or did so before its outage. */
   topicsAt(brokerName: string): string[] {
     return [...this.#routes].filter(([, known]) => names(known, brokerName)).map(([topic]) => topic);
   }
@@ -185,7 +188,10 @@ export class RouteTable {
     if (known !== undefined && this.#routes.delete(topic)) this.#routes.set(topic, known);
   }
 
-  /** The name of the broker that holds a queue. A queue of a static topic moves between brokers, and may be at none. */
+  /**
+   * Returns the name of the broker that holds a queue. A queue of a static topic moves between brokers, and may be at
+   * none.
+   */
   brokerOf(queue: MessageQueue): string | undefined {
     const { topic, brokerName, queueId } = queue;
     if (!isLogicBroker(brokerName)) return brokerName;
@@ -198,7 +204,9 @@ export class RouteTable {
     return brokerName === undefined ? undefined : this.#brokers.get(brokerName)?.brokerAddrs[MASTER_ID];
   }
 
-  /** Returns the address of this broker id. If that broker is away, it returns the master's, or else that of any slave. */
+  /**
+   * Returns the address of this broker id. If that broker is away, it returns the master's, or else that of any slave.
+   */
   readAddress(queue: MessageQueue, brokerId: number): string | undefined {
     const brokerName = this.brokerOf(queue);
     const addresses = brokerName === undefined ? undefined : this.#brokers.get(brokerName)?.brokerAddrs;
@@ -206,7 +214,7 @@ export class RouteTable {
     return addresses[String(brokerId)] ?? addresses[MASTER_ID] ?? Object.values(addresses)[0];
   }
 
-  /** The address of a random broker of the topic, undefined if the route is unknown. */
+  /** Returns the address of a random broker of the topic, or undefined if the route is unknown. */
   someBroker(topic: string, random: Random): string | undefined {
     const brokers = this.#routes.get(topic)?.route.brokerDatas ?? [];
     if (brokers.length === 0) return undefined;
@@ -224,7 +232,7 @@ export class RouteTable {
     return [...list];
   }
 
-  /** The name of the broker at an address, undefined if no route has it. */
+  /** Returns the name of the broker at an address, or undefined if no route has it. */
   brokerAt(address: string): string | undefined {
     for (const { brokerName, brokerAddrs } of this.#brokers.values()) {
       if (Object.values(brokerAddrs).includes(address)) return brokerName;
@@ -264,7 +272,7 @@ function masterOf(route: TopicRoute, brokerName: string): string | undefined {
   return route.brokerDatas.find((data) => data.brokerName === brokerName)?.brokerAddrs[MASTER_ID];
 }
 
-/** Whether a broker has a real master. A slave that acts as master has the master's id, but takes no sends. */
+/** Returns whether a broker has a real master. A slave that acts as master has the master's id, but takes no sends. */
 function isServed(
   brokerName: string,
   route: TopicRoute,
@@ -275,7 +283,7 @@ function isServed(
   return masterOf(route, brokerName) !== undefined && (publish.some(isOurs) || !publishBefore.some(isOurs));
 }
 
-/** The masters of a known route that a newer one lacks and doesn't replace: their addresses by broker name. */
+/** Returns the masters of a known route that a newer one lacks and doesn't replace: their addresses by broker name. */
 function lostMasters(known: KnownRoute, route: TopicRoute, publish: readonly MessageQueue[]): Map<string, string> {
   const lost = new Map<string, string>();
   for (const { brokerName, brokerAddrs } of known.route.brokerDatas) {

@@ -1,4 +1,5 @@
-// Reads the route of a topic, as a name server sends it, and lists the queues in it. RocketMQ: TopicRouteData, TopicPublishInfo.
+// Reads the route of a topic, as a name server sends it, and lists the queues in it. In RocketMQ, see TopicRouteData
+// and TopicPublishInfo.
 
 import { GantryError } from '../../common/index.ts';
 import { compareText, type MessageQueue } from '../message/queues.ts';
@@ -26,7 +27,7 @@ export interface LogicQueue {
   /** This name is made up for clients, and stays the same when the queue moves. */
   readonly brokerName: string;
   readonly queueId: number;
-  /** The real name of its broker, undefined if none has it. */
+  /** The real name of its broker, or undefined if none has it. */
   readonly at: string | undefined;
 }
 
@@ -90,7 +91,7 @@ export function parseTopicRoute(json: unknown): TopicRoute {
   };
 }
 
-/** RocketMQ: MixAll.LOGICAL_QUEUE_MOCK_BROKER_PREFIX. */
+/** RocketMQ calls this MixAll.LOGICAL_QUEUE_MOCK_BROKER_PREFIX. */
 const LOGIC_BROKER_PREFIX = '__syslo__';
 const GLOBAL_SCOPE = '__global__';
 /** Unlike RocketMQ, we limit the number of queues, because every client holds all of them in memory. */
@@ -100,7 +101,10 @@ export function isLogicBroker(brokerName: string): boolean {
   return brokerName.startsWith(LOGIC_BROKER_PREFIX);
 }
 
-/** Reads the queues of a static topic. The newest mapping counts. RocketMQ: topicRouteData2EndpointsForStaticTopic. */
+/**
+ * Reads the queues of a static topic. The newest mapping counts. RocketMQ calls this
+ * topicRouteData2EndpointsForStaticTopic.
+ */
 function parseLogicQueues(mappings: unknown): LogicQueue[] {
   const infos = Object.values(record(mappings, 'topicQueueMappingByBroker')).map((value) => {
     const info = record(value, 'a TopicQueueMappingInfo');
@@ -133,7 +137,9 @@ function queuesOf(topic: string, brokerName: string, queueCount: number): Messag
   return Array.from({ length: queueCount }, (_, queueId) => ({ topic, brokerName, queueId }));
 }
 
-/** The queues to send to: those of the order configuration, else all writable ones whose broker has a master. */
+/**
+ * Returns the queues to send to: those of the order configuration, else all writable ones whose broker has a master.
+ */
 export function publishQueues(topic: string, route: TopicRoute): MessageQueue[] {
   if (route.orderTopicConf !== undefined) {
     return route.orderTopicConf
@@ -153,7 +159,7 @@ export function publishQueues(topic: string, route: TopicRoute): MessageQueue[] 
     .flatMap((data) => queuesOf(topic, data.brokerName, data.writeQueueNums));
 }
 
-/** The queues to read from. They need no master: slaves serve them too. */
+/** Returns the queues to read from. They need no master: slaves serve them too. */
 export function subscribeQueues(topic: string, route: TopicRoute): MessageQueue[] {
   if (route.logicQueues.length > 0) return logicQueues(topic, route);
   return route.queueDatas
@@ -161,7 +167,7 @@ export function subscribeQueues(topic: string, route: TopicRoute): MessageQueue[
     .flatMap((data) => queuesOf(topic, data.brokerName, data.readQueueNums));
 }
 
-/** The route that a new topic will get, made from that of the default topic (TBW102). */
+/** Returns the route that a new topic will get, made from that of the default topic (TBW102). */
 export function cappedRoute(route: TopicRoute, queueNums: number): TopicRoute {
   const queueDatas = route.queueDatas.map((data) => {
     const capped = Math.min(queueNums, data.readQueueNums);

@@ -35,7 +35,7 @@ export class Waiter {
     for (const wake of [...this.#wakers]) wake();
   }
 
-  /** The result of `work`, or undefined if `wakeAll` is called first. */
+  /** Returns the result of `work`, or undefined if `wakeAll` is called first. */
   orWoken<T>(work: Promise<T>): Promise<T | undefined> {
     return new Promise((resolve, reject) => {
       const wake = (): void => {
@@ -48,7 +48,7 @@ export class Waiter {
   }
 }
 
-/** Whether `work` ends within `ms`, with success or not. */
+/** Returns whether `work` ends within `ms`, with success or not. */
 export function endsWithin(clock: Clock, ms: number, work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = clock.after(ms, () => resolve(false));

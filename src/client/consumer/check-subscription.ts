@@ -1,5 +1,5 @@
 // Asks a broker whether it accepts an SQL92 expression, so that a wrong one fails in `start` and not later in a pull.
-// RocketMQ: MQClientInstance#checkClientInBroker.
+// RocketMQ calls this MQClientInstance#checkClientInBroker.
 
 import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { BrokerError } from '../connection/client-errors.ts';

@@ -1,5 +1,5 @@
-// Calls the listener, many calls at once, and sends back the messages that it could not consume.
-// RocketMQ: ConsumeMessageConcurrentlyService.
+// Calls the listener, many calls at once, and sends back the messages that it could not consume. RocketMQ calls this
+// ConsumeMessageConcurrentlyService.
 
 import { type Clock, errorText, type Logger } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
@@ -16,9 +16,15 @@ export type ConsumeStatus = 'CONSUME_SUCCESS' | 'RECONSUME_LATER';
 export interface ConsumeContext {
   /** The queue that the messages come from. Its id is -1 for popped messages, each of which names its own queue. */
   readonly queue: MessageQueue;
-  /** A listener may set the delay level after which a failed message is tried again. With 0, the default, the broker chooses. With -1 the message becomes a dead letter at once. */
+  /**
+   * A listener may set the delay level after which a failed message is tried again. With 0, the default, the broker
+   * chooses. With -1 the message becomes a dead letter at once.
+   */
   delayLevelWhenNextConsume: number;
-  /** A listener that returns CONSUME_SUCCESS may set this to the index of the last message that is done. Those after it are tried again. By default, all are done. */
+  /**
+   * A listener that returns CONSUME_SUCCESS may set this to the index of the last message that is done. Those after it
+   * are tried again. By default, all are done.
+   */
   ackIndex: number;
 }
 

@@ -1,4 +1,4 @@
-// Describes the state of a consumer, which mqadmin consumerStatus asks for. RocketMQ: ConsumerRunningInfo.
+// Describes the state of a consumer, which mqadmin consumerStatus asks for. RocketMQ calls this ConsumerRunningInfo.
 
 import { wallTimeOf } from '../../common/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';

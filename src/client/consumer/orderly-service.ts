@@ -1,8 +1,9 @@
-// Calls the listener for the messages of a queue one after the other, and only while the broker holds a lock on the queue for us.
-// A failed message blocks its queue until it succeeds or has no tries left. RocketMQ: ConsumeMessageOrderlyService.
+// Calls the listener for the messages of a queue one after the other, and only while the broker holds a lock on the
+// queue for us. A failed message blocks its queue until it succeeds or has no tries left. RocketMQ calls this
+// ConsumeMessageOrderlyService.
 //
-// The lock is renewed every 20 s. 30 s after the last answer no new call starts until it is renewed.
-// After 60 s the broker forgets it and another member may have gone on, so the queue is taken again from its saved offset.
+// The lock is renewed every 20 s. 30 s after the last answer no new call starts until it is renewed. After 60 s the
+// broker forgets it and another member may have gone on, so the queue is taken again from its saved offset.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
@@ -20,7 +21,10 @@ export type OrderlyStatus = 'SUCCESS' | 'SUSPEND_CURRENT_QUEUE_A_MOMENT';
 
 export interface OrderlyContext {
   readonly queue: MessageQueue;
-  /** A listener may set the pause before a failed message is tried again, from 10 to 30000 ms. With -1, the default, the consumer's option of this name applies. */
+  /**
+   * A listener may set the pause before a failed message is tried again, from 10 to 30000 ms. With -1, the default, the
+   * consumer's option of this name applies.
+   */
   suspendCurrentQueueTimeMillis: number;
 }
 
@@ -54,7 +58,10 @@ export interface OrderlyServiceOptions {
   locks: QueueLocks;
   /** The queues of this member. */
   queues: () => Iterable<ProcessQueue>;
-  /** Called when another member may have consumed from the queue. It must be taken again, and its offset must not be saved. */
+  /**
+   * Called when another member may have consumed from the queue. It must be taken again, and its offset must not be
+   * saved.
+   */
   lost: (taken: ProcessQueue) => void;
   sendBack: (message: ReceivedMessage) => Promise<void>;
   trace: MessageTrace | undefined;
@@ -143,7 +150,10 @@ export class OrderlyService {
     });
   }
 
-  /** Gives up the locks of queues without a running listener call. Failures are logged; those locks expire at the broker. */
+  /**
+   * Gives up the locks of queues without a running listener call. Failures are logged; those locks expire at the
+   * broker.
+   */
   async unlock(queues: Iterable<ProcessQueue>): Promise<void> {
     if (!this.#needsLock) return;
     const held = [...queues].filter((taken) => taken.locked && !taken.busy);
@@ -174,7 +184,8 @@ export class OrderlyService {
     for (const taken of list) {
       if (taken.dropped) continue;
       const mine = ours.has(queueKey(taken.queue));
-      // Unlike RocketMQ, we don't go on with the queue's messages, because another member may have consumed them meanwhile.
+      // Unlike RocketMQ, we don't go on with the queue's messages, because another member may have consumed them
+      // meanwhile.
       if (!mine || now - taken.lastLockAt > BROKER_LOCK_MS) {
         taken.locked = false;
         this.#options.logger.warn(`${this.#options.group}: the lock of ${queueText(taken.queue)} was lost`);
@@ -257,7 +268,10 @@ export class OrderlyService {
     return gone;
   }
 
-  /** A result counts as long as we hold the lock. Unlike in RocketMQ, that is so even if the queue is about to be given away. */
+  /**
+   * A result counts as long as we hold the lock. Unlike in RocketMQ, that is so even if the queue is about to be given
+   * away.
+   */
   #commit(taken: ProcessQueue, offset: number): void {
     if (offset < 0 || (taken.dropped && !taken.locked)) return;
     this.#options.offsets.update(taken.queue, offset, false);

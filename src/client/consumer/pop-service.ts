@@ -1,5 +1,5 @@
-// Pops messages for a push consumer, calls its listener and acknowledges what it has done. A failed message comes again later.
-// RocketMQ: DefaultMQPushConsumerImpl#popMessage, ConsumeMessagePopConcurrentlyService.
+// Pops messages for a push consumer, calls its listener and acknowledges what it has done. A failed message comes again
+// later. In RocketMQ, see DefaultMQPushConsumerImpl#popMessage and ConsumeMessagePopConcurrentlyService.
 
 import { errorText } from '../../common/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
@@ -21,7 +21,7 @@ export interface PopLimits {
   popInvisibleTime?: number;
   /** One pop takes at most this many messages, from 1 to 32. The default is 32. */
   popBatchNums?: number;
-  /** No more is popped from a queue while more than this many of its messages are not consumed. Default 96. */
+  /** No more is popped from a queue while more than this many of its messages are not consumed. The default is 96. */
   popThresholdForQueue?: number;
 }
 
@@ -48,7 +48,10 @@ const POLL_MS = 15_000;
 const RETRY_MS = 1000;
 const FLOW_CONTROL_MS = 50;
 const BROKER_FLOW_CONTROL_MS = 20;
-/** Seconds until a failed message comes again, by the number of its tries. RocketMQ: DefaultMQPushConsumerImpl.popDelayLevel. */
+/**
+ * Seconds until a failed message comes again, by the number of its tries. RocketMQ calls this
+ * DefaultMQPushConsumerImpl.popDelayLevel.
+ */
 const RETRY_SECONDS = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 
 /** The state of a queue that is popped from. RocketMQ calls this PopProcessQueue. */
@@ -57,14 +60,14 @@ export interface PopQueue {
   dropped: boolean;
   /** The number of messages that are not consumed yet. */
   waiting: number;
-  /** Monotonic time. */
+  /** This time is read from the monotonic clock. */
   lastPopAt: number;
 }
 
 interface Task {
   from: PopQueue;
   messages: ReceivedMessage[];
-  /** Monotonic time from which another member may get the messages. */
+  /** The monotonic time from which another member may get the messages. */
   expiresAt: number;
 }
 

@@ -1,4 +1,5 @@
-// This is the public side of the pull consumer; pull-member.ts does the work. RocketMQ: DefaultLitePullConsumer.
+// This is the public side of the pull consumer; pull-member.ts does the work. RocketMQ calls this
+// DefaultLitePullConsumer.
 
 import { checkArgument, checkFields, is, isRecord, type Rules } from '../../common/index.ts';
 import { type Abortable, SIGNAL, throwIfAborted } from '../connection/abort.ts';
@@ -13,19 +14,27 @@ import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/in
 import { CONSUME_FROM_WHERE } from './member.ts';
 import { PullMember } from './pull-member.ts';
 
-/** Settings of a PullConsumer. */
+/** The settings of a PullConsumer. */
 export interface PullConsumerOptions extends ClosableOptions, PullLimits {
   /** The consumer group, under which offsets are kept. */
   group: string;
-  /** Says where the group begins in a queue for which it has no saved offset. Default CONSUME_FROM_LAST_OFFSET. */
+  /**
+   * Says where the group begins in a queue for which it has no saved offset. The default is CONSUME_FROM_LAST_OFFSET.
+   */
   consumeFromWhere?: ConsumeFromWhere;
-  /** With CONSUME_FROM_TIMESTAMP, the group begins at this time, in ms since the Unix epoch. The default is half an hour before the consumer was created. */
+  /**
+   * With CONSUME_FROM_TIMESTAMP, the group begins at this time, in ms since the Unix epoch. The default is half an hour
+   * before the consumer was created.
+   */
   consumeTimestamp?: number;
   /**
-   * If true, messages count as consumed when `poll` is called again, and their offsets are saved a moment later. If false, only `commit` saves offsets. The default is true.
+   * If true, messages count as consumed when `poll` is called again, and their offsets are saved a moment later. If
+   * false, only `commit` saves offsets. The default is true.
    */
   autoCommit?: boolean;
-  /** Nothing is pulled while more than this many messages wait for `poll`, in all queues together. Default 10000. */
+  /**
+   * Nothing is pulled while more than this many messages wait for `poll`, in all queues together. The default is 10000.
+   */
   pullThresholdForAll?: number;
 }
 
@@ -90,7 +99,10 @@ export class PullConsumer extends Closable {
     await this.#member.start();
   }
 
-  /** Saves the offsets and closes the consumer. The messages of the last `poll` do not count as consumed. May be called twice. */
+  /**
+   * Saves the offsets and closes the consumer. The messages of the last `poll` do not count as consumed. It may be
+   * called twice.
+   */
   override close(): Promise<void> {
     this.ignoreSignal();
     this.#closing ??= this.#member.close();
@@ -98,8 +110,8 @@ export class PullConsumer extends Closable {
   }
 
   /**
-   * Reads a topic together with the other members of the group. `expression` is `*` (default) or tags: `TagA || TagB`, or a
-   * MessageSelector, which may be SQL92.
+   * Reads a topic together with the other members of the group. `expression` is `*` (default) or tags: `TagA || TagB`,
+   * or a MessageSelector, which may be SQL92.
    * @throws GantryError CONFIG_VALUE, MESSAGE (illegal topic), CLIENT_STATE (closed, or queues were assigned by hand);
    * BrokerError when a broker refuses an SQL92 expression
    */
@@ -120,7 +132,7 @@ export class PullConsumer extends Closable {
     await this.#member.assign(this.#queues(queues), expression);
   }
 
-  /** The queues of a topic; empty if it is unknown. @throws GantryError REMOTING_..., BrokerError */
+  /** Returns the queues of a topic; empty if it is unknown. @throws GantryError REMOTING_..., BrokerError */
   async fetchMessageQueues(topic: string): Promise<readonly MessageQueue[]> {
     checkTopic(topic);
     await this.client.routes.require(topic);
@@ -182,34 +194,40 @@ export class PullConsumer extends Closable {
     return this.#member.paused();
   }
 
-  /** Returns the offset of the next message that `poll` returns. Undefined if the queue is not assigned. */
+  /** Returns the offset of the next message that `poll` returns. Returns undefined if the queue is not assigned. */
   position(queue: MessageQueue): number | undefined {
     return this.#member.position(this.#queue(queue));
   }
 
-  /** The group's saved offset; undefined if there is none. @throws GantryError NO_ROUTE, REMOTING_...; BrokerError */
+  /**
+   * Returns the group's saved offset, or undefined if there is none.
+   * @throws GantryError NO_ROUTE, REMOTING_...; BrokerError
+   */
   async committed(queue: MessageQueue): Promise<number | undefined> {
     return this.#member.fetchCommitted(this.#queue(queue));
   }
 
-  /** The first offset that a queue holds. @throws as `committed` */
+  /** Returns the first offset that a queue holds. @throws as `committed` */
   minOffset(queue: MessageQueue): Promise<number> {
     return minOffset(this.client, queue);
   }
 
-  /** The offset that the next message of a queue will get. @throws as `committed` */
+  /** Returns the offset that the next message of a queue will get. @throws as `committed` */
   maxOffset(queue: MessageQueue): Promise<number> {
     return maxOffset(this.client, queue);
   }
 
-  /** The offset of the first message stored at `timestamp` (ms since the Unix epoch) or later. @throws as `committed` */
+  /**
+   * Returns the offset of the first message stored at `timestamp` (ms since the Unix epoch) or later.
+   * @throws as `committed`
+   */
   offsetByTime(queue: MessageQueue, timestamp: number, boundary: Boundary = 'LOWER'): Promise<number> {
     return offsetByTime(this.client, queue, timestamp, boundary);
   }
 
   /**
-   * Yields messages one by one until the consumer is closed or the signal is aborted. A message counts as consumed when the next one is
-   * taken. After a `break` the last one does not; call `commit` if it is done.
+   * Yields messages one by one until the consumer is closed or the signal is aborted. A message counts as consumed when
+   * the next one is taken. After a `break` the last one does not; call `commit` if it is done.
    */
   async *messages(options: Abortable = {}): AsyncGenerator<ReceivedMessage, void, undefined> {
     const { signal } = checkFields(

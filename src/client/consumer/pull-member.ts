@@ -1,8 +1,11 @@
-// Pulls messages ahead into a buffer for each queue, from which `take` returns them. RocketMQ: DefaultLitePullConsumerImpl.
+// Pulls messages ahead into a buffer for each queue, from which `take` returns them. RocketMQ calls this
+// DefaultLitePullConsumerImpl.
 //
 //         committed      position      nextOffset
 //             |             |              |
-//    consumed |  returned   |  in buffer   | not pulled yet       Returned messages count as consumed at the next `take`.
+//    consumed |  returned   |  in buffer   | not pulled yet
+//
+// Returned messages count as consumed at the next `take`.
 
 import { GantryError } from '../../common/index.ts';
 import { type AbortSignalLike, onAbort } from '../connection/abort.ts';

@@ -1,4 +1,5 @@
-// This is the public side of the push consumer; push-member.ts does the work. RocketMQ: DefaultMQPushConsumer.
+// This is the public side of the push consumer; push-member.ts does the work. RocketMQ calls this
+// DefaultMQPushConsumer.
 
 import { GantryError, is, type Rules } from '../../common/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
@@ -17,40 +18,68 @@ import { markListener } from './own-listener.ts';
 import type { PopLimits } from './pop-service.ts';
 import { PushMember } from './push-member.ts';
 
-/** Handles one message. If it returns, the message counts as consumed. If it throws or rejects, the message is tried again. */
+/**
+ * Handles one message. If it returns, the message counts as consumed. If it throws or rejects, the message is tried
+ * again.
+ */
 export type MessageHandler<Context = ConsumeContext> = (message: ReceivedMessage, context: Context) => unknown;
 
-/** Settings of a PushConsumer. It needs exactly one of `handler`, `orderlyHandler`, `listener` and `orderlyListener`. */
+/**
+ * The settings of a PushConsumer. It needs exactly one of `handler`, `orderlyHandler`, `listener` and
+ * `orderlyListener`.
+ */
 export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLimits, TraceOptions {
   /** The consumer group. All members must subscribe to the same topics and tags. */
   group: string;
   /** This function is called for each message. Many calls run at once. */
   handler?: MessageHandler;
-  /** This function is called for the messages of a queue in their order, one at a time. A message for which it throws blocks its queue until it succeeds. */
+  /**
+   * This function is called for the messages of a queue in their order, one at a time. A message for which it throws
+   * blocks its queue until it succeeds.
+   */
   orderlyHandler?: MessageHandler<OrderlyContext>;
   /** This function is called for each message or batch, and returns a status. Many calls run at once. */
   listener?: MessageListener;
-  /** This function is called for the messages of a queue in their order, one call at a time, and returns a status. A failed message blocks its queue until it succeeds. */
+  /**
+   * This function is called for the messages of a queue in their order, one call at a time, and returns a status. A
+   * failed message blocks its queue until it succeeds.
+   */
   orderlyListener?: OrderlyListener;
-  /** With CLUSTERING, the default, the members share the messages. With BROADCASTING, each member gets all of them, and there are no retries. */
+  /**
+   * With CLUSTERING, the default, the members share the messages. With BROADCASTING, each member gets all of them, and
+   * there are no retries.
+   */
   messageModel?: MessageModel;
   /**
-   * If false, a broker shares out the queues, and decides whether they are pulled or popped from (`mqadmin setConsumeMode`). Ordered and broadcasting consumers can't do that. All members of a group should have the same value. The default is true.
+   * If false, a broker shares out the queues, and decides whether they are pulled or popped from
+   * (`mqadmin setConsumeMode`). Ordered and broadcasting consumers can't do that. All members of a group should have
+   * the same value. The default is true.
    */
   clientRebalance?: boolean;
-  /** Says where the group begins in a queue for which it has no saved offset. Default CONSUME_FROM_LAST_OFFSET. */
+  /**
+   * Says where the group begins in a queue for which it has no saved offset. The default is CONSUME_FROM_LAST_OFFSET.
+   */
   consumeFromWhere?: ConsumeFromWhere;
-  /** With CONSUME_FROM_TIMESTAMP, the group begins at this time, in ms since the Unix epoch. The default is half an hour before the consumer was created. */
+  /**
+   * With CONSUME_FROM_TIMESTAMP, the group begins at this time, in ms since the Unix epoch. The default is half an hour
+   * before the consumer was created.
+   */
   consumeTimestamp?: number;
   /** At most this many calls run at once. An ordered consumer runs at most one for each queue. The default is 20. */
   concurrency?: number;
   /** One call of a listener gets at most this many messages. The default is 1. */
   consumeMessageBatchMaxSize?: number;
-  /** A failed message is tried again this often before it becomes a dead letter. The default, -1, means 16, or no limit for an ordered consumer. */
+  /**
+   * A failed message is tried again this often before it becomes a dead letter. The default, -1, means 16, or no limit
+   * for an ordered consumer.
+   */
   maxReconsumeTimes?: number;
   /** An ordered consumer tries a failed message again after this many ms, from 10 to 30000. The default is 1000. */
   suspendCurrentQueueTimeMillis?: number;
-  /** A message is tried again after this many minutes, even if its listener still runs. Ordered consumers ignore this. The default is 15. */
+  /**
+   * A message is tried again after this many minutes, even if its listener still runs. Ordered consumers ignore this.
+   * The default is 15.
+   */
   consumeTimeoutMinutes?: number;
   /** `close` waits at most this many ms for running listeners. The default is 10000. */
   closeTimeoutMs?: number;
@@ -109,7 +138,7 @@ export class PushConsumer extends Closable {
     ) {
       throw new GantryError('CONFIG_VALUE', 'clientRebalance=false is not for ordered or broadcasting consumers');
     }
-    // As in RocketMQ: a broadcasting consumer finds its offsets by this name.
+    // As in RocketMQ, a broadcasting consumer finds its offsets by this name.
     super(options, options.messageModel === 'BROADCASTING' ? { instanceName: 'DEFAULT' } : {});
     this.group = options.group;
     this.#member = new PushMember(this.client, options);
@@ -139,7 +168,8 @@ export class PushConsumer extends Closable {
   }
 
   /**
-   * Starts consuming. Resolves after the queues were shared out for the first time. Brokers that are away then are found later.
+   * Starts consuming. Resolves after the queues were shared out for the first time. Brokers that are away then are
+   * found later.
    * @throws GantryError CLIENT_STATE when started before, or when the instance has a consumer of this group already;
    * BrokerError when a broker refuses an SQL92 expression
    */

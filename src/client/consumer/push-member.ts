@@ -1,6 +1,6 @@
 // Does the work behind a PushConsumer. RocketMQ calls this DefaultMQPushConsumerImpl. A message goes this way:
 //
-//   Rebalancer takes the queue -> PullLoop -> ProcessQueue -> ConsumeService or OrderlyService -> listener -> OffsetStore
+//   Rebalancer -> PullLoop -> ProcessQueue -> ConsumeService or OrderlyService -> listener -> OffsetStore
 //
 // With `clientRebalance=false` a broker shares the queues out, and PopService pops from some of them.
 
@@ -247,7 +247,10 @@ export class PushMember extends QueueMember {
     return { autoCommit: true, consumeResult, order: this.#orderly !== undefined, remark, spentTimeMills };
   }
 
-  /** Returns the queues to pull from, and pops from the others. RocketMQ: RebalanceImpl#updateMessageQueueAssignment. */
+  /**
+   * Returns the queues to pull from, and pops from the others. RocketMQ calls this
+   * RebalanceImpl#updateMessageQueueAssignment.
+   */
   async #askAssignment(pop: PopService, topic: string): Promise<readonly MessageQueue[] | undefined> {
     const assigned = await queryAssignment(this.client, topic, this.group, this.messageModel);
     if (assigned === undefined || !this.isRunning()) return undefined;
@@ -332,7 +335,7 @@ export class PushMember extends QueueMember {
 }
 
 /**
- * The topic that a dead letter was first sent to, which is the one that listeners know.
+ * Returns the topic that a dead letter was first sent to, which is the one that listeners know.
  * Unlike RocketMQ, we don't show a listener the dead letter topic.
  */
 function topicOfDeadLetter({ topic, properties }: StoredMessage, group: string): string | undefined {

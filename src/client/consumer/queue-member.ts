@@ -16,9 +16,9 @@ const HALF_HOUR_MS = 1_800_000;
 
 export interface QueueMemberOptions extends PullLimits {
   group: string;
-  /** Default CLUSTERING. */
+  /** The default is CLUSTERING. */
   messageModel?: MessageModel;
-  /** Default CONSUME_FROM_LAST_OFFSET. */
+  /** The default is CONSUME_FROM_LAST_OFFSET. */
   consumeFromWhere?: ConsumeFromWhere;
   /** The time for CONSUME_FROM_TIMESTAMP, in ms since the Unix epoch. The default is half an hour ago. */
   consumeTimestamp?: number;
@@ -53,7 +53,7 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   abstract caughtUp(taken: ProcessQueue): void;
   abstract moved(taken: ProcessQueue, offset: number): Promise<void>;
 
-  /** The queues that are pulled from. */
+  /** Returns the queues that are pulled from. */
   assignment(): MessageQueue[] {
     return this.rebalancer.queues().map((taken) => taken.queue);
   }
@@ -76,7 +76,10 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
     void this.#pullLoop.run(taken);
   }
 
-  /** Unlike RocketMQ, we drop the old offset. It would skip the first messages of a topic that was deleted and created again. */
+  /**
+   * Unlike RocketMQ, we drop the old offset. It would skip the first messages of a topic that was deleted and created
+   * again.
+   */
   startOver(taken: ProcessQueue): void {
     this.store.remove(taken.queue);
     this.rebalancer.restart(taken, 0);

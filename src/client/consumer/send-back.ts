@@ -1,5 +1,5 @@
-// Tells the broker that a message could not be consumed (CONSUMER_SEND_MSG_BACK).
-// The broker delivers it again later, or makes it a dead letter. RocketMQ: DefaultMQPushConsumerImpl#sendMessageBack.
+// Tells the broker that a message could not be consumed (CONSUMER_SEND_MSG_BACK). The broker delivers it again later,
+// or makes it a dead letter. RocketMQ calls this DefaultMQPushConsumerImpl#sendMessageBack.
 
 import { checkArgument, errorText, GantryError, is } from '../../common/index.ts';
 import { PropertyName, SysFlag } from '../../message/index.ts';
@@ -20,7 +20,7 @@ const KEPT_FLAGS = SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK;
 const NOTED_HERE = [PropertyName.MIN_OFFSET, PropertyName.MAX_OFFSET, PropertyName.CONSUME_START_TIME];
 const UNKNOWN_HOST_PREFIX = '0.0.0.0:';
 
-/** The topic of messages that a group has given up. */
+/** Returns the topic of messages that a group has given up. */
 export function deadLetterTopic(group: string): string {
   return dlqTopic(checkArgument('group', group, is.text));
 }
@@ -79,7 +79,8 @@ export class SendBack {
   }
 
   /**
-   * Sends a copy to the retry topic. The broker makes it a dead letter if it has no tries left. Ordered consumers use only this.
+   * Sends a copy to the retry topic. The broker makes it a dead letter if it has no tries left. Ordered consumers use
+   * only this.
    * @throws as SendKernel.send
    */
   async sendCopy(message: ReceivedMessage): Promise<void> {

@@ -10,19 +10,25 @@ import type { MessageSelector } from '../message/subscription.ts';
 import { arrayOf, checkGroup } from '../message/validators.ts';
 import { SimpleMember } from './simple-member.ts';
 
-/** Settings of a SimpleConsumer. */
+/** The settings of a SimpleConsumer. */
 export interface SimpleConsumerOptions extends ClosableOptions {
   /** The consumer group: each message goes to one of its members. */
   group: string;
   /** `receive` waits this many ms for the first message. The default is 15000. */
   awaitDurationMs?: number;
-  /** A received message stays invisible to the group for this many ms, unless `receive` says otherwise. The default is 60000. */
+  /**
+   * A received message stays invisible to the group for this many ms, unless `receive` says otherwise. The default is
+   * 60000.
+   */
   invisibleDurationMs?: number;
-  /** Says where the group begins in a queue that it has never read. The default, CONSUME_FROM_LAST_OFFSET, is after the last message. */
+  /**
+   * Says where the group begins in a queue that it has never read. The default, CONSUME_FROM_LAST_OFFSET, is after the
+   * last message.
+   */
   consumeFromWhere?: 'CONSUME_FROM_LAST_OFFSET' | 'CONSUME_FROM_FIRST_OFFSET';
   /**
-   * If true, the messages of a queue come in order, and only after all earlier ones of it are acknowledged or visible again.
-   * All members of a group should have the same value. Default false.
+   * If true, the messages of a queue come in order, and only after all earlier ones of it are acknowledged or visible
+   * again. All members of a group should have the same value. The default is false.
    */
   fifo?: boolean;
 }
@@ -51,7 +57,8 @@ const RECEIVE_RULES: Rules<ReceiveOptions> = {
 };
 
 /**
- * Receives messages on demand. Each is acknowledged by itself, in any order, and comes again if that does not happen in time.
+ * Receives messages on demand. Each is acknowledged by itself, in any order, and comes again if that does not happen in
+ * time.
  *
  * @example
  * const consumer = new SimpleConsumer({ namesrvAddr: '127.0.0.1:9876', group: 'GID_mails' });
@@ -120,10 +127,10 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Receives up to `maxMessages` messages (1 to 32, default 16). They are invisible to the group for `invisibleDurationMs`, and
-   * then come again unless they are acknowledged. Waits up to `awaitDurationMs` for the first message, and returns an empty list
-   * if none comes or the consumer is closed. Several calls may wait at once. A broker that cannot be reached is skipped as long
-   * as another one answers.
+   * Receives up to `maxMessages` messages (1 to 32, default 16). They are invisible to the group for
+   * `invisibleDurationMs`, and then come again unless they are acknowledged. Waits up to `awaitDurationMs` for the
+   * first message, and returns an empty list if none comes or the consumer is closed. Several calls may wait at once. A
+   * broker that cannot be reached is skipped as long as another one answers.
    * @throws GantryError CLIENT_STATE (not running, or no topic), CONFIG_VALUE, NO_ROUTE, REMOTING_...; BrokerError
    *
    * @example
@@ -146,9 +153,11 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Yields messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. The loop outlives
-   * brokers that are away. When it is left, messages that were taken from the broker and not handed out are given back.
-   * @throws GantryError CLIENT_STATE (not started, or no topic), CONFIG_VALUE; BrokerError when a broker refuses for good
+   * Yields messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. The
+   * loop outlives brokers that are away. When it is left, messages that were taken from the broker and not handed out
+   * are given back.
+   * @throws GantryError CLIENT_STATE (not started, or no topic), CONFIG_VALUE; BrokerError when a broker refuses for
+   * good
    *
    * @example
    * for await (const message of consumer.messages({ signal })) await consumer.ack(message);
@@ -165,7 +174,8 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Acknowledges a message. After its invisible time this comes too late: the broker accepts it, but delivers the message again.
+   * Acknowledges a message. After its invisible time this comes too late: the broker accepts it, but delivers the
+   * message again.
    * @throws BrokerError when the broker refuses (208: it has no such message),
    * GantryError MESSAGE (it was not popped), CLIENT_STATE, NO_ROUTE, REMOTING_...
    *
@@ -209,8 +219,8 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Ends the client. Waiting calls of `receive` return an empty list. Messages that are not acknowledged come again.
-   * May be called twice.
+   * Ends the client. Waiting calls of `receive` return an empty list. Messages that are not acknowledged come again. It
+   * may be called twice.
    *
    * @example
    * await consumer.close();

@@ -1,10 +1,11 @@
 import { type Clock, errorText, GantryError } from '../../common/index.ts';
+import { ANY_QUEUE } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { abortable, throwIfAborted } from '../connection/abort.ts';
 import { BrokerError, isMasterAway, isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
-import { ANY_QUEUE, AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
+import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { consumerRunningInfo } from './consumer-running-info.ts';
@@ -208,12 +209,17 @@ export class SimpleMember extends Member {
     });
   }
 
-  /** Makes messages visible again that the program never got. If that fails, they come back after their invisible time. */
+  /**
+   * Makes messages visible again that the program never got. If that fails, they come back after their invisible time.
+   */
   async #giveBack(messages: readonly ReceivedMessage[]): Promise<void> {
     if (this.isRunning()) await Promise.allSettled(messages.map((message) => this.#kernel.giveBack(message)));
   }
 
-  /** Starts the invisible time of the messages anew, and returns those before the first failure. The others come again by themselves. */
+  /**
+   * Starts the invisible time of the messages anew, and returns those before the first failure. The others come again
+   * by themselves.
+   */
   async #renewed(messages: ReceivedMessage[], invisibleMs: number): Promise<ReceivedMessage[]> {
     const results = await Promise.allSettled(
       messages.map((message) => this.#kernel.changeInvisibleTime(message, invisibleMs)),

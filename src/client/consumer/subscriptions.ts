@@ -1,5 +1,5 @@
-// Holds the topics of one consumer. Each change gets a new version.
-// Brokers refuse pulls with a version that no heartbeat has brought yet, so pulls carry the last one that was announced.
+// Holds the topics of one consumer. Each change gets a new version. Brokers refuse pulls with a version that no
+// heartbeat has brought yet, so pulls carry the last one that was announced.
 
 import type { Clock } from '../../common/index.ts';
 import { type MessageSelector, parseSubscription, type SubscriptionData } from '../message/subscription.ts';
@@ -26,7 +26,7 @@ export class Subscriptions {
     return this.#byTopic.delete(topic);
   }
 
-  /** The entry of a topic, with the announced version. */
+  /** Returns the entry of a topic, with the announced version. */
   get(topic: string): SubscriptionData | undefined {
     const data = this.#byTopic.get(topic);
     return data === undefined ? undefined : { ...data, subVersion: this.#announced.get(topic) ?? 0 };
@@ -39,7 +39,7 @@ export class Subscriptions {
     for (const [topic, version] of versions) if (this.#byTopic.has(topic)) this.#announced.set(topic, version);
   }
 
-  /** Gives a topic a new version without a change. RocketMQ: RebalancePushImpl#messageQueueChanged. */
+  /** Gives a topic a new version without a change. RocketMQ calls this RebalancePushImpl#messageQueueChanged. */
   renew(topic: string): void {
     const data = this.#byTopic.get(topic);
     if (data !== undefined) this.#byTopic.set(topic, { ...data, subVersion: this.#nextVersion() });

@@ -1,4 +1,5 @@
-// Pops messages, acknowledges them and changes how long they stay invisible. RocketMQ: MQClientAPIImpl#processPopResponse.
+// Pops messages, acknowledges them and changes how long they stay invisible. RocketMQ calls this
+// MQClientAPIImpl#processPopResponse.
 //
 // The receipt handle of a message is made from two fields of the answer:
 //
@@ -19,6 +20,7 @@ import {
   retryFlagOf,
   type StoredMessage,
 } from '../../message/index.ts';
+import { ANY_QUEUE } from '../../protocol/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
 import type { Answered, ClientInstance } from '../connection/client-instance.ts';
@@ -27,17 +29,20 @@ import { type MessageQueue, queueText } from '../message/queues.ts';
 import { type SubscriptionData, wantsTag } from '../message/subscription.ts';
 import { unwrap } from './pull-kernel.ts';
 
-/** This queue id makes a pop take from any queue of the broker. */
-export const ANY_QUEUE = -1;
 /** RocketMQ calls this property PROPERTY_FIRST_POP_TIME. */
 const FIRST_POP_TIME = '1ST_POP_TIME';
 /** The answer may take this long after the broker has stopped waiting for messages. */
 const ANSWER_MS = 10_000;
-/** A broker answers with this text, without looking at its queues, if by its own clock the pop's wait ended over half a second ago. */
+/**
+ * A broker answers with this text, without looking at its queues, if by its own clock the pop's wait ended over half a
+ * second ago.
+ */
 const TOO_LATE = 'timeout too much';
 /** A pop that doesn't wait may claim any time of birth. With one this far ahead, no broker finds it too old. */
 const NEVER_LATE_MS = 365 * 24 * 3_600_000;
-/** A batch has a bit for each offset from the start of the pop. A message that is further away is acknowledged alone. */
+/**
+ * A batch has a bit for each offset from the start of the pop. A message that is further away is acknowledged alone.
+ */
 const BATCH_SPAN = 0x1_0000;
 
 /**
@@ -62,9 +67,9 @@ export interface PopRequest {
   queue: MessageQueue;
   subscription: SubscriptionData;
   maxMessages: number;
-  /** Ms that the messages stay invisible to the group. */
+  /** The time in ms that the messages stay invisible to the group. */
   invisibleMs: number;
-  /** Ms that the broker may wait for messages. */
+  /** The time in ms that the broker may wait for messages. */
   pollMs: number;
   /** Says where a group without an offset begins: 0 at the first message, 1 after the last one. */
   initMode: 0 | 1;
@@ -95,7 +100,8 @@ export class PopKernel {
     const now = this.#client.clock.now();
     let response = await this.#ask(address, request, now);
     if (response.code === ResponseCode.POLLING_TIMEOUT && response.remark?.includes(TOO_LATE)) {
-      // Taken for an empty queue, this answer would hide the broker's messages for as long as it is slow or its clock is ahead.
+      // Taken for an empty queue, this answer would hide the broker's messages for as long as it is slow or its clock
+      // is ahead.
       this.#client.warn(`${address} finds pops too old to look at: it is overloaded, or its clock is ahead of ours`);
       response = await this.#ask(address, { ...request, pollMs: 0 }, now + NEVER_LATE_MS);
     }
@@ -105,8 +111,8 @@ export class PopKernel {
   }
 
   /**
-   * @throws BrokerError when the broker refuses (208: it has no such message), GantryError MESSAGE (it was not popped), NO_ROUTE,
-   * REMOTING_...
+   * @throws BrokerError when the broker refuses (208: it has no such message), GantryError MESSAGE (it was not popped),
+   * NO_ROUTE, REMOTING_...
    */
   async ack(message: ReceivedMessage): Promise<void> {
     const handle = handleOf(message);
@@ -162,7 +168,10 @@ export class PopKernel {
     message.renew(receiptHandleText(renewed), popTime + invisibleTimeMs);
   }
 
-  /** Makes a message visible again at once. RocketMQ's `suspend` says that this does not count as a try. @throws as `ack` */
+  /**
+   * Makes a message visible again at once. RocketMQ's `suspend` says that this does not count as a try.
+   * @throws as `ack`
+   */
   giveBack(message: ReceivedMessage): Promise<void> {
     return this.changeInvisibleTime(message, 1, true);
   }

@@ -1,8 +1,8 @@
-// Holds the messages of one queue that are pulled and not consumed yet.
-// The lowest of their offsets is saved, since a restart must begin there.
-// RocketMQ: ProcessQueue.
+// Holds the messages of one queue that are pulled and not consumed yet. The lowest of their offsets is saved, since a
+// restart must begin there. RocketMQ calls this ProcessQueue.
 //
-// For example, offsets 10 to 14 are pulled, and 11 and 13 are consumed. The queue then holds 10, 12 and 14, and removing 10 returns 12 as the offset to save.
+// For example, offsets 10 to 14 are pulled, and 11 and 13 are consumed. The queue then holds 10, 12 and 14, and
+// removing 10 returns 12 as the offset to save.
 
 import { assert, type Clock, type Logger } from '../../common/index.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -18,15 +18,18 @@ export class ProcessQueue {
   readonly queue: MessageQueue;
   /** The next offset to pull. */
   nextOffset: number;
-  /** True once the queue is given away. Its pull loop ends, and results of listeners do not count any more. */
+  /** It is true once the queue is given away. Its pull loop ends, and results of listeners do not count any more. */
   dropped = false;
-  /** Monotonic time. */
+  /** This time is read from the monotonic clock. */
   lastPullAt: number;
-  /** Wall clock time. */
+  /** This time is read from the wall clock. */
   lastConsumeAt: number;
   /** The queue's next offset at the time of the last pull, or 0 before the first pull. */
   brokerMaxOffset = 0;
-  /** For ordered consumers, these say whether the broker holds a lock for us, and the monotonic time at which it last said so. */
+  /**
+   * For ordered consumers, these say whether the broker holds a lock for us, and the monotonic time at which it last
+   * said so.
+   */
   locked = false;
   lastLockAt = 0;
   /** Counts how often the lock could not be given up because the listener was running. */
@@ -63,7 +66,7 @@ export class ProcessQueue {
     return this.#bytes;
   }
 
-  /** The lowest offset, -1 if there is no message. */
+  /** The lowest offset, or -1 if there is no message. */
   get firstOffset(): number {
     for (const offset of this.#held.keys()) return offset;
     return -1;
@@ -126,7 +129,9 @@ export class ProcessQueue {
     return this.#held.size === 0 ? Math.max(this.#lastOffset + 1, this.nextOffset) : this.firstOffset;
   }
 
-  /** Returns at most `limit` of the lowest messages, up to the first one whose listener did not start before `deadline`. */
+  /**
+   * Returns at most `limit` of the lowest messages, up to the first one whose listener did not start before `deadline`.
+   */
   expired(deadline: number, limit: number): ReceivedMessage[] {
     const messages: ReceivedMessage[] = [];
     for (const held of this.#held.values()) {

@@ -1,4 +1,4 @@
-// Sends one pull and reads its answer. RocketMQ: PullAPIWrapper.
+// Sends one pull and reads its answer. RocketMQ calls this PullAPIWrapper.
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import { decodeMessages, innerMessages, isInnerBatch, PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -39,7 +39,7 @@ export interface PullRequest {
   commitOffset: number | undefined;
   maxMessages: number;
   maxBytes: number;
-  /** Ms that the broker may wait for a message. */
+  /** The time in ms that the broker may wait for a message. */
   suspendMs: number;
   timeoutMs: number;
   /** The topic to show for messages from retry topics. */
@@ -139,7 +139,8 @@ export function readPullResult(
     }
   }
   if (bytes < response.body.length) {
-    // Unlike RocketMQ, we don't skip the rest of such an answer in silence. The next pull starts after the last message that could be read.
+    // Unlike RocketMQ, we don't skip the rest of such an answer in silence. The next pull starts after the last message
+    // that could be read.
     const last = stored[stored.length - 1];
     if (last !== undefined) result.nextBeginOffset = last.queueOffset + delta + 1;
     logger.error(
@@ -150,7 +151,10 @@ export function readPullResult(
   return result;
 }
 
-/** Topics of the type BatchCQ store a batch as one record. Returns its messages, or the message itself if it is no batch. */
+/**
+ * Topics of the type BatchCQ store a batch as one record. Returns its messages, or the message itself if it is no
+ * batch.
+ */
 export function unwrap(message: StoredMessage, logger: Logger): StoredMessage[] {
   if (!isInnerBatch(message)) return [message];
   try {

@@ -1,5 +1,5 @@
-// Pulls from a queue as long as the consumer has it. The broker holds a pull until a message comes.
-// RocketMQ: DefaultMQPushConsumerImpl#pullMessage.
+// Pulls from a queue as long as the consumer has it. The broker holds a pull until a message comes. RocketMQ calls this
+// DefaultMQPushConsumerImpl#pullMessage.
 
 import { errorText, GantryError, is, type Rules, reportBroken } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -18,11 +18,14 @@ import { PullKernel, type PullResult } from './pull-kernel.ts';
 export interface PullLimits {
   /** One pull takes at most this many messages. The default is 32. */
   pullBatchSize?: number;
-  /** A queue is not pulled from while more than this many of its messages are not consumed. Default 1000. */
+  /** A queue is not pulled from while more than this many of its messages are not consumed. The default is 1000. */
   pullThresholdForQueue?: number;
   /** A queue is not pulled from while its unconsumed bodies take more than this many MiB. The default is 100. */
   pullThresholdSizeForQueue?: number;
-  /** A queue is not pulled from while its highest and lowest unconsumed offsets are further apart than this. The default is 2000. */
+  /**
+   * A queue is not pulled from while its highest and lowest unconsumed offsets are further apart than this. The default
+   * is 2000.
+   */
   consumeConcurrentlyMaxSpan?: number;
 }
 
@@ -37,7 +40,7 @@ export const PULL_RULES: Rules<PullLimits> = {
 export interface PullManner {
   /** If true, each pull carries the subscription. */
   withSubscription: boolean;
-  /** Ms that a broker may hold a pull until a message comes. */
+  /** The time in ms that a broker may hold a pull until a message comes. */
   suspendMs: number;
 }
 
@@ -45,10 +48,10 @@ export interface PullLoopOwner {
   readonly group: string;
   isRunning(): boolean;
   isPaused(taken: ProcessQueue): boolean;
-  /** Whether all queues together have enough messages. */
+  /** Returns whether all queues together have enough messages. */
   isFull?(): boolean;
   subscription(topic: string): SubscriptionData | undefined;
-  /** An offset that the broker saves with the pull. */
+  /** Returns an offset that the broker saves with the pull. */
   commitOffset(taken: ProcessQueue): number | undefined;
   /** Called with new messages, which are in `taken` already. */
   deliver(taken: ProcessQueue, messages: readonly ReceivedMessage[]): void;
@@ -94,7 +97,7 @@ export class PullLoop {
     };
   }
 
-  /** Runs until the queue is dropped or the consumer is closed. Never rejects. */
+  /** Runs until the queue is dropped or the consumer is closed. It never rejects. */
   async run(taken: ProcessQueue): Promise<void> {
     try {
       while (this.#goesOn(taken)) await this.#turn(taken);
@@ -212,8 +215,8 @@ function wasReset(taken: ProcessQueue, { status, minOffset, maxOffset }: PullRes
 }
 
 /**
- * The topic that a message from a retry topic was first sent to; undefined for other messages.
- * RocketMQ: resetRetryAndNamespace.
+ * Returns the topic that a message from a retry topic was first sent to, or undefined for other messages. RocketMQ
+ * calls this resetRetryAndNamespace.
  */
 export function originalTopic(stored: StoredMessage, group: string): string | undefined {
   if (!isRetryTopic(stored.topic)) return undefined;

@@ -1,8 +1,10 @@
 // Decompresses LZ4 frames: Java producers may send them (compressType LZ4), and node:zlib cannot read them.
 //
-//   magic 0x184D2204 LE u32 | FLG | BD | [content size u64] | [dictionary id u32] | HC | blocks | end mark u32 0 | [checksum u32]
+//   magic 0x184D2204 LE u32 | FLG | BD | [content size u64] | [dictionary id u32] | HC
+//     | blocks | end mark u32 0 | [checksum u32]
 //   block: size LE u32 (top bit: stored as it is) | bytes | [checksum u32]
-//   FLG bits: 7-6 version 01, 5 blocks are independent, 4 block checksums, 3 content size, 2 content checksum, 0 dictionary id
+//   FLG bits: 7-6 version 01, 5 blocks are independent, 4 block checksums, 3 content size,
+//     2 content checksum, 0 dictionary id
 //   compressed block: sequences of token | literals | offset LE u16
 //   token: literal length and match length - 4; 15 continues in bytes of 255
 //

@@ -1,8 +1,9 @@
 // Turns a Message into what a send request carries.
 // As in RocketMQ's SendMessageRequestHeaderV2, the fields of its header have short names:
 //
-//   a producerGroup | b topic | c defaultTopic | d defaultTopicQueueNums | e queueId | f sysFlag | g bornTimestamp | h flag
-//   i properties | j reconsumeTimes | k unitMode | l maxReconsumeTimes | m batch | n brokerName
+//   a producerGroup | b topic | c defaultTopic | d defaultTopicQueueNums | e queueId | f sysFlag
+//   g bornTimestamp | h flag | i properties | j reconsumeTimes | k unitMode | l maxReconsumeTimes | m batch
+//   n brokerName
 
 import { checkArgument, GantryError, is } from '../../common/index.ts';
 import {
@@ -32,7 +33,7 @@ export interface EncodedMessage {
   /** The properties, as the text that the header carries. */
   properties: string;
   batch: boolean;
-  /** True for a reply, which the broker pushes to the client that asked. */
+  /** It is true for a reply, which the broker pushes to the client that asked. */
   reply: boolean;
   /** It is set only when a consumer sends a message back. */
   reconsumeTimes: number;
@@ -46,7 +47,7 @@ export interface EncodeLimits {
   compressOverBytes: number;
 }
 
-/** What the client adds to messages of transactions and to requests. */
+/** The client adds these fields to messages of transactions and to requests. */
 export interface SystemFields {
   properties: Readonly<Record<string, string>>;
   /** These bits are added to the sysFlag. */
@@ -92,7 +93,7 @@ function delayProperties(message: Message, properties: Map<string, string>): voi
   }
 }
 
-/** Whether a message asks to be delivered later. */
+/** Returns whether a message asks to be delivered later. */
 export function isDelayed(message: Message): boolean {
   const { delayLevel, delayMs, delaySeconds, deliverAt } = message;
   return Boolean(delayLevel) || delayMs !== undefined || delaySeconds !== undefined || deliverAt !== undefined;
@@ -135,7 +136,10 @@ export function propertyText(properties: ReadonlyMap<string, string>): string {
   return text;
 }
 
-/** Checks a message and encodes it. Warnings go to standard error. @throws GantryError MESSAGE that names what is wrong. */
+/**
+ * Checks a message and encodes it. Warnings go to standard error.
+ * @throws GantryError MESSAGE that names what is wrong.
+ */
 export async function encodeMessage(
   message: OutgoingMessage,
   uniqueKey: string,
@@ -175,8 +179,9 @@ export async function encodeChecked(
 }
 
 /**
- * Encodes a batch. All messages of a batch have one topic, no delay and the same waitStoreMsgOK. Together they have at most maxMessageSize bytes.
- * They are never compressed. @throws GantryError MESSAGE
+ * Encodes a batch. All messages of a batch have one topic, no delay and the same waitStoreMsgOK. Together they have at
+ * most maxMessageSize bytes. They are never compressed.
+ * @throws GantryError MESSAGE
  */
 export function encodeBatchMessage(
   messages: readonly Message[],

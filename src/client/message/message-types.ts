@@ -18,9 +18,12 @@ export interface Message {
   keys?: string | readonly string[];
   /** The application's own properties. Names that RocketMQ reserves are refused. */
   properties?: Readonly<Record<string, string>>;
-  /** A number for the application's own use. Default 0. */
+  /** A number for the application's own use. The default is 0. */
   flag?: number;
-  /** Delays the message by one of the broker's levels, counted from 1: 1s 5s 10s 30s 1m 2m ... 10m 20m 30m 1h 2h. Give at most one of `delayLevel`, `delayMs`, `delaySeconds` and `deliverAt`. */
+  /**
+   * Delays the message by one of the broker's levels, counted from 1: 1s 5s 10s 30s 1m 2m ... 10m 20m 30m 1h 2h. Give
+   * at most one of `delayLevel`, `delayMs`, `delaySeconds` and `deliverAt`.
+   */
   delayLevel?: number;
   /** Delays the message by this many ms. It needs a RocketMQ 5 broker with a timer. */
   delayMs?: number;
@@ -34,11 +37,12 @@ export interface Message {
    */
   shardingKey?: string;
   /**
-   * Messages with a higher priority come first, and the lowest is 0. It needs a RocketMQ 5.5 broker, a topic of the type PRIORITY and a group that pops.
-   * It chooses the queue, so it has no effect together with a delay or a sharding key.
+   * Messages with a higher priority come first, and the lowest is 0. It needs a RocketMQ 5.5 broker, a topic of the
+   * type PRIORITY and a group that pops. It chooses the queue, so it has no effect together with a delay or a sharding
+   * key.
    */
   priority?: number;
-  /** If false, the broker may answer before the message is flushed or replicated. Default true. */
+  /** If false, the broker may answer before the message is flushed or replicated. The default is true. */
   waitStoreMsgOK?: boolean;
 }
 
@@ -48,12 +52,21 @@ export type SendStatus = 'SEND_OK' | 'FLUSH_DISK_TIMEOUT' | 'FLUSH_SLAVE_TIMEOUT
 /** Says where a message was stored. */
 export interface SendResult {
   status: SendStatus;
-  /** The id that the client gave the message (UNIQ_KEY). This is the one to log. A batch has all its ids here, separated by commas. */
+  /**
+   * The id that the client gave the message (UNIQ_KEY). This is the one to log. A batch has all its ids here, separated
+   * by commas.
+   */
   msgId: string;
-  /** The id that the broker gave the message, made of its address and the position in its log. A batch has all its ids here, separated by commas. */
+  /**
+   * The id that the broker gave the message, made of its address and the position in its log. A batch has all its ids
+   * here, separated by commas.
+   */
   offsetMsgId: string;
   queue: MessageQueue;
-  /** The position in the queue. For a batch it is that of the first message, and for a delayed message that in the broker's delay topic. */
+  /**
+   * The position in the queue. For a batch it is that of the first message, and for a delayed message that in the
+   * broker's delay topic.
+   */
   queueOffset: number;
   /** The broker's name for the transaction of a half message. */
   transactionId: string | undefined;
@@ -102,7 +115,7 @@ export interface MessageJson
   properties: Record<string, string>;
 }
 
-/** A message that was received. RocketMQ: MessageExt. */
+/** A message that was received. RocketMQ calls this MessageExt. */
 export class ReceivedMessage {
   /** The topic that it was first sent to, also for a message from a retry topic. */
   readonly topic: string;
@@ -118,7 +131,8 @@ export class ReceivedMessage {
   readonly tags: string | undefined;
   readonly keys: readonly string[];
   /**
-   * The producer's properties and RocketMQ's own. MAX_OFFSET, for instance, is where the queue ended when the message was pulled.
+   * The producer's properties and RocketMQ's own. MAX_OFFSET, for instance, is where the queue ended when the message
+   * was pulled.
    */
   readonly properties: ReadonlyMap<string, string>;
   readonly flag: number;
@@ -176,7 +190,10 @@ export class ReceivedMessage {
     return this.#receiptHandle;
   }
 
-  /** A popped message is delivered again at this time unless it is acknowledged. The time is in ms since the Unix epoch, by the broker's clock. */
+  /**
+   * A popped message is delivered again at this time unless it is acknowledged. The time is in ms since the Unix epoch,
+   * by the broker's clock.
+   */
   get visibleAt(): number | undefined {
     return this.#visibleAt;
   }
@@ -190,7 +207,7 @@ export class ReceivedMessage {
     return this.#body;
   }
 
-  /** The body as UTF-8 text. @throws as `body`. */
+  /** Returns the body as UTF-8 text. @throws as `body`. */
   text(): string {
     const body = this.body;
     return Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('utf8');
@@ -208,7 +225,7 @@ export class ReceivedMessage {
     }
   }
 
-  /** The message as plain data, which is what `JSON.stringify` writes. */
+  /** Returns the message as plain data, which is what `JSON.stringify` writes. */
   toJSON(): MessageJson {
     const { storedBody, properties, ...fields } = this as ReceivedMessage;
     const { reconsumeTimes, receiptHandle, visibleAt } = this;
@@ -223,8 +240,8 @@ export class ReceivedMessage {
   }
 
   /**
-   * Runs `work` in the OpenTelemetry context that the message was sent in, so that its spans and sends continue that trace.
-   * A PushConsumer does this by itself.
+   * Runs `work` in the OpenTelemetry context that the message was sent in, so that its spans and sends continue that
+   * trace. A PushConsumer does this by itself.
    */
   runInTrace<T>(work: () => T): T {
     return runInTraceContext(this.properties, checkArgument('work', work, is.function));

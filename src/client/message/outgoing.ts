@@ -18,7 +18,9 @@ import { decompressBody } from './compression.ts';
 import type { Message } from './message-types.ts';
 import { activeTraceContext } from './trace-context.ts';
 
-/** Holds the fields of a message to send, without its topic. Exactly one of `body`, `json` and `bodyBase64` is needed. */
+/**
+ * Holds the fields of a message to send, without its topic. Exactly one of `body`, `json` and `bodyBase64` is needed.
+ */
 export interface MessageContent extends Partial<Omit<Message, 'topic' | 'tags' | 'properties' | 'deliverAt'>> {
   /** A value to send as JSON text. `ReceivedMessage.json` reads it. */
   json?: unknown;
@@ -27,11 +29,14 @@ export interface MessageContent extends Partial<Omit<Message, 'topic' | 'tags' |
   /** A message has at most one tag. Consumers can filter by it. */
   tags?: string | undefined;
   /**
-   * The application's own properties. Names that RocketMQ reserves are refused. The properties of a received message may be
-   * given; those that RocketMQ added on its way are left out.
+   * The application's own properties. Names that RocketMQ reserves are refused. The properties of a received message
+   * may be given; those that RocketMQ added on its way are left out.
    */
   properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string>;
-  /** Delivers the message at this time, given as a Date or in ms since the Unix epoch. It needs a RocketMQ 5 broker with a timer. */
+  /**
+   * Delivers the message at this time, given as a Date or in ms since the Unix epoch. It needs a RocketMQ 5 broker with
+   * a timer.
+   */
   deliverAt?: number | Date;
   /** The official gRPC client's name for `tags`. */
   tag?: string;
@@ -43,7 +48,10 @@ export interface MessageContent extends Partial<Omit<Message, 'topic' | 'tags' |
   messageGroup?: string;
 }
 
-/** A producer can send a Message, one with `json` instead of a body, or a received message, even after JSON.stringify and JSON.parse. */
+/**
+ * A producer can send a Message, one with `json` instead of a body, or a received message, even after JSON.stringify
+ * and JSON.parse.
+ */
 export interface OutgoingMessage extends MessageContent {
   topic: string;
 }
@@ -116,7 +124,7 @@ const RECEIVED_FIELDS: ReadonlySet<string> = new Set(
   ).split(' '),
 );
 
-/** A checked copy of a message, with the active trace context. @throws GantryError MESSAGE */
+/** Returns a checked copy of a message, with the active trace context. @throws GantryError MESSAGE */
 export function checkMessage(given: OutgoingMessage, warn: Warn): Message {
   const isReceived = isRecord(given) && 'offsetMsgId' in given;
   const check = { what: 'the message', warn, code: 'MESSAGE' } as const;
@@ -140,7 +148,9 @@ export function checkMessage(given: OutgoingMessage, warn: Warn): Message {
   return message;
 }
 
-/** Returns a received message without the fields of its delivery. A spread copy of one lacks `body`, which is a getter. */
+/**
+ * Returns a received message without the fields of its delivery. A spread copy of one lacks `body`, which is a getter.
+ */
 function contentOf(received: object): OutgoingMessage {
   const content = Object.fromEntries(Object.entries(received).filter(([name]) => !RECEIVED_FIELDS.has(name)));
   const { storedBody, sysFlag } = received as { storedBody?: unknown; sysFlag?: unknown };
@@ -185,7 +195,10 @@ function refuseCollections(name: string, value: unknown): unknown {
   throw new TypeError(`${shown(name)} is ${shown(value)}, whose content would be lost`);
 }
 
-/** Sets the properties of `message`. The trace context replaces that of a received message, but not one that the program wrote. */
+/**
+ * Sets the properties of `message`. The trace context replaces that of a received message, but not one that the program
+ * wrote.
+ */
 function copyProperties(
   properties: NonNullable<MessageContent['properties']>,
   ofReceived: boolean,

@@ -1,5 +1,5 @@
-// Carries the trace context of OpenTelemetry from a send to its consumers, in the properties `traceparent` and `tracestate`
-// (W3C Trace Context). It makes no spans of its own.
+// Carries the trace context of OpenTelemetry from a send to its consumers, in the properties `traceparent` and
+// `tracestate` (W3C Trace Context). It makes no spans of its own.
 //
 // Loading @opentelemetry/api takes several MB, so that is left until the program has registered something with it.
 
@@ -28,7 +28,10 @@ function api(): typeof OpenTelemetry | undefined {
   return loaded ?? undefined;
 }
 
-/** The properties that name the active span, as the program's propagator writes them. Undefined if there are none. */
+/**
+ * Returns the properties that name the active span, as the program's propagator writes them. Returns undefined if there
+ * are none.
+ */
 export function activeTraceContext(): Record<string, string> | undefined {
   const otel = api();
   if (otel === undefined) return undefined;

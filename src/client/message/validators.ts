@@ -1,4 +1,5 @@
-// Checks messages and names before they are sent. The limits are those of the broker. RocketMQ: Validators, TopicValidator.
+// Checks messages and names before they are sent. The limits are those of the broker. In RocketMQ, see Validators and
+// TopicValidator.
 
 import { checkArgument, GantryError, is, isRecord, type Rule } from '../../common/index.ts';
 import { RESERVED_PROPERTIES } from '../../message/index.ts';
@@ -63,7 +64,7 @@ export function checkPropertyText(text: string, what: string): void {
   }
 }
 
-/** The items of a Set or another iterable object. Any other value stays as it is, for a rule to refuse. */
+/** Returns the items of a Set or another iterable object. Any other value stays as it is, for a rule to refuse. */
 export function arrayOf<T>(items: Iterable<T>): T[] {
   return (typeof items === 'object' && items !== null && Symbol.iterator in items ? [...items] : items) as T[];
 }

@@ -1,4 +1,5 @@
-// Reads ZSTD frames (RFC 8878) on versions of Node whose zlib can't. The library fzstd decodes; this file sets its limits.
+// Reads ZSTD frames (RFC 8878) on versions of Node whose zlib can't. The library fzstd decodes; this file sets its
+// limits.
 
 import { Decompress } from 'fzstd';
 import { bufferOf } from '../../common/index.ts';

@@ -1,4 +1,4 @@
-// In cluster mode the brokers keep the offsets. RocketMQ: RemoteBrokerOffsetStore.
+// In cluster mode the brokers keep the offsets. RocketMQ calls this RemoteBrokerOffsetStore.
 
 import { errorText, GantryError, type Timer } from '../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -8,7 +8,10 @@ import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { OffsetStore } from './offset-store.ts';
 import { OffsetTable } from './offset-table.ts';
 
-/** An offset that has changed is sent after this time, so that a failover repeats little. Unlike us, RocketMQ waits up to 5 s. */
+/**
+ * An offset that has changed is sent after this time, so that a failover repeats little. Unlike us, RocketMQ waits up
+ * to 5 s.
+ */
 const SAVE_CHANGES_MS = 200;
 
 export class BrokerOffsetStore implements OffsetStore {

@@ -1,4 +1,4 @@
-// Finds where a group begins in a queue. RocketMQ: RebalancePushImpl#computePullFromWhere.
+// Finds where a group begins in a queue. RocketMQ calls this RebalancePushImpl#computePullFromWhere.
 
 import { checkArgument, GantryError, is } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
@@ -29,17 +29,17 @@ async function askOffset(client: ClientInstance, given: MessageQueue, code: numb
   return offset;
 }
 
-/** The offset of the next message. @throws BrokerError, GantryError NO_ROUTE and REMOTING_... */
+/** Returns the offset of the next message. @throws BrokerError, GantryError NO_ROUTE and REMOTING_... */
 export function maxOffset(client: ClientInstance, queue: MessageQueue): Promise<number> {
   return askOffset(client, queue, RequestCode.GET_MAX_OFFSET, {});
 }
 
-/** The offset of the first message that is still there. @throws as `maxOffset` */
+/** Returns the offset of the first message that is still there. @throws as `maxOffset` */
 export function minOffset(client: ClientInstance, queue: MessageQueue): Promise<number> {
   return askOffset(client, queue, RequestCode.GET_MIN_OFFSET, {});
 }
 
-/** The offset of the first message stored at `timestamp` or later. @throws as `maxOffset` */
+/** Returns the offset of the first message stored at `timestamp` or later. @throws as `maxOffset` */
 export async function offsetByTime(
   client: ClientInstance,
   queue: MessageQueue,
@@ -53,7 +53,8 @@ export async function offsetByTime(
 }
 
 /**
- * Returns the saved offset, or else the one that `from` asks for. 0 will do for the first message, because the first pull corrects it.
+ * Returns the saved offset, or else the one that `from` asks for. 0 will do for the first message, because the first
+ * pull corrects it.
  * @throws as `maxOffset`
  */
 export async function initialOffset(

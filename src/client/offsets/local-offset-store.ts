@@ -1,6 +1,5 @@
-// In broadcast mode each member keeps its own offsets, in <localOffsetStoreDir>/<clientId>/<group>/offsets.json.
-// Java clients read the file too.
-// RocketMQ: LocalFileOffsetStore.
+// In broadcast mode each member keeps its own offsets, in <localOffsetStoreDir>/<clientId>/<group>/offsets.json. Java
+// clients read the file too. RocketMQ calls this LocalFileOffsetStore.
 
 import { errorText, type JsonObject, type Logger, toJsonBytes } from '../../common/index.ts';
 import { type FileSystem, loadSaved, saveDurably } from '../../io/index.ts';

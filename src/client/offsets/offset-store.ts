@@ -1,4 +1,5 @@
-// Keeps a group's offsets. The newest are in memory. They are saved every 5 s, when a queue is given up, and at the end. A broker also gets each change within a moment. RocketMQ calls this OffsetStore.
+// Keeps a group's offsets. The newest are in memory. They are saved every 5 s, when a queue is given up, and at the
+// end. A broker also gets each change within a moment. RocketMQ calls this OffsetStore.
 
 import type { MessageQueue } from '../message/queues.ts';
 
@@ -8,14 +9,14 @@ export interface OffsetStore {
   update(queue: MessageQueue, offset: number, increaseOnly: boolean): void;
   /** Works like `update`, but ignores later updates until `remove`. A listener that ends late must not undo a reset. */
   updateAndFreeze(queue: MessageQueue, offset: number): void;
-  /** The offset in memory. */
+  /** Returns the offset in memory. */
   peek(queue: MessageQueue): number | undefined;
-  /** The saved offset, undefined if there is none. Rejects when it cannot be read. */
+  /** Returns the saved offset, or undefined if there is none. Rejects when it cannot be read. */
   fetch(queue: MessageQueue): Promise<number | undefined>;
   /** Saves the offsets of these queues. With `confirm` it waits for the answers of the brokers. Failures are logged. */
   persist(queues: Iterable<MessageQueue>, confirm: boolean): Promise<void>;
   /** Removes a queue from memory. */
   remove(queue: MessageQueue): void;
-  /** The offsets in memory, of one topic or of all. */
+  /** Returns the offsets in memory, of one topic or of all. */
   entries(topic?: string): Array<[MessageQueue, number]>;
 }

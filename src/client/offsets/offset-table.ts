@@ -1,4 +1,4 @@
-// Holds the offsets in memory. RocketMQ: ControllableOffset.
+// Holds the offsets in memory. RocketMQ calls this ControllableOffset.
 
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 

@@ -1,5 +1,5 @@
-// Avoids brokers for a while after they were slow or failed (`sendLatencyEnable`).
-// RocketMQ: MQFaultStrategy, LatencyFaultToleranceImpl.
+// Avoids brokers for a while after they were slow or failed (`sendLatencyEnable`). In RocketMQ, see MQFaultStrategy and
+// LatencyFaultToleranceImpl.
 
 import type { Clock } from '../../common/index.ts';
 
@@ -41,7 +41,7 @@ export class BrokerFaults {
     return this.#clock.monotonic() >= (this.#faults.get(brokerName)?.until ?? 0);
   }
 
-  /** False after a refusal. When no broker is available, one that did not refuse is the second choice. */
+  /** Returns false after a refusal. When no broker is available, one that did not refuse is the second choice. */
   isReachable(brokerName: string): boolean {
     return this.#faults.get(brokerName)?.refused !== true;
   }

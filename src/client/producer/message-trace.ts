@@ -1,4 +1,6 @@
-// Sends notes about sent and consumed messages to the trace topic, for tools like mqadmin queryMsgTraceById. RocketMQ calls this AsyncTraceDispatcher. A note is a line of fields with 0x01 between them and 0x02 at the end. A missing field is "null".
+// Sends notes about sent and consumed messages to the trace topic, for tools like mqadmin queryMsgTraceById. RocketMQ
+// calls this AsyncTraceDispatcher. A note is a line of fields with 0x01 between them and 0x02 at the end. A missing
+// field is "null".
 //
 //   Pub            time region group topic msgId tags keys broker bodyLength costMs messageType offsetMsgId success
 //   SubBefore      time region group requestId msgId retryTimes keys
@@ -16,9 +18,9 @@ import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { SendKernel } from './send-kernel.ts';
 
 export interface TraceOptions {
-  /** Sends a note about each message to the trace topic. Default false. */
+  /** Sends a note about each message to the trace topic. The default is false. */
   enableMsgTrace?: boolean;
-  /** The trace topic. Default RMQ_SYS_TRACE_TOPIC. */
+  /** The trace topic. The default is RMQ_SYS_TRACE_TOPIC. */
   customizedTraceTopic?: string;
 }
 
@@ -161,7 +163,7 @@ export class MessageTrace {
     );
   }
 
-  /** Sends the notes that are left. Never rejects. */
+  /** Sends the notes that are left. It never rejects. */
   async close(): Promise<void> {
     this.#flush();
     await this.#sending.ended();

@@ -1,4 +1,5 @@
-// This is the public side of the producer; send-kernel.ts chooses queues and retries. RocketMQ calls this DefaultMQProducer.
+// This is the public side of the producer; send-kernel.ts chooses queues and retries. RocketMQ calls this
+// DefaultMQProducer.
 
 import {
   checkArgument,
@@ -23,7 +24,7 @@ import { MessageTrace, TRACE_RULES, type TraceOptions } from './message-trace.ts
 import { parseRecallHandle } from './recall-handle.ts';
 import { type QueueSelector, SendKernel } from './send-kernel.ts';
 
-/** Settings of a Producer. */
+/** The settings of a Producer. */
 export interface ProducerOptions extends ClosableOptions, TraceOptions {
   /** The producer group. */
   group: string;
@@ -33,15 +34,21 @@ export interface ProducerOptions extends ClosableOptions, TraceOptions {
   retryTimesWhenSendFailed?: number;
   /** Each try but the last may take this many ms. The default, -1, gives it all that is left of `sendTimeoutMs`. */
   sendMsgMaxTimeoutPerRequest?: number;
-  /** If true, another broker is tried when a message was stored, but not as safely as asked. It is stored twice then. The default is false. */
+  /**
+   * If true, another broker is tried when a message was stored, but not as safely as asked. It is stored twice then.
+   * The default is false.
+   */
   retryAnotherBrokerWhenNotStoreOK?: boolean;
-  /** If true, brokers are avoided for some seconds after they failed or took more than half a second. Default false. */
+  /**
+   * If true, brokers are avoided for some seconds after they failed or took more than half a second. The default is
+   * false.
+   */
   sendLatencyEnable?: boolean;
-  /** Bodies of at least this many bytes are compressed (zlib). Default 4096. */
+  /** Bodies of at least this many bytes are compressed (zlib). The default is 4096. */
   compressMsgBodyOverHowmuch?: number;
   /** A body, or a whole batch, may have at most this many bytes. The default is 4 MiB. */
   maxMessageSize?: number;
-  /** A topic that does not exist yet gets the route of this one. Default TBW102. */
+  /** A topic that does not exist yet gets the route of this one. The default is TBW102. */
   createTopicKey?: string;
   /** A topic that a send creates gets this many queues. The default is 4. */
   defaultTopicQueueNums?: number;
@@ -99,7 +106,7 @@ export interface BatchSendResult extends SendResult {
 /** A reply is a body, or a message without a topic. */
 export type Reply = Message['body'] | MessageContent;
 
-/** RocketMQ: MixAll.REPLY_MESSAGE_FLAG. */
+/** A reply has this value in its property MSG_TYPE. */
 const REPLY_TYPE = 'reply';
 
 const SOME_QUEUES = {
@@ -107,7 +114,7 @@ const SOME_QUEUES = {
   passes: (value: unknown) => Array.isArray(value) && value.length > 0,
 };
 
-/** Chooses the same queue as Java producers do for the same key. RocketMQ: SelectMessageQueueByHash. */
+/** Chooses the same queue as Java producers do for the same key. RocketMQ calls this SelectMessageQueueByHash. */
 export function selectByShardingKey(queues: readonly MessageQueue[], shardingKey: string): MessageQueue {
   checkArgument('queues', queues, SOME_QUEUES);
   checkArgument('shardingKey', shardingKey, is.text);
@@ -153,12 +160,15 @@ export class Producer extends Closable {
     };
   }
 
-  /** Whether it is started and not closed. */
+  /** Says whether it is started and not closed. */
   get isRunning(): boolean {
     return this.#state === 'running';
   }
 
-  /** Starts the producer. It connects now if `topics` were given, and otherwise at the first send. @throws GantryError CLIENT_STATE when started before */
+  /**
+   * Starts the producer. It connects now if `topics` were given, and otherwise at the first send.
+   * @throws GantryError CLIENT_STATE when started before
+   */
   async start(): Promise<void> {
     if (this.#state !== 'created') throw new GantryError('CLIENT_STATE', `the producer is ${this.#state}`);
     this.obeySignal();
@@ -170,16 +180,18 @@ export class Producer extends Closable {
     await this.client.heartbeatAll();
   }
 
-  /** Closes the producer. Sends that still run fail. May be called twice. */
+  /** Closes the producer. Sends that still run fail. It may be called twice. */
   override close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
   }
 
   /**
-   * Sends one message and waits until it is stored. A `status` other than SEND_OK means that it is not stored as safely as asked.
-   * @throws GantryError MESSAGE (not sendable), NO_ROUTE, REMOTING_CONNECT, REMOTING_TIMEOUT, REMOTING_CLOSED, CLIENT_STATE;
-   * BrokerError (code RESPONSE) when the broker refused it. After a REMOTING_TIMEOUT the message may have been stored.
+   * Sends one message and waits until it is stored. A `status` other than SEND_OK means that it is not stored as safely
+   * as asked.
+   * @throws GantryError MESSAGE (not sendable), NO_ROUTE, REMOTING_CONNECT, REMOTING_TIMEOUT, REMOTING_CLOSED,
+   * CLIENT_STATE; BrokerError (code RESPONSE) when the broker refused it. After a REMOTING_TIMEOUT the message may have
+   * been stored.
    */
   async send(message: OutgoingMessage, options: SendOptions = {}): Promise<SendResult> {
     return this.sendAs(this.checkSending(message, options));
@@ -196,9 +208,8 @@ export class Producer extends Closable {
   }
 
   /**
-   * Sends messages of one topic in one request. They go to one queue, that of their sharding key if all have the same, and get
-   * consecutive offsets.
-   * All together have at most maxMessageSize bytes.
+   * Sends messages of one topic in one request. They go to one queue, that of their sharding key if all have the same,
+   * and get consecutive offsets. All together have at most maxMessageSize bytes.
    * @throws as `send`
    */
   async sendBatch(
@@ -222,7 +233,8 @@ export class Producer extends Closable {
 
   /**
    * Sends a message and waits for the reply that its consumer sends with `reply`. `timeoutMs` covers both messages.
-   * @throws as `send`; GantryError REMOTING_TIMEOUT also when no reply came, CLIENT_STATE when the producer is closed meanwhile
+   * @throws as `send`; GantryError REMOTING_TIMEOUT also when no reply came, CLIENT_STATE when the producer is closed
+   * meanwhile
    */
   async request(message: OutgoingMessage, options: SendOptions = {}): Promise<ReceivedMessage> {
     const sending = this.checkSending(message, options);
@@ -247,7 +259,8 @@ export class Producer extends Closable {
 
   /**
    * Answers a message that was sent with `request`.
-   * @throws as `send`; GantryError MESSAGE when `request` is no request; BrokerError also when the client that asked is gone
+   * @throws as `send`; GantryError MESSAGE when `request` is no request; BrokerError also when the client that asked is
+   * gone
    */
   async reply(request: ReceivedMessage, answer: Reply, options: Omit<SendOptions, 'queue'> = {}): Promise<SendResult> {
     checkArgument('request', request, RECEIVED, undefined, 'MESSAGE');
@@ -289,7 +302,7 @@ export class Producer extends Closable {
     return response.ext['msgId'] ?? handle.msgId;
   }
 
-  /** The queues that a topic's messages go to. @throws GantryError NO_ROUTE, REMOTING_..., CLIENT_STATE */
+  /** Returns the queues that a topic's messages go to. @throws GantryError NO_ROUTE, REMOTING_..., CLIENT_STATE */
   async publishQueues(topic: string): Promise<readonly MessageQueue[]> {
     this.#checkRunning();
     checkTopic(topic);

@@ -1,4 +1,5 @@
-// Chooses a queue for an encoded message, sends it, and tries another broker after a failure. RocketMQ: DefaultMQProducerImpl.
+// Chooses a queue for an encoded message, sends it, and tries another broker after a failure. RocketMQ calls this
+// DefaultMQProducerImpl.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
@@ -13,7 +14,7 @@ import { type MessageQueue, queueText } from '../message/queues.ts';
 import { BrokerFaults } from './broker-faults.ts';
 import type { MessageTrace } from './message-trace.ts';
 
-/** After these answers another try may succeed. RocketMQ: DefaultMQProducer.retryResponseCodes. */
+/** After these answers another try may succeed. RocketMQ calls this DefaultMQProducer.retryResponseCodes. */
 const RETRY_CODES: ReadonlySet<number> = new Set([
   ResponseCode.TOPIC_NOT_EXIST,
   ResponseCode.SERVICE_NOT_AVAILABLE,
@@ -81,7 +82,8 @@ export class SendKernel {
   }
 
   /**
-   * Sends a message. With a selector it is tried again only if it never left, since anything else could break the order.
+   * Sends a message. With a selector it is tried again only if it never left, since anything else could break the
+   * order.
    * @throws GantryError NO_ROUTE, REMOTING_...; BrokerError
    */
   async send(
@@ -149,7 +151,7 @@ export class SendKernel {
   }
 
   /**
-   * The queues of a topic. For a topic that does not exist: those that it will get.
+   * Returns the queues of a topic. For a topic that does not exist: those that it will get.
    * @throws GantryError NO_ROUTE, REMOTING_...
    */
   async queues(topic: string): Promise<readonly MessageQueue[]> {
@@ -170,7 +172,10 @@ export class SendKernel {
     );
   }
 
-  /** Returns the queues to choose from. While no broker of the topic has a master, these are its earlier queues, so that a send waits for the election. */
+  /**
+   * Returns the queues to choose from. While no broker of the topic has a master, these are its earlier queues, so that
+   * a send waits for the election.
+   */
   #queuesToTry(topic: string, isKeyed: boolean): readonly MessageQueue[] | Promise<readonly MessageQueue[]> {
     const { routes } = this.#client;
     const writable = routes.publishQueues(topic);
@@ -240,7 +245,7 @@ export function readSendResult(
   };
 }
 
-/** In RocketMQ -1 means no limit. */
+/** As in RocketMQ, -1 means no limit. */
 function positive(limit = -1): number {
   return limit < 0 ? Number.POSITIVE_INFINITY : limit;
 }
@@ -271,7 +276,9 @@ function whyNoQueue(route: TopicRoute | undefined): string {
   return `the topic exists, but ${without.map(({ brokerName }) => brokerName).join(' and ')} has no master now`;
 }
 
-/** Returns a new error that also lists the earlier tries. The given one stays as it is, since many sends may share it. */
+/**
+ * Returns a new error that also lists the earlier tries. The given one stays as it is, since many sends may share it.
+ */
 function withHistory(error: unknown, failures: readonly string[], tries: number): unknown {
   if (failures.length === 0 || !(error instanceof GantryError)) return error;
   const others = failures.filter((text) => text !== error.message);

@@ -1,4 +1,5 @@
-// Sends messages that consumers see only after the sender's own transaction has succeeded. RocketMQ: TransactionMQProducer.
+// Sends messages that consumers see only after the sender's own transaction has succeeded. RocketMQ calls this
+// TransactionMQProducer.
 //
 //   send a half message -> run the local transaction -> END_TRANSACTION: commit, rollback, or not known yet
 //   If it is not known, the broker asks any producer of the group, whose `check` decides.
@@ -14,7 +15,10 @@ import type { OutgoingMessage } from '../message/outgoing.ts';
 import { queueText } from '../message/queues.ts';
 import { PRODUCER_RULES, Producer, type ProducerOptions, type SendOptions } from './producer.ts';
 
-/** Says how a local transaction ended. UNKNOW, in RocketMQ's spelling, means that it is not decided yet, so the broker asks again later. */
+/**
+ * Says how a local transaction ended. UNKNOW, in RocketMQ's spelling, means that it is not decided yet, so the broker
+ * asks again later.
+ */
 export type LocalTransactionState = 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW';
 
 /** The half message with the ids that it was stored with. */
@@ -23,10 +27,12 @@ export type HalfMessage = Message & { readonly msgId: string; readonly transacti
 /** Runs the local transaction. A rejection counts as UNKNOW. */
 export type LocalTransaction = (message: HalfMessage) => Promise<LocalTransactionState>;
 
-/** Says how a local transaction ended, perhaps one of another process or an earlier run. A rejection counts as UNKNOW. */
+/**
+ * Says how a local transaction ended, perhaps one of another process or an earlier run. A rejection counts as UNKNOW.
+ */
 export type TransactionChecker = (message: ReceivedMessage) => Promise<LocalTransactionState>;
 
-/** Settings of a TransactionProducer. */
+/** The settings of a TransactionProducer. */
 export interface TransactionProducerOptions extends ProducerOptions {
   /** Decides transactions that the broker asks about. */
   check: TransactionChecker;
@@ -128,7 +134,8 @@ export class TransactionProducer extends Producer {
     });
     const { msgId } = half;
     const transactionId = half.transactionId ?? msgId;
-    // As in RocketMQ: if the half message may be lost by a power cut, it is rolled back and the local transaction does not run.
+    // As in RocketMQ, if the half message may be lost by a power cut, it is rolled back and the local transaction does
+    // not run.
     let state: LocalTransactionState = half.status === 'SEND_OK' ? 'UNKNOW' : 'ROLLBACK_MESSAGE';
     let error: unknown;
     if (half.status === 'SEND_OK') {

@@ -1,5 +1,5 @@
 // Locks queues at their brokers for an ordered consumer. A lock expires after 60 s.
-// RocketMQ: RebalanceImpl#lock, #lockAll, #unlock, #unlockAll.
+// RocketMQ does this in RebalanceImpl.
 
 import { parseJson, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';

@@ -1,5 +1,6 @@
 // Decides which queues this member has. It asks a broker for all members of the group, computes its share
-// (allocate-averagely.ts), drops the queues that belong to others now and takes new ones. RocketMQ: RebalanceImpl.
+// (allocate-averagely.ts), drops the queues that belong to others now and takes new ones. RocketMQ calls this
+// RebalanceImpl.
 
 import { errorText } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
@@ -12,7 +13,10 @@ import { jsonField } from '../message/queue-json.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { allocateAveragely } from './allocate-averagely.ts';
 
-/** A queue that was not pulled from for this long has lost its pull loop and is taken again. RocketMQ: pull.pullMaxIdleTime. */
+/**
+ * A queue that was not pulled from for this long has lost its pull loop and is taken again. RocketMQ calls this
+ * pull.pullMaxIdleTime.
+ */
 const PULL_IDLE_MS = 120_000;
 /** A topic without a route is asked for again after this time. */
 const ROUTE_RETRY_MS = 3000;
@@ -32,7 +36,10 @@ export interface RebalanceOwner {
   initialOffset(queue: MessageQueue): Promise<number>;
   /** Locks a queue before it is taken. Returns false if another member still has it. */
   readonly lockQueue?: ((queue: MessageQueue) => Promise<boolean>) | undefined;
-  /** Saves the offset of a queue that was dropped. Returns false if it cannot be given up yet, and is called again later. */
+  /**
+   * Saves the offset of a queue that was dropped. Returns false if it cannot be given up yet, and is called again
+   * later.
+   */
   queueRemoved(taken: ProcessQueue): Promise<boolean>;
   /** Called when the queues of a topic have changed, before the first pull from new ones. */
   queuesChanged(topic: string): Promise<void>;
@@ -66,7 +73,7 @@ export class Rebalancer {
     return this.#taken.get(queueKey(queue));
   }
 
-  /** Returns false if some queue could not be taken or given up yet. Never rejects. */
+  /** Returns false if some queue could not be taken or given up yet. It never rejects. */
   async rebalance(): Promise<boolean> {
     let balanced = true;
     const topics = new Set(this.#owner.topics());
@@ -83,7 +90,9 @@ export class Rebalancer {
     return balanced && this.#unreleased.size === 0;
   }
 
-  /** Gives a queue up. It stays in the table until its offset is saved, so that it is not taken again from an older one. */
+  /**
+   * Gives a queue up. It stays in the table until its offset is saved, so that it is not taken again from an older one.
+   */
   async drop(taken: ProcessQueue): Promise<void> {
     taken.dropped = true;
     if (!(await this.#owner.queueRemoved(taken))) {
@@ -128,7 +137,7 @@ export class Rebalancer {
     return this.#apply(topic, mine);
   }
 
-  /** The queues of this member, undefined if that is not known yet. */
+  /** Returns the queues of this member, or undefined if that is not known yet. */
   async #share(topic: string, all: readonly MessageQueue[]): Promise<readonly MessageQueue[] | undefined> {
     const fixed = this.#owner.fixedQueues?.(topic);
     if (fixed !== undefined) return fixed;

@@ -1,5 +1,6 @@
-// This is the interface through which the gRPC services reach brokers. The broker of the same process is called directly, and all others over the
-// network. Both get remoting requests, so the rules for sends, pops and acknowledgements stay in the broker.
+// This is the interface through which the gRPC services reach brokers. The broker of the same process is called
+// directly, and all others over the network. Both get remoting requests, so the rules for sends, pops and
+// acknowledgements stay in the broker.
 
 import type { Socket } from 'node:net';
 import type { AccessControl } from '../../auth/index.ts';
@@ -9,7 +10,7 @@ import type { AnswerListener, LocalFields, MemoryBudget, RemotingResponse } from
 import type { ProxyConfig } from '../proxy-config.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 
-/** The queues of a topic on one broker. RocketMQ: QueueData. */
+/** The queues of a topic on one broker. RocketMQ calls this QueueData. */
 export interface TopicQueues {
   readonly brokerName: string;
   readonly readQueueNums: number;
@@ -31,13 +32,16 @@ export type Presence = 'here' | 'failing' | 'masterless';
 export interface TopicInfo {
   /** They are in the order of the brokers' names, so that all proxies give a message group the same queue. */
   readonly queues: readonly TopicQueues[];
-  /** True if the topic takes messages, but its route has no writable queue now. That happens while slaves act as masters. */
+  /**
+   * It is true if the topic takes messages, but its route has no writable queue now. That happens while slaves act as
+   * masters.
+   */
   readonly awaitsMaster: boolean;
   /** The topic's attribute message.type, such as NORMAL, FIFO or DELAY. */
   readonly messageType: string;
 }
 
-/** Holds what the proxy needs to know of a consumer group. RocketMQ: SubscriptionGroupConfig. */
+/** Holds what the proxy needs to know of a consumer group. RocketMQ calls this SubscriptionGroupConfig. */
 export interface GroupInfo {
   readonly consumeMessageOrderly: boolean;
   readonly retryMaxTimes: number;
@@ -120,16 +124,18 @@ export interface Brokers {
   readonly access: AccessControl;
   /** Bounds the memory of all connections of clients, also of those to the broker beside the proxy. */
   readonly budget: MemoryBudget;
-  /** Whether any broker is known. It answers within half a second, and never rejects. */
+  /** Returns whether any broker is known. It answers within half a second, and never rejects. */
   hasBroker(): Promise<boolean>;
-  /** Looks a topic up. Undefined if no broker has it. Rejects if that can't be told now. */
+  /** Looks a topic up. Returns undefined if no broker has it. Rejects if that can't be told now. */
   topic(name: string): Promise<TopicInfo | undefined>;
-  /** The topic as it was last looked up; undefined if it has to be looked up. */
+  /** Returns the topic as it was last looked up, or undefined if it has to be looked up. */
   knownTopic(name: string): TopicInfo | undefined;
   presenceOf(brokerName: string): Presence;
   /** During a failover, this returns the queues that the topic had before it. */
   keptQueues(topic: string): readonly Queue[] | undefined;
-  /** Returns the group, and creates it if brokers allow that. Otherwise returns undefined. `fresh` bypasses the cache. */
+  /**
+   * Returns the group, and creates it if brokers allow that. Otherwise returns undefined. `fresh` bypasses the cache.
+   */
   group(name: string, fresh?: boolean): Promise<GroupInfo | undefined>;
   /** Logs a finding, and makes it known to `gantry doctor`. */
   report(finding: StandingFinding): void;

@@ -1,5 +1,6 @@
-// Holds the connections to brokers that the proxy keeps for one of its clients. A broker tells clients apart by their connections,
-// so through these it lists the client as a member of its groups, notices when it has gone, and can ask it questions.
+// Holds the connections to brokers that the proxy keeps for one of its clients. A broker tells clients apart by their
+// connections, so through these it lists the client as a member of its groups, notices when it has gone, and can ask it
+// questions.
 
 import {
   RemotingClient,

@@ -1,5 +1,6 @@
-// Connects one gRPC client with all brokers. A master in this process is called directly. Sends, pops and acknowledgements for
-// other brokers share the proxy's connections; only the client's heartbeats have connections of their own.
+// Connects one gRPC client with all brokers. A master in this process is called directly. Sends, pops and
+// acknowledgements for other brokers share the proxy's connections; only the client's heartbeats have connections of
+// their own.
 
 import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
@@ -40,8 +41,8 @@ export class ClientLink implements BrokerLink {
   readonly #own: OwnLink | undefined;
   #connections: ClientConnections | undefined;
   /**
-   * The other brokers that the client has received from, each with one of the topics. After a restart of the proxy, some
-   * clients go on receiving for minutes before they name their subscriptions again.
+   * The other brokers that the client has received from, each with one of the topics. After a restart of the proxy,
+   * some clients go on receiving for minutes before they name their subscriptions again.
    */
   readonly #receivedFrom = new Map<string, string>();
   /** It changes when the client leaves, so that a registration under way does not bring it back. */
@@ -142,7 +143,7 @@ export class ClientLink implements BrokerLink {
     await Promise.all(heartbeats);
   }
 
-  /** The brokers that must know the client, each with one of its topics. */
+  /** Returns the brokers that must know the client, each with one of its topics. */
   async #brokersOf({ consumer, producers }: Membership): Promise<Map<string, string>> {
     const brokers = new Map(consumer?.subscriptions === undefined ? this.#receivedFrom : []);
     const names = consumer === undefined ? producers : (consumer.subscriptions ?? []).map(({ topic }) => topic);

@@ -1,4 +1,5 @@
-// Reads what the brokers of a cluster know of topics and groups from their tables. Masters are asked first, and slaves if no master answers. RocketMQ calls this ClusterMetadataService.
+// Reads what the brokers of a cluster know of topics and groups from their tables. Masters are asked first, and slaves
+// if no master answers. RocketMQ calls this ClusterMetadataService.
 
 import type { BrokerData, TopicRoute } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
@@ -39,7 +40,10 @@ export class ClusterTables {
     this.#own = own;
   }
 
-  /** Returns the settings of a topic, or undefined if the brokers of the route say that they have no such topic. @throws GantryError if none answers */
+  /**
+   * Returns the settings of a topic, or undefined if the brokers of the route say that they have no such topic.
+   * @throws GantryError if none answers
+   */
   async topic(name: string, { brokerDatas }: TopicRoute): Promise<TopicSettings | undefined> {
     const addresses = this.#addresses(brokerDatas);
     if (addresses.length === 0) return undefined;
@@ -62,7 +66,7 @@ export class ClusterTables {
     return await this.#askAny(this.#addresses(await this.brokers()), code, ext);
   }
 
-  /** The brokers of the proxy's cluster, or all brokers if the name servers know no cluster of that name. */
+  /** Returns the brokers of the proxy's cluster, or all brokers if the name servers know no cluster of that name. */
   async brokers(): Promise<Members[]> {
     const answer = await this.#cluster.client.nameServers.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, null, null);
     const info = objectIn(expectSuccess(answer));

@@ -1,8 +1,8 @@
 // Reaches the brokers that the name servers know, including Java's, through our client of the remoting protocol.
 //
-// A request goes to the master of the broker name, and to a slave while there is no master. Whether a slave serves it is
-// that slave's decision. The client watches for new masters, and the route is asked for again when a request fails, so a new
-// master is used moments after it has registered. Unlike us, RocketMQ waits for its next poll of the routes.
+// A request goes to the master of the broker name, and to a slave while there is no master. Whether a slave serves it
+// is that slave's decision. The client watches for new masters, and the route is asked for again when a request fails,
+// so a new master is used moments after it has registered. Unlike us, RocketMQ waits for its next poll of the routes.
 
 import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
@@ -80,7 +80,9 @@ export class Cluster {
     return this.hasFailed(master) ? 'failing' : 'here';
   }
 
-  /** The queues that a topic had before one of its brokers lost its master, for as long as an election may take. */
+  /**
+   * Returns the queues that a topic had before one of its brokers lost its master, for as long as an election may take.
+   */
   keptQueues(topic: string): readonly Queue[] | undefined {
     const { routes } = this.client;
     const keyed = routes.keyedQueues(topic);
@@ -91,7 +93,7 @@ export class Cluster {
     return this.client.routes.masterAddress({ topic: '', brokerName, queueId: 0 });
   }
 
-  /** Whether the last request to this address has failed, a short time ago. */
+  /** Returns whether the last request to this address has failed, a short time ago. */
   hasFailed(address: string): boolean {
     const at = this.#failedAt.get(address);
     return at !== undefined && this.#clock.monotonic() - at < AVOID_MS;
@@ -102,8 +104,8 @@ export class Cluster {
   }
 
   /**
-   * Calls `send` with the broker's address. If the request is refused there, or nothing listens, and the name servers know
-   * of another address by now, it is sent there.
+   * Calls `send` with the broker's address. If the request is refused there, or nothing listens, and the name servers
+   * know of another address by now, it is sent there.
    * @throws GantryError REMOTING_... or NO_ROUTE; ProxyError BAD_REQUEST if there never was a broker of the name
    */
   async ask<T extends RemotingResponse | undefined>(target: Target, send: (address: string) => Promise<T>): Promise<T> {
@@ -154,7 +156,9 @@ export class Cluster {
     return address === failed ? undefined : address;
   }
 
-  /** A master that is paused or cut off keeps its connections open. The request ends when another one takes its place. */
+  /**
+   * A master that is paused or cut off keeps its connections open. The request ends when another one takes its place.
+   */
   async #watched<T>({ brokerName }: Target, address: string, send: (address: string) => Promise<T>): Promise<T> {
     let stop: (() => void) | undefined;
     try {

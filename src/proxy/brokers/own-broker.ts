@@ -1,5 +1,5 @@
-// Wraps the broker that runs in the proxy's own process. Its tables are read directly, and each client gets a connection to it
-// that needs no socket, so the broker treats that client like any other.
+// Wraps the broker that runs in the proxy's own process. Its tables are read directly, and each client gets a
+// connection to it that needs no socket, so the broker treats that client like any other.
 
 import type { Broker } from '../../broker/index.ts';
 import { GantryError } from '../../common/index.ts';
@@ -68,7 +68,8 @@ export class OwnBroker {
   }
 
   /**
-   * Creates a topic as a first send over remoting would, which needs autoCreateTopicEnable. Returns whether it exists now.
+   * Creates a topic as a first send over remoting would, which needs autoCreateTopicEnable. Returns whether it exists
+   * now.
    * @throws ProxyError ILLEGAL_TOPIC if the store's disk can't hold the name
    */
   createTopic(name: string): boolean {

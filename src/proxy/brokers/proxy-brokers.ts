@@ -1,5 +1,5 @@
-// Joins all brokers that a proxy serves: those that the name servers know, and the one in its own process, if there is one.
-// Unlike RocketMQ, there is no local mode that serves only that one.
+// Joins all brokers that a proxy serves: those that the name servers know, and the one in its own process, if there is
+// one. Unlike RocketMQ, there is no local mode that serves only that one.
 
 import { AccessControl, type AuthConfig, authConfigOf, RemoteAccounts } from '../../auth/index.ts';
 import {
@@ -62,7 +62,9 @@ export class ProxyBrokers implements Brokers {
   readonly #hasCredentials: boolean;
   readonly #findingsTimer: Timer | undefined;
 
-  /** `options.namesrvAddr` may be empty only if there is a broker `own`. That one's users and permissions count then. */
+  /**
+   * `options.namesrvAddr` may be empty only if there is a broker `own`. That one's users and permissions count then.
+   */
   constructor(options: ClusterOptions, openRelay: OpenRelay, own?: OwnBroker) {
     this.#openRelay = openRelay;
     const { clock, heartbeatMs, namesrvAddr, refreshMs } = options;

@@ -1,4 +1,5 @@
-// Chooses which queue a message goes to, and which broker is asked for messages. RocketMQ: MessageQueueSelector.
+// Chooses which queue a message goes to, and which broker is asked for messages. RocketMQ calls this
+// MessageQueueSelector.
 
 import { javaStringHash, type Random } from '../../common/index.ts';
 import type { Brokers, Queue, TopicQueues } from './brokers.ts';
@@ -15,8 +16,9 @@ export function writable({ perm }: TopicQueues): boolean {
 }
 
 /**
- * A queue to send to; undefined if none can be written. A key always gets the same one as long as the queues are the same.
- * It keeps that queue during an election, because its next message would otherwise overtake those that wait there.
+ * Returns a queue to send to, or undefined if none can be written. A key always gets the same one as long as the queues
+ * are the same. It keeps that queue during an election, because its next message would otherwise overtake those that
+ * wait there.
  */
 export function queueToWrite(
   { brokers, random }: { brokers: Pick<Brokers, 'keptQueues' | 'presenceOf'>; random: Random },
@@ -53,7 +55,7 @@ function preferred(
   return good.length > 0 ? good : queues;
 }
 
-/** A broker to receive from: the one that is named, if it can be read, else another one. */
+/** Returns a broker to receive from: the one that is named, if it can be read, else another one. */
 export function brokerToRead(queues: readonly TopicQueues[], name: string, random: Random): string | undefined {
   const open = queues.filter((data) => readable(data) && data.readQueueNums > 0);
   if (open.some(({ brokerName }) => brokerName === name)) return name;

@@ -31,7 +31,7 @@ export class Remembered<T> {
     this.#ask = ask;
   }
 
-  /** The cached value, if it can be served without waiting. */
+  /** Returns the cached value, if it can be served without waiting. */
   known(name: string): T | undefined {
     const entry = this.#entries.get(name);
     if (entry?.value === undefined) return undefined;

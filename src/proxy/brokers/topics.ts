@@ -1,6 +1,6 @@
-// Finds the queues of each topic in the whole cluster. They come from the topic's route, except those of a master in this process:
-// its table is read directly, so that a change there counts at once, and it is served even when no name server answers.
-// RocketMQ: TopicRouteService.
+// Finds the queues of each topic in the whole cluster. They come from the topic's route, except those of a master in
+// this process: its table is read directly, so that a change there counts at once, and it is served even when no name
+// server answers. RocketMQ calls this TopicRouteService.
 
 import type { TopicRoute } from '../../client/index.ts';
 import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
@@ -22,7 +22,10 @@ export interface TopicsDependencies {
 
 /** A topic that exists. */
 interface Found {
-  /** The settings that another broker has reported, and their time. It is undefined if the broker of this process has the topic. */
+  /**
+   * The settings that another broker has reported, and their time. It is undefined if the broker of this process has
+   * the topic.
+   */
   remote?: { readonly settings: TopicSettings; readonly at: number };
   /** The last result, with what it was made from. A send reuses it as long as these are the same. */
   made?: {
@@ -53,7 +56,7 @@ export class Topics {
     return found && this.#infoOf(name, found);
   }
 
-  /** Looks a topic up. Undefined if no broker has it. @throws GantryError if that can't be told now */
+  /** Looks a topic up. Returns undefined if no broker has it. @throws GantryError if that can't be told now */
   async fresh(name: string): Promise<TopicInfo | undefined> {
     const found = await this.#found.fresh(name);
     return found && this.#infoOf(name, found);
@@ -75,8 +78,8 @@ export class Topics {
     });
     if (own?.topic(name) !== undefined) return {};
     if (isListed && before?.remote !== undefined && clock.monotonic() - before.remote.at < refreshMs) return before;
-    // A name server forgets a topic when its brokers are down, and when it restarts itself. So the brokers of the last known
-    // route are asked, and only their answer makes the topic a deleted one.
+    // A name server forgets a topic when its brokers are down, and when it restarts itself. So the brokers of the last
+    // known route are asked, and only their answer makes the topic a deleted one.
     const route = cluster.client.routes.get(name);
     if (route === undefined) {
       if (own?.isMaster || (await tables.brokers()).length > 0) return undefined;

@@ -1,4 +1,5 @@
-// Serves AckMessage. Each entry is one request to its broker, unless enableBatchAck is on. Gantry's broker stores the requests of a loop turn together. RocketMQ calls this AckMessageActivity.
+// Serves AckMessage. Each entry is one request to its broker, unless enableBatchAck is on. Gantry's broker stores the
+// requests of a loop turn together. RocketMQ calls this AckMessageActivity.
 
 import { type AnswerListener, ResponseCode } from '../../remoting/index.ts';
 import { ackMessage as ackHeld, ackRequest } from '../clients/held-messages.ts';

@@ -1,5 +1,5 @@
 // With enableBatchAck, the entries of one AckMessage call go to each broker in one request, and share its answer.
-// RocketMQ: ConsumerProcessor#batchAckMessage.
+// RocketMQ calls this ConsumerProcessor#batchAckMessage.
 
 import { type BatchAck, encodeBatchAcks } from '../../message/index.ts';
 import { type AnswerListener, RequestCode } from '../../remoting/index.ts';

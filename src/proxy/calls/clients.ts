@@ -1,4 +1,5 @@
-// Serves Heartbeat, Telemetry and NotifyClientTermination, which track clients and carry control commands. RocketMQ calls this ClientActivity.
+// Serves Heartbeat, Telemetry and NotifyClientTermination, which track clients and carry control commands. RocketMQ
+// calls this ClientActivity.
 
 import type { ConsumerMembership, GroupInfo } from '../brokers/brokers.ts';
 import type { ClientSession } from '../clients/client-session.ts';
@@ -25,7 +26,8 @@ const CONSUMERS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Unlike RocketMQ, we accept a client that has sent no settings, and use the heartbeat's own data. Go and Python clients send none for minutes after a restart.
+ * Unlike RocketMQ, we accept a client that has sent no settings, and use the heartbeat's own data. Go and Python
+ * clients send none for minutes after a restart.
  */
 export async function heartbeat(
   deps: ProxyDependencies,
@@ -89,8 +91,8 @@ export async function telemetry(
 const REPEAT_SETTINGS_MS = [200, 1000, 4000, 15_000];
 
 /**
- * The client for Node sends its settings when it has the route of its first topic, but waits for our answer only when it
- * has all routes. If the answer comes in between, its `startup()` never returns. So the answer is repeated.
+ * The client for Node sends its settings when it has the route of its first topic, but waits for our answer only when
+ * it has all routes. If the answer comes in between, its `startup()` never returns. So the answer is repeated.
  */
 function mayMissSettings({ publishing, subscription, userAgent }: Settings): boolean {
   const topics = publishing?.topics ?? subscription?.subscriptions ?? [];

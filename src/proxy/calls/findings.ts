@@ -9,7 +9,10 @@ const UNREADABLE_MS = 600_000;
 /** Clients choose a namespace freely. */
 const MAX_NAMESPACE_LENGTH = 128;
 
-/** As RocketMQ, the proxy ignores namespaces. Putting them into names would hide what such clients have stored so far. */
+/**
+ * As RocketMQ does, the proxy ignores namespaces. Putting them into names would hide what such clients have stored so
+ * far.
+ */
 export function reportNamespace(brokers: Brokers, namespace: string): void {
   const name = namespace.slice(0, MAX_NAMESPACE_LENGTH);
   brokers.report({

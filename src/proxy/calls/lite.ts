@@ -1,4 +1,5 @@
-// Serves SyncLiteSubscription, which sets the lite topics that a client subscribes to. RocketMQ: LiteSubscriptionService.
+// Serves SyncLiteSubscription, which sets the lite topics that a client subscribes to. RocketMQ calls this
+// LiteSubscriptionService.
 
 import { type JsonObject, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { readable } from '../brokers/queue-choice.ts';

@@ -1,4 +1,5 @@
-// Serves PullMessage and the offset calls, for clients that choose their queues. Unlike us, RocketMQ answers UNIMPLEMENTED.
+// Serves PullMessage and the offset calls, for clients that choose their queues. Unlike us, RocketMQ answers
+// UNIMPLEMENTED.
 
 import { buildSubscription } from '../../filter/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -23,7 +24,9 @@ import { reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const TIMEOUT_MS = 3_000;
-/** These are bits of RocketMQ's PullSysFlag: the broker may hold the request, and the request carries the subscription. */
+/**
+ * These are bits of RocketMQ's PullSysFlag: the broker may hold the request, and the request carries the subscription.
+ */
 const SUSPEND = 2;
 const WITH_SUBSCRIPTION = 4;
 

@@ -1,4 +1,4 @@
-// Serves RecallMessage, which cancels a delayed message before it is due. RocketMQ: RecallMessageActivity.
+// Serves RecallMessage, which cancels a delayed message before it is due. RocketMQ calls this RecallMessageActivity.
 
 import { decodeRecallHandle } from '../../message/index.ts';
 import { RequestCode } from '../../remoting/index.ts';

@@ -1,9 +1,10 @@
-// Serves ReceiveMessage with a pop. The answer is a stream: a status, the messages, and the time of delivery. RocketMQ calls this ReceiveMessageActivity.
+// Serves ReceiveMessage with a pop. The answer is a stream: a status, the messages, and the time of delivery. RocketMQ
+// calls this ReceiveMessageActivity.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../filter/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
-import { isDeadLetterTopic } from '../../protocol/index.ts';
+import { ANY_QUEUE, isDeadLetterTopic } from '../../protocol/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
 import { brokerToRead } from '../brokers/queue-choice.ts';
@@ -22,11 +23,11 @@ import type { WireWriter } from '../protocol/wire-writer.ts';
 import { beginWithStatus, endAnswer } from './answers.ts';
 import { reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
-import { ANY_QUEUE, topicOf } from './routes.ts';
+import { topicOf } from './routes.ts';
 
 /** A new group begins after the last message. RocketMQ calls this ConsumeInitMode.MAX. */
 const INIT_MAX = 1;
-/** The client is answered this long before its deadline. RocketMQ: longPollingReserveTimeInMillis. */
+/** The client is answered this long before its deadline. RocketMQ calls this longPollingReserveTimeInMillis. */
 const RESERVE_MS = 100;
 /** An answer may take this long after the broker has stopped waiting. */
 const ANSWER_MS = 10_000;
@@ -208,7 +209,7 @@ function subscriptionOf(topic: string, filter: FilterExpression | null): Subscri
   }
 }
 
-/** Returns the status for a response without messages; undefined if it has some. @throws ProxyError */
+/** Returns the status for a response without messages, or undefined if it has some. @throws ProxyError */
 function nothingIn(response: RemotingResponse): Status | undefined {
   switch (response.code) {
     case ResponseCode.SUCCESS:
@@ -226,9 +227,9 @@ function nothingIn(response: RemotingResponse): Status | undefined {
 }
 
 /**
- * Rechecks the tag, since brokers filter by a hash that tags can share. A message that has failed too often, or whose body
- * can't be decoded, becomes a dead letter. One that is a dead letter already is not copied again: it comes back until it is
- * acknowledged, or is passed over if it can't be decoded.
+ * Rechecks the tag, since brokers filter by a hash that tags can share. A message that has failed too often, or whose
+ * body can't be decoded, becomes a dead letter. One that is a dead letter already is not copied again: it comes back
+ * until it is acknowledged, or is passed over if it can't be decoded.
  */
 function isWanted(deps: ProxyDependencies, caller: Caller, popped: PoppedMessage, asked: ReceiveArguments): boolean {
   const { message } = popped;

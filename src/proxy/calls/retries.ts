@@ -1,4 +1,5 @@
-// Serves ChangeInvisibleDuration and ForwardMessageToDeadLetterQueue. RocketMQ calls these ChangeInvisibleDurationActivity and ForwardMessageToDLQActivity.
+// Serves ChangeInvisibleDuration and ForwardMessageToDeadLetterQueue. RocketMQ calls these
+// ChangeInvisibleDurationActivity and ForwardMessageToDLQActivity.
 
 import type { Taken } from '../clients/auto-renewal.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
@@ -40,7 +41,9 @@ export async function changeInvisibleDuration(
   return { status: OK, receiptHandle };
 }
 
-/** Unlike RocketMQ, the proxy keeps the group's policy itself, because the Node client returns a failed message at once. */
+/**
+ * Unlike RocketMQ, the proxy keeps the group's policy itself, because the Node client returns a failed message at once.
+ */
 async function minPauseMs(deps: ProxyDependencies, group: string, failures: number, suspend: boolean): Promise<number> {
   // A suspended message has not failed.
   if (suspend) return MIN_RETRY_MS;

@@ -1,5 +1,6 @@
-// QueryRoute and QueryAssignment tell a client a topic's queues and their endpoints. RocketMQ: RouteActivity.
+// QueryRoute and QueryAssignment tell a client a topic's queues and their endpoints. RocketMQ calls this RouteActivity.
 
+import { ANY_QUEUE } from '../../protocol/index.ts';
 import { splitAddress } from '../../remoting/index.ts';
 import type { TopicInfo, TopicQueues } from '../brokers/brokers.ts';
 import { readable, WRITE, writable } from '../brokers/queue-choice.ts';
@@ -18,10 +19,7 @@ import type {
 } from '../protocol/types.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
-/** As in RocketMQ, this id stands for any queue of a broker. */
-export const ANY_QUEUE = -1;
-
-/** The topic from the cache, if it is there. @throws as `lookUpTopic` */
+/** Returns the topic from the cache, if it is there. @throws as `lookUpTopic` */
 export async function topicOf(deps: ProxyDependencies, name: string): Promise<TopicInfo> {
   return deps.brokers.knownTopic(name) ?? (await lookUpTopic(deps, name));
 }
@@ -42,14 +40,16 @@ export async function queryRoute(
   const { awaitsMaster, messageType, queues } = await lookUpTopic(deps, topicName(request.topic));
   const endpoints = endpointsFor(request.endpoints, caller);
   const acceptMessageTypes = acceptedTypes(messageType);
-  // A producer that got no writable queue would not send until its next poll of the route, long after the master is back.
+  // A producer that got no writable queue would not send until its next poll of the route, long after the master is
+  // back.
   const shown = awaitsMaster ? queues.map((data) => ({ ...data, perm: data.perm | WRITE })) : queues;
   const messageQueues = shown.flatMap((data) => queuesOf(data, request.topic!, endpoints, acceptMessageTypes));
   return { status: OK, messageQueues };
 }
 
 /**
- * Returns the queues of one broker. Unlike RocketMQ, we list no slaves and don't put read-only queues first, because the Node client uses only queues with number 0 and would send to them.
+ * Returns the queues of one broker. Unlike RocketMQ, we list no slaves and don't put read-only queues first, because
+ * the Node client uses only queues with number 0 and would send to them.
  */
 function queuesOf(
   data: TopicQueues,
@@ -92,7 +92,8 @@ export async function queryAssignment(
 }
 
 /**
- * Returns the endpoints that the client connected to. Unlike RocketMQ, we don't substitute our own port, which would be wrong behind a mapped port.
+ * Returns the endpoints that the client connected to. Unlike RocketMQ, we don't substitute our own port, which would be
+ * wrong behind a mapped port.
  */
 function endpointsFor(asked: Endpoints | null, { call }: Caller): Endpoints {
   if (asked !== null && asked.addresses.length > 0) return asked;

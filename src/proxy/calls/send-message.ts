@@ -1,4 +1,4 @@
-// Serves SendMessage, for all types of messages. RocketMQ: SendMessageActivity, ProducerProcessor.
+// Serves SendMessage, for all types of messages. In RocketMQ, see SendMessageActivity and ProducerProcessor.
 
 import { decodeOffsetMessageId, type MessageTypeName } from '../../message/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryOrDeadLetterTopic } from '../../protocol/index.ts';

@@ -1,4 +1,5 @@
-// Serves EndTransaction, with which a producer commits its half message or rolls it back. RocketMQ: EndTransactionActivity, TransactionProcessor.
+// Serves EndTransaction, with which a producer commits its half message or rolls it back. In RocketMQ, see
+// EndTransactionActivity and TransactionProcessor.
 
 import { SysFlag } from '../../message/index.ts';
 import { RequestCode } from '../../remoting/index.ts';

@@ -41,7 +41,7 @@ test('a message stays out of sight while its client works on it, and is given ba
     asked.map(({ code, ext }) => [code, ext['invisibleTime']]),
     [[RequestCode.CHANGE_MESSAGE_INVISIBLETIME, MINUTE]],
   );
-  // A renewal reaches one invisible time beyond the last sign of life, however long the client has worked.
+  // A renewal reaches one invisible time beyond the client's last call, however long the client has worked.
   Object.assign(session, { silentMs: 8000 });
   await advance(MINUTE);
   assert.equal(asked.at(-1)!.ext['invisibleTime'], MINUTE - 8000);

@@ -1,5 +1,5 @@
 // Forwards requests from brokers to a gRPC client's telemetry stream: check a transaction, print a stack trace, consume
-// one message, unsubscribe from a lite topic. RocketMQ: ProxyChannel, GrpcClientChannel.
+// one message, unsubscribe from a lite topic. In RocketMQ, see ProxyChannel and GrpcClientChannel.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
@@ -110,7 +110,8 @@ export class BrokerQuestions {
   }
 
   /**
-   * Sends a command and returns the reply, or a PROXY_TIMEOUT status if none comes in time. Undefined without a stream.
+   * Sends a command and returns the reply, or a PROXY_TIMEOUT status if none comes in time. Returns undefined without a
+   * stream.
    */
   #put(question: (nonce: string) => TelemetryCommand): Promise<TelemetryCommand | undefined> {
     const { command } = this.#client;

@@ -1,5 +1,5 @@
-// Holds the state of one client, kept by client id. A connection can carry several clients, and a client can have several
-// connections. It may also keep working for minutes without a telemetry stream.
+// Holds the state of one client, kept by client id. A connection can carry several clients, and a client can have
+// several connections. It may also keep working for minutes without a telemetry stream.
 
 import type { Clock } from '../../common/index.ts';
 import type { BrokerLink, Brokers, Membership } from '../brokers/brokers.ts';
@@ -17,7 +17,7 @@ export class ClientSession implements AskedClient {
   readonly language: string;
   readonly link: BrokerLink;
   readonly questions: BrokerQuestions;
-  /** The client's latest settings; undefined if it has sent none since the proxy started. */
+  /** The client's latest settings, or undefined if it has sent none since the proxy started. */
   settings: Settings | undefined;
   /** Sends a command to the client, while it has a stream for them. */
   command: ((command: TelemetryCommand) => void) | undefined;
@@ -55,7 +55,7 @@ export class ClientSession implements AskedClient {
     return this.#clock.monotonic() - this.#heardAt;
   }
 
-  /** Whether the client has no telemetry stream, and the connection of its last call has closed. */
+  /** Says whether the client has no telemetry stream, and the connection of its last call has closed. */
   get isCutOff(): boolean {
     return this.command === undefined && this.lastCall?.isConnected === false;
   }

@@ -1,4 +1,5 @@
-// Holds all clients by id. A client is forgotten after `channelExpiredTimeout` of silence. RocketMQ: GrpcChannelManager.
+// Holds all clients by id. A client is forgotten after `channelExpiredTimeout` of silence. RocketMQ calls this
+// GrpcChannelManager.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
@@ -36,7 +37,10 @@ export class ClientSessions {
     this.#sweeper = clock.every(SWEEP_MS, () => this.#sweep());
   }
 
-  /** The client's session, which begins with its first call. @throws ProxyError CLIENT_ID_REQUIRED, TOO_MANY_REQUESTS */
+  /**
+   * Returns the client's session, which begins with its first call.
+   * @throws ProxyError CLIENT_ID_REQUIRED, TOO_MANY_REQUESTS
+   */
   of(call: GrpcCall): ClientSession {
     const clientId = clientIdOf(call);
     let session = this.#sessions.get(clientId);

@@ -1,5 +1,5 @@
-// Builds the settings that are sent to a client: its own, overridden by those of the proxy and its group. Some clients fail to start or
-// crash if a field is missing. RocketMQ: GrpcClientSettingsManager.
+// Builds the settings that are sent to a client: its own, overridden by those of the proxy and its group. Some clients
+// fail to start or crash if a field is missing. RocketMQ calls this GrpcClientSettingsManager.
 
 import type { GroupInfo } from '../brokers/brokers.ts';
 import { timeOf } from '../messages/times.ts';

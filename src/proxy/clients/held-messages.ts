@@ -1,4 +1,5 @@
-// Acknowledges a held message, changes its invisible time, or makes it a dead letter. Each is one request to the broker that the receipt handle names. RocketMQ does this in ConsumerProcessor and ProducerProcessor.
+// Acknowledges a held message, changes its invisible time, or makes it a dead letter. Each is one request to the broker
+// that the receipt handle names. RocketMQ does this in ConsumerProcessor and ProducerProcessor.
 
 import type { Clock } from '../../common/index.ts';
 import { realTopicOf } from '../../message/index.ts';

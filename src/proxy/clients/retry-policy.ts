@@ -1,4 +1,5 @@
-// Says how often a failed message of a push consumer is tried again, and after what pauses. RocketMQ: GroupRetryPolicy.
+// Says how often a failed message of a push consumer is tried again, and after what pauses. RocketMQ calls this
+// GroupRetryPolicy.
 
 import type { GroupInfo } from '../brokers/brokers.ts';
 import { timeOf } from '../messages/times.ts';
@@ -23,7 +24,10 @@ export function maxAttempts({ retryMaxTimes }: GroupInfo): number {
   return retryMaxTimes + 1;
 }
 
-/** The pause after a failure, if the message has failed `failures` times before. The Java client chooses the same one. */
+/**
+ * Returns the pause after a failure, if the message has failed `failures` times before. The Java client chooses the
+ * same one.
+ */
 export function retryDelayMs(group: GroupInfo, failures: number): number {
   const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;
   if (type === 'EXPONENTIAL') return pauseOf(exponential, failures);
@@ -32,8 +36,8 @@ export function retryDelayMs(group: GroupInfo, failures: number): number {
 }
 
 /**
- * The policy as it is sent to a client. The proxy keeps the pauses of most messages itself, but an ordered message is
- * tried again inside the client. The client for Node can do that only with an exponential policy.
+ * Returns the policy as it is sent to a client. The proxy keeps the pauses of most messages itself, but an ordered
+ * message is tried again inside the client. The client for Node can do that only with an exponential policy.
  */
 export function retryPolicyFor({ userAgent }: Settings, group: GroupInfo): RetryPolicy {
   const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;
@@ -54,7 +58,10 @@ function pauseOf({ initial, max, multiplier }: Exponential, failures: number): n
   return Math.min(max, initial * multiplier ** Math.min(failures, MAX_FITTED_PAUSES));
 }
 
-/** An exponential policy that begins with the group's first step, and whose pauses add up to the same time as the steps. */
+/**
+ * Returns an exponential policy that begins with the group's first step, and whose pauses add up to the same time as
+ * the steps.
+ */
 function fitted(group: GroupInfo): Exponential {
   const length = Math.min(Math.max(1, group.retryMaxTimes), MAX_FITTED_PAUSES);
   const pauses = Array.from({ length }, (_, failures) => retryDelayMs(group, failures));

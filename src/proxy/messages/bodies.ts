@@ -4,7 +4,7 @@ import { decompressBody } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { type StoredMessage, SysFlag } from '../../message/index.ts';
 
-/** Whether the body is one that a gRPC client sent compressed. */
+/** Returns whether the body is one that a gRPC client sent compressed. */
 export function isGzipped({ body, sysFlag }: StoredMessage): boolean {
   return (sysFlag & SysFlag.COMPRESSED) !== 0 && body[0] === 0x1f && body[1] === 0x8b;
 }

@@ -1,8 +1,8 @@
-// Chooses delay levels, for brokers without a timer (useDelayLevel). RocketMQ: ProxyConfig#computeDelayLevel.
+// Chooses delay levels, for brokers without a timer (useDelayLevel). RocketMQ calls this ProxyConfig#computeDelayLevel.
 
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** The first level that is longer than `delayMs`, else the longest; `levels` is a text such as `1s 5s 2h`. */
+/** Returns the first level that is longer than `delayMs`, else the longest; `levels` is a text such as `1s 5s 2h`. */
 export function delayLevelOf(levels: string, delayMs: number): number {
   const times = levels
     .split(' ')

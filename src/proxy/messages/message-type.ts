@@ -11,7 +11,7 @@ export function expectType(topicType: string, actual: MessageTypeName): void {
   throw new ProxyError(Code.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, text);
 }
 
-/** What a topic of this type takes. */
+/** Returns the types of messages that a topic of this type takes. */
 export function acceptedTypes(topicType: string): readonly number[] {
   if (topicType === 'MIXED') return [MessageType.NORMAL, MessageType.FIFO, MessageType.DELAY, MessageType.TRANSACTION];
   return [MessageType[topicType as MessageTypeName] ?? 0];

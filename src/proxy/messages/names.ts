@@ -1,4 +1,4 @@
-// Checks which topics and groups clients of the proxy may name. RocketMQ: GrpcValidator, Validators.
+// Checks which topics and groups clients of the proxy may name. In RocketMQ, see GrpcValidator and Validators.
 
 import { isSystemGroup, isSystemTopic, LEGAL_NAME, MAX_GROUP_LENGTH, MAX_TOPIC_LENGTH } from '../../protocol/index.ts';
 import { Code } from '../protocol/codes.ts';
@@ -12,7 +12,8 @@ let lastTopic: string | undefined;
 let lastGroup: string | undefined;
 
 /**
- * Validates a topic and returns its name. The namespace is ignored, as in RocketMQ. @throws ProxyError ILLEGAL_TOPIC
+ * Validates a topic and returns its name. The namespace is ignored, as in RocketMQ.
+ * @throws ProxyError ILLEGAL_TOPIC
  */
 export function topicName(topic: Resource | null | undefined): string {
   const name = topic?.name ?? '';

@@ -1,4 +1,5 @@
-// Reads the messages of a pop's answer and builds their receipt handles. RocketMQ: MQClientAPIImpl#processPopResponse.
+// Reads the messages of a pop's answer and builds their receipt handles. RocketMQ calls this
+// MQClientAPIImpl#processPopResponse.
 
 import { parseNumberInfo, parseReceiptHandle, retryFlagOf } from '../../message/index.ts';
 import { isDeadLetterTopic } from '../../protocol/index.ts';
@@ -77,7 +78,10 @@ function countDeliveries(message: StoredRecord, counts: Counts): void {
   if (count > 0) message.reconsumeTimes = count;
 }
 
-/** Works like `poppedMessages`, for a lite pop. A handle names the message's place in its lite topic, not in the parent's queue. */
+/**
+ * Works like `poppedMessages`, for a lite pop. A handle names the message's place in its lite topic, not in the
+ * parent's queue.
+ */
 export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
   const counts = (ext['orderCountInfo'] ?? '').split(';');
   const common = { ...timesOf(ext), startOffset: 0, brokerName, queueId: 0 };

@@ -1,5 +1,5 @@
 // The receipt handle of a gRPC client is the remoting handle plus the message's physical offset. The offset is needed
-// to make it a dead letter. Any proxy accepts the handle, Java's too. RocketMQ: ReceiptHandle.
+// to make it a dead letter. Any proxy accepts the handle, Java's too. RocketMQ calls this ReceiptHandle.
 //
 //   startOffset popTime invisibleTime reviveQueueId retryFlag brokerName queueId queueOffset [commitLogOffset]
 
@@ -59,7 +59,7 @@ export class QueueHandles {
   }
 }
 
-/** The value of 1 to 15 digits; -1 for anything else. */
+/** Returns the value of 1 to 15 digits, or -1 for anything else. */
 function digitsIn(text: string, start: number, end: number): number {
   if (end <= start || end - start > 15) return -1;
   let value = 0;
@@ -75,7 +75,8 @@ function digitsIn(text: string, start: number, end: number): number {
 let lastRead: QueueHandles | undefined;
 
 /**
- * Parses a handle. Unlike RocketMQ, we don't answer an invalid one with INTERNAL_SERVER_ERROR, which its Java client retries for ever.
+ * Parses a handle. Unlike RocketMQ, we don't answer an invalid one with INTERNAL_SERVER_ERROR, which its Java client
+ * retries for ever.
  * @throws ProxyError INVALID_RECEIPT_HANDLE
  */
 export function readHandle(text: string): ProxyHandle {

@@ -1,5 +1,5 @@
 // Converts a stored message to the one that a client receives. Field numbers are those of protocol/definition.ts.
-// RocketMQ: GrpcConverter.
+// RocketMQ calls this GrpcConverter.
 
 import { hash } from 'node:crypto';
 import { indexOfByte } from '../../common/index.ts';
@@ -22,8 +22,8 @@ export class MessageWriter {
   readonly #topic: Text;
 
   /**
-   * `topic` is the topic to show. For a retried message, it is the original topic. Unlike RocketMQ, a name with `%` is not
-   * split into namespace and name, because clients would acknowledge the message in the topic of the second part.
+   * `topic` is the topic to show. For a retried message, it is the original topic. Unlike RocketMQ, a name with `%` is
+   * not split into namespace and name, because clients would acknowledge the message in the topic of the second part.
    */
   constructor(out: WireWriter, topic: string) {
     this.#out = out;
@@ -54,7 +54,7 @@ export class MessageWriter {
   }
 }
 
-/** The message as an object, for the commands of the telemetry stream. */
+/** Returns the message as an object, for the commands of the telemetry stream. */
 export function toProtocolMessage(stored: StoredMessage, topic: string): Message {
   const out = new WireWriter();
   new MessageWriter(out, topic).fields(StoredRecord.of(stored));

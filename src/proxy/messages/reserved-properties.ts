@@ -1,4 +1,4 @@
-// Lists the system properties, which users can neither set nor see. RocketMQ: MessageConst.STRING_HASH_SET.
+// Lists the system properties, which users can neither set nor see. RocketMQ calls this MessageConst.STRING_HASH_SET.
 
 export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
   `TRACE_ON MSG_REGION KEYS TAGS WAIT DELAY RETRY_TOPIC REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET MAX_OFFSET BUYER_ID

@@ -85,7 +85,10 @@ export class StoredRecord {
     this.reconsumeTimes = numbers.reconsumeTimes;
   }
 
-  /** Reads a record where it lies. Returns undefined if it must be decoded first: it is packed, has no id, or has properties that are not UTF-8. */
+  /**
+   * Reads a record where it lies. Returns undefined if it must be decoded first: it is packed, has no id, or has
+   * properties that are not UTF-8.
+   */
   static inPlace(bytes: Buffer, words: DataView, view: RecordView): StoredRecord | undefined {
     if ((view.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) !== 0) return undefined;
     const record = new StoredRecord(view);
@@ -152,7 +155,9 @@ export class StoredRecord {
   }
 }
 
-/** Reads consecutive records up to the first invalid one. With `unpack`, a batch's record gives one for each message. */
+/**
+ * Reads consecutive records up to the first invalid one. With `unpack`, a batch's record gives one for each message.
+ */
 export function storedRecords(body: Uint8Array, unpack: boolean): StoredRecord[] {
   const bytes = bufferOf(body);
   const words = viewOf(bytes);

@@ -1,7 +1,9 @@
 // The transaction id contains the half message's position. So any proxy can end the transaction, without keeping state.
 // Unlike us, RocketMQ uses the UNIQ_KEY, and its proxy forgets the position after 30 s.
 //
-//   base64url of   brokerName commitLogOffset queueOffset UNIQ_KEY      one space between; the broker's name may hold some
+// The id is this text in base64url. One space separates the words, but the broker's name may hold spaces too.
+//
+//   brokerName commitLogOffset queueOffset UNIQ_KEY
 
 export interface TransactionId {
   readonly brokerName: string;

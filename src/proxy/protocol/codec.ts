@@ -5,7 +5,7 @@ import { bufferOf } from '../../common/index.ts';
 import { PACKAGE } from './definition.ts';
 import { SCHEMA } from './schema.ts';
 
-/** One kind of message. */
+/** Encodes and decodes one kind of message. */
 export interface Codec<T> {
   /** @throws if the bytes are not a valid message of this type. */
   decode(bytes: Uint8Array): T;
@@ -23,7 +23,7 @@ class NumberReader extends protobuf.BufferReader {
   }
 }
 
-/** The codec of a message by its name in the definition. */
+/** Returns the codec of a message by its name in the definition. */
 export function codecOf<T>(name: string, packageName: string = PACKAGE): Codec<T> {
   const type = SCHEMA.lookupType(`${packageName}.${name}`);
   // A new writer would grow its buffer several times for each message.

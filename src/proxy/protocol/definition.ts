@@ -1,5 +1,5 @@
-// This is the protobuf definition of apache.rocketmq.v2.MessagingService. It is parsed when the first client connects, and
-// tools such as grpcurl get it by reflection. `types.ts` has the matching TypeScript types.
+// This is the protobuf definition of apache.rocketmq.v2.MessagingService. It is parsed when the first client connects,
+// and tools such as grpcurl get it by reflection. `types.ts` has the matching TypeScript types.
 
 import { Code } from './codes.ts';
 

@@ -1,4 +1,5 @@
-// Defines the errors of calls. The client gets them as a code and a text in the response. RocketMQ: ResponseBuilder.
+// Defines the errors of calls. The client gets them as a code and a text in the response. RocketMQ calls this
+// ResponseBuilder.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
@@ -45,7 +46,7 @@ export function expectSuccess(response: RemotingResponse): RemotingResponse {
   return response;
 }
 
-/** Whether the error is the proxy's own fault, and should be logged. */
+/** Returns whether the error is the proxy's own fault, and should be logged. */
 export function isUnexpected(error: unknown): boolean {
   return !(error instanceof ProxyError) && !(error instanceof GantryError);
 }

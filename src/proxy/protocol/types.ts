@@ -1,5 +1,5 @@
-// Defines the protocol's messages as objects. After decoding, absent numbers, strings and lists are 0, '' and []. Absent
-// messages and optional fields are null. For encoding, fields may be left out.
+// Defines the protocol's messages as objects. After decoding, absent numbers, strings and lists are 0, '' and [].
+// Absent messages and optional fields are null. For encoding, fields may be left out.
 
 export interface Timestamp {
   seconds: number;

@@ -1,6 +1,8 @@
 // Writes bytes, and protobuf fields, into a buffer that is used again and again. wire-reader.ts explains the encoding.
 //
-// A nested message has its length in front, but that length is known only after its content is written. Instead of measuring first, `begin` leaves one byte for it, which is enough up to 127 bytes. For longer content, `end` moves the content up to make room:
+// A nested message has its length in front, but that length is known only after its content is written. Instead of
+// measuring first, `begin` leaves one byte for it, which is enough up to 127 bytes. For longer content, `end` moves the
+// content up to make room:
 //
 //   begin           tag  __
 //   content         tag  __  content…

@@ -1,9 +1,9 @@
-// Serves clients of the remoting protocol, which use the proxy as their name server and then send everything through it.
-// Requests are passed on to the broker that they name. Each client gets its own connections to the brokers, so that they
-// can track it and call it back. Unlike us, RocketMQ's proxy tracks these clients itself.
+// Serves clients of the remoting protocol, which use the proxy as their name server and then send everything through
+// it. Requests are passed on to the broker that they name. Each client gets its own connections to the brokers, so that
+// they can track it and call it back. Unlike us, RocketMQ's proxy tracks these clients itself.
 //
-// If there is a broker in this process, its server takes the client's connection, and serves it as on its own port. Only
-// the requests that concern other brokers are diverted to here.
+// If there is a broker in this process, its server takes the client's connection, and serves it as on its own port.
+// Only the requests that concern other brokers are diverted to here.
 
 import type { Socket } from 'node:net';
 import { RemotingGuard } from '../../auth/index.ts';
@@ -32,7 +32,7 @@ import { noRouteText, proxyAddress, routeThrough } from './routes.ts';
 
 interface Client {
   readonly channel: Channel;
-  /** Its latest heartbeat. */
+  /** The client's latest heartbeat, which is sent first on each new connection to a broker. */
   heartbeat?: KeptRequest | undefined;
   connections?: ClientConnections;
 }
@@ -166,7 +166,9 @@ export class RemotingRelay {
     return await this.#ask(client, request, brokerName, topic, timeoutMs);
   }
 
-  /** A broker in this process checks no types on its own port, so its proxy checks none for the other brokers either. */
+  /**
+   * A broker in this process checks no types on its own port, so its proxy checks none for the other brokers either.
+   */
   async #checkType(topic: string, propertiesText: string): Promise<void> {
     const { config, own, topics } = this.#deps;
     if (own !== undefined || !config.enableTopicMessageTypeCheck || isRetryOrDeadLetterTopic(topic)) return;
@@ -218,8 +220,8 @@ export class RemotingRelay {
   }
 
   /**
-   * Only the brokers of a group's topics know all of its members, including those behind other proxies, so they come first.
-   * A client that is no member, such as mqadmin, finds the brokers by the group's retry topic.
+   * Only the brokers of a group's topics know all of its members, including those behind other proxies, so they come
+   * first. A client that is no member, such as mqadmin, finds the brokers by the group's retry topic.
    */
   async #brokersOfGroup({ heartbeat }: Client, group: string): Promise<string[]> {
     const { cluster, topics } = this.#deps;
@@ -238,7 +240,10 @@ export class RemotingRelay {
     return await link.ask(request).finally(() => link.close());
   }
 
-  /** Passes a request on to all other brokers, and never rejects. A broker that is slow to answer does not make the client's request time out. */
+  /**
+   * Passes a request on to all other brokers, and never rejects. A broker that is slow to answer does not make the
+   * client's request time out.
+   */
   async #tellAll(client: Client, request: KeptRequest): Answer {
     const { clock, logger } = this.#deps;
     let refusal: RemotingResponse | undefined;
@@ -266,7 +271,7 @@ export class RemotingRelay {
   }
 }
 
-/** The topics that a group subscribes to in a heartbeat, without its retry topic. */
+/** Returns the topics that a group subscribes to in a heartbeat, without its retry topic. */
 function topicsIn(heartbeat: Uint8Array, group: string): string[] {
   const { consumerDataSet } = parseJson(heartbeat) as {
     consumerDataSet?: Array<{ groupName?: string; subscriptionDataSet?: Array<{ topic?: string }> }>;

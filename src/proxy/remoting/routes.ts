@@ -1,4 +1,5 @@
-// Builds routes for remoting clients, with the proxy's address in place of each broker's. RocketMQ: GetTopicRouteActivity.
+// Builds routes for remoting clients, with the proxy's address in place of each broker's. RocketMQ calls this
+// GetTopicRouteActivity.
 
 import {
   addressText,
@@ -14,7 +15,7 @@ import { expectSuccess } from '../protocol/proxy-error.ts';
 
 const FAQ = 'See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.';
 
-/** The address to advertise: `host`, or if that is empty, the address that the client connected to. */
+/** Returns the address to advertise: `host`, or if that is empty, the address that the client connected to. */
 export function proxyAddress(channel: Channel, host: string): string {
   const came = splitAddress(channel.localAddress);
   return addressText(host === '' ? came.host : host, came.port);
@@ -25,7 +26,7 @@ export function noRouteText(topic: string): string {
   return `No topic route info in name server for the topic: ${topic}\n${FAQ}`;
 }
 
-/** A TopicRouteData in which every broker has the proxy's address. */
+/** Returns a TopicRouteData in which every broker has the proxy's address. */
 export async function routeThrough(
   { cluster, own }: Pick<LinkDependencies, 'cluster' | 'own'>,
   topic: string,
@@ -34,8 +35,8 @@ export async function routeThrough(
 ): Promise<object> {
   const listed = cluster?.client.routes.get(topic);
   const hasMaster = (name: string): boolean => own?.isMasterOf(name) || cluster?.masterOf(name) !== undefined;
-  // Producers avoid a broker name that shows only a slave. If all did, they would stop sending until their next poll of the
-  // route, long after the election.
+  // Producers avoid a broker name that shows only a slave. If all did, they would stop sending until their next poll of
+  // the route, long after the election.
   const isAnyLed = queues.some(({ brokerName }) => hasMaster(brokerName));
   const brokerDatas = queues.map(({ brokerName }) => ({
     brokerAddrs: { [isAnyLed && !hasMaster(brokerName) ? 1 : 0]: address },
@@ -47,7 +48,8 @@ export async function routeThrough(
   }));
   const route = { brokerDatas, filterServerTable: {}, orderTopicConf: listed?.orderTopicConf, queueDatas: queues };
   if (cluster === undefined || !listed?.logicQueues.length) return route;
-  // The client keeps the mapping of a static topic only in a form of its own, so that is passed on from the name server.
+  // The client keeps the mapping of a static topic only in a form of its own, so that is passed on from the name
+  // server.
   const ext = { topic, acceptStandardJsonOnly: true };
   const { body } = expectSuccess(
     await cluster.client.nameServers.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, ext, null),

@@ -14,9 +14,13 @@ export interface WatchOptions {
 
 /** `check` is called at this interval. */
 export const SWEEP_MS = 30_000;
-/** A connection without calls waits at most this long for its client to wake up. RocketMQ's own ping comes that late. */
+/**
+ * A connection without calls waits at most this long for its client to wake up. RocketMQ's own ping comes that late.
+ */
 const MAX_STANDSTILL_MS = 2 * 3_600_000;
-/** For this many checks, a peer may hold scarce memory without progress, or keep open a connection that we have ended. */
+/**
+ * For this many checks, a peer may hold scarce memory without progress, or keep open a connection that we have ended.
+ */
 const MAX_STALLED_CHECKS = 2;
 
 export class ConnectionWatch {
@@ -53,7 +57,7 @@ export class ConnectionWatch {
     return scarce > 0 ? `it held ${scarce} bytes for ${seconds} s without progress, while memory was short` : undefined;
   }
 
-  /** The bytes that the connection adds to sums which are over their limit. */
+  /** Returns the bytes that the connection adds to sums which are over their limit. */
   #scarceBytes(): number {
     const { unfinished, unsent } = this.#options.budget;
     const { unsentBytes, windows } = this.#connection;

@@ -16,9 +16,9 @@ export interface GrpcPeer {
 
 /** A call reaches its connection through this interface. */
 export interface CallOutput {
-  /** Whether the client has left so much unread that it should be given no more for now. */
+  /** Says whether the client has left so much unread that it should be given no more for now. */
   readonly isBackedUp: boolean;
-  /** False once the connection has closed. */
+  /** It is false once the connection has closed. */
   readonly isConnected: boolean;
   /** Closes the connection at once, without a GOAWAY. */
   destroy(): void;
@@ -64,13 +64,16 @@ export class GrpcCall {
   // The connection keeps its state for this call in the following fields.
   /** The flow-control window: bytes that may be sent before the client's next window update. */
   window: number;
-  /** Bytes that the client may send before our next window update. */
+  /** The number of bytes that the client may send before our next window update. */
   credit: number = CALL_WINDOW;
-  /** Bytes of DATA frames so far, without padding. They must add up to content-length, if the request has one. */
+  /**
+   * The number of bytes of DATA frames so far, without padding. They must add up to content-length, if the request has
+   * one.
+   */
   received = 0;
   /** The claim on the memory budget for its last long message. */
   claim: Claim | undefined;
-  /** Bytes that are set aside for its unfinished message without a granted claim. */
+  /** The number of bytes that are set aside for its unfinished message without a granted claim. */
   unclaimed = 0;
   hasHeaders = false;
   inputEnded = false;
@@ -96,7 +99,7 @@ export class GrpcCall {
     this.#output = output;
   }
 
-  /** Monotonic time at which the client stops waiting; Infinity if it does not say. */
+  /** The monotonic time at which the client stops waiting, or Infinity if it does not say. */
   get deadline(): number {
     return this.#beganAt + timeoutMs(this.headers['grpc-timeout']);
   }
@@ -111,17 +114,17 @@ export class GrpcCall {
     return this.#reader?.expected ?? 0;
   }
 
-  /** Whether somebody waits for an answer. */
+  /** Says whether somebody waits for an answer. */
   get isOpen(): boolean {
     return this.#open;
   }
 
-  /** Whether the connection that the call came by is still there, even if the call has ended. */
+  /** Says whether the connection that the call came by is still there, even if the call has ended. */
   get isConnected(): boolean {
     return this.#output.isConnected;
   }
 
-  /** Whether the client has left so much unread that it should be given no more for now. */
+  /** Says whether the client has left so much unread that it should be given no more for now. */
   get isBackedUp(): boolean {
     return this.#output.isBackedUp;
   }

@@ -1,17 +1,22 @@
-// Keeps the streams of one HTTP/2 connection (RFC 9113), with only what gRPC needs. We don't use node:http2, or grpc-js on top of it: with it a send cost 64 µs of CPU.
+// Keeps the streams of one HTTP/2 connection (RFC 9113), with only what gRPC needs. We don't use node:http2, or grpc-js
+// on top of it: with it a send cost 64 µs of CPU.
 //
 // Each call is one stream. A usual call, such as a send, takes this way:
 //
 //   socket ─► Http2Input ─┬─ HEADERS ─► HeaderDecoder ─► onHeaders: creates a GrpcCall, and finds its handler
 //                         └─ DATA ─────────────────────► onData: gives the message to the call's reader
-//                                                           │
-//   socket ◄─ Http2Output ◄─ HEADERS, DATA, HEADERS ◄─ send ◄┘   The last HEADERS frame carries the status.
+//                                                              │
+//   socket ◄─ Http2Output ◄─ HEADERS, DATA, HEADERS ◄─ send ◄─┘   The last HEADERS frame carries the status.
 //
-// What makes this cheap is what it leaves out. A call has no Node stream and no promise. A message that fills exactly one DATA frame is handed on where it lies in the socket's chunk. The headers of an answer are constant bytes. All answers of a loop turn leave in one write.
+// What makes this cheap is what it leaves out. A call has no Node stream and no promise. A message that fills exactly
+// one DATA frame is handed on where it lies in the socket's chunk. The headers of an answer are constant bytes. All
+// answers of a loop turn leave in one write.
 //
-// Flow control has two directions. We may send only what both the call's window and the connection's window allow; the rest waits in `call.waiting` until a WINDOW_UPDATE comes. input-windows.ts decides how much the client may send.
+// Flow control has two directions. We may send only what both the call's window and the connection's window allow; the
+// rest waits in `call.waiting` until a WINDOW_UPDATE comes. input-windows.ts decides how much the client may send.
 //
-// A client's mistake on one stream resets that stream. A mistake that leaves the state of the connection unknown, such as a broken header block, is a ConnectionFault and ends the connection with GOAWAY.
+// A client's mistake on one stream resets that stream. A mistake that leaves the state of the connection unknown, such
+// as a broken header block, is a ConnectionFault and ends the connection with GOAWAY.
 
 import type { Duplex } from 'node:stream';
 import { type Clock, guarded, IdTable, type Logger } from '../../common/index.ts';
@@ -69,7 +74,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   readonly peer: GrpcPeer;
   readonly calls: IdTable<GrpcCall> = new IdTable();
   readonly windows: InputWindows;
-  /** Monotonic time at which it last had a call. */
+  /** The monotonic time at which it last had a call. */
   activeAt: number;
   readonly #options: ConnectionOptions;
   readonly #owner: ConnectionOwner;
@@ -84,11 +89,11 @@ export class GrpcConnection implements CallOutput, FrameListener {
    * keep no list, we ignore those of all closed streams up to this one.
    */
   #highestResetId = 0;
-  /** Monotonic time at which the bytes at hand arrived; undefined between two reads. */
+  /** The monotonic time at which the bytes at hand arrived, or undefined between two reads. */
   #readAt: number | undefined;
   /** Calls that were answered before their request ended. Its end usually follows in the same read. */
   readonly #unended = new Set<number>();
-  /** Bytes of answers that wait for the client's window. */
+  /** The number of bytes of answers that wait for the client's window. */
   #waiting = 0;
   #window: number = DEFAULT_WINDOW;
   #callWindow: number = DEFAULT_WINDOW;
@@ -122,7 +127,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     });
   }
 
-  /** Whether we have said all that we will say, and only wait for the peer to close. */
+  /** Says whether we have said all that we will say, and only wait for the peer to close. */
   get hasEnded(): boolean {
     return this.#isEnding && this.calls.size === 0;
   }
@@ -334,7 +339,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     return !this.#socket.destroyed;
   }
 
-  /** Bytes that the client has not read yet, across all its calls. */
+  /** The number of bytes that the client has not read yet, across all its calls. */
   get unsentBytes(): number {
     return this.#waiting + this.#output.unsentBytes;
   }
@@ -430,7 +435,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   }
 }
 
-/** Whether the bytes of a request so far contradict its content-length. gRPC clients don't send that header. */
+/** Returns whether the bytes of a request so far contradict its content-length. gRPC clients don't send that header. */
 function breaksLength({ headers, received }: GrpcCall, isLast: boolean): boolean {
   const declared = headers['content-length'];
   return declared !== undefined && (isLast ? received !== Number(declared) : received > Number(declared));

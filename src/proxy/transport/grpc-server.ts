@@ -1,5 +1,5 @@
-// Holds all gRPC connections, with TLS and without, and adds gRPC's own services for health and reflection.
-// RocketMQ: GrpcServer, ProxyAndTlsProtocolNegotiator.
+// Holds all gRPC connections, with TLS and without, and adds gRPC's own services for health and reflection. In
+// RocketMQ, see GrpcServer and ProxyAndTlsProtocolNegotiator.
 
 import type { Socket } from 'node:net';
 import type { Timer } from '../../common/index.ts';

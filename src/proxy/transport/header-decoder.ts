@@ -1,4 +1,5 @@
-// Decodes HTTP/2 request headers (HPACK, RFC 7541). Both ends keep the same table of earlier headers, so after a client's first call most of its headers are a single byte: an index into that table.
+// Decodes HTTP/2 request headers (HPACK, RFC 7541). Both ends keep the same table of earlier headers, so after a
+// client's first call most of its headers are a single byte: an index into that table.
 //
 //   index    1 … 61             62, 63, …
 //            the static table   the headers that the client has added, the newest first, at most 4096 bytes
@@ -10,7 +11,8 @@
 //   0000iiii, 0001iiii         These have the same form, but the header is not added.
 //   001iiiii                   The table gets a new size.
 //
-// A table entry keeps all that was worked out when its bytes were decoded: its place in WANTED, its string, and whether it is valid. So a header that comes as an index costs no decoding, no check and no new string.
+// A table entry keeps all that was worked out when its bytes were decoded: its place in WANTED, its string, and whether
+// it is valid. So a header that comes as an index costs no decoding, no check and no new string.
 
 import { FieldKind, isValidValue, kindOfName, withField } from './header-rules.ts';
 import { ConnectionFault, Fault } from './http2-protocol.ts';
@@ -46,7 +48,7 @@ interface Name {
   /** Its index in WANTED, or -1 if the proxy does not read this header. */
   readonly slot: number;
   readonly length: number;
-  /** Its FieldKind. */
+  /** The FieldKind of this name. */
   readonly kind: number;
 }
 

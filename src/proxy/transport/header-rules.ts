@@ -1,5 +1,5 @@
-// Decides what makes a request malformed (RFC 9113, 8.2 and 8.3). The kind of a header is worked out once, when its bytes are
-// decoded. So a header that is sent as an index into the table costs only a few operations on bits.
+// Decides what makes a request malformed (RFC 9113, 8.2 and 8.3). The kind of a header is worked out once, when its
+// bytes are decoded. So a header that is sent as an index into the table costs only a few operations on bits.
 
 /** The bits of a header. A block has the bits of all its headers. */
 export const FieldKind = {

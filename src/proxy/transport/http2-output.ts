@@ -1,4 +1,5 @@
-// Collects a connection's output. The frames of a loop turn leave in one write. Our headers are constant, and encoded once.
+// Collects a connection's output. The frames of a loop turn leave in one write. Our headers are constant, and encoded
+// once.
 
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../common/index.ts';
@@ -24,7 +25,10 @@ const SLABS = new SlabPool(2 * 1024 * 1024);
 
 export class Http2Output {
   maxFrameBytes: number = DEFAULT_FRAME_BYTES;
-  /** True when the peer has set the size of our header table. It may insist that the next headers confirm that (RFC 7541, 4.2). */
+  /**
+   * It is true when the peer has set the size of our header table. It may insist that the next headers confirm that
+   * (RFC 7541, 4.2).
+   */
   owesTableSize = false;
   readonly #socket: Duplex;
   readonly #clock: Clock;

@@ -52,7 +52,7 @@ export const Fault = {
 
 /** A mistake of the peer that ends its connection. */
 export class ConnectionFault extends Error {
-  /** One of `Fault`. */
+  /** The GOAWAY frame carries this code, which is one of `Fault`. */
   readonly code: number;
 
   constructor(code: number, message: string) {

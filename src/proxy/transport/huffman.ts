@@ -1,10 +1,13 @@
-// Decodes the Huffman code of header texts (RFC 7541, appendix B). The code is canonical, so the codes follow from their lengths.
+// Decodes the Huffman code of header texts (RFC 7541, appendix B). The code is canonical, so the codes follow from
+// their lengths.
 //
-// Decoding walks down a tree, one step for each bit, until it reaches a leaf, which is a byte. To save steps, STEPS holds the result of four steps from each node. Each half of an input byte then takes one look-up:
+// Decoding walks down a tree, one step for each bit, until it reaches a leaf, which is a byte. To save steps, STEPS
+// holds the result of four steps from each node. Each half of an input byte then takes one look-up:
 //
 //   STEPS[node << 4 | four bits]  =  next node << 9  |  256 if a byte is complete  |  that byte
 //
-// The loop has no branch for a complete byte. It always stores the low byte of the step, and moves on only if that byte is complete.
+// The loop has no branch for a complete byte. It always stores the low byte of the step, and moves on only if that byte
+// is complete.
 
 /** The length of each byte's code, in bits. */
 const LENGTHS: readonly number[] = [
@@ -19,7 +22,7 @@ const LENGTHS: readonly number[] = [
   27, 27, 27, 26,
 ];
 
-/** The code of each byte, as a text of 0 and 1. */
+/** Returns the code of each byte, as a text of 0 and 1. */
 export function huffmanCodes(): string[] {
   const codes: string[] = [];
   let code = 0;
@@ -69,7 +72,9 @@ function stepOf(from: number, bits: number): number {
   return (node << 9) | completed;
 }
 
-/** Decodes `source[start, end)` into `target`, which needs twice as much room. Returns the length; -1 if it is invalid. */
+/**
+ * Decodes `source[start, end)` into `target`, which needs twice as much room. Returns the length; -1 if it is invalid.
+ */
 export function decodeHuffman(source: Uint8Array, start: number, end: number, target: Uint8Array): number {
   let length = 0;
   let step = 0;

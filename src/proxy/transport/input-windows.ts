@@ -10,9 +10,9 @@ import type { Http2Output } from './http2-output.ts';
 import { CALL_WINDOW, CONNECTION_WINDOW, MAX_WINDOW } from './http2-protocol.ts';
 
 export class InputWindows {
-  /** Bytes of message data that have arrived so far. */
+  /** The number of bytes of message data that have arrived so far. */
   received = 0;
-  /** Bytes that are set aside for unfinished messages without a granted claim. */
+  /** The number of bytes that are set aside for unfinished messages without a granted claim. */
   unclaimed = 0;
   readonly #budget: MemoryBudget;
   readonly #output: Http2Output;

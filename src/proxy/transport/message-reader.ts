@@ -85,7 +85,7 @@ export class MessageReader {
   }
 }
 
-/** Whether `bytes[start, end)` is one whole message that is not compressed, with its head. */
+/** Returns whether `bytes[start, end)` is one whole message that is not compressed, with its head. */
 export function isOneMessage(bytes: Buffer, start: number, end: number, limit: number): boolean {
   const length = end - start - HEAD_BYTES;
   return length >= 0 && length <= limit && bytes[start] === 0 && bytes.readUInt32BE(start + 1) === length;

@@ -1,5 +1,5 @@
-// Serves gRPC's reflection, by which tools such as grpcurl learn the services and messages of a server. As in RocketMQ, it
-// needs no credentials, because it tells only the published definitions.
+// Serves gRPC's reflection, by which tools such as grpcurl learn the services and messages of a server. As in RocketMQ,
+// it needs no credentials, because it tells only the published definitions.
 
 import { codecOf } from '../protocol/codec.ts';
 import { type FileDescriptor, fileDescriptors } from '../protocol/descriptors.ts';
