@@ -22,6 +22,9 @@ const shared: BuildOptions = {
   platform: 'node',
   target: 'node20.19',
   packages: 'external',
+  // With `node --enable-source-maps`, a stack trace names the files and lines of src/.
+  sourcemap: true,
+  sourcesContent: false,
   logLevel: 'warning',
 };
 
@@ -41,7 +44,7 @@ await build({
     ...THREADS.map(named),
   ]),
 });
-for (const name of readdirSync('dist/lib').filter((file) => file.startsWith('part-'))) {
+for (const name of readdirSync('dist/lib').filter((file) => /^part-.*\.js$/.test(file))) {
   writeFileSync(`dist/lib/${name}`, inConstantScope(readFileSync(`dist/lib/${name}`, 'utf8')));
 }
 

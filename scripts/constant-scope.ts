@@ -8,29 +8,48 @@
 //   export { B };
 //
 // Imports become copies. That is safe because parts don't import each other in a circle, and no module exports a `let`.
+//
+// Every other statement stays on its line, so the bundler's source map holds for the result.
 
-const IMPORT = /^import (?:\{([^}]*)\} from |[^"\n]*)("[^"\n]+");\n/gm;
-const EXPORT = /^export \{([^}]*)\};\n$/m;
-
-/** `a as b, c` gives [a, b] and [c, c]. */
-function pairsOf(list: string): string[][] {
-  return [...list.matchAll(/([\w$]+)(?: as ([\w$]+))?/g)].map(([, from, to]) => [from!, to ?? from!]);
-}
+import { type Identifier, type ImportDeclaration, type Literal, parse } from 'acorn';
 
 export function inConstantScope(module: string): string {
-  const exported = pairsOf(EXPORT.exec(module)?.[1] ?? '');
-  if (exported.length === 0) return module;
+  const statements = parse(module, { ecmaVersion: 'latest', sourceType: 'module' }).body;
   const imports: string[] = [];
-  const body = module.replace(EXPORT, '').replace(IMPORT, (statement, names: string | undefined, path: string) => {
-    if (names === undefined || !path.startsWith('"./')) {
-      imports.push(statement);
-      return '';
-    }
-    const namespace = `$${imports.length}`;
-    imports.push(`import * as ${namespace} from ${path};\n`);
-    return `const { ${pairsOf(names).map(([from, to]) => `${from}: ${to}`)} } = ${namespace};\n`;
-  });
-  const names = exported.map(([, to]) => to);
-  const values = exported.map(([from, to]) => `${to}: ${from}`);
-  return `${imports.join('')}export const { ${names} } = (function () {\n${body}return { ${values} };\n})();\n`;
+  const exported = new Map<string, string>();
+  let body = '';
+  let copied = 0;
+  for (const statement of statements) {
+    if (statement.type !== 'ImportDeclaration' && statement.type !== 'ExportNamedDeclaration') continue;
+    const text = module.slice(statement.start, statement.end);
+    body += module.slice(copied, statement.start);
+    copied = statement.end;
+    if (statement.type === 'ExportNamedDeclaration') {
+      if (statement.declaration || statement.source) throw new Error(`not an export as the bundler writes it: ${text}`);
+      for (const { local, exported: name } of statement.specifiers) exported.set(nameOf(name), nameOf(local));
+    } else if (isFromOurPart(statement)) {
+      const namespace = `$${imports.length}`;
+      imports.push(`import * as ${namespace} from ${statement.source.raw};`);
+      body += `const { ${copiesOf(statement)} } = ${namespace};`;
+    } else imports.push(text.replaceAll('\n', ' '));
+    body += text.replaceAll(/[^\n]/g, '');
+  }
+  if (exported.size === 0) return module;
+  const values = [...exported].map(([name, local]) => `${name}: ${local}`);
+  const head = `${imports.join('')}export const { ${[...exported.keys()]} } = (function () {`;
+  // What follows the last export is the comment that names the source map, which has to stay the last line.
+  return `${head}${body}return { ${values} };})();${module.slice(copied)}`;
+}
+
+function isFromOurPart({ source, specifiers }: ImportDeclaration): boolean {
+  const isByName = specifiers.length > 0 && specifiers.every(({ type }) => type === 'ImportSpecifier');
+  return isByName && String(source.value).startsWith('./');
+}
+
+function copiesOf({ specifiers }: ImportDeclaration): string[] {
+  return specifiers.flatMap((one) => (one.type === 'ImportSpecifier' ? `${nameOf(one.imported)}: ${one.local.name}` : []));
+}
+
+function nameOf(node: Identifier | Literal): string {
+  return node.type === 'Identifier' ? node.name : node.raw!;
 }

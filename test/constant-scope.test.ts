@@ -16,11 +16,14 @@ test('a rewritten module imports and exports the same values', async (t) => {
       'var sum = one + two;',
       'import { posix as path } from "node:path";',
       'var text = path.join("a", String(sum));',
-      'export {\n  one,\n  text\n};\n',
+      'var proto = `\nimport "other.proto";\nexport {\n};\n`;',
+      'export {\n  one,\n  proto,\n  text\n};\n',
     ].join('\n'),
   };
   for (const [name, text] of Object.entries(modules)) writeFileSync(join(folder, name), inConstantScope(text));
-  assert.deepEqual({ ...(await import(pathToFileURL(join(folder, 'b.mjs')).href)) }, { one: 1, text: 'a/3' });
+  assert.deepEqual({ ...(await import(pathToFileURL(join(folder, 'b.mjs')).href)) }, { one: 1, proto: '\nimport "other.proto";\nexport {\n};\n', text: 'a/3' });
+  const lineOf = (text: string): number => text.split('\n').findIndex((line) => line.startsWith('var text'));
+  assert.equal(lineOf(inConstantScope(modules['b.mjs'])), lineOf(modules['b.mjs']));
 });
 
 test('no module exports a variable, since its importers would keep the first value', () => {

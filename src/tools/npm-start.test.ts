@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { after, describe, test } from 'node:test';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/tools$/, '');
-const program = new URL('../bin/gantry.js', import.meta.url).pathname;
+const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
 const base = mkdtempSync(`${tmpdir()}/gantry-npm-`);
 after(() => rmSync(base, { recursive: true, force: true }));
 

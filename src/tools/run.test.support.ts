@@ -7,7 +7,7 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after } from 'node:test';
 
-export const program: string = new URL('../bin/gantry.js', import.meta.url).pathname;
+export const program: string = new URL('../../lib/gantry.js', import.meta.url).pathname;
 export const base: string = fs.mkdtempSync(`${tmpdir()}/gantry-cli-`);
 after(() => fs.rmSync(base, { recursive: true, force: true }));
 

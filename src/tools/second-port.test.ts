@@ -6,7 +6,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 
-const program = new URL('../bin/gantry.js', import.meta.url).pathname;
+const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
 
 test('gantry start goes on where the second port of the proxy is taken', async (t) => {
   const base = mkdtempSync(`${tmpdir()}/gantry-port-`);

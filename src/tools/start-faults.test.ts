@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { after, before, describe, test } from 'node:test';
 import { lockStore } from './store-lock.ts';
 
-const program = new URL('../bin/gantry.js', import.meta.url).pathname;
+const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/tools$/, '');
 const golden = `${root}/test/fixtures/stores/550-plain-clean.tar.gz`;
 

@@ -7,7 +7,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 
-const program = new URL('../bin/gantry.js', import.meta.url).pathname;
+const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
 const folder = mkdtempSync(`${tmpdir()}/gantry-proxy-`);
 after(() => rmSync(folder, { recursive: true, force: true }));
 

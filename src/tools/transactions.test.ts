@@ -9,7 +9,7 @@ import { propertiesText } from '../message/index.ts';
 import { RemotingClient, RequestCode } from '../remoting/index.ts';
 import { startBroker } from '../testing/index.ts';
 
-const program = new URL('../bin/gantry.js', import.meta.url).pathname;
+const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
 const run = promisify(execFile);
 
 test('open transactions are listed, committed, rolled back and asked about anew', () => operate(false));

@@ -58,7 +58,7 @@ export interface RunFigures {
   restartMs: number;
 }
 
-const BROKER = join(import.meta.dirname, '../../src/bin/gantry.js');
+const BROKER = join(import.meta.dirname, '../../lib/gantry.js');
 const SENDER = join(import.meta.dirname, 'load.js');
 const START_LIMIT_MS = 30_000;
 const LOAD_LIMIT_MS = 45_000;

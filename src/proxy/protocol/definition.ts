@@ -6,15 +6,14 @@ import { Code } from './codes.ts';
 export const PACKAGE = 'apache.rocketmq.v2';
 export const SERVICE_NAME = 'apache.rocketmq.v2.MessagingService';
 
-// The bundler would take a line that begins with `import` for our own code, even inside a text.
-const IMPORTS = ['duration', 'timestamp'].map((name) => `import "google/protobuf/${name}.proto";`);
 const CODES = Object.entries(Code).map(([name, code]) => `${name} = ${code};`);
 
 export const DEFINITION: string = `
 syntax = "proto3";
 package ${PACKAGE};
 
-${IMPORTS.join('\n')}
+import "google/protobuf/duration.proto";
+import "google/protobuf/timestamp.proto";
 
 service MessagingService {
   rpc QueryRoute(QueryRouteRequest) returns (QueryRouteResponse);
