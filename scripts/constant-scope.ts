@@ -47,7 +47,9 @@ function isFromOurPart({ source, specifiers }: ImportDeclaration): boolean {
 }
 
 function copiesOf({ specifiers }: ImportDeclaration): string[] {
-  return specifiers.flatMap((one) => (one.type === 'ImportSpecifier' ? `${nameOf(one.imported)}: ${one.local.name}` : []));
+  return specifiers.flatMap((one) =>
+    one.type === 'ImportSpecifier' ? `${nameOf(one.imported)}: ${one.local.name}` : [],
+  );
 }
 
 function nameOf(node: Identifier | Literal): string {

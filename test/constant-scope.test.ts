@@ -21,7 +21,10 @@ test('a rewritten module imports and exports the same values', async (t) => {
     ].join('\n'),
   };
   for (const [name, text] of Object.entries(modules)) writeFileSync(join(folder, name), inConstantScope(text));
-  assert.deepEqual({ ...(await import(pathToFileURL(join(folder, 'b.mjs')).href)) }, { one: 1, proto: '\nimport "other.proto";\nexport {\n};\n', text: 'a/3' });
+  assert.deepEqual(
+    { ...(await import(pathToFileURL(join(folder, 'b.mjs')).href)) },
+    { one: 1, proto: '\nimport "other.proto";\nexport {\n};\n', text: 'a/3' },
+  );
   const lineOf = (text: string): number => text.split('\n').findIndex((line) => line.startsWith('var text'));
   assert.equal(lineOf(inConstantScope(modules['b.mjs'])), lineOf(modules['b.mjs']));
 });

@@ -9,6 +9,7 @@ import {
   type PrettyDocument,
   SeededRandom,
 } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../io/index.ts';
 import { type ConfigDependencies, ConfigManager, saveInTurn } from './config-manager.ts';
 import { readIntegerMap } from './json-fields.ts';
@@ -296,7 +297,7 @@ test('config saves stall the loop: what is saved now and then is synced off it, 
     assert.equal(ended, false);
     assert.equal(table.changed, true);
     held.end();
-    while (!ended) await setImmediate();
+    await until(() => ended);
     assert.equal(table.changed, false);
     table.set(3, 2);
   }

@@ -2,6 +2,7 @@
 // sends and long-polled pulls over real sockets. Every request is noted, and a test can answer any of them itself.
 
 import { CollectingLogger, FakeClock, systemClock, viewOf } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import {
   hostField,
   parseProperties,
@@ -346,13 +347,8 @@ export class FakeCluster {
 
   /** Waits for a condition, turn of the loop by turn. With `stepMs` the client's clock moves that far each turn. */
   async until(what: string, condition: () => boolean, stepMs = 0): Promise<void> {
-    const giveUp = systemClock.monotonic() + 10_000;
-    while (!condition()) {
-      if (systemClock.monotonic() > giveUp)
-        throw new Error(`waited in vain: ${what}; ${this.logger.texts().join(' | ')}`);
-      if (stepMs > 0) this.clock.advance(stepMs);
-      await new Promise(setImmediate);
-    }
+    const step = (): unknown => stepMs > 0 && this.clock.advance(stepMs);
+    await until(condition, { what: () => `${what}; ${this.logger.texts().join(' | ')}`, step });
   }
 
   async close(): Promise<void> {

@@ -3,7 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, SeededRandom, systemClock } from '../common/index.ts';
+import { CollectingLogger, FakeClock, SeededRandom } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import { NameServer } from '../namesrv/index.ts';
 import { startBroker, type TestBroker } from '../testing/index.ts';
@@ -54,13 +55,10 @@ class Servers {
   /** Moves the clock until `condition` holds; answers the seconds that went by on it. */
   async until(what: string, condition: () => boolean): Promise<number> {
     const since = this.clock.monotonic();
-    const giveUp = systemClock.monotonic() + 10_000;
-    while (!condition()) {
-      if (systemClock.monotonic() > giveUp)
-        throw new Error(`waited in vain: ${what}; ${this.logger.texts().join('\n')}`);
-      this.clock.advance(20);
-      await new Promise(setImmediate);
-    }
+    await until(condition, {
+      what: () => `${what}; ${this.logger.texts().join(' | ')}`,
+      step: () => this.clock.advance(20),
+    });
     return (this.clock.monotonic() - since) / 1000;
   }
 

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { setImmediate as turn } from 'node:timers/promises';
 import { readNamesrvSettings } from '../common/config/index.ts';
 import { CollectingLogger, FakeClock, SeededRandom, silentLogger, toJsonBytes } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import {
   type ExtFields,
@@ -108,13 +108,8 @@ export class World extends Caller {
   }
 
   /** Lets loop turns pass, and `stepMs` with each, until the condition holds. */
-  async until<T>(condition: () => T | Promise<T>, stepMs = 0): Promise<NonNullable<T>> {
-    for (let turns = 0; turns < 100_000; turns++) {
-      const value = await condition();
-      if (value) return value;
-      this.clock.advance(stepMs);
-      await turn();
-    }
-    assert.fail(`never true: ${condition}`);
+  until<T>(condition: () => T | Promise<T>, stepMs = 0): Promise<NonNullable<T>> {
+    const holds = async (): Promise<NonNullable<T> | undefined> => (await condition()) || undefined;
+    return until(holds, { what: String(condition), step: () => this.clock.advance(stepMs) });
   }
 }

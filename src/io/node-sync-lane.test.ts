@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { setImmediate as turn } from 'node:timers/promises';
 import { CollectingLogger, type GantryError, silentLogger } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import type { FileHandle } from './file-system.ts';
 import { nodeFileSystem } from './node-file-system.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
@@ -24,10 +24,6 @@ function handle(fd: number): FileHandle & { pooled: number } {
   };
   const file = { path: `/d/${fd}`, fd, pooled: 0, sync } as unknown as FileHandle & { pooled: number };
   return file;
-}
-
-async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await turn();
 }
 
 function sync(lane: NodeSyncLane, file: FileHandle): Promise<GantryError | undefined> {

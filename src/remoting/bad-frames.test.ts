@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { CollectingLogger, FakeClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { FRAME_LIMIT, RequestCode } from './codes.ts';
-import { RawPeer, requestFrame, until } from './raw-peer.test.support.ts';
+import { RawPeer, requestFrame } from './raw-peer.test.support.ts';
 import { RemotingServer } from './server.ts';
 
 interface Fixture {

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { CollectingLogger, FakeClock, SeededRandom } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { type Claim, MemoryBudget } from './memory-budget.ts';
-import { RawPeer, requestFrame, stop, until } from './raw-peer.test.support.ts';
+import { RawPeer, requestFrame, stop } from './raw-peer.test.support.ts';
 import { RemotingServer } from './server.ts';
 import type { Responder } from './types.ts';
 

@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { FakeClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { FLAG_ONEWAY, FRAME_LIMIT } from './codes.ts';
 import { decodeFrame } from './frame.ts';
 import { FrameReader } from './frame-reader.ts';
@@ -34,11 +35,6 @@ export function requestFrame(
   if (body) writer.body(body);
   writer.endFrame();
   return Buffer.from(writer.take().bytes);
-}
-
-/** Asks `condition` once a loop turn until it holds; the test's own time limit is the only clock. */
-export async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await new Promise((resolve) => setImmediate(resolve));
 }
 
 /** Stops a server whose clock stands still, whether or not its peers have gone. */

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { CollectingLogger, FakeClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { CHUNK_BYTES, type ConnectionLimits } from './connection-hub.ts';
 import type { KeptBody } from './kept-body.ts';
-import { RawPeer, requestFrame, stop, until } from './raw-peer.test.support.ts';
+import { RawPeer, requestFrame, stop } from './raw-peer.test.support.ts';
 import { RemotingServer } from './server.ts';
 
 const CODE = 30;

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { CollectingLogger, FakeClock, GantryError } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { encodeBinaryHeader } from './binary-header.ts';
 import { FLAG_RESPONSE, SerializeType } from './codes.ts';
-import { RawPeer, requestFrame, stop, until } from './raw-peer.test.support.ts';
+import { RawPeer, requestFrame, stop } from './raw-peer.test.support.ts';
 import { RemotingServer, type RemotingServerOptions } from './server.ts';
 import type { Channel, Responder } from './types.ts';
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Clock, FakeClock, systemClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { type FileHandle, type FileSystem, MemoryFileSystem } from '../io/index.ts';
 import { decodeMessages } from '../message/index.ts';
 import { StoreCheckpoint } from './checkpoint/index.ts';
@@ -61,14 +62,6 @@ async function drain(store: MessageStore, topic: string): Promise<string[]> {
     if (result.status !== GetMessageStatus.FOUND) return bodies;
     offset = result.nextBeginOffset;
     for (const message of decodeMessages(records)) bodies.push(Buffer.from(message.body).toString());
-  }
-}
-
-/** Lets the loop turn until a condition holds. */
-async function until(condition: () => boolean): Promise<void> {
-  for (let turn = 0; !condition(); turn++) {
-    assert.ok(turn < 10_000, 'it never happens');
-    await new Promise((resolve) => setImmediate(resolve));
   }
 }
 

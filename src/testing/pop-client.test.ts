@@ -10,6 +10,7 @@ import {
   type SimpleConsumerOptions,
 } from '../client/index.ts';
 import { FakeClock, silentLogger } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { RequestCode, toJsonBytes } from '../remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from './index.ts';
 import { withProducer } from './with-producer.test.support.ts';
@@ -175,13 +176,7 @@ test('what a listener fails on comes again, and each other message once', async 
     { clock },
   );
   const end = clock.now() + 600_000;
-  const until = async (condition: () => boolean): Promise<void> => {
-    while (!condition() && clock.now() < end) {
-      clock.advance(100);
-      await new Promise(setImmediate);
-    }
-  };
-  await until(() => got.get('7') === 3);
+  await until(() => got.get('7') === 3 || clock.now() >= end, { step: () => clock.advance(100) });
   assert.equal(got.get('7'), 3);
   assert.equal(
     [...got.values()].reduce((sum, tries) => sum + tries),

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it, test } from 'node:test';
 import { CollectingLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { encodeBatch } from '../../src/message/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../../src/testing/index.ts';
@@ -17,7 +18,6 @@ import {
   ONEWAY,
   RESPONSE,
   sendFields,
-  until,
   WirePeer,
 } from './wire-peer.ts';
 

@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { readWhole } from '../../src/io/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { FakeClock, startBroker, type TestBroker } from '../../src/testing/index.ts';
-import { type Fields, sendFields, until, WirePeer } from './wire-peer.ts';
+import { type Fields, sendFields, WirePeer } from './wire-peer.ts';
 
 interface Fixture {
   server: TestBroker;

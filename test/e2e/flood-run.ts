@@ -139,7 +139,7 @@ async function measure(name: string, kind: string | undefined, pid: number): Pro
 
 async function main(): Promise<void> {
   const dir = mkdtempSync(join(values.store, 'gantry-flood-'));
-  const gantry = join(dirname(dirname(import.meta.dirname)), 'src', 'bin', 'gantry.js');
+  const gantry = join(dirname(dirname(import.meta.dirname)), 'lib', 'gantry.js');
   const place = ['--store', join(dir, 'store'), '--host', '127.0.0.1', '--port', `${port}`];
   const args = [
     ...process.execArgv,

@@ -4,11 +4,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, SeededRandom } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { NameServer } from '../../src/namesrv/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { HostileFrames } from './hostile-frames.ts';
-import { type Fields, jsonRequest, until, WirePeer } from './wire-peer.ts';
+import { type Fields, jsonRequest, WirePeer } from './wire-peer.ts';
 
 const FLOOD = 3_000;
 /** Requests of one peer that wait for their answers. */

@@ -46,7 +46,7 @@ function middle(samples: readonly number[]): number {
   return [...samples].sort((a, b) => a - b)[samples.length >> 1]!;
 }
 
-const gantry = join(dist, 'src', 'bin', 'gantry.js');
+const gantry = join(dist, 'lib', 'gantry.js');
 const args = [gantry, 'start', '--store', store, '--host', '127.0.0.1', '--port', `${port}`];
 const child = spawn(process.execPath, [...args, '--namesrv-port', `${port + 1}`], {
   stdio: ['ignore', 'pipe', 'pipe'],

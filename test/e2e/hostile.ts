@@ -5,9 +5,10 @@
 //   npm run fuzz -- --frames 1000000 [--seed 1] [--port 25100] [--namesrv 1]
 
 import { type Random, SeededRandom } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { HostileFrames } from './hostile-frames.ts';
-import { type Fields, type Frame, jsonRequest, ONEWAY, RESPONSE, sendFields, until, WirePeer } from './wire-peer.ts';
+import { type Fields, type Frame, jsonRequest, ONEWAY, RESPONSE, sendFields, WirePeer } from './wire-peer.ts';
 
 export interface HostileRunOptions {
   /** `host:port` of the broker. */

@@ -11,6 +11,7 @@ import {
   TransactionProducer,
 } from '../../src/client/index.ts';
 import { CollectingLogger, silentLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { encodeBatch } from '../../src/message/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { FakeClock, type StartBrokerOptions, startBroker, type TestBroker } from '../../src/testing/index.ts';
@@ -66,12 +67,8 @@ async function inWorld(options: StartBrokerOptions, run: (world: World) => Promi
   }
 }
 
-/** Lets the broker's time run in steps, with room for the wire in between, until `done`. */
-async function until(done: () => boolean | Promise<boolean>, clock?: FakeClock): Promise<void> {
-  while (!(await done())) {
-    clock?.advance(500);
-    await new Promise((resolve) => setTimeout(resolve, 1));
-  }
+async function untilLater(done: () => boolean | Promise<boolean>, clock?: FakeClock): Promise<void> {
+  await until(done, { everyMs: 1, step: () => clock?.advance(500) });
 }
 
 /** The messages of a topic, by a consumer that comes and goes. */
@@ -137,7 +134,7 @@ test('after a group gets more retry queues every failed message comes back', asy
     await withProducer(server, async (producer) => {
       for (const body of bodies) await producer.send({ topic: 'R', body });
     });
-    await until(() => back.size === bodies.length, clock);
+    await untilLater(() => back.size === bodies.length, clock);
     assert.deepEqual([...back].sort(), [...failed].sort());
   });
 });
@@ -167,7 +164,7 @@ test('two members of a group with different topics each go on reading, and the l
       await consume('G', ['A'], { instanceName: 'a', seen: note }),
       await consume('G', ['B'], { instanceName: 'b', seen: note }),
     ];
-    await until(() =>
+    await untilLater(() =>
       members.every((member) => member.assignment.filter((queue) => !queue.topic.startsWith('%')).length === 1),
     );
     for (let round = 0; round < 3; round++) {
@@ -179,7 +176,7 @@ test('two members of a group with different topics each go on reading, and the l
           await producer.send({ topic: queue.topic, body: queue.topic }, { queue });
         }
       });
-      await until(() => seen.length === 2);
+      await untilLater(() => seen.length === 2);
       assert.deepEqual(seen.sort(), ['A', 'B']);
     }
     const told = logger.texts('warn').filter((text) => text.includes('subscribe to different topics'));
@@ -195,7 +192,7 @@ test('the offsets of a group that is offline are reset, and the group starts the
     await withProducer(server, async (producer) => {
       for (const body of ['1', '2', '3']) await producer.send({ topic: 'O', body });
     });
-    await until(() => first.length === 3);
+    await untilLater(() => first.length === 3);
     await before.close();
     assert.equal(await admin.consumerConnection('G'), undefined);
     assert.deepEqual(
@@ -204,7 +201,7 @@ test('the offsets of a group that is offline are reset, and the group starts the
     );
     const again: string[] = [];
     await consume('G', ['O'], { seen: (message) => void again.push(message.text()) });
-    await until(() => again.length === 3);
+    await untilLater(() => again.length === 3);
     assert.deepEqual(again, first);
   });
 });
@@ -220,9 +217,9 @@ test('a topic that was deleted and made anew delivers its first message at once,
     const seen: string[] = [];
     await consume('G', ['N'], { seen: (message) => void seen.push(message.text()) });
     await send('1', '2', '3');
-    await until(() => seen.length === 3);
+    await untilLater(() => seen.length === 3);
     const { offsets } = server.broker.context;
-    await until(() => offsets.query('G', 'N', 0) === 3 || offsets.queryPull('G', 'N', 0) === 3);
+    await untilLater(() => offsets.query('G', 'N', 0) === 3 || offsets.queryPull('G', 'N', 0) === 3);
     await admin.deleteTopic('N');
     assert.deepEqual(
       offsets.topicsOf('G').filter((topic) => topic === 'N'),
@@ -230,7 +227,7 @@ test('a topic that was deleted and made anew delivers its first message at once,
     );
     await make();
     await send('new 1', 'new 2', 'new 3', 'new 4', 'new 5');
-    await until(() => seen.length === 8);
+    await untilLater(() => seen.length === 8);
     assert.deepEqual(seen.slice(3), ['new 1', 'new 2', 'new 3', 'new 4', 'new 5']);
     assert.equal((await ask(RequestCode.GET_MAX_OFFSET, { topic: 'N', queueId: 0 })).ext['offset'], '5');
   });
@@ -251,7 +248,7 @@ test('a compressed half message is readable after several checks', async () => {
       });
       await producer.start();
       await producer.sendInTransaction({ topic: 'H', body: text }, async () => 'UNKNOW');
-      await until(() => checked.length >= 4, clock);
+      await untilLater(() => checked.length >= 4, clock);
       assert.deepEqual([...new Set(checked)], [text]);
       const [message] = await readAll(server, 'H', 1);
       assert.equal(message!.text(), text);
@@ -271,7 +268,7 @@ test('a message is found by each of its keys, whatever its producer’s clock sa
       // As the tools of 5.5.0 ask: the last three days and all that is to come.
       const options = { begin: Date.now() - 3 * DAY };
       const { msgId } = sent.ext;
-      await until(async () => (await admin.queryMessage('K', `a${i}`, options)).length === 1);
+      await untilLater(async () => (await admin.queryMessage('K', `a${i}`, options)).length === 1);
       assert.equal((await admin.queryMessage('K', `b${i}`, options)).length, 1);
       assert.equal((await admin.queryMessageByUniqueKey('K', id, options)).length, 1);
       assert.equal((await admin.viewMessage(msgId!)).bornTimestamp, born);
@@ -310,7 +307,7 @@ test('taking the write permission from a broker shows in its routes at once, and
     const perms = async (): Promise<unknown[]> =>
       await Promise.all(['Both', 'Read'].map(async (topic) => (await admin.topicRoute(topic))?.queueDatas[0]?.perm));
     const settle = (wanted: readonly number[]): Promise<void> =>
-      until(async () => (await perms()).join() === wanted.join());
+      untilLater(async () => (await perms()).join() === wanted.join());
     await settle([6, 4]);
     for (let round = 0; round < 2; round++) {
       assert.equal((await ask(RequestCode.UPDATE_BROKER_CONFIG, {}, 'brokerPermission=4\n')).code, 0);

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { decodeMessages, decodeOffsetMessageId, encodeBatch } from '../../src/message/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import {
@@ -13,7 +14,7 @@ import {
   startBroker,
   type TestBroker,
 } from '../../src/testing/index.ts';
-import { type Fields, jsonRequest, ONEWAY, sendFields, until, WirePeer } from './wire-peer.ts';
+import { type Fields, jsonRequest, ONEWAY, sendFields, WirePeer } from './wire-peer.ts';
 
 const MEMBERS = 1024;
 const BATCH = encodeBatch(
@@ -52,7 +53,11 @@ for (const flushDiskType of ['ASYNC_FLUSH', 'SYNC_FLUSH'] as const) {
         const other = await WirePeer.open(server.address);
         peer.write(Buffer.concat([smallFrame(1), batchFrame(2), smallFrame(3), batchFrame(4, ONEWAY), smallFrame(5)]));
         // The others go on, in whatever place they get.
-        for (let i = 1; i <= 20; i++) assert.equal((await other.call(RequestCode.HEART_BEAT, i)).code >= 0, true);
+        for (let i = 1; i <= 20; i++)
+          assert.equal(
+            (await other.call(RequestCode.GET_MAX_OFFSET, i, { topic: 'Orders', queueId: '0' })).code,
+            ResponseCode.SUCCESS,
+          );
         const answers = [];
         for (const opaque of [1, 2, 3, 5]) answers.push(await peer.answer(opaque));
         assert.deepEqual(

@@ -4,9 +4,10 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { BrokerConfig } from '../../src/broker/index.ts';
 import { CollectingLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { parseJson, RequestCode } from '../../src/remoting/index.ts';
 import { startBroker, type TestBroker } from '../../src/testing/index.ts';
-import { type Fields, sendFields, until, WirePeer } from './wire-peer.ts';
+import { type Fields, sendFields, WirePeer } from './wire-peer.ts';
 
 interface Route {
   queueDatas: Array<{ brokerName: string; writeQueueNums: number }>;

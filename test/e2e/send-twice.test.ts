@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { until } from '../../src/common/until.test.support.ts';
 import { encodeBatch } from '../../src/message/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { FakeClock, type StartBrokerOptions, startBroker, type TestBroker } from '../../src/testing/index.ts';
-import { type Fields, type Frame, jsonRequest, ONEWAY, sendFields, until, WirePeer } from './wire-peer.ts';
+import { type Fields, type Frame, jsonRequest, ONEWAY, sendFields, WirePeer } from './wire-peer.ts';
 
 const ON = { gantrySendDeduplicationEnable: true };
 const { SEND_MESSAGE_V2: SEND, SEND_BATCH_MESSAGE: SEND_BATCH } = RequestCode;

@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { until } from '../../src/common/until.test.support.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { readBack } from './hostile.ts';
-import { type Frame, jsonRequest, sendFields, until, WirePeer } from './wire-peer.ts';
+import { type Frame, jsonRequest, sendFields, WirePeer } from './wire-peer.ts';
 
 const PRODUCERS = 8;
 

@@ -3,6 +3,7 @@
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import { until } from '../../src/common/until.test.support.ts';
 
 /** What came from the server. */
 export interface Frame {
@@ -69,11 +70,6 @@ export function binaryRequest(code: number, opaque: number, ext: Fields = {}, bo
   head.writeInt32BE(flag, 9);
   head.writeInt32BE(fields.length, 17);
   return frameOf(1, Buffer.concat([head, fields]), body);
-}
-
-/** Asks `condition` once a loop turn until it holds; the test's own time limit is the only clock. */
-export async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await new Promise((resolve) => setImmediate(resolve));
 }
 
 export class WirePeer {

@@ -2,25 +2,20 @@
 // end what has already failed; the machine may be busy.
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { until as poll } from '../../src/common/until.test.support.ts';
 
 /** A wait that ended without its condition, or a child that did not do what it should. */
 export class InteropError extends Error {
   override name = 'InteropError';
 }
 
-/** Asks `condition` until it answers something other than undefined and false, and returns that; throws after `limitMs`. */
-export async function until<T>(
+/** Waits for `condition`, and looks seldom enough to ask another process each time. */
+export function until<T>(
   what: string,
   condition: () => T | undefined | false | Promise<T | undefined | false>,
-  limitMs = 90_000,
+  limitMs?: number,
 ): Promise<T> {
-  const end = performance.now() + limitMs;
-  for (;;) {
-    const value = await condition();
-    if (value !== undefined && value !== false) return value;
-    if (performance.now() > end) throw new InteropError(`waited ${limitMs / 1000} s in vain for: ${what}`);
-    await delay(50);
-  }
+  return poll(condition, { what, limitMs, everyMs: 50 });
 }
 
 /** The outcome of `promise`, or an error that names `what` after `limitMs`. */

@@ -5,9 +5,10 @@ import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Broker, type BrokerOptions, type Finding } from '../../src/broker/index.ts';
 import { FakeClock, silentLogger, systemClock } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { type ExtFields, RemotingClient, RemotingServer, RequestCode } from '../../src/remoting/index.ts';
-import { sendFields, until } from '../e2e/wire-peer.ts';
+import { sendFields } from '../e2e/wire-peer.ts';
 import { Gantry } from './gantry.ts';
 
 const HOST = '127.0.0.1';

@@ -5,12 +5,13 @@ import { guardChanges, ReplicaAccess, reportExposure, tlsOf } from '../../src/au
 import type { Broker } from '../../src/broker/index.ts';
 import { readNamesrvSettings } from '../../src/common/config/index.ts';
 import { withFindings } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { Controller } from '../../src/controller/index.ts';
 import { CONTROLLER_RAFT_MESSAGE } from '../../src/controller/raft-wire.ts';
 import { writeWhole } from '../../src/io/index.ts';
 import { NameServer } from '../../src/namesrv/index.ts';
 import { RemotingServer, selfSignedCertificate, splitAddress } from '../../src/remoting/index.ts';
-import { RawPeer, until } from '../../src/remoting/raw-peer.test.support.ts';
+import { RawPeer } from '../../src/remoting/raw-peer.test.support.ts';
 import {
   ACL_CONF,
   ADMIN,

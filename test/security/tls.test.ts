@@ -7,9 +7,10 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { tlsOf } from '../../src/auth/index.ts';
 import { clientSecurity } from '../../src/client/index.ts';
 import { FakeClock, silentLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { writeWhole } from '../../src/io/index.ts';
 import { RemotingServer, selfSignedCertificate } from '../../src/remoting/index.ts';
-import { RawPeer, requestFrame, stop, until } from '../../src/remoting/raw-peer.test.support.ts';
+import { RawPeer, requestFrame, stop } from '../../src/remoting/raw-peer.test.support.ts';
 import { mutualTls, ok, pem, settingsOf, showing, World } from './world.ts';
 
 const [OURS, OTHER, EXPIRED] = [

@@ -267,7 +267,7 @@ describe('mapped segments', () => {
     const { wrote } = small.store.watermarks;
     small.fs.freeSpace();
     await small.world.until(() => small.store.unwritableReason === undefined, 'sends are taken again');
-    assert.ok((await small.send()).wroteOffset >= small.store.watermarks.minimum && wrote >= 0);
+    assert.ok((await small.send()).wroteOffset >= wrote);
     const { wrote: end } = small.store.watermarks;
     small.powerCut();
     await small.start();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate } from 'node:timers/promises';
 import { readBrokerSettings } from '../../common/config/index.ts';
+import { until } from '../../common/until.test.support.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { BrokerFixture, messageWith } from '../broker-fixture.test.support.ts';
@@ -33,12 +33,8 @@ async function filled(store: object): Promise<BrokerFixture> {
   return broker;
 }
 
-async function until({ clock }: BrokerFixture, holds: () => boolean): Promise<void> {
-  for (let turns = 0; !holds(); turns++) {
-    assert.ok(turns < 100_000);
-    clock.advance(10);
-    await setImmediate();
-  }
+function untilLater({ clock }: BrokerFixture, holds: () => boolean): Promise<unknown> {
+  return until(holds, { step: () => clock.advance(10) });
 }
 
 async function compared(
@@ -46,9 +42,9 @@ async function compared(
   fields: Record<string, string | number> = { gantryReport: 'compare' },
 ): Promise<Comparison> {
   const { store, doubleWriteCheck: check } = broker.context;
-  await until(broker, () => store.doubleWrite!.progress.isComplete);
+  await untilLater(broker, () => store.doubleWrite!.progress.isComplete);
   await broker.ask(RequestCode.CHECK_ROCKSDB_CQ_WRITE_PROGRESS, fields);
-  await until(broker, () => check.comparison!.checkStatus !== CheckStatus.IN_PROGRESS);
+  await untilLater(broker, () => check.comparison!.checkStatus !== CheckStatus.IN_PROGRESS);
   return check.comparison!;
 }
 
@@ -99,7 +95,7 @@ test('a topic that is deleted during the comparison is no difference', async () 
   const { doubleWriteCheck: check, store } = broker.context;
   check.begin({});
   store.doubleWrite!.remove('T');
-  await until(broker, () => check.comparison!.checkStatus !== CheckStatus.IN_PROGRESS);
+  await untilLater(broker, () => check.comparison!.checkStatus !== CheckStatus.IN_PROGRESS);
   assert.equal(check.objection, undefined);
   await store.close();
 });
@@ -110,7 +106,7 @@ test('the self check finds a wrong unit on the leading side, and does not spread
   spoilUnit(broker, 3);
   check.start();
   broker.clock.advance(600_000);
-  await until(broker, () => check.comparison?.checkStatus === CheckStatus.NOT_OK);
+  await untilLater(broker, () => check.comparison?.checkStatus === CheckStatus.NOT_OK);
   assert.match(broker.logger.texts('warn').join(), /checkRocksdbCqWriteProgress result: .*run gantry store repair/);
   assert.equal((await compared(broker)).checkStatus, CheckStatus.NOT_OK);
   check.stop();

@@ -1,11 +1,11 @@
 // Brokers of a group with a name server, on real sockets and disks in memory. Messages become due only when a test
 // raises `aheadMs`; connections and heartbeats run on the real clock.
 
-import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { innerCredentials } from '../../auth/index.ts';
 import type { Settings } from '../../common/config/index.ts';
 import { type Clock, CollectingLogger, systemClock } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { propertiesTextInJavaOrder } from '../../message/index.ts';
 import { NameServer } from '../../namesrv/index.ts';
@@ -13,7 +13,6 @@ import { type ExtFields, RemotingClient, type RemotingResponse, RequestCode } fr
 import type { MessageStoreConfig } from '../../store/index.ts';
 import { Broker } from '../broker.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { pause } from './rounds.ts';
 
 export const TOPIC = 'T';
 export const GROUP = 'G';
@@ -108,12 +107,8 @@ export class Group {
   }
 
   async until(condition: () => boolean | Promise<boolean>): Promise<void> {
-    const end = systemClock.monotonic() + LIMIT_MS;
-    while (!(await condition())) {
-      if (systemClock.monotonic() > end)
-        assert.fail(`${condition}\n${JSON.stringify(this.logger.lines.slice(-20), null, 1)}`);
-      await pause(systemClock, 5);
-    }
+    const what = (): string => `${condition}\n${JSON.stringify(this.logger.lines.slice(-20), null, 1)}`;
+    await until(condition, { what, limitMs: LIMIT_MS, everyMs: 5 });
   }
 
   /** Waits until `slave` has the whole log of `master`. */

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { authConfigOf } from '../../auth/index.ts';
 import { silentLogger, systemClock, systemRandom } from '../../common/index.ts';
-import { until } from '../../remoting/raw-peer.test.support.ts';
+import { until } from '../../common/until.test.support.ts';
 import { RawClient } from '../grpc-client.test.support.ts';
 import { clusterBrokers, GrpcProxy } from '../index.ts';
 import { Code } from '../protocol/codes.ts';
