@@ -1,9 +1,9 @@
-// The rules of the tree that a machine can hold: imports point one way and through a folder's door, and what must be handed in (time,
-// randomness, the console) is not reached for.
+// The rules of the tree that a machine can check: imports point one way, each rule of the protocol has one home, and
+// time, randomness and the console are passed in. Imports of types count like all others.
 
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, normalize } from 'node:path';
+import { posix, sep } from 'node:path';
 import { test } from 'node:test';
 
 /** Lower layers first: a folder imports from those before it only. */
@@ -36,6 +36,11 @@ const LAYERS = [
   'tools',
   'bin',
 ];
+/** The floors inside the large folders, lowest first. The sub-folders of all others must have no circle. */
+const FLOORS: Record<string, string[]> = {
+  client: ['message', 'connection', 'producer', 'offsets', 'fetch', 'rebalance', 'consumer', 'admin'],
+  proxy: ['protocol', 'transport', 'messages', 'brokers', 'clients', 'calls', 'remoting'],
+};
 /** What a folder must not know although it lies below it. */
 const UNKNOWN_TO: Record<string, string[]> = {
   remoting: ['store', 'filter', 'message', 'io'],
@@ -43,14 +48,35 @@ const UNKNOWN_TO: Record<string, string[]> = {
   namesrv: ['store'],
   store: ['filter'],
 };
-/** Reaches for what is to be handed in. */
+/** Globals for what has to be passed in. */
 const BANNED =
   /\b(Date\.now|setTimeout|setInterval|setImmediate|Math\.random|performance\.now|process\.hrtime|console\.\w+)\b/;
 const MAY_REACH = /^src\/(common\/(clock|random)\.ts|dashboard\/web\/|tools\/|bin\/)/;
 
 const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.ts') && !/\.test(\.support)?\.ts$/.test(name))
-  .map((name) => ({ path: `src/${name}`, text: readFileSync(join('src', name), 'utf8') }));
+  .map((name) => {
+    const path = posix.join('src', ...name.split(sep));
+    const text = readFileSync(path, 'utf8');
+    const targets = [...text.matchAll(/(?:from|import\()\s*'(\.[^']+)'/g)];
+    return { path, text, imports: targets.map(([, target]) => posix.join(posix.dirname(path), target!)) };
+  });
+
+function subFolderOf(path: string): string | undefined {
+  return /^src\/[\w-]+\/([\w-]+)\//.exec(path)?.[1];
+}
+
+/** The places at which code, not a comment, matches a pattern, outside the files that are allowed to. */
+function linesWith(pattern: RegExp, allowed: RegExp): string[] {
+  return files
+    .filter(({ path }) => !allowed.test(path))
+    .flatMap(({ path, text }) =>
+      text.split('\n').flatMap((line, i) => {
+        const found = pattern.exec(line.replace(/^\s*(\*|\/\*).*|\/\/.*/, ''));
+        return found === null ? [] : `${path}:${i + 1} ${found[0]}`;
+      }),
+    );
+}
 
 /** The layer that a file of src belongs to. */
 function layerOf(path: string): string {
@@ -61,9 +87,8 @@ function layerOf(path: string): string {
 test('imports point one way, and into another folder through its index.ts', () => {
   assert.ok(files.length > 150);
   const wrong: string[] = [];
-  for (const { path, text } of files) {
-    for (const [, target] of text.matchAll(/(?:from|import\()\s*'(\.[^']+)'/g)) {
-      const imported = normalize(join(dirname(path), target!));
+  for (const { path, imports } of files) {
+    for (const imported of imports) {
       const [from, to] = [layerOf(path), layerOf(imported)];
       if (from === to) continue;
       if (from !== 'entry' && imported !== `src/${to}/index.ts`)
@@ -75,45 +100,66 @@ test('imports point one way, and into another folder through its index.ts', () =
   assert.deepEqual(wrong, []);
 });
 
-test('the folders of the broker import each other without a circle', () => {
-  // Files that lie in src/broker itself are shared by all folders, or start them.
-  const folderOf = (path: string): string | undefined => /^src\/broker\/(\w+)\//.exec(path)?.[1];
-  const imports = new Map<string, Set<string>>();
-  for (const { path, text } of files) {
-    const from = folderOf(path);
-    if (from === undefined) continue;
-    const targets = imports.get(from) ?? new Set();
-    imports.set(from, targets);
-    for (const [, target] of text.matchAll(/(?:from|import\()\s*'(\.[^']+)'/g)) {
-      const to = folderOf(normalize(join(dirname(path), target!)));
-      if (to !== undefined && to !== from) targets.add(to);
-    }
-  }
-  assert.ok(imports.size > 10);
-  // Takes away the folders that import none of the rest, again and again. Circles are what stays.
-  for (let before = -1; before !== imports.size; ) {
-    before = imports.size;
-    for (const [folder, targets] of imports) {
-      if (![...targets].some((target) => imports.has(target))) imports.delete(folder);
-    }
-  }
-  assert.deepEqual([...imports.keys()], []);
-});
-
-test('time, randomness and the console are handed in', () => {
+test('the sub-folders of a large folder import only from lower floors', () => {
   const wrong: string[] = [];
-  for (const { path, text } of files) {
-    if (MAY_REACH.test(path)) continue;
-    text.split('\n').forEach((line, i) => {
-      const code = line.replace(/^\s*(\/\/|\*|\/\*).*/, '').replace(/\/\/.*/, '');
-      const found = BANNED.exec(code);
-      if (found !== null) wrong.push(`${path}:${i + 1} ${found[0]}`);
-    });
+  for (const [layer, floors] of Object.entries(FLOORS)) {
+    const own = files.filter(({ path }) => layerOf(path) === layer);
+    // A file in the folder itself is either the ground floor, or assembles sub-folders and so lies above them all.
+    const floorOf = (path: string): number => {
+      const folder = subFolderOf(path);
+      if (folder !== undefined) return floors.indexOf(folder);
+      const imports = own.find((file) => file.path === path)!.imports.filter((other) => layerOf(other) === layer);
+      return imports.some((other) => subFolderOf(other) !== undefined) ? floors.length : -1;
+    };
+    assert.deepEqual([...new Set(own.flatMap(({ path }) => subFolderOf(path) ?? []))].sort(), [...floors].sort());
+    for (const { path, imports } of own) {
+      if (path === `src/${layer}/index.ts`) continue;
+      for (const imported of imports) {
+        if (layerOf(imported) === layer && floorOf(imported) > floorOf(path)) wrong.push(`${path} imports ${imported}`);
+      }
+    }
   }
   assert.deepEqual(wrong, []);
 });
 
-test('every folder has a door', () => {
+test('no sub-folders import each other in a circle', () => {
+  const nameOf = (path: string): string | undefined => subFolderOf(path) && `${layerOf(path)}/${subFolderOf(path)}`;
+  const arrows = new Map<string, Set<string>>();
+  for (const { path, imports } of files) {
+    const from = nameOf(path);
+    if (from === undefined || from.startsWith('store/')) continue;
+    const targets = imports.flatMap((imported) => nameOf(imported) ?? []).filter((to) => to !== from);
+    arrows.set(from, new Set([...(arrows.get(from) ?? []), ...targets]));
+  }
+  assert.ok(arrows.size > 30);
+  // Take away the folders that import none of the rest, again and again. What stays are the circles.
+  for (let before = -1; before !== arrows.size; ) {
+    before = arrows.size;
+    for (const [folder, targets] of arrows) {
+      if (![...targets].some((target) => arrows.has(target))) arrows.delete(folder);
+    }
+  }
+  assert.deepEqual([...arrows.keys()], []);
+});
+
+test('reserved names, the rule for names and the syntax of tags are spelt out only in src/protocol', () => {
+  const rule =
+    /['"`^](%(RETRY|DLQ|LMQ)%|rmq_sys_|(CID_)?RMQ_SYS_|SCHEDULE_TOPIC_XXXX|TBW102|TOOLS_CONSUMER)|\[%\|a-z|split\('\|\|'\)/;
+  assert.deepEqual(linesWith(rule, /^src\/(protocol|common\/config|dashboard\/web)\//), []);
+});
+
+test('time, randomness and the console are passed in', () => {
+  assert.deepEqual(linesWith(BANNED, MAY_REACH), []);
+});
+
+test('the product imports nothing that is made for tests', () => {
+  assert.deepEqual(
+    files.filter(({ imports }) => imports.some((path) => path.includes('.test.'))).map(({ path }) => path),
+    [],
+  );
+});
+
+test('every folder has an index.ts and a place among the layers', () => {
   const folders = new Set(files.map(({ path }) => layerOf(path)));
   for (const folder of folders) {
     if (folder === 'bin' || folder === 'entry') continue;
