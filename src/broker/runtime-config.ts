@@ -1,8 +1,8 @@
-// Shows and changes settings while the broker runs. A change takes effect in memory and is written into the file that the broker
-// was started with. Only the line of that setting is changed or added; comments and order stay.
+// Shows and changes settings while the broker runs. A change takes effect in memory and is written into the file that
+// the broker was started with. Only the line of that setting is changed or added; comments and order stay.
 //
-// RocketMQ: Configuration overwrites the file with all settings, including defaults, and accepts unknown names and invalid
-// values.
+// Unlike RocketMQ, it doesn't overwrite the file with all settings, and it refuses unknown names and invalid values.
+// RocketMQ calls this Configuration.
 
 import { availableParallelism } from 'node:os';
 import {
@@ -44,13 +44,13 @@ export class RuntimeConfig {
     return this.#options.settings.value(name);
   }
 
-  /** All current settings as lines `name=value`, ordered by name. */
+  /** Returns all current settings as lines `name=value`, ordered by name. */
   text(): string {
     const values = new Map(this.#options.settings.entries());
     for (const table of this.#options.tables) {
       for (const [name, value] of Object.entries(table)) if (value !== null) values.set(name, String(value));
     }
-    // RocketMQ: the default is the number of processors. mqadmin exportMetrics reads that number from here.
+    // As in RocketMQ, the default is the number of processors. mqadmin exportMetrics reads that number from here.
     if (!values.has('clientCallbackExecutorThreads')) {
       values.set('clientCallbackExecutorThreads', String(availableParallelism()));
     }
@@ -61,9 +61,11 @@ export class RuntimeConfig {
   }
 
   /**
-   * Changes all given settings, or none if one is invalid. `body` has the format of a properties file. Returns the names.
-   * @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED: responseCode 16 for a setting that can't be changed, 1 for an unknown
-   * name or an invalid value; IO or DISK_FULL if the file can't be saved, in which case the change lasts until the next start
+   * Changes all given settings, or none if one is invalid. `body` has the format of a properties file. Returns the
+   * names.
+   * @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED: responseCode 16 for a setting that can't be changed, 1 for
+   * an unknown name or an invalid value; IO or DISK_FULL if the file can't be saved, in which case the change lasts
+   * until the next start
    */
   update(body: Uint8Array, from: string, nowMs: number): string[] {
     const changes = parseProperties(decodeProperties(body).text, 'the request');
@@ -79,8 +81,9 @@ export class RuntimeConfig {
   }
 
   /**
-   * Saves settings that only a start reads. `accept` gets all that were saved in this way, and throws to refuse them.
-   * @throws GantryError like `update`; also if the broker has no file of settings.
+   * Saves settings that only a start reads. `accept` gets all values that were saved in this way, and throws to refuse
+   * them.
+   * @throws GantryError as `update` does, and also if the broker has no configuration file.
    */
   saveForNextStart(changes: ReadonlyArray<{ key: string; value: string }>, accept: (values: object) => void): void {
     const { settings, logger } = this.#options;

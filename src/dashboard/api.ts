@@ -1,8 +1,9 @@
-// The JSON that server and page exchange. Times are ms since 1970. What is unknown or hidden is left out.
+// These types describe the JSON that server and page exchange. Times are ms since 1970. What is unknown or hidden is
+// left out.
 
 type Maybe<T> = T | undefined;
 
-/** GET /api/NAME */
+/** The answers to GET /api/NAME, by name. */
 export interface Reads {
   session: Session;
   overview: Overview;
@@ -16,7 +17,7 @@ export interface Reads {
   waiting: Waiting;
 }
 
-/** POST /api/NAME */
+/** The answers to POST /api/NAME, by name. */
 export interface Writes {
   login: { token: string };
   logout: object;
@@ -29,7 +30,7 @@ export interface Session {
   /** Whether people log in as users of the broker's ACL. Otherwise there is one password. */
   acl: boolean;
   user?: Maybe<string>;
-  /** Absent while the visitor may read nothing. */
+  /** This is absent while the visitor may read nothing. */
   broker?: Maybe<{ name: string; cluster: string; address: string }>;
 }
 
@@ -58,7 +59,7 @@ export interface Overview {
   marks: Record<Mark, number>;
   fileBytes: number;
   keptHours: number;
-  /** From 0 to 1. */
+  /** The used fraction of the disk, from 0 to 1. */
   diskUsed?: Maybe<number>;
   problems: Problem[];
   samples: Sample[];
@@ -87,7 +88,7 @@ export interface TopicRow {
 export interface TopicDetail extends Listing<{ queue: number; min: number; max: number; lastAt?: Maybe<number> }> {
   now: number;
   topic: TopicRow;
-  /** Messages ever stored. */
+  /** The number of messages that were ever stored. */
   stored: number;
   groups: Array<{ name: string; lag: number }>;
 }
@@ -102,16 +103,16 @@ export interface GroupRow {
 }
 
 export interface GroupQueue {
-  /** Absent for a queue of this broker. */
+  /** This is absent for a queue of this broker. */
   broker?: Maybe<string>;
   topic: string;
   queue: number;
   offset: number;
   max: number;
   lag: number;
-  /** Delivered, but not finished. */
+  /** The number of messages that are delivered, but not finished. */
   inFlight: number;
-  /** Age of the message at `offset`. */
+  /** The age of the message at `offset`. */
   ageMs?: Maybe<number>;
 }
 
@@ -140,7 +141,7 @@ export interface MessageList {
   rows: MessageRow[];
   /** The `cursor` of the next page. */
   next?: Maybe<string>;
-  /** There may be more messages with this key. */
+  /** Whether the search ended early, so that there may be more messages with this key. */
   cut?: boolean;
 }
 
@@ -149,7 +150,7 @@ export interface RecordField {
   start: number;
   length: number;
   value: string;
-  /** The first bytes. */
+  /** The first bytes, in hexadecimal. */
   hex: string;
 }
 
@@ -167,7 +168,7 @@ export interface MessageDetail extends MessageRow {
 export interface WaitingMessage extends MessageRow {
   /** The topic that it was sent to. */
   target: string;
-  /** A delayed message: when it is due. A half message: when it was sent. */
+  /** For a delayed message this is when it is due, and for a half message when it was sent. */
   time: number;
   producerGroup: string;
   checks: number;
@@ -190,12 +191,12 @@ export interface Waiting {
 export interface Sent {
   id: string;
   offsetId: string;
-  /** SUCCESS, or why the stored message is not yet as safe as configured. */
+  /** This is SUCCESS, or says why the stored message is not yet as safe as configured. */
   status: string;
 }
 
 export interface Reset {
-  /** The `time` with which to apply a preview. */
+  /** A request that applies this preview must pass this `time`. */
   time: number;
   /** `broker` is absent for the queues of this broker. */
   moves: Array<{ broker?: string; queue: number; from?: Maybe<number>; to: number }>;

@@ -1,5 +1,5 @@
-// Times the requests of one connection. Processors write answers in many ways, so the meter finds them in the bytes
-// that go to the socket.
+// Times the requests of one connection. Handlers write answers in many ways, so the meter finds them in the bytes that
+// go to the socket. An answer is matched to its request by the `opaque`, the number that the client gave to both.
 
 import { type Clock, viewOf } from '../common/index.ts';
 import {
@@ -12,7 +12,11 @@ import {
 } from '../remoting/index.ts';
 import { ONEWAY, type RequestTimes } from './request-times.ts';
 
-// A success without a remark is read without parsing: {"code":0,...,"flag":1,"language":"JAVA","opaque":17,TAIL
+// Most answers are a success without a remark, and their JSON header always has the same form. So it is not parsed. The
+// code is at a fixed distance from its start, and the opaque and the flag at fixed distances from its end:
+//
+//   {"code":0,...,"flag":1,"language":"JAVA","opaque":17,"serializeTypeCurrentRPC":"JSON","version":N}
+//           ^ CODE_AT    └─── FLAG_BEFORE_COLON ────┘   └──────────────── TAIL_BYTES ────────────────┘
 const CODE_AT = 8 + '{"code":'.length;
 const TAIL_BYTES = `,"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSION}}`.length;
 const FLAG_BEFORE_COLON = '1,"language":"JAVA","opaque"'.length;
@@ -22,7 +26,7 @@ const COLON = 0x3a;
 const FIRST_SLOTS = 16;
 const MAX_SLOTS = 16_384;
 
-/** Requests of one code that came in the same millisecond share one of these. */
+/** Requests with the same code that came in the same millisecond share one such object. */
 interface Arrival {
   readonly code: number;
   readonly atMs: number;
@@ -33,7 +37,7 @@ export class ConnectionMeter implements ChannelMeter {
   readonly #times: RequestTimes;
   readonly #clock: Clock;
   readonly #header: HeaderView;
-  /** Open requests, by the low bits of their opaque. One whose slot is needed moves to `#others`. */
+  /** Holds the open requests by the low bits of their opaque. A request moves to `#others` if its slot is needed. */
   #slots: Array<Arrival | undefined> = new Array(FIRST_SLOTS).fill(undefined);
   #opaques = new Int32Array(FIRST_SLOTS);
   readonly #others = new Map<number, Arrival>();
@@ -75,7 +79,7 @@ export class ConnectionMeter implements ChannelMeter {
         if (opaque >= 0) this.#answered(opaque, ResponseCode.SUCCESS, now);
         else this.#parse(piece, at, headerEnd, now);
       }
-      // A long body is a piece of its own.
+      // A long body is a piece of its own, so the next frame may begin beyond the next piece.
       at -= piece.length;
     }
     this.#endRun(now);
@@ -133,7 +137,7 @@ export class ConnectionMeter implements ChannelMeter {
   }
 }
 
-/** -1 if the frame has another form than the one above. */
+/** Returns the opaque of a plain success, or -1 if the header does not have the form that is drawn above. */
 function opaqueOfSuccess(bytes: Uint8Array, start: number, headerEnd: number): number {
   if (bytes[start + CODE_AT] !== ZERO) return -1;
   let opaque = 0;

@@ -14,7 +14,7 @@ const MAX_KEY_LENGTH = 1024;
 
 type OfPop = Parameters<BrokerEvents['revived']>[0];
 
-/** Values by topic and by a second key. Beyond the limit, new pairs are not counted. */
+/** Keeps values by topic and by a second key. Beyond the limit, new pairs are not counted. */
 export class Tally<Value> {
   readonly #topics = new Map<string, Map<string, Value>>();
   readonly #make: () => Value;
@@ -47,16 +47,18 @@ export class Tally<Value> {
   }
 }
 
-/** Records of the revive topic, by type. */
+/** Counts the records of the revive topic by their type. */
 type ByType<Key> = Record<'CK' | 'ACK', Map<Key, number>>;
 
 export class EventCounts implements BrokerEvents {
-  /** By topic and message type. */
+  /** Sends are counted by topic and message type. */
   readonly sends: Tally<{ messages: number; bytes: number; sizes: Buckets }>;
-  /** By topic. */
+  /** Transactions are counted by topic. */
   readonly transactions: Tally<{ commits: Buckets; rollbacks: number }>;
   readonly timers: Tally<{ delays: Buckets; delivered: number }>;
-  /** By topic and group. Written records are counted by status, read ones by queue. */
+  /**
+   * Pops are counted by topic and group. Within these, written records are counted by status, and read ones by queue.
+   */
   readonly pops: Tally<{ written: ByType<PutMessageStatus>; read: ByType<number>; revived: number }>;
   readonly deadLetters: Tally<{ count: number }>;
   readonly popScans: Buckets = new Buckets(SCAN_BOUNDS_MS);

@@ -1,5 +1,5 @@
-// Metrics as plain data. The SDK's instruments hash their labels at every use, which costs more than storing a message.
-// So Gantry counts in plain numbers, and the SDK gets the totals when it exports.
+// Describes metrics as plain data. The instruments of the OpenTelemetry SDK hash their labels at every use, which costs
+// more than storing a message. So Gantry counts in plain numbers, and the SDK gets the totals when it exports.
 
 export type Labels = Readonly<Record<string, string | number | boolean>>;
 /** A point without a value is not exported. */
@@ -15,9 +15,9 @@ export interface Family {
 
 /** The metrics of one server. */
 export interface MetricSource {
-  /** Name of RocketMQ's meter. */
+  /** The name that RocketMQ gives to its meter. */
   readonly scope: string;
-  /** Labels of every point. */
+  /** Every point gets these labels. */
   readonly labels: Labels;
   collect(): Promise<Family[]>;
 }
@@ -45,7 +45,7 @@ export function summed(points: readonly Point[]): Point[] {
 }
 
 export class Buckets {
-  /** Inclusive upper bounds. One more bucket takes the rest. */
+  /** Each bound is the greatest value of a bucket. One more bucket takes the rest. */
   readonly bounds: readonly number[];
   readonly counts: number[];
   sum = 0;

@@ -1,5 +1,5 @@
-// What a server shows to monitors: /metrics, /healthz, /readyz, and pushed metrics. The ports open before the store
-// does, so that a long recovery does not look like a dead process. The SDK is loaded only if metrics are on.
+// Serves /metrics, /healthz and /readyz, and pushes metrics. The ports open before the store does, so that a long
+// recovery does not look like a dead process. The SDK is loaded only if metrics are on.
 
 import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -18,7 +18,7 @@ const IDLE_MS = 30_000;
 type Answer = readonly [status: number, text: string];
 
 export class Monitoring {
-  /** `http://host:port` of the ports that are open. */
+  /** Each open port has its `http://host:port` here. */
   readonly urls: { metrics?: string; health?: string } = {};
   readonly #config: MetricsConfig;
   readonly #clock: Clock;
@@ -37,7 +37,10 @@ export class Monitoring {
     this.#logger = logger;
   }
 
-  /** Only the health port fails a start: without it a container is killed. @throws GantryError PORT_TAKEN */
+  /**
+   * Opens the ports. Only a failure of the health port stops the start, because a container is killed without it.
+   * @throws GantryError PORT_TAKEN
+   */
   async listen(host: string): Promise<void> {
     const { gantryHealthPort, metricsExporterType, metricsPromExporterHost, metricsPromExporterPort } = this.#config;
     const hasPage = metricsExporterType === 'PROM';
@@ -91,7 +94,7 @@ export class Monitoring {
     }
   }
 
-  /** To be called before the watched server stops. */
+  /** Call this before the watched server stops. */
   async unwatch(): Promise<void> {
     this.#whyNotReady = () => 'stopping';
     this.#page = undefined;

@@ -1,10 +1,10 @@
-// The text that Prometheus scrapes.
+// Writes the text that Prometheus scrapes.
 
 import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
 import type { MetricData, MetricDescriptor, MetricProducer } from '@opentelemetry/sdk-metrics';
 import type { Clock } from '../common/index.ts';
 
-/** After so many points, sends and pulls get a turn. */
+/** After this many points the writing pauses, so that sends and pulls get a turn of the event loop. */
 const POINTS_PER_TURN = 500;
 const LONG_UNITS: Readonly<Record<string, string>> = { ms: 'milliseconds', us: 'microseconds' };
 const COMMENT_LINES = /^(#[^\n]*\n)+/;

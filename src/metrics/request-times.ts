@@ -1,4 +1,4 @@
-// The durations of requests, by request and response code.
+// Counts the durations of requests, by request code and response code.
 
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import { Buckets, type Family, histogram, type Labels, type Point } from './family.ts';
@@ -6,8 +6,8 @@ import { Buckets, type Family, histogram, type Labels, type Point } from './fami
 const RPC_BOUNDS_MS = [1, 3, 5, 7, 10, 100, 1000, 2000, 3000];
 const CREATE_BOUNDS_MS = [10, 100, 1000, 3000, 5000];
 /** Clients can send any code. Unknown ones get no new series when there are this many. */
-const MANY_SERIES = 500;
-/** In place of a response code. */
+const MAX_SERIES = 500;
+/** This stands in place of a response code for a request that gets no answer. */
 export const ONEWAY = 0xffff;
 
 const REQUEST_NAMES = namesOf(RequestCode);
@@ -27,7 +27,7 @@ export class RequestTimes {
     const key = (request * (ONEWAY + 1) + response) * 2 + Number(waited);
     let series = this.#series.get(key);
     if (series === undefined) {
-      if (this.#series.size >= MANY_SERIES && !REQUEST_NAMES.has(request)) return;
+      if (this.#series.size >= MAX_SERIES && !REQUEST_NAMES.has(request)) return;
       series = [labelsOf(request, response, waited), new Buckets(RPC_BOUNDS_MS)];
       this.#series.set(key, series);
     }

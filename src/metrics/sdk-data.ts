@@ -23,7 +23,7 @@ export class SdkProducer implements MetricProducer {
   readonly #limit: number;
   readonly #inDelta: boolean;
   #startTime: HrTime;
-  /** For deltas: the totals of the last collection and of this one, by series. */
+  /** Deltas need the totals of the last collection and of this one, so both are kept by series. */
   #before = new Map<string, number[]>();
   #totals = new Map<string, number[]>();
 
@@ -64,7 +64,7 @@ export class SdkProducer implements MetricProducer {
       dataPoints: known.slice(0, this.#limit).map(([labels, value]) => ({
         startTime: this.#startTime,
         endTime,
-        // Several times faster than two spreads.
+        // This is several times faster than two spreads.
         attributes: Object.assign({}, this.#labels, labels),
         value: this.#value(family, labels, value!),
       })),
@@ -77,7 +77,9 @@ export class SdkProducer implements MetricProducer {
     return { count, sum, buckets: { boundaries: [...value.bounds], counts } };
   }
 
-  /** The totals themselves, or how much they have grown. A series that has fallen has begun again. */
+  /**
+   * Returns the totals, or in delta mode how much they have grown. A total that has fallen was reset to 0 meanwhile.
+   */
   #reported(name: string, labels: Labels, totals: number[]): number[] {
     if (!this.#inDelta) return totals;
     const key = name + JSON.stringify(labels);

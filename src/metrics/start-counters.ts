@@ -5,7 +5,7 @@ import { type BrokerContext, type GroupSnapshot, topicNames } from '../broker/in
 import { topicTypeOf } from '../message/index.ts';
 import type { EventCounts } from './event-counts.ts';
 
-/** The topics that the users' groups read, without retry topics. */
+/** Returns the topics that the users' groups read, without retry topics. */
 export function subscriptions(groups: readonly GroupSnapshot[]): Array<{ group: string; topic: string }> {
   return groups
     .filter(({ isSystem }) => !isSystem)

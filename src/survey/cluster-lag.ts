@@ -1,7 +1,7 @@
-// How far consumer groups are behind, over all brokers.
+// Finds out how far consumer groups are behind, over all brokers.
 //
-// A broker knows a group only if the group has come to it. So a topic that a group reads on one broker counts on every
-// other broker that has it, too: with all its messages, if the group has no position there.
+// A broker knows a group only if a client of the group has contacted it. So a topic that a group reads on one broker
+// also counts on every other broker that has the topic. If the group has no offset there, all messages count as lag.
 
 import type { BrokerReport, GroupSnapshot, QueueLag, TopicLag } from '../broker/index.ts';
 import { totalLag } from '../common/index.ts';
@@ -21,7 +21,10 @@ interface Untouched {
   readonly oldestMs: number | undefined;
 }
 
-/** The groups on each of these brokers, which must have different names. With `only`, that group with all its queues. */
+/**
+ * Returns the groups on each of these brokers, which must have different names. With `only`, it returns just that
+ * group, with all its queues.
+ */
 export async function clusterLag(
   requests: AdminRequests,
   brokers: ReadonlyArray<{ brokerName: string; address: string; report?: BrokerReport | undefined }>,
@@ -40,7 +43,7 @@ export async function clusterLag(
   return Promise.all(known.map((broker) => withUntouchedTopics(requests, broker, wanted, nowMs)));
 }
 
-/** Each group once, with the sums over all brokers. The queues of a topic stay with their brokers. */
+/** Merges the figures of each group over all brokers. Those of single queues are left out. */
 export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>): GroupSnapshot[] {
   const groups = brokers.flatMap((broker) => broker.groups);
   return byKey(groups, ({ group }) => group).map((parts) => {
@@ -112,7 +115,7 @@ function untouchedLag(topic: string, { queues, oldestMs }: Untouched, nowMs: num
   return { ...topicLag(topic, lags), isUntouched: true };
 }
 
-/** A Java broker tells no ages, clients or dead letters here. */
+/** Asks a Java broker, whose answers hold no ages, clients or dead letters. */
 async function groupsOfJava(requests: AdminRequests, address: string, only?: string): Promise<GroupSnapshot[]> {
   const groups: GroupSnapshot[] = [];
   for (const [group, config] of await requests.groups(address)) {
@@ -147,7 +150,7 @@ function sum<T>(items: readonly T[], value: (item: T) => number): number {
   return items.reduce((total, item) => total + value(item), 0);
 }
 
-/** The items that have the same key, in the order in which the keys first appear. */
+/** Groups the items by their keys, in the order in which the keys first appear. */
 export function byKey<T>(items: Iterable<T>, keyOf: (item: T) => string): T[][] {
   const lists = new Map<string, T[]>();
   for (const item of items) if (!lists.get(keyOf(item))?.push(item)) lists.set(keyOf(item), [item]);

@@ -46,7 +46,7 @@ export function memberSubject({ brokerName, address }: Pick<MemberState, 'broker
   return brokerName === '' ? address : `${brokerName} at ${address}`;
 }
 
-/** What only a look from outside shows. */
+/** Finds the problems that a broker can't see in itself. */
 function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding> {
   const { address, deadAddress, error, missingBytes: bytes, report } = member;
   if (error !== undefined) return yield silentMember(survey, member, error);
@@ -156,7 +156,7 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
   if (absent.length === 0 && size === 2) yield pairOfVoters('controllers');
 }
 
-/** A Gantry broker says itself which of its name servers it cannot reach. */
+/** Reports absent name servers. A Gantry broker reports by itself which of its name servers it cannot reach. */
 function* nameServerFindings({ members, nameServers }: Survey): Iterable<Finding> {
   const hasJava = members.some(({ table }) => table !== undefined);
   for (const { address, error: reason, isGiven } of nameServers) {
@@ -171,7 +171,10 @@ function* nameServerFindings({ members, nameServers }: Survey): Iterable<Finding
   }
 }
 
-/** Brokers check their users, but these servers let anybody change routes or masters. */
+/**
+ * Finds the name servers and controllers that let anybody change routes or masters, although the brokers check their
+ * users.
+ */
 function* unsigned(
   { members }: Survey,
   kind: string,

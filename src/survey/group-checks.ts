@@ -1,4 +1,4 @@
-// Checks of a broker group as a whole: its members, its master, and whether it would survive one more failure.
+// Checks a broker group as a whole: its members, its master, and whether it would survive one more failure.
 
 import type { Finding } from '../broker/index.ts';
 import { countOf } from '../common/index.ts';
@@ -49,7 +49,7 @@ function* routes({ nameServers }: Survey, present: readonly MemberState[]): Iter
       const address = advertised(member);
       const ids = routes!.brokers.filter((one) => one.address === address).map(({ brokerId }) => brokerId);
       if (ids.length > 0 && ids.includes(MASTER_ID) === member.isMaster) continue;
-      // Another broker may have a name server to itself, as that of `gantry start` has.
+      // Some brokers have a name server of their own, as with `gantry start`. It need not know the other brokers.
       if (ids.length === 0 && !isGiven && !nameServersOf(member).includes(nameServer)) continue;
       const role = member.isMaster ? 'master' : 'slave';
       const wrong = ids.length === 0 ? 'does not list it' : `lists it as ${member.isMaster ? 'a slave' : 'the master'}`;
@@ -83,7 +83,7 @@ function* ledgerMembers(members: readonly MemberState[], present: readonly Membe
   }
 }
 
-/** What is left of a group that needs its majority. */
+/** Says how many more failures a group can survive before it loses its majority. */
 export function spareText(size: number, missing: number): string {
   const spare = size - missing - ((size >> 1) + 1);
   if (spare < 0) return 'The others are no majority.';
@@ -100,7 +100,7 @@ export function pairOfVoters(who: string): Finding {
   };
 }
 
-/** Members that were asked in vain have a finding of their own. This one is for those whose address nobody knows. */
+/** Reports members whose address nobody knows. Those that were asked and did not answer have a finding of their own. */
 function* replicaCount(members: readonly MemberState[], present: readonly MemberState[]): Iterable<Finding> {
   const plain = present.filter(({ settings }) => settings.get('enableDLegerCommitLog') !== 'true');
   const wanted = Math.max(0, ...plain.map(({ settings }) => Number(settings.get('totalReplicas') ?? 1)));

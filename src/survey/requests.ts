@@ -1,4 +1,4 @@
-// RocketMQ's admin requests to one server, Gantry or Java, with their answers as plain values.
+// Sends RocketMQ's admin requests to one server, Gantry or Java, and returns the answers as plain values.
 
 import type { BrokerReport } from '../broker/index.ts';
 import { BrokerError, type MessageQueue } from '../client/index.ts';
@@ -50,7 +50,7 @@ export class AdminRequests {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** The same requests with another time limit. */
+  /** Returns a copy that has another time limit. */
   within(timeoutMs: number): AdminRequests {
     return new AdminRequests(this.#invoke, timeoutMs);
   }
@@ -68,7 +68,7 @@ export class AdminRequests {
     throw new BrokerError(request, address, answer);
   }
 
-  /** The answer's body; undefined if the broker does not have what was asked for. */
+  /** Returns the answer's body, or undefined if the broker does not have what was asked for. */
   async find(address: string, request: Request, fields: Fields = null): Promise<Uint8Array | undefined> {
     const { code, body } = await this.ask(address, request, fields, { allowed: NOT_THERE });
     return code === ResponseCode.SUCCESS ? body : undefined;
@@ -79,20 +79,20 @@ export class AdminRequests {
     return body && (parseJson(body) as T);
   }
 
-  /** The rows of an answer that has a value for each queue, by topic and queue. */
+  /** Returns the rows of an answer that has a value for each queue, ordered by topic and queue. */
   async offsetTable<T>(address: string, request: Request, fields: Fields): Promise<Array<[MessageQueue, T]>> {
     const table = (await this.json<{ offsetTable: unknown }>(address, request, fields))?.offsetTable;
     const rows: Array<[MessageQueue, T]> = table instanceof Map ? [...table] : [];
     return rows.sort(([a], [b]) => (a.topic === b.topic ? a.queueId - b.queueId : a.topic < b.topic ? -1 : 1));
   }
 
-  /** The settings of all groups. A Java broker that is asked for one unknown group would create it. */
+  /** Returns the settings of all groups. Asking for a single unknown group would make a Java broker create it. */
   async groups(address: string): Promise<Map<string, Record<string, unknown>>> {
     const all = await this.json<{ subscriptionGroupTable: object }>(address, 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG');
     return new Map(Object.entries(all?.subscriptionGroupTable ?? {}));
   }
 
-  /** The settings of a broker, or with another `request` those of a name server or controller. */
+  /** Returns the settings of a broker. With another `request`, it returns those of a name server or controller. */
   async settings(address: string, request: Request = 'GET_BROKER_CONFIG'): Promise<Map<string, string>> {
     const { body } = await this.ask(address, request, null);
     const lines = Buffer.from(body)
@@ -101,7 +101,7 @@ export class AdminRequests {
     return new Map([...lines].map(([, key, value]) => [key!, value!]));
   }
 
-  /** Empty if the broker does not have the topic. */
+  /** The result is empty if the broker does not have the topic. */
   async queuesAt(address: string, topic: string): Promise<QueueRange[]> {
     type Stats = Record<'minOffset' | 'maxOffset' | 'lastUpdateTimestamp', number>;
     const rows = await this.offsetTable<Stats>(address, 'GET_TOPIC_STATS_INFO', { topic });

@@ -4,15 +4,15 @@ import { GantryError } from '../common/index.ts';
 import type { AdminRequests, QueueProgress, QueueRange } from './requests.ts';
 import { MASTER_ID, type Routes, servingBrokers } from './routes.ts';
 
-/** RocketMQ's time for the end of a queue. */
+/** RocketMQ uses this time to mean the end of a queue. */
 const QUEUE_END = -1;
 
 export interface ResetWish {
   readonly group: string;
   readonly topic: string;
-  /** Ms since 1970, or `QUEUE_END`. It counts only without `offset`. */
+  /** The time to move to, in ms since 1970, or `QUEUE_END`. It is ignored if `offset` is given. */
   readonly to?: number | undefined;
-  /** Default: all queues. */
+  /** Without this, all queues are moved. */
   readonly queue?: number | undefined;
   readonly offset?: number | undefined;
 }
@@ -23,8 +23,8 @@ export interface Move extends QueueRange {
 }
 
 /**
- * Empty if the broker has no such queue. A group that has never come to this broker stands at the beginning of each queue.
- * The plan is made here, because a Java broker knows no dry run, and would carry one out.
+ * Returns the moves, or none if the broker has no such queue. A group that this broker doesn't know counts as being at
+ * the beginning of each queue. The plan is made here, because a Java broker has no dry run and would move the group.
  */
 export async function planReset(requests: AdminRequests, address: string, wish: ResetWish): Promise<Move[]> {
   const { group, topic } = wish;
@@ -53,8 +53,8 @@ async function targetOf(requests: AdminRequests, queue: QueueRange, { offset, to
 }
 
 /**
- * Carries out the plan for one broker, and returns what that has done. If it lacks the group, it first gets the settings
- * that the group has at the address `home`.
+ * Carries out the plan for one broker, and returns the moves that were made. If the broker lacks the group, the group's
+ * settings are first copied from the broker at the address `home`.
  */
 export async function applyReset(
   requests: AdminRequests,
@@ -65,7 +65,7 @@ export async function applyReset(
   const { address, queueId } = plan[0]!;
   const { group, topic, offset } = wish;
   const isOneQueue = (wish.queue ?? offset) !== undefined;
-  // Such a broker would ignore the queue and move all of them.
+  // Without this setting, a broker would ignore the queue and move all of them.
   if (isOneQueue && (await requests.settings(address)).get('useServerSideResetOffset') !== 'true')
     throw new GantryError('RESPONSE', `${address} can move a single queue only with useServerSideResetOffset=true`);
   if (!(await requests.groups(address)).has(group)) await copyGroup(requests, group, home, address);
@@ -92,7 +92,10 @@ async function copyGroup(requests: AdminRequests, group: string, from: string, t
   await requests.ask(to, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body });
 }
 
-/** A reset that leaves out a broker would pass for a whole one. @throws GantryError if only slaves of some group have the topic. */
+/**
+ * Prevents a reset that would leave out a broker and still look complete.
+ * @throws GantryError if a broker group has the topic, but no master.
+ */
 export async function expectMasters(requests: AdminRequests, routes: Routes, topic: string): Promise<void> {
   for (const { address, brokerId, brokerName } of servingBrokers(routes.brokers)) {
     if (brokerId !== MASTER_ID && (await requests.queuesAt(address, topic)).length > 0)

@@ -1,4 +1,4 @@
-// The brokers that a name server knows.
+// Reads which brokers a name server knows.
 
 import type { AdminRequests } from './requests.ts';
 
@@ -13,11 +13,11 @@ export interface RoutedBroker extends BrokerPlace {
 }
 
 export interface Routes {
-  /** By name, and within a name the master first. */
+  /** The brokers are sorted by name, and within a name the master comes first. */
   readonly brokers: readonly RoutedBroker[];
-  /** Brokers that left without an orderly stop and have not come back. A Java name server tells none. */
+  /** These brokers left without an orderly stop and have not come back. A Java name server reports none. */
   readonly lost: readonly BrokerPlace[];
-  /** The same for brokers that have left in good order. */
+  /** These brokers left in good order and have not come back. */
   readonly stopped: readonly BrokerPlace[];
 }
 
@@ -42,7 +42,7 @@ export async function routesAt(requests: AdminRequests, nameServer: string): Pro
   return { brokers, lost: info?.gantryLostBrokers ?? [], stopped: info?.gantryStoppedBrokers ?? [] };
 }
 
-/** One broker of each name: the master, or without one the slave that consumers turn to. */
+/** Returns one broker of each name: the master, or without one the slave that consumers turn to. */
 export function servingBrokers(brokers: readonly RoutedBroker[]): RoutedBroker[] {
   return brokers.filter((broker, at) => broker.brokerName !== brokers[at - 1]?.brokerName);
 }

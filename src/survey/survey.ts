@@ -1,5 +1,5 @@
-// Asks every server of a cluster how it is: name servers, the brokers that they know, the controllers that those name, and
-// the replicas that the controllers name. Only RocketMQ's own requests are needed, so any of them may be Java.
+// Asks every server of a cluster how it is: name servers, the brokers that they know, the controllers that those name,
+// and the replicas that the controllers name. Only RocketMQ's own requests are needed, so any of them may be Java.
 
 import { type Clock, errorText } from '../common/index.ts';
 import { parseJson } from '../remoting/index.ts';
@@ -10,7 +10,7 @@ import { type BrokerPlace, type Routes, routesAt } from './routes.ts';
 export interface SurveyOptions {
   readonly requests: AdminRequests;
   readonly clock: Clock;
-  /** Where the survey begins: at these name servers, or at one broker. Then it covers that broker's group. */
+  /** The survey begins at these name servers, or at one broker. In the second case it covers that broker's group. */
   readonly start: { nameServers: readonly string[] } | { broker: string };
   /** Limits the survey to some broker groups. */
   readonly covers?: (broker: BrokerPlace) => boolean;
@@ -18,7 +18,10 @@ export interface SurveyOptions {
 
 export interface NameServerState {
   readonly address: string;
-  /** False if only a broker has named it. Its address may then mean nothing outside that broker's network. */
+  /**
+   * This is false if only a broker has named the server. Its address may then mean nothing outside that broker's
+   * network.
+   */
   readonly isGiven: boolean;
   readonly routes?: Routes;
   readonly settings?: ReadonlyMap<string, string> | undefined;
@@ -26,20 +29,20 @@ export interface NameServerState {
 }
 
 export interface MemberState extends BrokerPlace, Reported {
-  /** Empty if the broker has not answered. */
+  /** This is empty if the broker has not answered. */
   readonly settings: ReadonlyMap<string, string>;
   readonly isMaster: boolean;
-  /** Set if a slave has not, within `CATCH_UP_MS`, received what its master had. */
+  /** If a slave has not received within `CATCH_UP_MS` what its master had, it lacks this many bytes. */
   readonly missingBytes?: number;
-  /** Set if a slave's log begins later than its master's: by so many bytes. */
+  /** If a slave's log begins later than its master's, it lacks this many bytes. */
   readonly missingOldBytes?: number;
-  /** Set if the address that the broker tells clients does not lead to it from here. */
+  /** This is the address that the broker advertises, if it can't be reached there from here. */
   readonly deadAddress?: string;
 }
 
 export interface ControllerState {
   readonly address: string;
-  /** Name of the group of controllers. */
+  /** The name of the group of controllers. */
   readonly group?: string | undefined;
   readonly peers: readonly string[];
   readonly isLeader: boolean;
@@ -59,7 +62,7 @@ export interface ReplicaSet {
 export interface ControllerGroup {
   readonly members: readonly ControllerState[];
   readonly brokerNames: readonly string[];
-  /** By broker name. Undefined if no leader has answered. */
+  /** The sets are keyed by broker name. They are undefined if no leader has answered. */
   readonly sets: Readonly<Record<string, ReplicaSet>> | undefined;
 }
 
@@ -67,7 +70,7 @@ export interface Survey {
   readonly nameServers: readonly NameServerState[];
   readonly controllers: readonly ControllerGroup[];
   readonly members: readonly MemberState[];
-  /** From the masters that have answered, and for a group without one from a slave. */
+  /** The lag comes from the masters that have answered, and from a slave where a broker group has no master. */
   readonly lag: readonly BrokerGroups[];
   /** Why `lag` is empty although brokers have answered. */
   readonly lagError?: string;
@@ -204,7 +207,8 @@ async function askControllers(
   brokerNames: readonly string[],
 ): Promise<ControllerGroup> {
   const members = await Promise.all(addresses.map((address) => askController(requests, address)));
-  // The controllers may know members that the brokers' settings leave out. Host names can differ, so only a longer list counts.
+  // The controllers may know members that the brokers' settings leave out. Host names can differ, so only a longer list
+  // counts.
   const peers = members.find((member) => member.peers.length > addresses.length)?.peers ?? [];
   const others = peers.filter((peer) => !addresses.includes(peer));
   members.push(...(await Promise.all(others.map((address) => askController(requests, address)))));
@@ -243,8 +247,8 @@ function replicasOf(controllers: readonly ControllerGroup[], members: readonly M
 }
 
 /**
- * A busy master is always ahead of its slaves, so two log ends say little. A slave is current if it soon has what its
- * master had at one moment. A member that stops answering meanwhile is left to the next survey.
+ * A busy master is always ahead of its slaves, so comparing the ends of two logs says little. A slave is current if it
+ * soon has what its master had at one moment. A member that stops answering meanwhile is left to the next survey.
  */
 async function compareLogs(requests: AdminRequests, clock: Clock, group: MemberState[]): Promise<MemberState[]> {
   const logOf = async ({ address }: MemberState): Promise<{ begin: number; end: number }> => {

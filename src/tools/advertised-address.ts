@@ -1,9 +1,9 @@
 // Chooses the address that clients are told to connect to. A wrong one is a common problem with RocketMQ, so every
-// start prints the address and the reason for it.
+// start prints the address and the reason for it. The first of these that exists is chosen:
 //
-//   1. what brokerIP1 says (a file, --advertise, GANTRY_ADVERTISE), if clients could dial it
-//   2. the address that the port listens on, if that is one address
-//   3. of the machine's addresses, those of bridges and containers aside: the only one, or the one towards the default route
+//   1. the value of brokerIP1 (from a file, --advertise or GANTRY_ADVERTISE), if clients could connect to it
+//   2. the address that the port listens on, if that is a single address
+//   3. the machine's only address, or the one towards the default route; bridges and containers don't count
 //   4. the loopback address, with a warning
 
 import { lookup } from 'node:dns/promises';
@@ -18,7 +18,7 @@ export interface LocalAddress {
   readonly address: string;
   readonly internal: boolean;
   readonly bridge: boolean;
-  /** The default route leaves here. */
+  /** Whether the default route goes through this interface. */
   readonly defaultRoute: boolean;
 }
 
@@ -28,14 +28,14 @@ export interface AddressQuestion {
   /** The value of brokerIP1, and where it was set. */
   readonly configured: { readonly host: string; readonly from: string } | undefined;
   readonly local: readonly LocalAddress[];
-  /** The address of a host name. Rejects if there is none. */
+  /** Looks up the address of a host name. Rejects if there is none. */
   readonly resolve: (host: string) => Promise<string>;
 }
 
 export interface AdvertisedAddress {
   /** The advertised IP address or host name. */
   readonly host: string;
-  /** The IP address behind it, which goes into records. */
+  /** The IP address of `host`. It is written into every record. */
   readonly ip: string;
   /** Completes "clients connect to HOST, ...". */
   readonly why: string;
@@ -116,7 +116,10 @@ function isLinkLocal(ip: string): boolean {
   return ip.startsWith('169.254.') || /^fe[89ab]/i.test(ip);
 }
 
-/** Names that Docker, Podman, Kubernetes networks, libvirt and VMware give to interfaces that clients elsewhere do not reach. */
+/**
+ * Matches the names that Docker, Podman, Kubernetes, libvirt and VMware give to their interfaces. Clients on other
+ * machines can't reach those.
+ */
 const BRIDGE_NAMES = /^(docker|br-|virbr|veth|cni|flannel|cali|podman|lxc|lxd|vmnet|vboxnet|kube-|tunl|weave|cilium)/;
 
 /** The addresses of this machine. */
@@ -132,7 +135,7 @@ export function localAddresses(): LocalAddress[] {
   return result;
 }
 
-/** Interfaces of the IPv4 default route, as Linux tells. */
+/** Returns the interfaces of the IPv4 default route. Only Linux reports them. */
 function defaultRouteNames(): Set<string> {
   const names = new Set<string>();
   try {
@@ -146,13 +149,13 @@ function defaultRouteNames(): Set<string> {
   return names;
 }
 
-/** The system's resolver; an IPv4 address if there is one, as old clients know nothing else. */
+/** Asks the system's resolver. It prefers an IPv4 address, because old clients know no other kind. */
 export async function resolveHost(host: string): Promise<string> {
   const all = await lookup(host, { all: true });
   return (all.find((entry) => entry.family === 4) ?? all[0]!).address;
 }
 
-/** host:port, with brackets around an IPv6 address. */
+/** Returns host:port, with brackets around an IPv6 address. */
 export function formatAddress(host: string, port: number): string {
   return host.includes(':') && !host.startsWith('[') ? `[${host}]:${port}` : `${host}:${port}`;
 }

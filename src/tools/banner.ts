@@ -1,4 +1,4 @@
-// What a person sees when a server is ready: where everything is, and what to try next.
+// Prints the banner of a server that is ready. It says where everything is, and what to try next.
 
 import type { AdvertisedAddress } from './advertised-address.ts';
 import type { DashboardFacts } from './start-dashboard.ts';
@@ -7,30 +7,30 @@ export interface BrokerFacts {
   readonly name: string;
   readonly cluster: string;
   readonly listening: string;
-  /** host:port that clients are told. */
+  /** The host:port that clients are told to connect to. */
   readonly advertised: string;
   readonly address: AdvertisedAddress;
   readonly store: string;
   readonly flush: string;
-  /** Only for a broker of a group. */
+  /** Only a broker in a broker group has a role. */
   readonly role?: string | undefined;
-  /** Name servers that the broker registers with, its own aside. */
+  /** The name servers that the broker registers with, except the one in this process. */
   readonly namesrvAddrs: readonly string[];
 }
 
 export interface ServerFacts {
   readonly version: string;
   readonly seconds: number;
-  /** host:port of the name server in this process. */
+  /** The host:port of the name server in this process. */
   readonly namesrv: string | undefined;
   readonly controller?: string | undefined;
   readonly broker: BrokerFacts | undefined;
-  /** host:port for gRPC clients. */
+  /** The host:port for gRPC clients. */
   readonly grpc?: string | undefined;
   readonly dashboard?: DashboardFacts | undefined;
 }
 
-/** The banner, with line breaks. `gantry` is the command that runs this program. */
+/** Returns the banner's text. `gantry` is the command that runs this program. */
 export function banner(facts: ServerFacts, gantry: string): string {
   const { namesrv, broker, grpc } = facts;
   const lines = [`Gantry ${facts.version} is ready after ${facts.seconds.toFixed(2)} s`];
@@ -53,7 +53,7 @@ export function banner(facts: ServerFacts, gantry: string): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** The same for a program that has started the server, as one line of JSON. */
+/** Returns the banner's facts as one line of JSON, for a program that has started the server. */
 export function readyLine({ version, controller, dashboard, namesrv, broker, grpc }: ServerFacts): string {
   const { advertised, store } = broker ?? {};
   const facts = {

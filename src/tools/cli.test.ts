@@ -1,4 +1,5 @@
-// The program as a person and a script use it: start, produce, consume, stop. All processes, on ports that the system chooses.
+// The program as a person and a script use it: start, produce, consume, stop. All processes, on ports that the system
+// chooses.
 
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';

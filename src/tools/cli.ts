@@ -32,7 +32,7 @@ import { CommandFailure, ExitCode, reportFailure } from './exit.ts';
 import { expandHomeInPaths } from './home-path.ts';
 import { packageVersion } from './package-version.ts';
 
-/** By their headings in the help. */
+/** The commands are grouped by their headings in the help. */
 const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: Ends) => void>>> = {
   'Servers:': [addStart, addNamesrv, addBroker, addProxy, addController],
   'Messages:': [addProduce, addConsume, addFind, addDeadLetters, addReplay, addTransactions],
@@ -44,7 +44,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
 
 /** Runs the command line, and returns the exit code. `args` excludes the program's name. */
 export async function main(args: readonly string[]): Promise<number> {
-  // A reader that has gone, such as `head`, is no reason to stop a server or to leave messages unsent.
+  // If the reader of the output exits, as `head` does, a server keeps running and messages are still sent.
   process.stdout.on('error', endUnlessPipe);
   process.stderr.on('error', () => {});
   let exitCode: number = ExitCode.OK;
@@ -98,12 +98,12 @@ Examples:
   return program;
 }
 
-/** "error: unknown option '--prot'\n(Did you mean --port?)" as one line. */
+/** Turns an error such as "error: unknown option '--prot'\n(Did you mean --port?)" into one line. */
 function usageLine(text: string): string {
   const line = text
     .trim()
     .replace(/^error: /, '')
-    // A misspelt sub-command reaches the default one as an argument.
+    // A misspelt sub-command is passed to the default sub-command as an argument.
     .replace(/^too many arguments for 'list'.*/, 'unknown sub-command, or an argument too many')
     .replace(/\s*\n\s*/g, ' ')
     .replace(/\.$/, '');

@@ -1,14 +1,14 @@
-// What the commands that are clients share.
+// These helpers serve the commands that act as clients of a broker.
 
 import { GantryError, type Logger } from '../common/index.ts';
 import { CommandFailure } from './exit.ts';
 
-/** Name servers from an option, the environment, or the one that `gantry start` brings up. */
+/** Returns the name servers from the option or the environment. The default is the one that `gantry start` runs. */
 export function clientAddress(option: string | undefined): string {
   return option ?? process.env['NAMESRV_ADDR'] ?? '127.0.0.1:9876';
 }
 
-/** A command prints its failures itself; warnings on the way go to stderr as plain lines. */
+/** A command prints its failures itself. This logger writes only warnings, as plain lines on stderr. */
 export const quietLogger: Logger = {
   debug() {},
   info() {},
@@ -16,7 +16,7 @@ export const quietLogger: Logger = {
   error: (text) => void process.stderr.write(`gantry: ${text}\n`),
 };
 
-/** Runs a command that talks to servers, and adds to its error what may help. */
+/** Runs a command that talks to servers. If it fails, a hint is added to the error. */
 export async function withHints<T>(namesrvAddr: string, act: () => Promise<T>): Promise<T> {
   try {
     return await act();
@@ -25,7 +25,7 @@ export async function withHints<T>(namesrvAddr: string, act: () => Promise<T>): 
   }
 }
 
-/** The error with what may help, or unchanged if nothing is known. */
+/** Adds a hint to the error, if one is known for it. */
 export function withHint(namesrvAddr: string, error: unknown): unknown {
   if (!(error instanceof GantryError)) return error;
   const { code, message } = error;
@@ -49,7 +49,9 @@ export function isRefusal(text: string): boolean {
   return text.includes(' answered 16 NO_PERMISSION');
 }
 
-/** Brokers answer NO_PERMISSION for unknown users and missing rights, but also for topics and groups that are closed. */
+/**
+ * Brokers answer NO_PERMISSION for unknown users and missing rights, but also for topics and groups that are closed.
+ */
 export function refusalWithHint(text: string): CommandFailure {
   const variables = 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';
   if (text.includes('username cannot be null'))

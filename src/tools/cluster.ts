@@ -1,4 +1,5 @@
-// The brokers that a command works on: one (-b), those of a cluster (--cluster), or all that the name server knows.
+// Chooses the brokers that a command works on: one (-b), those of a cluster (--cluster), or all that the name server
+// knows.
 
 import { AdminClient, ClientInstance, type MessageQueue, ReceivedMessage } from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
@@ -70,12 +71,12 @@ export class Cluster extends AdminRequests {
     this.admin = new AdminClient({ namesrvAddr, client });
   }
 
-  /** The address of `-b host:port`. No name server is needed then. */
+  /** The address that `-b host:port` names. With it, no name server is needed. */
   get onlyAddress(): string | undefined {
     return this.options.broker?.includes(':') ? this.options.broker : undefined;
   }
 
-  /** The chosen brokers, as the first name server that answers knows them. */
+  /** Returns the chosen brokers, as the first name server that answers knows them. */
   async routes(): Promise<Routes> {
     const { addresses } = this.#client.nameServers;
     const { brokers, lost, stopped } = await Promise.any(addresses.map((address) => routesAt(this, address))).catch(
@@ -85,7 +86,7 @@ export class Cluster extends AdminRequests {
     return { brokers: brokers.filter(isChosen), lost: lost.filter(isChosen), stopped: stopped.filter(isChosen) };
   }
 
-  /** @throws CommandFailure if there is none. */
+  /** Returns the addresses of the chosen brokers. @throws CommandFailure if there is none. */
   async addresses(kind: 'master' | 'broker' = 'master'): Promise<string[]> {
     if (this.onlyAddress !== undefined) return [this.onlyAddress];
     const chosen = (await this.routes()).brokers.filter(({ brokerId }) => kind === 'broker' || brokerId === MASTER_ID);
@@ -93,7 +94,10 @@ export class Cluster extends AdminRequests {
     return chosen.map(({ address }) => address);
   }
 
-  /** The chosen brokers, with the name servers and controllers that they use. @throws CommandFailure if there is none. */
+  /**
+   * Surveys the chosen brokers, and the name servers and controllers that they use.
+   * @throws CommandFailure if there is no broker.
+   */
   async survey(): Promise<Survey> {
     const broker = this.onlyAddress;
     const start = broker === undefined ? { nameServers: this.#client.nameServers.addresses } : { broker };
@@ -119,7 +123,7 @@ export class Cluster extends AdminRequests {
     return (await Promise.all((await this.addresses()).map(ask))).flat();
   }
 
-  /** The masters that have a group. @throws CommandFailure if there is none. */
+  /** Returns the masters that know a consumer group. @throws CommandFailure if there is none. */
   async mastersOf(group: string): Promise<string[]> {
     const masters = await this.fromMasters(async (address) =>
       (await this.groups(address)).has(group) ? [address] : [],
@@ -135,7 +139,7 @@ export class Cluster extends AdminRequests {
     return queues;
   }
 
-  /** The messages of a queue in [from, to). */
+  /** Reads the messages of a queue from the offset `from` up to, but not including, `to`. */
   async read(queue: QueueRange, from: number, to: number): Promise<ReceivedMessage[]> {
     const { address, topic, queueId } = queue;
     const messages: ReceivedMessage[] = [];
@@ -156,7 +160,7 @@ export class Cluster extends AdminRequests {
       : decodeMessages(records).map((stored) => new ReceivedMessage(stored, { queue: queueOf(stored) }));
   }
 
-  /** Reports from masters and slaves. A broker that doesn't answer doesn't prevent the other reports. */
+  /** Collects the reports of masters and slaves. A broker that doesn't answer doesn't prevent the other reports. */
   async reports(): Promise<Reported[]> {
     const addresses = await this.addresses('broker');
     return Promise.all(

@@ -1,4 +1,4 @@
-// gantry consume TOPIC --group G: messages out, one a line. What was printed counts as consumed, and nothing else does.
+// `gantry consume TOPIC --group G` prints messages, one a line. Only what was printed counts as consumed.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConsumeStatus, PushConsumer, type ReceivedMessage, SimpleConsumer } from '../client/index.ts';
@@ -18,7 +18,7 @@ export interface ConsumeOptions {
   pop?: boolean;
 }
 
-/** Most messages of one pop. */
+/** One pop asks for at most this many messages. */
 const POP_BATCH = 32;
 const RETRY_MS = 1000;
 
@@ -42,7 +42,8 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
   // Messages in progress at exit are redelivered. That is expected, so don't warn about it.
   const warn = (text: string): void => {
     if (ending) return;
-    // Without this a consumer that may not read would wait for ever. Once it has read, a refusal may be one broker's.
+    // Without this, a consumer that is not allowed to read would wait for ever. If it has already read something, only
+    // one of the brokers may be refusing it, so it goes on.
     if (isRefusal(text) && !hasPrinted) refuse(text);
     else quietLogger.warn(text);
   };
@@ -50,15 +51,15 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
     namesrvAddr: clientAddress(options.namesrvAddr),
     group: options.group,
     consumeFromWhere: options.fromStart === true ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
-    // One after the other, so that --count is exact and the output is in order within a queue.
+    // Messages are handled one at a time, so that --count is exact and the output is in order within a queue.
     concurrency: 1,
     closeTimeoutMs: 1,
-    // A topic that does not exist yet is soon found.
+    // With this short interval, a topic that does not exist yet is found soon after it is created.
     pollNameServerIntervalMs: 1000,
     logger: { ...quietLogger, warn },
     listener: async (messages): Promise<ConsumeStatus> => {
       for (const message of messages) {
-        // What comes after the last one stays unconsumed.
+        // Messages beyond --count stay unconsumed, because their listener never returns.
         if (printed.reached) await new Promise<never>(() => {});
         hasPrinted = true;
         await print(message, options);

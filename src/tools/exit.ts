@@ -1,10 +1,10 @@
-// How a command ends. Scripts may rely on these codes; README.md has the same table.
+// These are the ways in which a command ends. Scripts may rely on the codes, and README.md lists them.
 
 import { errorText, GantryError } from '../common/index.ts';
 import { safeText } from './output/text.ts';
 
 export const ExitCode = {
-  /** Done, or stopped by a signal in good order. */
+  /** The command has finished, or a signal has stopped it in good order. */
   OK: 0,
   /** It could not start, or what was asked for did not happen. One line on stderr says why. */
   FAILED: 1,
@@ -34,7 +34,7 @@ function oneLine(text: string): string {
   return safeText(text.replace(/\s*\n\s*/g, ' '));
 }
 
-/** Prints the line and gives the exit code. */
+/** Prints the error as one line, and returns the exit code. */
 export function reportFailure(error: unknown): number {
   process.stderr.write(`gantry: ${failureLine(error)}\n`);
   return error instanceof CommandFailure ? error.exitCode : ExitCode.FAILED;

@@ -1,4 +1,4 @@
-// gantry config explain KEY: what a setting means, what it is here, and why.
+// `gantry config explain KEY` says what a setting means, what its value is, and where that value comes from.
 
 import { allowedValues, nearestName, parseValue, type Setting } from '../common/config/index.ts';
 import { Cluster } from './cluster.ts';
@@ -25,7 +25,7 @@ function asksBrokers({ configFile, namesrv, namesrvAddr, broker }: ExplainOption
   return namesrv !== true && (configFile === undefined || namesrvAddr !== undefined || broker !== undefined);
 }
 
-/** What the running brokers have. If none answers, only a note that says so. */
+/** Asks the running brokers for their value. If none answers, the result has only a note that says so. */
 async function runningValue(setting: Setting, options: ExplainOptions): Promise<object> {
   const addressesByValue = new Map<string, string[]>();
   try {

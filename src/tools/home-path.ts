@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { withHomeFolder } from '../io/index.ts';
 
-/** The names by which the help calls an argument, or an option's value, that is a path. */
+/** An argument or an option's value is a path if the help calls it by one of these names. */
 const PATH_NAMES = new Set(['file', 'directory', 'source', 'other']);
 
 export function expandHome(path: string): string {

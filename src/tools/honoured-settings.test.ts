@@ -1,4 +1,5 @@
-// A row without `missing` or `unneeded` claims that Gantry obeys the setting. This test finds such claims that are false.
+// A row without `missing` or `unneeded` claims that Gantry obeys the setting. This test finds such claims that are
+// false.
 
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';

@@ -7,7 +7,7 @@ const LF = 0x0a;
 const CR = 0x0d;
 const UTF8_MARK = Buffer.from([0xef, 0xbb, 0xbf]);
 
-/** Lines without their ends, which are LF, CRLF or CR. */
+/** Yields the lines without their ends, which are LF, CRLF or CR. */
 export async function* inputLines(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   let rest = Buffer.alloc(0);
   let afterCr = false;

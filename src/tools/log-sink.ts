@@ -14,10 +14,10 @@ const STDERR: SinkTarget = {
   writeSync: (bytes) => writeSync(2, bytes),
 };
 
-/** Characters that may wait for a slow reader. */
-const MAX_WAITING = 4_194_304;
+/** At most this many characters wait for a slow reader. */
+const MAX_WAITING_CHARS = 4_194_304;
 const RETRY_MS = 50;
-/** How long the end of the process waits for a slow reader. */
+/** When the process ends, it tries this many times to write to a slow reader. */
 const LAST_TRIES = 20;
 
 export class LogSink {
@@ -33,7 +33,7 @@ export class LogSink {
 
   /** Takes a line with its line break. */
   write(line: string): void {
-    if (this.#waitingLength > MAX_WAITING) {
+    if (this.#waitingLength > MAX_WAITING_CHARS) {
       this.#lost++;
       return;
     }
@@ -58,7 +58,7 @@ export class LogSink {
 
   #take(): { bytes: Buffer; lines: number } {
     const lines = this.#waiting.length;
-    // The line that was cut off ends first.
+    // The note begins with a line break, because the last line may have been written only in part.
     const gap = this.#lost === 0 || lines === 0 ? '' : `\n(${this.#lost} log lines could not be written)\n`;
     const bytes = Buffer.from(gap + this.#waiting.join(''));
     this.#waiting = [];

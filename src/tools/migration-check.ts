@@ -1,4 +1,5 @@
-// What of a Java broker carries over to Gantry. It only reads, so the Java broker may be running.
+// Checks which data and settings of a Java broker Gantry can take over. It only reads, so the Java broker may be
+// running.
 
 import type { Settings } from '../common/config/index.ts';
 import { bytesText, countOf, GantryError } from '../common/index.ts';
@@ -30,7 +31,7 @@ export interface MigrationCheck {
   readonly findings: readonly Remark[];
 }
 
-/** State that lives in system topics, by the beginning of their names. */
+/** Says what the system topics hold, by the beginning of their names. */
 const IN_TOPICS = {
   [SCHEDULE_TOPIC]: 'delayed messages',
   [TIMER_TOPIC]: 'timer messages and pops under way',
@@ -53,7 +54,7 @@ export async function checkMigration(
     findings: [
       ...damageOf(inspection),
       ...libraryOf(inspection, 'error'),
-      ...misfits(store, inspection, settings),
+      ...mismatchedSettings(store, inspection, settings),
       ...findings,
       ...lastStopOf(inspection),
     ],
@@ -88,8 +89,8 @@ function contentsOf({ topics }: StoreDirectory, { groups, log, queues }: Inspect
   ];
 }
 
-/** Where the settings don't fit the store. */
-function* misfits(
+/** Finds the settings that don't fit the store. */
+function* mismatchedSettings(
   { fs, given, log, root }: StoreDirectory,
   inspection: Inspection,
   all: Settings | undefined,

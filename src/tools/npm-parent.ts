@@ -1,18 +1,21 @@
 // A signal that ends `npm start` doesn't reach the script. So a server started by npm watches whether npm still runs.
 
 import { factsOf, isAlive, parentOf } from './processes.ts';
-import type { Environment } from './server-settings.ts';
+import type { EnvironmentVariables } from './server-settings.ts';
 
 const LOOK_MS = 250;
 /** Matches scripts that are meant to outlive npm. */
-const LIVES_ON = /&\s*$|\b(nohup|setsid)\b/;
+const OUTLIVES_NPM = /&\s*$|\b(nohup|setsid)\b/;
 /** Matches the command line of the shell in which npm runs a script: `sh -c`, or `cmd.exe /d /s /c`. */
 const SHELL = /^\s*\S+ -c |\bcmd(\.exe)?"? (\/\w )*\/c /i;
 
-/** Resolves when the npm that started this process has ended. Never, if there is none or we should outlive it. */
-export async function npmGone(environment: Environment): Promise<string> {
+/**
+ * Resolves when the npm that started this process has ended. It never resolves if npm has not started the process, or
+ * if the script is meant to outlive npm.
+ */
+export async function npmGone(environment: EnvironmentVariables): Promise<string> {
   const script = environment['npm_lifecycle_script'];
-  const parents = script === undefined || LIVES_ON.test(script) ? undefined : await parentsToNpm();
+  const parents = script === undefined || OUTLIVES_NPM.test(script) ? undefined : await parentsToNpm();
   return await new Promise((resolve) => {
     if (parents === undefined) return;
     const timer = setInterval(() => {
@@ -24,7 +27,10 @@ export async function npmGone(environment: Environment): Promise<string> {
   });
 }
 
-/** The process ids up to npm; undefined if npm is not our parent or grandparent. If the system does not tell, only the parent. */
+/**
+ * Returns the ids of the processes above this one, up to npm, or undefined if npm is neither parent nor grandparent. If
+ * the system gives no facts about the parent, the parent is assumed to be npm.
+ */
 async function parentsToNpm(): Promise<number[] | undefined> {
   const { ppid } = process;
   const parent = await factsOf(ppid);
@@ -35,8 +41,8 @@ async function parentsToNpm(): Promise<number[] | undefined> {
 }
 
 /**
- * A process that has ended keeps its id until its own parent notices. Its children get a new parent at once, except on Windows. So
- * both are looked at.
+ * Whether these processes still run. One that has ended keeps its id until its own parent notices, but its children get
+ * a new parent at once, except on Windows. So both the ids and the parents are checked.
  */
 function areThere(parents: readonly number[]): boolean {
   const [parent, grandparent] = parents as [number, number?];

@@ -1,9 +1,9 @@
-// The version of this package, from its package.json, which lies some folders above wherever this file was built to.
+// Reads the version of this package from its package.json, which lies some folders above the built file.
 
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-/** Version of the package, as "0.1.0". */
+/** Returns a version such as "0.1.0". */
 export function packageVersion(): string {
   let folder = import.meta.dirname;
   while (!existsSync(`${folder}/package.json`) && dirname(folder) !== folder) folder = dirname(folder);

@@ -1,5 +1,5 @@
-// The engine's Logger on pino: lines for people by default, JSON for machines. Everything goes to stderr, so that what a command
-// prints on stdout can be piped.
+// Implements `Logger` with pino. It writes lines for people by default, or JSON for machines. Everything goes to
+// stderr, so that what a command prints on stdout can be piped.
 
 import pino from 'pino';
 import type { Logger } from '../common/index.ts';
@@ -16,9 +16,9 @@ export interface LogOptions {
 export interface ProcessLogger extends Logger {
   /** Writes the buffered lines, and stops buffering. */
   release(): void;
-  /** Forgets what was held back. */
+  /** Discards the buffered lines. */
   drop(): void;
-  /** Writes out what waits. */
+  /** Writes the lines that still wait for stderr. */
   flush(): void;
 }
 
@@ -27,12 +27,12 @@ export interface ProcessLogger extends Logger {
  */
 const HOLD_MS = 1000;
 
-/** Longest text of a log line. A name chosen by a peer may be megabytes long. */
-const MAX_TEXT = 2_000;
+/** The text of a log line is cut to this length, because a name chosen by a peer may be megabytes long. */
+const MAX_TEXT_CHARS = 2_000;
 
 /** Turns text into one line of limited length, so quoted input from peers can't forge log lines. */
 export function oneLine(text: string): string {
-  const cut = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}... (${text.length} characters)` : text;
+  const cut = text.length > MAX_TEXT_CHARS ? `${text.slice(0, MAX_TEXT_CHARS)}... (${text.length} characters)` : text;
   return cut.replace(/\p{Cc}|[\u2028\u2029]/gu, (char) =>
     JSON.stringify(char)
       .slice(1, -1)
@@ -40,12 +40,12 @@ export function oneLine(text: string): string {
   );
 }
 
-/** Control characters that JSON leaves as they are. */
+/** Escapes a control character, also one that JSON would leave as it is. */
 function visible(char: string): string {
   return `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
-/** Opens the logger of this process. pino-pretty is loaded only for people. */
+/** Opens the logger of this process. pino-pretty is not loaded if the lines are JSON. */
 export async function openLogger(options: LogOptions): Promise<ProcessLogger> {
   const stderr = new LogSink();
   let target: { write(line: string): void } = stderr;

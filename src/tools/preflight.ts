@@ -1,5 +1,5 @@
-// Checks directory permissions, libraries and ports before anything is opened or changed. Each failure is one line with the
-// setting, the directory or port, and the fix.
+// Checks directory permissions, libraries and ports before anything is opened or changed. Each failure is one line with
+// the setting, the directory or port, and the fix.
 
 import { once } from 'node:events';
 import * as fs from 'node:fs';
@@ -9,7 +9,10 @@ import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 import { requireRocksDbLibrary } from '../rocksdb/index.ts';
 
-/** Checks that the store directory can be made or written; nothing is made. @throws GantryError STORE_UNWRITABLE */
+/**
+ * Checks that the store's directory can be made or written, without making it.
+ * @throws GantryError STORE_UNWRITABLE
+ */
 export function checkStoreDirectory(path: string, from: string): void {
   const fail = (why: string): never => {
     throw new GantryError(
@@ -61,7 +64,7 @@ function user(): string {
   return process.getuid === undefined ? 'this user' : `user ${process.getuid()}`;
 }
 
-/** The values with which a broker opens a RocksDB database. */
+/** A broker opens a RocksDB database if one of these settings has a matching value. */
 const NEEDS_ROCKSDB: Record<string, RegExp> = {
   storeType: /^defaultRocksDB$/i,
   configManagerVersion: /^v2$/,
@@ -85,9 +88,9 @@ export function checkRocksDb(settings: Settings): void {
 export interface PortQuestion {
   readonly host: string;
   readonly port: number;
-  /** "listenPort, broker.conf line 7". */
+  /** Says where the port was set, such as "listenPort, broker.conf line 7". */
   readonly from: string;
-  /** Option that chooses another port. */
+  /** The command-line option that chooses another port. */
   readonly option: string;
 }
 

@@ -1,4 +1,5 @@
-// Asks the system about other processes. Linux has /proc for that. Elsewhere a program must be run: `ps`, or PowerShell on Windows.
+// Asks the system about other processes. Linux has /proc for that. Elsewhere a program must be run: `ps`, or PowerShell
+// on Windows.
 
 import { execFile, execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -17,12 +18,12 @@ export function isAlive(pid: number): boolean {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    // EPERM means that it is there, and belongs to someone else.
+    // EPERM means that the process exists, and belongs to someone else.
     return (error as NodeJS.ErrnoException).code === 'EPERM';
   }
 }
 
-/** The fields of /proc/PID/stat from the third on; undefined if there is no such file. */
+/** Returns the fields of /proc/PID/stat from the third on, or undefined if there is no such file. */
 function statFields(pid: number): string[] | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -33,18 +34,21 @@ function statFields(pid: number): string[] | undefined {
   }
 }
 
-/** On Linux, a text that tells a process from every later one with its id: its start in ticks since the boot. */
+/**
+ * Returns when a process started, in ticks since the boot. This distinguishes it from a later process with the same id.
+ * It works only on Linux.
+ */
 export function startMark(pid: number): string | undefined {
   return statFields(pid)?.[19];
 }
 
-/** On Linux, the present parent of a process. */
+/** Returns the present parent of a process. It works only on Linux. */
 export function parentOf(pid: number): number | undefined {
   const parent = statFields(pid)?.[1];
   return parent === undefined ? undefined : Number(parent);
 }
 
-/** undefined if the process has ended, or the system does not tell. */
+/** Resolves with undefined if the process has ended, or if the system gives no answer. */
 export async function factsOf(pid: number): Promise<ProcessFacts | undefined> {
   try {
     const command = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
@@ -59,7 +63,10 @@ export async function factsOf(pid: number): Promise<ProcessFacts | undefined> {
   }
 }
 
-/** For how many seconds a process has been running; undefined if the system does not tell. This blocks while a program runs. */
+/**
+ * Returns for how many seconds a process has been running, or undefined if the system gives no answer. This may run a
+ * program, and blocks until that has ended.
+ */
 export function secondsRunning(pid: number): number | undefined {
   const [program, words] = question(pid, ['etime'], '[int]((Get-Date) - $_.CreationDate).TotalSeconds');
   try {
@@ -77,7 +84,10 @@ export function parseElapsed(text: string): number | undefined {
   return ((days * 24 + hours) * 60 + minutes) * 60 + seconds;
 }
 
-/** The program that prints something about a process: these columns of `ps`, or on Windows the value of this expression. */
+/**
+ * Returns the command that prints facts about a process: these columns of `ps`, or on Windows the value of this
+ * PowerShell expression.
+ */
 function question(pid: number, columns: readonly string[], expression: string): [program: string, words: string[]] {
   if (process.platform !== 'win32') return ['ps', [...columns.flatMap((name) => ['-o', `${name}=`]), '-p', `${pid}`]];
   const script = `Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}' | ForEach-Object { ${expression} }`;

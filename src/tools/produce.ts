@@ -19,7 +19,7 @@ export interface ProduceOptions {
   quiet?: boolean;
 }
 
-/** Sends under way at a time. */
+/** At most this many sends are under way at a time. */
 const WINDOW = 64;
 /** After these failures nobody knows whether the broker has stored the message. */
 const UNANSWERED: ReadonlySet<string> = new Set(['REMOTING_TIMEOUT', 'REMOTING_CLOSED']);
@@ -49,7 +49,7 @@ async function sendOne(producer: Producer, one: Message, options: ProduceOptions
 /** After a failure no further line is sent. Those under way are awaited, so that all that was stored is printed. */
 async function sendLines(producer: Producer, topic: string, options: ProduceOptions): Promise<void> {
   if (process.stdin.isTTY === true) process.stderr.write('Type a message a line; Ctrl-D ends.\n');
-  /** For each line under way: resolves when it and all lines before it are printed. */
+  /** Each line under way has a promise here, which resolves when that line and all before it are printed. */
   const pending: Array<Promise<void>> = [];
   const failures: LineFailure[] = [];
   let stored = 0;

@@ -1,5 +1,5 @@
-// Java's FileChannel.lock is a record lock: fcntl on Linux and macOS, LockFileEx on Windows. Node offers neither. Through FFI (koffi,
-// optional) we take the same one; without it we can only see on Linux who holds one.
+// Java's FileChannel.lock is a record lock: fcntl on Linux and macOS, LockFileEx on Windows. Node offers neither.
+// Through FFI (koffi, optional) we take the same one; without it we can only see on Linux who holds one.
 //
 // An fcntl lock belongs to process and file. Closing any descriptor of the file releases it, and a second lock by the
 // same process succeeds. So nothing else in this process may open the file while it is locked.
@@ -24,7 +24,7 @@ export interface RecordLocks {
   take(path: string): LockOutcome;
 }
 
-/** The lock, or else the process that has it, if the system tells. */
+/** The outcome is the lock, or else the id of the process that holds it, if the system reports that. */
 export type LockOutcome = { release: () => void } | { holder: number | undefined };
 
 const CONTENT = Buffer.from('lock');
@@ -53,7 +53,7 @@ interface Koffi {
   os: { errno: Readonly<Record<string, number>> };
 }
 
-/** The record locks of this system; undefined where koffi is not installed or the system is not known. */
+/** Returns the record locks of this system, or undefined if koffi is not installed or the system is unknown. */
 export function loadRecordLocks(): RecordLocks | undefined {
   const layout = SIXTY_FOUR_BIT.includes(process.arch) ? LAYOUTS[process.platform] : undefined;
   try {
@@ -99,12 +99,12 @@ function fcntlLocks(koffi: Koffi, layout: Layout): RecordLocks {
 
 /** The constants of Windows that are used here. */
 const Win = {
-  /** GENERIC_READ and GENERIC_WRITE. */
+  /** This is GENERIC_READ | GENERIC_WRITE. */
   READ_AND_WRITE: 0xc000_0000,
   /** Others may read, write and delete the file, so that the lock alone keeps them out. */
   SHARE_ALL: 7,
   OPEN_ALWAYS: 4,
-  /** LOCKFILE_EXCLUSIVE_LOCK and LOCKFILE_FAIL_IMMEDIATELY. */
+  /** This is LOCKFILE_EXCLUSIVE_LOCK | LOCKFILE_FAIL_IMMEDIATELY. */
   EXCLUSIVE_AT_ONCE: 3,
   OVERLAPPED_BYTES: 32,
   INVALID_HANDLE: -1,
@@ -112,7 +112,10 @@ const Win = {
   ERROR_DISK_FULL: 112,
 } as const;
 
-/** A lock of Windows belongs to one handle, and only that handle can write to the locked byte. So Node's own files are of no use. */
+/**
+ * On Windows a lock belongs to one handle, and only that handle can write to the locked byte. So the file is opened and
+ * written through FFI too, and not with Node's functions.
+ */
 function windowsLocks(koffi: Koffi): RecordLocks {
   const kernel = koffi.load('kernel32.dll');
   const lastError = kernel.func('uint32 __stdcall GetLastError()');
@@ -147,13 +150,13 @@ function windowsLocks(koffi: Koffi): RecordLocks {
 }
 
 /**
- * The process that holds a lock on byte 0 of a file, as /proc/locks tells (Linux; processes in other containers are not shown).
- * Opens nothing.
+ * Finds the process that holds a lock on byte 0 of a file, without opening that file. It reads Linux's /proc/locks,
+ * which doesn't show processes in other containers.
  */
 export function lockHolderInProc(path: string, locks: string = readProcLocks()): number | undefined {
   const stat = fs.statSync(path, { throwIfNoEntry: false });
   if (stat === undefined) return undefined;
-  // 1: POSIX  ADVISORY  WRITE 1234 fe:00:9986204 0 0
+  // A line looks like this: "1: POSIX  ADVISORY  WRITE 1234 fe:00:9986204 0 0".
   for (const line of locks.split('\n')) {
     const match = /^\d+: (?:POSIX|OFDLCK)\s+\S+\s+WRITE\s+(-?\d+)\s+([0-9a-f]+):([0-9a-f]+):(\d+)\s+0\s/.exec(line);
     if (match === null || Number(match[4]) !== stat.ino) continue;

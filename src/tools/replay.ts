@@ -1,4 +1,4 @@
-// gantry replay GROUP: the dead letters of a consumer group are sent again, with their ids and keys.
+// `gantry replay GROUP` sends the dead letters of a consumer group again, with their ids and keys.
 
 import { replayDeadLetters } from '../client/index.ts';
 import { clientAddress, quietLogger, withHints } from './client-side.ts';

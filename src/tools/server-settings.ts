@@ -1,4 +1,4 @@
-// From the command line, the environment and a file to the checked settings of a server.
+// Combines the command line, environment variables and a file into the checked settings of a server.
 
 import { readFileSync } from 'node:fs';
 import { homedir, hostname } from 'node:os';
@@ -39,7 +39,7 @@ export interface BrokerOptions extends ServerOptions {
   dashboard?: boolean;
 }
 
-export type Environment = Readonly<Record<string, string | undefined>>;
+export type EnvironmentVariables = Readonly<Record<string, string | undefined>>;
 
 /** Reads a configuration file. @throws GantryError CONFIG_FILE */
 export function readSettingsFile(path: string): SettingsFile {
@@ -59,8 +59,8 @@ export function readSettingsFile(path: string): SettingsFile {
   }
 }
 
-/** The settings of a broker. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
-export function brokerSettings(options: BrokerOptions, environment: Environment): Settings {
+/** Reads the settings of a broker. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
+export function brokerSettings(options: BrokerOptions, environment: EnvironmentVariables): Settings {
   const overrides: Override[] = [];
   const advertise = options.advertise ?? environment['GANTRY_ADVERTISE'];
   if (advertise !== undefined && advertise !== '') {
@@ -80,7 +80,7 @@ export function brokerSettings(options: BrokerOptions, environment: Environment)
   return withNamesrvAddr(environment, overrides, () => readBrokerSettings({ ...input, overrides }));
 }
 
-/** The settings of a name server. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
+/** Reads the settings of a name server. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
 export function namesrvSettings(options: ServerOptions, portOption = '--port'): Settings {
   const overrides: Override[] = [];
   add(overrides, 'bindAddress', options.host, '--host');
@@ -92,10 +92,10 @@ export function namesrvSettings(options: ServerOptions, portOption = '--port'): 
   });
 }
 
-/** The settings of a proxy. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
+/** Reads the settings of a proxy. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
 export function proxySettings(
   options: Omit<ServerOptions, 'logLevel'> & { namesrvAddr?: string },
-  environment: Environment,
+  environment: EnvironmentVariables,
   portOption = '--port',
 ): Settings {
   const overrides: Override[] = [];
@@ -108,8 +108,8 @@ export function proxySettings(
   return withNamesrvAddr(environment, overrides, () => readProxySettings({ ...input, overrides }));
 }
 
-/** RocketMQ: NAMESRV_ADDR counts where neither the file nor -n names a name server. */
-function withNamesrvAddr(environment: Environment, overrides: Override[], read: () => Settings): Settings {
+/** As in RocketMQ, NAMESRV_ADDR is used if neither the file nor -n names a name server. */
+function withNamesrvAddr(environment: EnvironmentVariables, overrides: Override[], read: () => Settings): Settings {
   const settings = read();
   const fallback = environment['NAMESRV_ADDR'];
   if (fallback === undefined || fallback.trim() === '' || settings.text('namesrvAddr') !== undefined) return settings;
@@ -133,29 +133,29 @@ function splitAdvertised(text: string, from: string): Override[] {
   return overrides;
 }
 
-/** The store's absolute directory. With a configuration file, RocketMQ's default applies. */
+/** Returns the store's absolute directory. With a configuration file, RocketMQ's default applies. */
 export function storeDirectory(settings: Settings): string {
   const named = settings.text('storePathRootDir');
   return resolve(named ?? (settings.file === undefined ? './gantry-data' : `${homedir()}/store`));
 }
 
-/** Name servers to register with, which may be none. */
+/** Returns the name servers to register with. The list may be empty. */
 export function namesrvAddresses(settings: Settings): string[] {
   return parseAddressList(settings.text('namesrvAddr') ?? '', 'namesrvAddr');
 }
 
-/** RocketMQ: the host name, or DEFAULT_BROKER. */
+/** As in RocketMQ, a broker without a name takes the host's name, or else DEFAULT_BROKER. */
 export function hostBrokerName(): string {
   return hostname() || 'DEFAULT_BROKER';
 }
 
-/** What brokerIP1 says, and where. */
+/** Returns the value of brokerIP1, and where it was set. */
 export function configuredAddress(settings: Settings): { host: string; from: string } | undefined {
   const host = settings.text('brokerIP1');
   return host === undefined ? undefined : { host, from: settings.origin('brokerIP1') };
 }
 
-/** Prints settings as mqbroker's -p and -m do, on stdout, and on stderr what is wrong with their file. */
+/** Prints the settings on stdout, as mqbroker's -p and -m do. Warnings about their file go to stderr. */
 export function printSettings(settings: Settings, which: 'all' | 'important'): void {
   printWarnings(settings);
   const lines = settings.entries(which).map(([key, value]) => `${key}=${value}\n`);

@@ -1,4 +1,4 @@
-// Signals that ask a process to end.
+// Waits for the signals that ask a process to end.
 
 import { isatty } from 'node:tty';
 
@@ -8,11 +8,12 @@ const NUMBERS = { SIGINT: 2, SIGTERM: 15, SIGHUP: 1 } as const;
 const SAME_MS = 1000;
 
 /**
- * Resolves with the first signal. A later one ends the process at once, with 128 + its number as any shell would say.
+ * Resolves with the first signal. A later one ends the process at once, with the usual exit code of 128 + its number.
  *
- * SIGHUP only calls `onHangUp` if the process writes to no terminal. `nohup` tells a program to ignore that signal, but
- * Node resets this before any script runs. What remains to be seen of `nohup` is that it has redirected the output.
- * On Windows SIGHUP means that the console is closing, and the process is killed soon in any case.
+ * If the process writes to no terminal, SIGHUP only calls `onHangUp`. The reason is `nohup`: it tells a program to
+ * ignore that signal, but Node resets this before any script runs. The only sign of `nohup` that is left is that it has
+ * redirected the output. On Windows SIGHUP means that the console is closing, and the process is killed soon in any
+ * case.
  */
 export function untilSignal(onHangUp: () => void = () => {}): Promise<string> {
   const endsWithTerminal = isatty(1) || isatty(2) || process.platform === 'win32';

@@ -3,17 +3,17 @@ import { hostname } from 'node:os';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { GantryError, type Logger, systemClock } from '../common/index.ts';
-import type { BrokerOptions, Environment } from './server-settings.ts';
+import type { BrokerOptions, EnvironmentVariables } from './server-settings.ts';
 
 export interface DashboardFacts {
   readonly url: string;
-  /** Only if it was made for this start. */
+  /** The password is set only if it was generated for this start. */
   readonly password: string | undefined;
 }
 
-/** Undefined if the page is switched off, or if its default port is taken. */
+/** Resolves with undefined if the page is switched off, or if its default port is taken. */
 export async function openDashboard(
-  { settings, options, environment }: { settings: Settings; options: BrokerOptions; environment: Environment },
+  { settings, options, environment }: { settings: Settings; options: BrokerOptions; environment: EnvironmentVariables },
   broker: Broker,
   running: { push(step: () => Promise<void>): void },
   logger: Logger,
@@ -26,7 +26,7 @@ export async function openDashboard(
   try {
     const dashboard = await Dashboard.start({
       broker,
-      // Not bindAddress: the firewall around an existing broker does not know this port.
+      // bindAddress is not used here, because the firewall around an existing broker may not cover this port.
       host: settings.text('gantryDashboardHost') ?? options.host ?? '127.0.0.1',
       port: !isPortGiven && settings.number('listenPort') === 0 ? 0 : settings.number('gantryDashboardPort'),
       hostNames: [hostname(), ...(settings.text('gantryDashboardHostNames')?.match(/[^\s,;]+/g) ?? [])],

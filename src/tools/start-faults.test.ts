@@ -1,5 +1,5 @@
-// Starts that must fail (the program itself, as a process): exit code 1 (2 for usage), one line on stderr that names the culprit,
-// nothing on stdout, and a store that is as it was.
+// Starts that must fail (the program itself, as a process): exit code 1 (2 for usage), one line on stderr that names
+// the culprit, nothing on stdout, and a store that is as it was.
 
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';

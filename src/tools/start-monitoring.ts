@@ -5,12 +5,15 @@ import type { Settings } from '../common/config/index.ts';
 import { type Logger, systemClock } from '../common/index.ts';
 import { defaultMetricsConfig, gauge, Monitoring } from '../metrics/index.ts';
 
-/** Takes the steps of the stop. */
+/** Collects the steps that a stop must take. */
 interface Steps {
   push(step: () => Promise<void> | void): void;
 }
 
-/** The caller hands it the server once that runs, and calls `unwatch` before it stops. */
+/**
+ * Opens the ports for monitors. The caller passes the server to the result once it runs, and calls `unwatch` before it
+ * stops.
+ */
 export async function openMonitoring(
   settings: Settings,
   host: string,
@@ -23,7 +26,7 @@ export async function openMonitoring(
   return monitoring;
 }
 
-/** For a proxy that runs alone. */
+/** Opens the monitoring of a proxy that runs without a broker. */
 export async function monitorProxy(settings: Settings, host: string, running: Steps, logger: Logger): Promise<void> {
   const monitoring = await openMonitoring(settings, host, running, logger);
   running.push(() => monitoring.unwatch());

@@ -1,4 +1,4 @@
-// The proxy, beside a broker or alone.
+// Starts the proxy, beside a broker or alone.
 
 import { authConfigOf, exposureWarning, hasTlsSettings, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
@@ -25,9 +25,9 @@ export async function openLocalProxy(
   logger: ProcessLogger,
 ): Promise<string | undefined> {
   const { localBrokers, GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
-  const parts = { clock: systemClock, random: systemRandom, logger };
+  const deps = { clock: systemClock, random: systemRandom, logger };
   expectBrokerChecks(settings, broker);
-  const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...parts, fs: nodeFileSystem }) : broker.server.tls;
+  const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...deps, fs: nodeFileSystem }) : broker.server.tls;
   const withoutFiles = settings.file === undefined && brokerSettings.file === undefined;
   const creates = settings.isGiven('gantryCreateTopics') ? settings.value('gantryCreateTopics') === true : withoutFiles;
   // `gantry start` also registers with its own name server, but the other brokers may know only those of the settings.
@@ -43,7 +43,7 @@ export async function openLocalProxy(
       host,
       tls,
       brokers: () => localBrokers(broker, creates, others),
-      ...parts,
+      ...deps,
     });
     running.push(() => proxy.close());
     // Without a proxy configuration file, leave port 8080 free for other programs on a developer's machine.
@@ -87,10 +87,10 @@ export async function openClusterProxy(
     throw new GantryError('CONFIG_VALUE', 'no name server is named: use -n, namesrvAddr or NAMESRV_ADDR');
   }
   const { clusterBrokers, GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
-  const parts = { clock: systemClock, random: systemRandom, logger };
+  const deps = { clock: systemClock, random: systemRandom, logger };
   const auth = authConfigOf(settings);
   const credentials = innerCredentials(settings);
-  const tls = tlsOf(settings, { ...parts, fs: nodeFileSystem });
+  const tls = tlsOf(settings, { ...deps, fs: nodeFileSystem });
   const exposure = exposureWarning(host, auth.authentication.enabled);
   if (exposure !== undefined) logger.warn(exposure);
   const brokers = (): ReturnType<typeof clusterBrokers> =>
@@ -102,9 +102,9 @@ export async function openClusterProxy(
       clusterName: String(settings.value('rocketMQClusterName')),
       refreshMs: settings.number('topicRouteServiceCacheRefreshSeconds') * 1000,
       heartbeatMs: settings.number('transactionHeartbeatPeriodSecond') * 1000,
-      ...parts,
+      ...deps,
     });
-  const proxy = await GrpcProxy.start({ config: proxyConfigOf(settings), host, brokers, tls, ...parts });
+  const proxy = await GrpcProxy.start({ config: proxyConfigOf(settings), host, brokers, tls, ...deps });
   running.push(() => proxy.close());
   await openSecondPort(proxy, settings, logger);
   return formatAddress(host, proxy.port);

@@ -1,4 +1,4 @@
-// What a broker's settings say about its place in a group.
+// Reads from a broker's settings what place it has in a broker group.
 
 import { existsSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
@@ -17,12 +17,13 @@ export function haPortOption(settings: Settings): { haPort?: number } {
   return { haPort: given > 0 ? given : listenPort && listenPort + 1 };
 }
 
-/** A slave tries a name server that is away once a second. */
+/** Slaves register with a new name server within this time, because they try an absent one once a second. */
 export const SLAVES_REGISTER_MS = 3000;
 
 /**
- * Whether this is a fixed master with slaves and without a log. It may have lost its disk, and it finds the slave that
- * has the log through the name servers. One that starts in the same process knows no slave yet.
+ * Whether this broker is configured as a master with slaves, but has no log. It may have lost its disk, and then it
+ * asks the name servers for the slave that has the log. A name server that starts in the same process knows no slave
+ * yet, so the start must wait for the slaves to register.
  */
 export function isEmptyMaster(settings: Settings, store: string): boolean {
   const isElected = settings.value('enableControllerMode') === true || settings.value('enableDLegerCommitLog') === true;
@@ -31,7 +32,7 @@ export function isEmptyMaster(settings: Settings, store: string): boolean {
   return hasSlaves && !isElected && !hasLog && settings.value('brokerRole') !== 'SLAVE';
 }
 
-/** The banner's line; undefined for a broker that is alone. */
+/** Returns the banner's line about the role, or undefined for a broker that is in no group. */
 export function roleText({ context: { config, role, store }, haAddress }: Broker): string | undefined {
   if (!role.isOnline) return 'none yet: this broker serves no clients until it has joined its group';
   if (role.isSlave) return `slave ${config.brokerId} of ${role.masterAddr ?? 'a master that is not known yet'}`;

@@ -1,5 +1,6 @@
-// Starting and stopping servers: settings, then checks that change nothing, then the store lock, then the name server, then the
-// broker. Whatever fails, everything that was opened is closed again and one line says why.
+// Starts and stops servers. A start reads the settings, makes the checks that change nothing, takes the store's lock,
+// and opens the name server and then the broker. If a step fails, all that was opened is closed again, and one line
+// says why.
 
 import { mkdirSync, rmdirSync, statSync, writeSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -30,7 +31,7 @@ import {
   type BrokerOptions,
   brokerSettings,
   configuredAddress,
-  type Environment,
+  type EnvironmentVariables,
   hostBrokerName,
   namesrvAddresses,
   namesrvSettings,
@@ -62,8 +63,8 @@ export interface StartOptions extends BrokerOptions {
 
 const LOOPBACK = '127.0.0.1';
 
-/** gantry start. */
-export async function start(options: StartOptions, environment: Environment): Promise<number> {
+/** Runs `gantry start`. */
+export async function start(options: StartOptions, environment: EnvironmentVariables): Promise<number> {
   const settings = brokerSettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
   const local = isLocalOnly(settings, options);
@@ -114,8 +115,8 @@ export async function start(options: StartOptions, environment: Environment): Pr
   });
 }
 
-/** gantry broker. */
-export async function startBroker(options: BrokerOptions, environment: Environment): Promise<number> {
+/** Runs `gantry broker`. */
+export async function startBroker(options: BrokerOptions, environment: EnvironmentVariables): Promise<number> {
   const settings = brokerSettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
   const plan = await planBroker(settings, listenHost(settings), options, hostBrokerName());
@@ -136,7 +137,7 @@ export async function startBroker(options: BrokerOptions, environment: Environme
   });
 }
 
-/** gantry namesrv. */
+/** Runs `gantry namesrv`. */
 export async function startNamesrv(options: ServerOptions): Promise<number> {
   const settings = namesrvSettings(options);
   if (printed(settings, options)) return ExitCode.OK;
@@ -151,7 +152,7 @@ export async function startNamesrv(options: ServerOptions): Promise<number> {
   });
 }
 
-/** gantry controller. */
+/** Runs `gantry controller`. */
 export async function startController(options: ControllerCommandOptions): Promise<number> {
   const settings = controllerSettings(options);
   if (printed(settings, options)) return ExitCode.OK;
@@ -160,10 +161,10 @@ export async function startController(options: ControllerCommandOptions): Promis
   });
 }
 
-/** gantry proxy. */
+/** Runs `gantry proxy`. */
 export async function startProxy(
   options: ServerOptions & { namesrvAddr?: string },
-  environment: Environment,
+  environment: EnvironmentVariables,
 ): Promise<number> {
   const settings = proxySettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
@@ -223,19 +224,20 @@ async function planBroker(settings: Settings, host: string, options: BrokerOptio
   return { settings, host, name: settings.text('brokerName') ?? name, store, address };
 }
 
-/** What was opened. */
+/** Remembers what a start has opened, so that a failure or a stop can close it. */
 class Running {
-  /** Steps that undo it, the last first. */
+  /** Each step closes one thing. They run in reverse order. */
   readonly steps: Array<() => Promise<void> | void> = [];
-  /** How far the stop of a broker is. */
-  broker: (() => StopState) | undefined;
+  #progress: (() => StopState) | undefined;
   #ended = 0;
 
-  push(step: () => Promise<void> | void): void {
+  /** `progress` says how far the step has come. Only the stop of a broker takes long enough to need that. */
+  push(step: () => Promise<void> | void, progress?: () => StopState): void {
     this.steps.push(step);
+    this.#progress ??= progress;
   }
 
-  /** Undoes every step, and fails with the first failure once all are done. */
+  /** Runs all steps, even if some fail, and then throws the first failure. */
   async undo(): Promise<void> {
     const failures: unknown[] = [];
     for (const step of this.steps.reverse()) {
@@ -250,7 +252,7 @@ class Running {
   }
 
   get state(): StopState {
-    const { moved, filesLeft } = this.broker?.() ?? { moved: 0, filesLeft: 0 };
+    const { moved, filesLeft } = this.#progress?.() ?? { moved: 0, filesLeft: 0 };
     return { moved: moved + this.#ended, filesLeft };
   }
 }
@@ -274,7 +276,7 @@ function removeIfEmpty(folder: string): void {
   try {
     rmdirSync(folder);
   } catch {
-    // Something lies in it: then it stays.
+    // The directory is not empty, so it stays.
   }
 }
 
@@ -308,8 +310,10 @@ async function openBroker(
   };
   const monitoring = await openMonitoring(settings, host, running, logger);
   const broker = await Broker.start({ ...options, beforeServing: (starting) => monitoring.count(starting) });
-  running.push(() => broker.stop());
-  running.broker = () => broker.stopState;
+  running.push(
+    () => broker.stop(),
+    () => broker.stopState,
+  );
   running.push(() => monitoring.unwatch());
   await monitoring.watchBroker(broker);
   const facts = {
@@ -402,8 +406,8 @@ async function run(
     logger.drop();
     throw error;
   }
-  // V8 may take the objects of open requests for long-lived ones. Collecting them then costs a seventh of the CPU.
-  // Set after the start, because a changed flag makes Node compile its own modules anew.
+  // V8 may mistake the objects of open requests for long-lived ones. Collecting them then costs a seventh of the CPU.
+  // The flag is set after the start, because a changed flag makes Node compile its own modules anew.
   process.getBuiltinModule('node:v8').setFlagsFromString('--no-allocation-site-pretenuring');
   logger.info(`stopping, because of ${await signal}`);
   const watch = new StopWatch(() => running.state, logger);

@@ -2,16 +2,17 @@
 
 import type { Logger } from '../common/index.ts';
 
-/** How far a stop is. */
+/** The progress of a stop. */
 export interface StopState {
   /** Changes whenever the shutdown makes progress. */
   readonly moved: number;
-  /** Files that are still to be made durable. */
+  /** The number of files that are not yet durable. */
   readonly filesLeft: number;
 }
 
-/** Interval of the progress check, and the longest allowed stall. */
+/** The progress is checked at this interval. */
 export const STOP_TICK_MS = 250;
+/** A stop has stalled after this many checks without progress. */
 const STILL_TICKS = 40;
 const TICKS_SHOWN = 8;
 

@@ -1,10 +1,13 @@
-// gantry store compaction: what the compaction logs of a store hold, and whether it is whole.
+// `gantry store compaction` shows what the compaction logs of a store hold, and whether they are intact.
 
 import { nodeFileSystem } from '../io/index.ts';
 import { type CompactionFault, type CompactionReport, verifyCompaction } from '../store/index.ts';
 import { CommandFailure, ExitCode } from './exit.ts';
 
-/** Prints a report for each log. @throws CommandFailure if there is no such directory, or something is damaged; GantryError. */
+/**
+ * Prints a report for each log.
+ * @throws CommandFailure if there is no such directory, or something is damaged; GantryError.
+ */
 export function storeCompaction(directory: string, json: boolean): number {
   if (nodeFileSystem.stat(directory)?.isDirectory !== true) throw new CommandFailure(`${directory} is no directory`);
   let faults = 0;

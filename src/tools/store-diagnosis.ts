@@ -1,4 +1,4 @@
-// What `gantry doctor` and `gantry migrate --check` say about a store directory. Both only read the ends of its files.
+// Judges a store's directory for `gantry doctor` and `gantry migrate --check`. Both read only the ends of its files.
 
 import { bytesText, countOf, percentText } from '../common/index.ts';
 import { defaultSettings, type Inspection, inspectStore, type StoreSettings } from '../offline/index.ts';

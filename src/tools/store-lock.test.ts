@@ -128,7 +128,9 @@ test('a pid file of an earlier process with the id of this one is stale', () => 
   lockStore(root, { recordLocks: null }).release();
 });
 
-/** Takes and releases the store in a process that finds no /proc, as on macOS. Returns the refusal, or an empty text. */
+/**
+ * Takes and releases the store in a process that finds no /proc, as on macOS. Returns the refusal, or an empty text.
+ */
 function takeWithoutProc(root: string, options: string): string {
   const module = new URL('./store-lock.js', import.meta.url).href;
   const program = `${HIDE_PROC}

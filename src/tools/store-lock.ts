@@ -7,10 +7,13 @@ import { errorText, GantryError } from '../common/index.ts';
 import { isAlive, secondsRunning, startMark } from './processes.ts';
 import { loadRecordLocks, lockHolderInProc, type RecordLocks } from './record-lock.ts';
 
-/** A process that started this long after the pid file was written has not written it. The start is known to a second or two. */
+/**
+ * A process that started this long after the pid file was written has not written it. The start is known to a second or
+ * two.
+ */
 const START_SLACK_MS = 5000;
 
-/** Held for the life of the process, or until `release`. */
+/** The lock is held until `release` is called or the process ends. */
 export interface StoreLock {
   /** `record` keeps Java out too, `pid` keeps only Gantry out. */
   readonly kind: 'record' | 'pid';
@@ -21,7 +24,7 @@ export interface StoreLock {
 export interface StoreLockOptions {
   /** How record locks are taken; null means not at all. The default is what this system has. */
   readonly recordLocks?: RecordLocks | null;
-  /** What /proc/locks says. */
+  /** Replaces the text of /proc/locks. */
   readonly procLocks?: string;
 }
 
@@ -101,10 +104,10 @@ function locked(root: string, pid: number | undefined, doubt = ''): GantryError 
   );
 }
 
-/** What the pid file says, line by line. Earlier versions wrote only the first two. */
+/** The lines of the pid file. Earlier versions wrote only the first two. */
 interface Owner {
   pid: number;
-  /** See `startMark`. */
+  /** When the process started, as `startMark` returns it. */
   started: string | undefined;
   kind: string | undefined;
   /** The descriptor with which the owner keeps the pid file open. */
@@ -123,7 +126,10 @@ function readPidFile(path: string): Owner | undefined {
   }
 }
 
-/** After a kill or a reboot the pid file stays, and its id may belong to any other program by now. `kind` is the lock that we take. */
+/**
+ * After a kill or a reboot the pid file stays, and its id may belong to any other program by now. `kind` is the lock
+ * that we take.
+ */
 function refuseIfHeld(root: string, pidPath: string, kind: StoreLock['kind']): void {
   const owner = readPidFile(pidPath);
   if (owner === undefined || !isAlive(owner.pid)) return;
@@ -137,7 +143,7 @@ function refuseIfHeld(root: string, pidPath: string, kind: StoreLock['kind']): v
     if (mark === owner.started) throw locked(root, pid);
     return;
   }
-  // The system ends a record lock with its process, so the attempt to take it will tell.
+  // The system releases a record lock when its process ends, so the attempt to take it shows whether the owner runs.
   if (kind === 'record' && owner.kind === 'record') return;
   const seconds = pid === process.pid ? process.uptime() : secondsRunning(pid);
   if (seconds !== undefined && Date.now() - 1000 * seconds > owner.writtenMs + START_SLACK_MS) return;
@@ -167,7 +173,7 @@ function writePidFile(root: string, path: string, kind: StoreLock['kind']): numb
     return fd;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') throw locked(root, readPidFile(path)?.pid);
-    // On a full disk it is there, and empty.
+    // On a full disk the file was created, but stays empty.
     if (fd !== undefined) fs.closeSync(fd);
     fs.rmSync(path, { force: true });
     throw error;

@@ -17,7 +17,7 @@ import { type ExtFields, RemotingClient, type RemotingResponse, RequestCode, Res
 import { clientAddress, quietLogger, withHints } from './client-side.ts';
 import { CommandFailure, ExitCode } from './exit.ts';
 
-/** The subscription comes along with a pull. */
+/** This flag says that the subscription comes with the pull. */
 const FLAG_SUBSCRIPTION = 4;
 const REQUEST_TIMEOUT_MS = 5000;
 const PULL_MESSAGES = 32;
@@ -31,14 +31,14 @@ export interface TransactionOptions {
 
 export type TransactionAction = 'list' | 'commit' | 'rollback' | 'recheck';
 
-/** A half message that nobody has ended, or that was given up. */
+/** A half message whose transaction is still open, or was given up by the broker. */
 interface Found {
   readonly broker: string;
   readonly message: StoredMessage;
   readonly parked: boolean;
 }
 
-/** Does what is asked for; `ids` are unique keys or offset message ids. @throws CommandFailure, GantryError */
+/** Runs the action. `ids` are unique keys or offset message ids. @throws CommandFailure, GantryError */
 export async function transactions(
   action: TransactionAction,
   ids: readonly string[],
@@ -52,9 +52,9 @@ export async function transactions(
       const parked = options.parked === true || action === 'recheck';
       const found: Found[] = [];
       for (const broker of brokers) {
-        const asker = new Asker(client, broker);
-        if (options.parked !== true) found.push(...(await asker.open()));
-        if (parked) found.push(...(await asker.parked()));
+        const onBroker = new BrokerTransactions(client, broker);
+        if (options.parked !== true) found.push(...(await onBroker.open()));
+        if (parked) found.push(...(await onBroker.parked()));
       }
       if (action === 'list') for (const one of found) print(one, options.json === true);
       else for (const id of ids) await act(client, action, id, found, options.json === true);
@@ -87,14 +87,14 @@ async function act(
   const one = found.findLast(({ message }) => message.messageId === id || message.offsetMessageId === id);
   if (one === undefined) throw new CommandFailure(`no open transaction ${id}; "gantry transactions list" shows them`);
   const { broker, message } = one;
-  const asker = new Asker(client, broker);
+  const onBroker = new BrokerTransactions(client, broker);
   if (action === 'recheck') {
-    await asker.ask(RequestCode.RESUME_CHECK_HALF_MESSAGE, {
+    await onBroker.ask(RequestCode.RESUME_CHECK_HALF_MESSAGE, {
       topic: message.properties.get(PropertyName.REAL_TOPIC),
       msgId: message.offsetMessageId,
     });
   } else {
-    await asker.ask(RequestCode.END_TRANSACTION, {
+    await onBroker.ask(RequestCode.END_TRANSACTION, {
       producerGroup: message.properties.get(PropertyName.PGROUP),
       tranStateTableOffset: message.queueOffset,
       commitLogOffset: message.physicalOffset,
@@ -117,7 +117,7 @@ function print({ broker, message, parked }: Found, json: boolean): void {
     topic: properties.get(PropertyName.REAL_TOPIC) ?? null,
     queueId: Number(properties.get(PropertyName.REAL_QID) ?? -1),
     group: properties.get(PropertyName.PGROUP) ?? null,
-    // The count in a row of RocksDB can't be asked for.
+    // If the transaction lies in RocksDB, no request returns how often it was checked.
     checks:
       message.topic === ROCKSDB_TRANS_HALF_TOPIC
         ? null
@@ -131,8 +131,8 @@ function print({ broker, message, parked }: Found, json: boolean): void {
   process.stdout.write(`${json ? JSON.stringify(row) : text}${json || !parked ? '' : '\tparked'}\n`);
 }
 
-/** One broker. */
-class Asker {
+/** Reads the transactions of one broker. */
+class BrokerTransactions {
   readonly #client: RemotingClient;
   readonly #broker: string;
 
@@ -141,7 +141,9 @@ class Asker {
     this.#broker = broker;
   }
 
-  /** Half messages without an end record. Older copies of renewed ones are left out. */
+  /**
+   * Returns the half messages without an end record. Of one that was stored again, only the newest copy is returned.
+   */
   async open(): Promise<Found[]> {
     const ended = new Set<number>();
     for (const record of await this.#all(TRANS_OP_HALF_TOPIC, await this.#position(TRANS_OP_HALF_TOPIC))) {
@@ -157,7 +159,7 @@ class Asker {
       .map((message) => ({ broker: this.#broker, message, parked: false }));
   }
 
-  /** The same for transactions in RocksDB, whose ends name physical offsets. */
+  /** Does the same for transactions in RocksDB, whose end records name physical offsets. */
   async #openInRows(): Promise<StoredMessage[]> {
     const halves = await this.#all(ROCKSDB_TRANS_HALF_TOPIC, await this.#position(ROCKSDB_TRANS_HALF_TOPIC));
     if (halves[0] === undefined) return [];
@@ -195,7 +197,7 @@ class Asker {
     return saved.code === ResponseCode.SUCCESS ? Number(saved.ext['offset']) : 0;
   }
 
-  /** The messages of queue 0 from an offset on. */
+  /** Reads the messages of queue 0 from an offset on. */
   async #all(topic: string, from: number): Promise<StoredMessage[]> {
     const all: StoredMessage[] = [];
     for (let offset = from; ; ) {

@@ -1,4 +1,4 @@
-// Warnings about a configuration file: one for each kind of problem, with its line numbers.
+// Collects the warnings about a configuration file: one for each kind of problem, with its line numbers.
 
 const KINDS = {
   unknown: 'unknown settings, ignored',
@@ -15,7 +15,7 @@ const KINDS = {
   backslash: 'a single backslash is left out of the value: write two',
 } as const;
 
-/** More than this of one kind are counted and not listed, as when the file belongs to another product. */
+/** Further problems of one kind are only counted. There can be many if the file belongs to another product. */
 const MAX_LISTED = 20;
 
 export class FileNotes {

@@ -6,12 +6,15 @@ import type { PropertyEntry } from './properties.ts';
 /** Matches a string, or non-JSON syntax between strings. */
 const TOKENS = /"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*[\s\S]*?\*\/|,(?=\s*[}\]])/g;
 
-/** The name counts too: read as properties, an object with other text before it would set nothing. */
+/** The file's name counts too, because JSON with other text before it would be read as properties, and set nothing. */
 export function isJsonSettings(text: string, path: string): boolean {
   return /^\uFEFF?\s*(\/\/|\/\*|\{)/.test(text) || (/\.json$/i.test(path) && text.includes('{'));
 }
 
-/** All entries, with their values as texts. @throws GantryError CONFIG_FILE; `name` is the file in that text. */
+/**
+ * Returns all entries, with their values as texts. `name` stands for the file in errors.
+ * @throws GantryError CONFIG_FILE
+ */
 export function parseJsonSettings(text: string, name: string): PropertyEntry[] {
   // Removed text is replaced with blanks, so positions don't change.
   const plain = text

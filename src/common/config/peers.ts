@@ -1,11 +1,13 @@
-// The members of a group, as DLedger's settings list them: n0-host:port;n1-host:port
+// Reads the members of a group, as DLedger's settings list them: n0-host:port;n1-host:port
 
 import { GantryError } from '../index.ts';
 
 const MAX_PEERS = 15;
 const PEER = /^([A-Za-z0-9][\w.]{0,63})-((?:\[[^\]\s]+\]|[\w.-]+):(\d{1,5}))$/;
 
-/** The address of each member by its id. `place` names the setting in errors. @throws GantryError CONFIG_VALUE */
+/**
+ * Returns the address of each member by its id. `place` names the setting in errors. @throws GantryError CONFIG_VALUE
+ */
 export function parsePeers(text: string, place: string): Record<string, string> {
   const refusal = (why: string) => new GantryError('CONFIG_VALUE', `${place}: ${why}`);
   const peers = new Map<string, string>();

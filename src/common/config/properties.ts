@@ -1,12 +1,12 @@
-// The text of a Java .properties file (java.util.Properties#load), which is what broker.conf and namesrv.conf are.
+// Reads and edits Java's .properties files (java.util.Properties#load), such as broker.conf and namesrv.conf.
 //
 //   # or ! first on a line        a comment
 //   key=value, key: value, key value
 //   \ before the end of a line    goes on in the next one, whose leading blanks do not count
 //   \t \n \r \f \uXXXX \X         escapes; any other \X is X itself
 //
-// Blanks around a key are ignored; blanks after a value are kept. If a key is repeated, the last one wins. We read
-// UTF-8, UTF-16 and ISO-8859-1, and accept Unicode blanks. RocketMQ: reads only ISO-8859-1.
+// Blanks around a key are ignored; blanks after a value are kept. If a key is repeated, the last one wins. Unlike
+// RocketMQ, which reads only ISO-8859-1, we also read UTF-8 and UTF-16, and accept Unicode blanks.
 
 import { GantryError, textEncoding } from '../index.ts';
 
@@ -14,14 +14,14 @@ import { GantryError, textEncoding } from '../index.ts';
 export interface PropertyEntry {
   readonly key: string;
   readonly value: string;
-  /** First line of the file that the entry takes, counted from 1. */
+  /** The line on which the entry begins, counted from 1. */
   readonly line: number;
   /** The entry is `text.slice(start, end)`, without the last line break. */
   readonly start: number;
   readonly end: number;
 }
 
-/** The text of a properties file, and what it must be encoded in when it is written back. UTF-16 becomes UTF-8 then. */
+/** Decodes a properties file, and names the encoding in which to write it back. UTF-16 is written back as UTF-8. */
 export function decodeProperties(bytes: Uint8Array): { text: string; encoding: 'utf8' | 'latin1' } {
   try {
     return { text: new TextDecoder(textEncoding(bytes), { fatal: true }).decode(bytes), encoding: 'utf8' };
@@ -31,8 +31,8 @@ export function decodeProperties(bytes: Uint8Array): { text: string; encoding: '
 }
 
 /**
- * All entries in the order of the file, repeated keys included.
- * @throws GantryError CONFIG_FILE with the line of a malformed \uXXXX escape; `name` is the file in that text.
+ * Returns all entries in the order of the file, repeated keys included. `name` stands for the file in errors.
+ * @throws GantryError CONFIG_FILE with the line of a malformed \uXXXX escape.
  */
 export function parseProperties(text: string, name: string): PropertyEntry[] {
   const entries: PropertyEntry[] = [];
@@ -50,9 +50,9 @@ export function parseProperties(text: string, name: string): PropertyEntry[] {
 }
 
 interface LogicalLine {
-  /** Joined and still escaped; undefined for a blank line and a comment. */
+  /** The text of the joined lines, still escaped. It is undefined for a blank line or a comment. */
   content: string | undefined;
-  /** End without the line break, start of what follows, and how many lines of the file it took. */
+  /** `end` is the position of the line break, `next` the position behind it, and `lines` the number of joined lines. */
   end: number;
   next: number;
   lines: number;
@@ -86,7 +86,7 @@ function endsInOddBackslashes(text: string, start: number, end: number): boolean
   return count % 2 === 1;
 }
 
-/** No-break, zero-width and ideographic space, which web pages and input methods put between words. */
+/** Web pages and input methods put these no-break, zero-width and ideographic spaces between words. */
 const PASTED_BLANKS = '\u00a0\u200b\ufeff\u3000';
 
 function isBlank(c: string): boolean {
@@ -138,7 +138,7 @@ function resolveEscapes(text: string, name: string, line: number): string {
   return result;
 }
 
-/** A value as it must stand in the file. Characters beyond ASCII become \uXXXX, which both encodings and Java read. */
+/** Escapes a value for the file. Characters beyond ASCII become \uXXXX, which both encodings and Java can read. */
 export function escapeValue(value: string): string {
   let result = '';
   for (let i = 0; i < value.length; i++) {

@@ -1,4 +1,4 @@
-// Checks of the settings about masters, slaves and controllers that depend on each other.
+// Checks that the settings about masters, slaves and controllers agree with each other.
 
 import { GantryError } from '../index.ts';
 import type { Settings } from './settings.ts';
@@ -19,7 +19,7 @@ export function checkReplication(settings: Settings): void {
   }
   if (isDLedger) return;
   if (role === 'SLAVE' && settings.number('brokerId') <= 0) refuse('brokerRole', 'needs a brokerId of 1 or more');
-  // RocketMQ: BrokerStartup sets 0 for a master without a warning.
+  // Unlike RocketMQ, which sets a master's brokerId to 0 without a warning, we tell the operator.
   if (role !== 'SLAVE' && settings.number('brokerId') !== 0) {
     settings.warnings.push(`${named('brokerId')} is ignored: a master's id is 0. A slave needs brokerRole=SLAVE`);
   }

@@ -1,4 +1,5 @@
-// The roles: which tables each reads from its one file, and the checks that need more than one setting.
+// Says which tables apply to the file of a broker, a name server and a proxy, and makes the checks that need more than
+// one setting.
 
 import { GantryError } from '../index.ts';
 import { AUTH_SETTINGS, SIGNATURE_SETTINGS } from './auth-settings.ts';
@@ -14,7 +15,7 @@ import type { SettingTable } from './setting.ts';
 import { Settings, type SettingsInput } from './settings.ts';
 import { STORE_SETTINGS } from './store-settings.ts';
 
-/** What a broker.conf may hold. */
+/** A broker.conf may hold the keys of these tables. */
 export const BROKER_TABLES: readonly SettingTable[] = [
   BROKER_SETTINGS,
   STORE_SETTINGS,
@@ -25,7 +26,7 @@ export const BROKER_TABLES: readonly SettingTable[] = [
   DASHBOARD_SETTINGS,
 ];
 
-/** What a namesrv.conf may hold. */
+/** A namesrv.conf may hold the keys of these tables. */
 export const NAMESRV_TABLES: readonly SettingTable[] = [
   NAMESRV_SETTINGS,
   SERVER_SETTINGS,
@@ -35,10 +36,10 @@ export const NAMESRV_TABLES: readonly SettingTable[] = [
   SIGNATURE_SETTINGS,
 ];
 
-/** What an rmq-proxy.json may hold. */
+/** An rmq-proxy.json may hold the keys of these tables. */
 export const PROXY_TABLES: readonly SettingTable[] = [PROXY_SETTINGS, TLS_SETTINGS, AUTH_SETTINGS];
 
-/** Reads and checks the settings of a broker. @throws as Settings. */
+/** Reads and checks the settings of a broker. @throws GantryError as the constructor of `Settings` does. */
 export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settings {
   const settings = new Settings({ ...input, tables: BROKER_TABLES });
   checkIdentity(settings);
@@ -52,12 +53,12 @@ export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settin
   return settings;
 }
 
-/** Reads and checks the settings of a name server. @throws as Settings. */
+/** Reads and checks the settings of a name server. @throws GantryError as the constructor of `Settings` does. */
 export function readNamesrvSettings(input: Omit<SettingsInput, 'tables'>): Settings {
   return new Settings({ ...input, tables: NAMESRV_TABLES });
 }
 
-/** Reads and checks the settings of a proxy. @throws as Settings. */
+/** Reads and checks the settings of a proxy. @throws GantryError as the constructor of `Settings` does. */
 export function readProxySettings(input: Omit<SettingsInput, 'tables'>): Settings {
   const settings = new Settings({ ...input, tables: PROXY_TABLES });
   checkAddresses(settings, 'namesrvAddr');

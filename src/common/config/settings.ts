@@ -1,5 +1,5 @@
-// A role's effective settings: defaults, overridden by a file, then by command line or environment. All validation
-// happens here, before anything is opened.
+// Holds the settings of one server. A file overrides the defaults, and the command line or the environment overrides
+// the file. All values are checked here, before anything is opened.
 
 import { GantryError, nearestName } from '../index.ts';
 import { FileNotes, OUTDATED } from './file-notes.ts';
@@ -12,13 +12,13 @@ import { allowedValues, parseValue } from './value.ts';
 export interface SettingsFile {
   readonly path: string;
   readonly text: string;
-  /** `latin1` for a file in an unknown encoding. Default utf8. */
+  /** The default is `utf8`. A file in an unknown encoding is read as `latin1`. */
   readonly encoding?: 'utf8' | 'latin1';
   /** Replaces a ~ at the start of a path with the home folder. */
   readonly expandHome?: (path: string) => string;
 }
 
-/** A value from outside the file. `from` names the place for messages: "--port", "the environment variable NAMESRV_ADDR". */
+/** A value from outside the file. `from` names its source in messages, such as "--port". */
 export interface Override {
   readonly key: string;
   readonly value: string;
@@ -29,20 +29,20 @@ export interface SettingsInput {
   readonly tables: readonly SettingTable[];
   readonly file?: SettingsFile | undefined;
   readonly overrides?: readonly Override[];
-  /** Refuse unknown keys instead of warning. */
+  /** Whether unknown keys are refused. Otherwise they cause a warning. */
   readonly strict?: boolean;
 }
 
 interface Given {
   readonly value: SettingValue;
-  /** "broker.conf line 7", "--port". */
+  /** Says where the value was given, such as "broker.conf line 7" or "--port". */
   readonly from: string;
 }
 
 /** Matches the keys of all settings whose value is a file or a folder. */
 const NAMES_A_PATH = /Path|Dir$/;
 
-/** Checked settings of one role. */
+/** The checked settings of one server. */
 export class Settings {
   /** Warnings for the operator, one line each. */
   readonly warnings: string[] = [];
@@ -53,8 +53,8 @@ export class Settings {
 
   /**
    * Reads and checks all settings.
-   * @throws GantryError CONFIG_FILE for a text that is no properties file, CONFIG_VALUE for a value that is not allowed (the text
-   * names key, value, place and what is allowed), CONFIG_UNSUPPORTED for one that a guard refuses.
+   * @throws GantryError CONFIG_FILE for a text that is no properties file, CONFIG_VALUE for a value that is not allowed
+   * (the text names key, value, place and what is allowed), CONFIG_UNSUPPORTED for one that a guard refuses.
    */
   constructor(input: SettingsInput) {
     this.#tables = input.tables;
@@ -65,13 +65,13 @@ export class Settings {
     this.#guard();
   }
 
-  /** The value in force. */
+  /** Returns the given value, or else the default. */
   value(key: string): SettingValue {
     const given = this.#given.get(key);
     return given === undefined ? this.setting(key).default : given.value;
   }
 
-  /** The value in force as a text; undefined if there is none or it is empty. */
+  /** Returns the value as a text, or undefined if there is none or it is empty. */
   text(key: string): string | undefined {
     const value = this.value(key);
     return value === null || value === '' ? undefined : String(value);
@@ -95,19 +95,18 @@ export class Settings {
     return this.#known.has(key);
   }
 
-  /** All keys. */
   keys(): Iterable<string> {
     return this.#known.keys();
   }
 
-  /** The row of the table. @throws RangeError for a key that no table has. */
+  /** Returns the key's row. @throws RangeError for a key that no table has. */
   setting(key: string): Setting {
     const setting = this.#known.get(key);
     if (setting === undefined) throw new RangeError(`no table has the setting ${key}`);
     return setting;
   }
 
-  /** `defaults` with every field that was given replaced. Fields that no table knows stay. */
+  /** Returns a copy of `defaults` in which each field whose setting was given has the given value. */
   fill<T extends object>(defaults: T): T {
     const result: T = { ...defaults };
     for (const key of Object.keys(defaults) as Array<keyof T & string>) {
@@ -117,7 +116,7 @@ export class Settings {
     return result;
   }
 
-  /** Every key with its value in force, in the order of the tables; secrets and empty keys are left out. */
+  /** Returns every key with its value, in the order of the tables. Secrets and keys without a value are left out. */
   entries(which: 'all' | 'important' = 'all'): Array<[key: string, value: string]> {
     const result: Array<[string, string]> = [];
     const seen = new Set<string>();
@@ -134,8 +133,8 @@ export class Settings {
 
   /**
    * Validates and applies a change at runtime. The caller saves it (`editProperties`).
-   * @throws GantryError CONFIG_VALUE (response code 1) for an unknown key or a value that is not allowed, CONFIG_UNSUPPORTED
-   * (response code 16, NO_PERMISSION) for a setting that only a start reads or that is not honoured.
+   * @throws GantryError CONFIG_VALUE (response code 1) for an unknown key or a value that is not allowed,
+   * CONFIG_UNSUPPORTED (response code 16, NO_PERMISSION) for a setting that only a start reads or that is not honoured.
    */
   change(key: string, text: string, from: string): SettingValue {
     const setting = this.#known.get(key);
@@ -168,18 +167,18 @@ export class Settings {
       if (earlier !== undefined) notes.add('repeated', `${entry.key} (lines ${earlier.line} and ${entry.line})`);
       last.set(entry.key, entry);
     }
-    let strange: string | undefined;
+    let firstUnknown: string | undefined;
     for (const entry of last.values()) {
       const { key, line } = entry;
       if (this.#known.has(key)) {
         this.#readEntry(file, entry, notes);
         continue;
       }
-      strange ??= key;
+      firstUnknown ??= key;
       if (OUTDATED.has(key)) notes.add('outdated', `${key} (line ${line})`);
       else notes.add('unknown', `${key} (line ${line}${this.#hint(key)})`);
     }
-    if (strict && strange !== undefined) {
+    if (strict && firstUnknown !== undefined) {
       const names = [notes.list('unknown'), notes.list('outdated')].filter((names) => names !== undefined);
       throw new GantryError('CONFIG_VALUE', `${file.path}: unknown settings: ${names.join(', ')}`);
     }
@@ -248,7 +247,7 @@ export class Settings {
   }
 }
 
-/** Key to row. Where two tables have a key, an honoured row wins, then the earlier one. */
+/** Maps each key to its row. Where two tables have a key, an honoured row wins, then the earlier one. */
 function knownSettings(tables: readonly SettingTable[]): Map<string, Setting> {
   const known = new Map<string, Setting>();
   for (const table of tables) {

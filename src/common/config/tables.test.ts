@@ -38,7 +38,8 @@ test('the tables know every key of RocketMQ 5.5.0 with its type and default', ()
       (s) => JSON.stringify(typeof s.type === 'string' ? s.type : [...s.type].sort()) === JSON.stringify(kinds),
     );
     assert.ok(found, `${where} has the type ${settings[0]?.type}, not ${type}`);
-    // Both start programs put their own port in before they read the file, and in a name server's file its own list comes first.
+    // Both start programs put their own port in before they read the file, and in a name server's file its own list
+    // comes first.
     if (value === 'host' || value === 'setter' || key === 'listenPort' || where === 'ControllerConfig.configBlackList')
       continue;
     const standard = settings.map((s) => (s.rocketmq === undefined ? s.default : s.rocketmq));

@@ -22,8 +22,8 @@ function oneOf(names: readonly string[]): string {
 }
 
 /**
- * Parses a value; returns undefined if it is invalid. Ignores surrounding blanks, Unicode ones too, and a % after a
- * percentage. RocketMQ: silently drops unreadable values, even a number with a trailing blank.
+ * Parses a value, and returns undefined if it is invalid. It ignores surrounding blanks, Unicode ones too, and a %
+ * after a percentage. Unlike RocketMQ, which silently drops an unreadable value, the callers refuse it.
  */
 export function parseValue(setting: Setting, text: string): SettingValue | undefined {
   const { type, unit } = setting;

@@ -1,4 +1,4 @@
-// A costly value that all visitors share.
+// Caches a costly value, which all visitors share.
 
 import type { Clock } from '../../common/index.ts';
 

@@ -4,7 +4,7 @@ import type { RateHistory } from './rate-history.ts';
 import type { Snapshots } from './snapshots.ts';
 import type { Visitor } from './visitor.ts';
 
-/** What a function of the API works with. */
+/** Every function of the API gets this as its argument. */
 export interface Call {
   readonly input: Input;
   readonly visitor: Visitor;

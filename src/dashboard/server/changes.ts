@@ -1,4 +1,5 @@
-// What a visitor can change. Each change is a request to the broker like that of any client, so the same rules hold.
+// Makes the changes that a visitor asks for. Each is a request to the broker like that of any client, so the same rules
+// hold.
 
 import { topicNames } from '../../broker/index.ts';
 import { type EncodedMessage, encodeMessage, sendHeader } from '../../client/index.ts';
@@ -42,7 +43,7 @@ export async function send(call: Call): Promise<Sent> {
   return sendEncoded(call, encoded, input.whole('queue', MAX_QUEUE_ID));
 }
 
-/** An id like a producer's. It has to hold the time, from which mqadmin starts its search. */
+/** Makes a message id as a producer would. It has to hold the time, because mqadmin starts its search from that. */
 function newId({ context: { clock, random, storeHost } }: Call): string {
   return new UniqueIds({ ip: storeHost.subarray(0, -4), pid: process.pid, salt: random.int(2 ** 31) }).next(
     clock.now(),

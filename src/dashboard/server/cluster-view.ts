@@ -1,5 +1,6 @@
-// The rest of the cluster, as this broker sees it: the progress of groups on the other brokers, and what `gantry doctor`
-// finds there. The others are asked with this broker's inner credentials, and only while somebody has the page open.
+// Shows the rest of the cluster as this broker sees it: the progress of groups on the other brokers, and what `gantry
+// doctor` finds there. The others are asked with this broker's inner credentials, and only while somebody has the page
+// open.
 
 import type { Broker, GroupSnapshot } from '../../broker/index.ts';
 import { type Clock, errorText } from '../../common/index.ts';
@@ -20,16 +21,16 @@ import type { Problem } from '../api.ts';
 import { Cached } from './cached.ts';
 
 export interface ClusterState {
-  /** One broker of each name. Empty if this broker's own figures are all that there is. */
+  /** This has one broker of each name. It is empty if only this broker's own figures are known. */
   readonly brokers: ReadonlyArray<Omit<BrokerGroups, 'groups'>>;
-  /** The sums over those brokers. */
+  /** Each group's figures are summed over those brokers. */
   readonly groups: GroupSnapshot[];
-  /** Without those that this broker finds in itself. */
+  /** The problems that this broker finds in itself are left out. */
   readonly problems: readonly Problem[];
 }
 
 /** A server that does not answer must not hold up the page. After this time the page gets what was known before. */
-const PATIENCE_MS = 1000;
+const MAX_WAIT_MS = 1000;
 const ALONE: ClusterState = { brokers: [], groups: [], problems: [] };
 
 export class ClusterView {
@@ -51,7 +52,7 @@ export class ClusterView {
 
   get(): Promise<ClusterState> {
     return new Promise((resolve) => {
-      const timer = this.#clock.after(PATIENCE_MS, () => resolve(this.#latest));
+      const timer = this.#clock.after(MAX_WAIT_MS, () => resolve(this.#latest));
       void this.#state.get().then((state) => {
         timer.cancel();
         resolve(state);
@@ -63,7 +64,7 @@ export class ClusterView {
     this.#state.forget();
   }
 
-  /** One group with all its queues, on each of `brokers`. @throws GantryError if one of them does not answer. */
+  /** Asks each of `brokers` for one group with all its queues. @throws GantryError if one of them does not answer. */
   group(brokers: ClusterState['brokers'], name: string): Promise<BrokerGroups[]> {
     return clusterLag(this.#requests.within(ANSWER_MS), brokers, this.#broker.context.clock.now(), name);
   }
@@ -81,7 +82,7 @@ export class ClusterView {
     const problems = diagnoseCluster(survey).flatMap(({ subject, findings }) => {
       if (own !== undefined && subject === memberSubject(own))
         return findings.filter((finding) => !own.report?.findings.includes(finding));
-      // The watermarks on the page are this broker's.
+      // The page shows this broker's watermarks, so a finding of another server must not point to one.
       return findings.map(({ watermark: _, ...finding }) => ({ ...finding, place: subject }));
     });
     if (survey.lag.every(({ address }) => address === brokerAddress)) return { ...ALONE, problems };
@@ -96,7 +97,7 @@ function failedState(error: unknown): ClusterState {
   return { ...ALONE, problems: [{ id: 'no-report', severity: 'warning', figures: {}, text, advice }] };
 }
 
-/** Requests to this broker's own address go to it directly: that address need not lead to it from where it runs. */
+/** Hands requests for this broker's own address to it directly, because that address may be unreachable from here. */
 export function withLoopback(broker: Pick<Broker, 'connectLoopback' | 'context'>, invoke: Invoke): Invoke {
   const { brokerAddress } = broker.context;
   return (address, code, ext, body, timeoutMs) => {

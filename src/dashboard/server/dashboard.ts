@@ -1,4 +1,4 @@
-// The dashboard's port. HTTP, the API and the page are loaded at the first connection, so a broker that nobody
+// Opens the dashboard's port. HTTP, the API and the page are loaded at the first connection, so a broker that nobody
 // watches does not pay for them.
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
@@ -12,9 +12,9 @@ export interface DashboardOptions {
   readonly broker: Broker;
   readonly host: string;
   readonly port: number;
-  /** Names under which browsers may ask, besides IP addresses and localhost. */
+  /** Browsers may use these host names, besides IP addresses and localhost. */
   readonly hostNames: readonly string[];
-  /** The login while ACL is off. */
+  /** Visitors log in with this password while ACL is off. */
   readonly password: string;
   readonly clock: Clock;
   readonly logger: Logger;

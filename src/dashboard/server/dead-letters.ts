@@ -49,7 +49,7 @@ function toGroup(call: Call, message: StoredMessage, group: string, topic = ''):
   throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
 }
 
-/** Stores directly, because a send would take the name %RETRY%group_topic for that of a new group. */
+/** Stores the message directly, because a send would mistake %RETRY%group_topic for the retry topic of a new group. */
 function toPopRetry(call: Call, message: StoredMessage, group: string, topic: string): Promise<Sent> {
   const { config, store, storeHost } = call.context;
   if (!isWriteable(config.brokerPermission)) throw new Refusal(409, 'brokerPermission forbids writing.');

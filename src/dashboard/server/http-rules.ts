@@ -25,7 +25,10 @@ export function checkHost({ host = '' }: IncomingHttpHeaders, names: readonly st
   );
 }
 
-/** Browsers send Sec-Fetch-Site only over HTTPS and to localhost. Otherwise Origin tells. Programs send neither. */
+/**
+ * Refuses requests from other sites. Browsers send Sec-Fetch-Site only over HTTPS and to localhost, so Origin is
+ * checked otherwise. Programs send neither header.
+ */
 export function checkOrigin({ host, origin, 'sec-fetch-site': site }: IncomingHttpHeaders): void {
   const isOwn =
     site === undefined

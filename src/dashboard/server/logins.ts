@@ -19,7 +19,7 @@ export interface Login {
 export class Logins {
   readonly #options: DashboardOptions;
   readonly #logins = new Map<string, Login & { until: number }>();
-  /** Wrong passwords in this period, by address. */
+  /** Counts the wrong passwords of the current period, by address. */
   readonly #failures = new Map<string, number>();
   #periodEnd = 0;
 

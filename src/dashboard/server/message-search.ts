@@ -59,7 +59,7 @@ async function byIndex({ context, input, visitor }: Call, topic: string, by: 'id
   return { rows: rows.reverse(), cut: records.length >= MAX_MATCHES };
 }
 
-/** Where reading starts in each queue. A cursor is these offsets, with dots between them. */
+/** Returns the offset at which reading starts in each queue. A cursor is these offsets, with dots between them. */
 async function startsOf(
   { context: { store }, input }: Call,
   topic: string,
@@ -91,7 +91,7 @@ interface Head {
   readonly next: number;
 }
 
-/** One page of several queues, in the order of the log. Moves `places` along. */
+/** Reads one page from several queues, in the order of the log, and advances `places`. */
 async function merged(
   { context: { clock, store }, visitor }: Call,
   places: Place[],

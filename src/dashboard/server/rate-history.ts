@@ -5,7 +5,7 @@ import type { Sample } from '../api.ts';
 const SAMPLE_MS = 2000;
 const KEPT_SAMPLES = 450;
 
-/** The traffic of the last 15 minutes, so that a page that was just opened has a plot. */
+/** Keeps the traffic of the last 15 minutes, so that a page that was just opened has a plot. */
 export class RateHistory {
   readonly #samples: Sample[] = [];
   readonly #timer: Timer;

@@ -17,11 +17,11 @@ const MAX_DAMAGED_IN_A_ROW = 100;
 export interface Found {
   readonly record: Uint8Array;
   readonly message: StoredMessage;
-  /** The queue offset after it. */
+  /** The queue offset that follows this message. */
   readonly next: number;
 }
 
-/** The first message at or after a place. Steps over what is expired, compacted away or damaged. */
+/** Reads the first message at or after a place. It skips messages that are expired, compacted away or damaged. */
 export async function readFrom(store: MessageStore, { topic, queue, offset }: Place): Promise<Found | undefined> {
   for (let tries = 0; tries < MAX_DAMAGED_IN_A_ROW; tries++) {
     const selected = await selectLater(store, topic, queue, offset, 1, 1);
@@ -39,7 +39,10 @@ export async function readFrom(store: MessageStore, { topic, queue, offset }: Pl
   return undefined;
 }
 
-/** One message of a batch record. Undefined for other records and for broken batches, which are shown as they are. */
+/**
+ * Returns one message of a batch record. For other records and for broken batches it returns undefined, and they are
+ * shown as they are.
+ */
 function memberAt(batch: StoredMessage, offset: number): StoredMessage | undefined {
   if (!isInnerBatch(batch)) return undefined;
   try {
@@ -49,7 +52,7 @@ function memberAt(batch: StoredMessage, offset: number): StoredMessage | undefin
   }
 }
 
-/** The last message before a place. It is mostly the neighbour; a gap needs a binary search. */
+/** Reads the last message before a place. That is usually at the previous offset, but a gap needs a binary search. */
 export async function readBefore(store: MessageStore, place: Place): Promise<Found | undefined> {
   let best: Found | undefined;
   let low = 0;
@@ -62,7 +65,7 @@ export async function readBefore(store: MessageStore, place: Place): Promise<Fou
   return best;
 }
 
-/** The message at the place that a request names, if the visitor may read it. */
+/** Reads the message at the place that a request names, if the visitor may read it. */
 export async function requested({ context, input, visitor }: Call): Promise<Found> {
   const place = input.place();
   const found = await readFrom(context.store, place);
@@ -89,7 +92,7 @@ export function messageRow(message: StoredMessage): MessageRow {
   };
 }
 
-/** The body as it was sent. If it cannot be decompressed: the stored bytes, and why. */
+/** Returns the body as it was sent. If it cannot be decompressed, the result has the stored bytes and the reason. */
 export function unpacked({ body, sysFlag }: StoredMessage, maxBytes: number): { bytes: Uint8Array; fault?: string } {
   try {
     return { bytes: decompressBody(body, sysFlag, maxBytes) };
@@ -98,7 +101,7 @@ export function unpacked({ body, sysFlag }: StoredMessage, maxBytes: number): { 
   }
 }
 
-/** The start of UTF-8 text, without half a character at its end; undefined for other bytes. */
+/** Returns the start of a UTF-8 text without half a character at its end, or undefined if the bytes are no text. */
 export function textOf(bytes: Uint8Array, maxBytes: number): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(0, maxBytes), {

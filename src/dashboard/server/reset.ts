@@ -20,7 +20,10 @@ import { ask, logChange } from './changes.ts';
 import { withLoopback } from './cluster-view.ts';
 import { MAX_QUEUE_ID, missing, Refusal } from './input.ts';
 
-/** Only a preview, unless `apply` is true. With `broker` it moves one broker, and a `queue` without that is this broker's. */
+/**
+ * Moves the group if `apply` is true, and otherwise returns a preview. `broker` limits the reset to one broker. A
+ * `queue` without `broker` means a queue of this broker.
+ */
 export async function reset(call: Call): Promise<Reset> {
   const { broker, context, input, visitor } = call;
   const group = input.required('group');
@@ -29,7 +32,7 @@ export async function reset(call: Call): Promise<Reset> {
   visitor.requireChange('Update', 'Topic', topic, group);
   const [queue, offset] = [input.whole('queue', MAX_QUEUE_ID), input.whole('offset')];
   if (offset !== undefined && queue === undefined) missing('queue');
-  // The end is a time too, so that messages which arrive after the preview are not skipped.
+  // A reset to the end uses the time of the preview, so that messages which arrive after it are not skipped.
   const time = input.whole('time') ?? context.clock.now() + 1;
   const only = input.text('broker') || (queue === undefined ? undefined : context.config.brokerName);
   const { peerClock: clock, logger } = context;
@@ -69,7 +72,9 @@ async function moveAll(call: Call, requests: AdminRequests, wish: ResetWish, onl
   return moves;
 }
 
-/** The addresses of the masters that the reset is for. A broker that no name server knows has only itself. */
+/**
+ * Returns the addresses of the masters that the reset is for. A broker that no name server knows resets only itself.
+ */
 async function mastersOf({ context }: Call, requests: AdminRequests, topic: string, only?: string): Promise<string[]> {
   const { brokerAddress, config, reach, role } = context;
   const [nameServer] = reach.nameServers();

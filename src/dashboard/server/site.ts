@@ -1,4 +1,4 @@
-// Leads each HTTP request to a file of the page or a function of the API.
+// Routes each HTTP request to a file of the page or a function of the API.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

@@ -1,5 +1,5 @@
-// Snapshots of all topics and all groups, shared by all visitors. On a large broker they are costly, so they are
-// taken less often there.
+// Takes snapshots of all topics and all groups, which all visitors share. On a large broker they are costly, so they
+// are taken less often there.
 
 import {
   type Broker,
@@ -15,9 +15,9 @@ import { Cached } from './cached.ts';
 import { ClusterView } from './cluster-view.ts';
 
 export class Snapshots {
-  /** The busiest first. */
+  /** The busiest topic comes first. */
   readonly topics: Cached<TopicRow[]>;
-  /** On this broker. */
+  /** These figures cover only this broker. */
   readonly groups: Cached<GroupSnapshot[]>;
   readonly cluster: ClusterView;
 

@@ -1,4 +1,4 @@
-// The broker's snapshot, cut down to what one page shows and its visitor may see.
+// Cuts the broker's snapshot down to what one page shows and its visitor may see.
 
 import { brokerSnapshot, diagnose, type GroupSnapshot, groupSnapshots, topicSnapshots } from '../../broker/index.ts';
 import { deadLetterTopic } from '../../client/index.ts';
@@ -144,7 +144,8 @@ function queueRows({ context }: Call, { brokerName, groups }: BrokerGroups, topi
   const broker = brokerName === context.config.brokerName ? undefined : brokerName;
   const queues = groups[0]?.topics.find((part) => part.topic === topic)?.queues ?? [];
   return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs }) => {
-    // Another broker's first offset is not known here, but without a position all that it holds is lag.
+    // The first offset on another broker is not known here. But if the group has no offset there, all messages of the
+    // queue are lag, so the first offset follows from that.
     const offset =
       broker === undefined
         ? Math.max(consumerOffset ?? 0, context.store.minOffsetInQueue(topic, queue))
@@ -153,7 +154,7 @@ function queueRows({ context }: Call, { brokerName, groups }: BrokerGroups, topi
   });
 }
 
-/** With the sums over all brokers. */
+/** Returns the groups that the visitor may see, with their figures summed over all brokers. */
 async function visibleGroups({ snapshots, visitor }: Call, known?: ClusterState): Promise<GroupSnapshot[]> {
   const cluster = known ?? (await snapshots.cluster.get());
   return visibleOf(visitor, cluster.brokers.length > 0 ? cluster.groups : await snapshots.groups.get());

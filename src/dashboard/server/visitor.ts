@@ -1,4 +1,4 @@
-// What one visitor may see and do. Under ACL each view needs the permission of the matching mqadmin command.
+// Decides what one visitor may see and do. Under ACL each view needs the permission of the matching mqadmin command.
 
 import type { Socket } from 'node:net';
 import { type Action, type Need, topicNeed } from '../../auth/index.ts';
@@ -20,9 +20,9 @@ const WAITING_TOPICS = new Set([
 ]);
 
 export class Visitor {
-  /** Undefined before a login. */
+  /** This is undefined before a login. */
   readonly user: string | undefined;
-  /** For requests to other brokers in the visitor's name. */
+  /** Requests to other brokers are signed with these, so that they are made in the visitor's name. */
   readonly credentials: Credentials | undefined;
   readonly ip: string;
   readonly port: number;
@@ -48,7 +48,7 @@ export class Visitor {
     return this.#has(needOf(type, name, SEE));
   }
 
-  /** A message that waits counts as one of the topic that it was sent to. */
+  /** A delayed or half message needs the permission for the topic that it was sent to. */
   reads({ topic, properties }: StoredMessage): boolean {
     const name = (WAITING_TOPICS.has(topic) && properties.get(PropertyName.REAL_TOPIC)) || topic;
     return this.#has(topicNeed(name, READ, properties.get(PropertyName.ORIGIN_GROUP)));
@@ -63,7 +63,10 @@ export class Visitor {
     if (!this.#has(need)) throw this.#lacks(need);
   }
 
-  /** Also writes to the audit log. The checks of reads do not, since the page repeats them every second. */
+  /**
+   * Checks the permission for a change, and writes to the audit log. Reads are not logged, because the page repeats
+   * them every second.
+   */
   requireChange(action: Action, type: Need['type'], name: string, group?: string): void {
     const need = needOf(type, name, [action], group);
     if (this.#access.refusal(this.user!, [need], this.ip, 'dashboard') !== undefined) throw this.#lacks(need);

@@ -1,4 +1,4 @@
-// Delayed, timed and half messages: how many wait, and some of them.
+// Counts the delayed, timed and half messages that wait, and lists some of them.
 
 import { brokerSnapshot, topicNames } from '../../broker/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -11,7 +11,7 @@ import { messageRow, readFrom } from './records.ts';
 const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
 const MAX_ROWS = 25;
 const ROWS_PER_LEVEL = 5;
-/** Limits for what one list reads, since the page asks again and again. */
+/** One list reads only this much, because the page asks again and again. */
 const MAX_READ_MESSAGES = 200;
 const MAX_READ_BYTES = 4 * 1024 * 1024;
 
@@ -40,7 +40,7 @@ export async function waiting(call: Call): Promise<Waiting> {
   };
 }
 
-/** The earliest of the messages at some places. `timeOf` returns undefined for one that does not wait. */
+/** Returns the earliest of the messages at some places. `timeOf` returns undefined for one that does not wait. */
 async function rowsAt(
   { context, visitor }: Call,
   places: Iterable<Place>,

@@ -1,4 +1,4 @@
-// The frame around all pages: navigation, login, language, theme, and the broker's health in the browser's tab.
+// Draws the frame around all pages: navigation, login, language, theme, and the broker's health in the browser's tab.
 
 import { render } from 'preact';
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';

@@ -9,7 +9,7 @@ const MAX_INTERVAL_MS = 10_000;
 const CHANGED = 'gantry-changed';
 export const NO_ANSWER = 'The broker does not answer.';
 
-/** What every page knows. `asUser` runs an action, after a login if one is needed. */
+/** Every page can use this state. `asUser` runs an action, after a login if one is needed. */
 export const Shared = createContext({ paused: false, asUser: (action: () => void) => action() });
 
 async function request<T>(path: string, init: RequestInit = {}): Promise<T> {
@@ -36,7 +36,10 @@ export interface Loaded<T> {
   error?: string;
 }
 
-/** Loads now, for a new `key`, after each change, and at intervals (0: never). Only a refusal drops the data. */
+/**
+ * Loads data at once, and again when `key` changes, after each change by the visitor, and every `intervalMs` unless
+ * that is 0. After a failure the old data stays, unless the server has refused the request.
+ */
 export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, intervalMs: number): Loaded<T> {
   const [state, setState] = useState<Loaded<T>>({});
   const last = useRef<T | undefined>(undefined);

@@ -1,4 +1,4 @@
-// What the browser remembers. If it forbids storage, values last until the page is loaded again.
+// Saves values in the browser. If the browser forbids that, they last until the page is loaded again.
 
 type Key = 'token' | 'language' | 'theme';
 

@@ -1,4 +1,4 @@
-// Words, numbers and times in the visitor's language. The English text is the key of the Chinese one.
+// Writes words, numbers and times in the visitor's language. The English text is the key of the Chinese one.
 
 import { CHINESE } from './chinese.ts';
 import { saved } from './saved.ts';
@@ -38,7 +38,7 @@ export function duration(ms: number): string {
   return t('{0} days', Math.round(seconds / 86_400));
 }
 
-/** Local time, as 2025-01-31 23:59:59. */
+/** Formats a local time as 2025-01-31 23:59:59. */
 export function dateTime(ms: number | undefined): string {
   const time = new Date(ms ?? Number.NaN);
   const local = new Date(time.getTime() - time.getTimezoneOffset() * 60_000);

@@ -1,4 +1,4 @@
-// RocketMQ's metrics of producers and consumers.
+// Builds RocketMQ's metrics of producers and consumers.
 
 import { type Lag, topicNames } from '../../broker/index.ts';
 import { normalTopicOf } from '../../message/index.ts';

@@ -1,5 +1,5 @@
-// The metrics of the separate rocketmq-exporter, for dashboards that were made for it. Those that it fetches from
-// clients (rocketmq_client_*) are left out.
+// Builds the metrics of the separate rocketmq-exporter, for dashboards that were made for it. Those that it fetches
+// from clients (rocketmq_client_*) are left out.
 
 import { runtimeTable, type TopicSnapshot, topicNames, topicSnapshots } from '../../broker/index.ts';
 import { type Family, gauge, type Labels, type Point } from '../family.ts';
@@ -7,7 +7,7 @@ import type { Reading } from './reading.ts';
 
 type Add = (name: string, labels: Labels, value: number | undefined) => void;
 
-/** The end of a metric's name, and its key in the runtime information. */
+/** Maps the end of a metric's name to its key in the runtime information. */
 const RUNTIME = {
   msg_put_total_today_now: 'msgPutTotalTodayNow',
   msg_gettotal_today_now: 'msgGetTotalTodayNow',

@@ -1,4 +1,4 @@
-// Metrics that RocketMQ does not have.
+// Builds the metrics that RocketMQ does not have.
 
 import { diagnose } from '../../broker/index.ts';
 import { counter, type Family, gauge, type Point, summed } from '../family.ts';

@@ -2,7 +2,7 @@ import type { BrokerContext, BrokerSnapshot, GroupSnapshot } from '../../broker/
 import type { EventCounts } from '../event-counts.ts';
 import type { MetricsConfig } from '../metrics-config.ts';
 
-/** What one collection makes its metrics from. */
+/** One collection of metrics is built from these values. */
 export interface Reading {
   readonly broker: BrokerSnapshot;
   readonly groups: readonly GroupSnapshot[];

@@ -1,4 +1,4 @@
-// RocketMQ's metrics of the broker, its store, timer, transactions and pops.
+// Builds RocketMQ's metrics of the broker, its store, timer, transactions and pops.
 
 import { type PutMessageStatus, putStatusName } from '../../store/index.ts';
 import { type Buckets, counter, type Family, gauge, histogram, type Labels, type Point } from '../family.ts';
@@ -9,7 +9,7 @@ const TIMER_BOUNDS_S = [5, 60, 300, 900, 3600, 14_400, 28_800, 86_400];
 
 const local = (value: number | undefined): Point[] => [[LOCAL, value]];
 
-/** RocketMQ: also rocketmq_processor_watermark, the queues of thread pools that Gantry does not have. */
+/** Unlike RocketMQ, we have no rocketmq_processor_watermark, because it measures the queues of thread pools. */
 export function stateMetrics({ broker }: Reading): Family[] {
   return [
     gauge('rocketmq_broker_permission', 'Permission bits: 4 read, 2 write', [[{}, broker.permission]]),

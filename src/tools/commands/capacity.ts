@@ -8,7 +8,7 @@ import { type Ends, wholeNumber } from './frame.ts';
 import { titleOf } from './status.ts';
 
 interface Assumptions {
-  /** Bytes a second. */
+  /** The rate to assume, in bytes a second. */
   rate?: number;
   hours?: number;
   copies?: number;
@@ -16,22 +16,22 @@ interface Assumptions {
 
 export interface Forecast {
   readonly bytesPerDay: number;
-  /** Undefined for an assumed rate. */
+  /** For how long the rate was measured. It is undefined if the rate was assumed. */
   readonly measuredMs: number | undefined;
   readonly hours: number;
   readonly copies: number;
-  /** What one copy of the store grows to, and what it may grow to. */
+  /** One copy of the store grows to `neededBytes`, and the disk has room for `roomBytes`. */
   readonly neededBytes: number;
   readonly roomBytes: number;
   /** The fraction of the disk at which messages are removed early, or sends refused. */
   readonly limit: number;
-  /** Undefined if retention keeps the store below the limit. */
+  /** This is undefined if retention keeps the store below the limit. */
   readonly daysUntilFull: number | undefined;
   readonly hoursThatFit: number | undefined;
 }
 
 const DAY_MS = 86_400_000;
-/** A unit of the queue and one of the index. */
+/** Each message takes one unit of its queue and one of the index. */
 const DERIVED_BYTES_PER_MESSAGE = 40;
 
 export function addCapacity(program: Command, ends: Ends): void {
@@ -70,7 +70,7 @@ export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Foreca
   const limit = Math.min(disk.forcedAt ?? 1, disk.fullAt);
   const freeBytes = (limit - disk.used) * disk.totalBytes;
   const roomBytes = Math.max(0, freeBytes + (log.watermarks.wrote - log.watermarks.minimum) * withDerived);
-  // A file goes only when its last message has expired.
+  // A file is removed only when its last message has expired.
   const neededBytes = (bytesPerDay * hours) / 24 + log.fileBytes;
   const fills = bytesPerDay > 0 && neededBytes > roomBytes;
   const daysUntilFull = freeBytes <= 0 ? 0 : fills ? freeBytes / bytesPerDay : undefined;
@@ -85,7 +85,7 @@ function measuredRate({ atMs, bootMs, log, totals }: BrokerSnapshot): { perMs: n
     measuredMs: atMs - sinceMs,
   });
   const ofLog = over(log.watermarks.wrote - log.watermarks.minimum, log.firstMs ?? bootMs);
-  // Not the log's growth, which on a slave includes catching up.
+  // This counts the bytes that were sent. The growth of the log would be too high on a slave that catches up.
   const sinceStart = over(totals.bytesIn, bootMs);
   return sinceStart.perMs > ofLog.perMs ? sinceStart : ofLog;
 }

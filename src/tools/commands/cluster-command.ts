@@ -1,4 +1,4 @@
-// What the commands share that ask running brokers.
+// These helpers serve the commands that ask running brokers.
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { countText } from '../../common/index.ts';
@@ -22,7 +22,7 @@ export function clusterCommand(
     .addHelpText('after', helpText({ failsIf: 'a name is unknown, or a server refused or did not answer', ...help }));
 }
 
-/** An action that gets the cluster before its arguments and options. */
+/** Wraps a command's action, so that it gets the cluster before its arguments and options. */
 export function onCluster<Args extends unknown[]>(act: (cluster: Cluster, ...args: Args) => Promise<void>) {
   return async function (this: Command, ...args: Args): Promise<void> {
     const { Cluster } = await import('../cluster.ts');
@@ -71,7 +71,7 @@ export function sumOf<Row>(rows: readonly Row[], value: (row: Row) => number): n
   return rows.reduce((sum, row) => sum + value(row), 0);
 }
 
-/** The rows that have the same key, in the order of the keys. */
+/** Groups the rows by their keys, and sorts the groups by key. */
 export function grouped<Row>(rows: readonly Row[], keyOf: (row: Row) => string): Array<[Row, ...Row[]]> {
   const groups = new Map<string, [Row, ...Row[]]>();
   for (const row of rows) if (!groups.get(keyOf(row))?.push(row)) groups.set(keyOf(row), [row]);

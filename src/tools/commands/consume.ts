@@ -25,7 +25,7 @@ Examples:
   gantry consume orders --group one-shot --from-start --count 10`,
     )
     .action(async (topic: string, options: ConsumeOptions, self: Command) => {
-      // Not left to the parser, which would complain of this before it names a misspelt option.
+      // The parser could check this, but it would complain of a missing group before it names a misspelt option.
       if (options.group === undefined) self.error("required option '--group <group>' not specified");
       const { consume } = await import('../consume.ts');
       ends(await consume(topic, options));

@@ -1,5 +1,5 @@
-// What command files share. Each of them exports `addName(parent, ends)`, which states options, help and examples. All
-// are loaded for every run, so an action imports what it needs with `await import()`.
+// These helpers serve all files of commands. Each such file exports `addName(parent, ends)`, which states options, help
+// and examples. All of them are loaded for every run, so an action imports what it needs with `await import()`.
 
 import { type Command, InvalidArgumentError } from 'commander';
 
@@ -11,7 +11,7 @@ export function command(program: Command, name: string, description: string): Co
   return program.command(name, { isDefault: name === 'list' }).description(description);
 }
 
-/** A command that talks to running servers. */
+/** Adds a command that talks to running servers. */
 export function clientCommand(parent: Command, name: string, description: string): Command {
   return command(parent, name, description).option(
     '-n, --namesrvAddr <addresses>',
@@ -21,12 +21,12 @@ export function clientCommand(parent: Command, name: string, description: string
 
 export interface Help {
   readonly notes?: string;
-  /** When the exit code is 1. */
+  /** Says when the exit code is 1. */
   readonly failsIf: string;
   readonly examples: readonly string[];
 }
 
-/** The end of a command's help, for `addHelpText('after', ...)`. */
+/** Returns the end of a command's help, for `addHelpText('after', ...)`. */
 export function helpText(help: Help): string {
   const codes = `Exit codes: 0 done; 1 ${help.failsIf}; 2 bad command line.`;
   const examples = `Examples:\n  ${help.examples.join('\n  ')}`;

@@ -14,7 +14,7 @@ import {
 } from './cluster-command.ts';
 import { command } from './frame.ts';
 
-/** Options of `set`, and RocketMQ's fields for them. */
+/** Maps the options of `set` to RocketMQ's fields. */
 const FIELDS = {
   consume: 'consumeEnable',
   broadcast: 'consumeBroadcastEnable',
@@ -113,7 +113,7 @@ async function show(cluster: Cluster, group: string): Promise<void> {
 
 async function set(cluster: Cluster, group: string, options: Record<string, unknown>): Promise<void> {
   await changeEach(cluster, await cluster.addresses(), `group ${group} is saved`, async (brokerAddr) => {
-    // In a request, attributes are changes.
+    // The attributes in a request are read as changes, so an empty set keeps the present ones.
     const settings: Record<string, unknown> = { ...(await cluster.groups(brokerAddr)).get(group), attributes: {} };
     for (const [option, field] of Object.entries(FIELDS)) if (option in options) settings[field] = options[option];
     await cluster.admin.createSubscriptionGroup(group, settings, { brokerAddr });

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { command } from './frame.ts';
 
-/** Commander's own one prints the help of everything when it does not know the command. */
+/** Replaces Commander's help command, which prints the help of everything when it does not know the command. */
 export function addHelp(program: Command): void {
   command(program, 'help', 'Print the help of a command.')
     .argument('[command...]', 'its name, like start, or store verify')

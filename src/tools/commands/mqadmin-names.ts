@@ -1,11 +1,17 @@
-// The most used sub-commands of mqadmin, with their options. Each runs the gantry command that does the same.
+// Accepts the most used sub-commands of mqadmin, with their options. Each runs the gantry command that does the same.
 
 import { type Command, Option } from 'commander';
 
 /**
- * The gantry command, then mqadmin's options as `letter longName target`. A target is an option of the gantry command,
- * <> for its next argument, or [] for an optional one. An option without a target is ignored.
- * With the target true, that is its only value.
+ * An alias is a gantry command, followed by mqadmin's options. Each option is written as `letter longName target`,
+ * where the target says what becomes of its value:
+ *
+ *   --name   it goes to this option of the gantry command
+ *   <>       it is the command's next argument, and is required
+ *   []       it is the command's next argument, and is optional
+ *   true     it must be `true`, and is dropped
+ *
+ * An option without a target is a switch that is ignored.
  */
 type Alias = readonly [command: string, ...options: string[]];
 

@@ -13,7 +13,7 @@ interface ResetOptions {
   write?: boolean;
 }
 
-/** RocketMQ's time for the end of a queue. */
+/** RocketMQ uses this time to mean the end of a queue. */
 const QUEUE_END = -1;
 const PLACES = new Map([
   ['start', 0],
@@ -65,7 +65,7 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   print(options.write ? 'Done.' : 'Nothing was changed. Add --write to do it.');
 }
 
-/** The moves on each master that has the topic. */
+/** Plans the moves on each master that has the topic. */
 async function plan(cluster: Cluster, wish: ResetWish): Promise<Move[][]> {
   const { expectMasters, planReset, withoutMaster } = await import('../../survey/index.ts');
   const { group, topic } = wish;

@@ -1,4 +1,4 @@
-// Options that all commands share which start a server.
+// All commands that start a server have these options.
 
 import { type Command, Option } from 'commander';
 

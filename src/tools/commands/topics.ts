@@ -74,7 +74,7 @@ export async function topicsAt(cluster: Cluster, address: string): Promise<strin
   return Object.keys(all?.topicConfigTable ?? {});
 }
 
-/** The size of each topic that `namesAt` gives for a master, the fullest first. */
+/** Returns the size of each topic that `namesAt` gives for a master. The fullest comes first. */
 export async function topicSizes(
   cluster: Cluster,
   namesAt: (address: string) => Promise<string[]>,

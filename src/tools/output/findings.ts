@@ -10,7 +10,7 @@ export function isHealthy(findings: readonly Remark[]): boolean {
   return findings.every(({ severity }) => severity === 'note');
 }
 
-/** Two lines: what is wrong, and what helps. */
+/** Returns two lines, which say what is wrong and what helps. */
 export function findingText({ severity, text, advice }: Remark): string {
   const label = paint(STYLES[severity], safeText(severity).padEnd(7));
   return `  ${label}  ${safeText(text)}\n           ${paint('dim', safeText(advice))}`;

@@ -1,4 +1,4 @@
-// Messages as commands print them.
+// Formats messages for the output of commands.
 
 import type { ReceivedMessage } from '../../client/index.ts';
 import { timeText } from '../../common/index.ts';

@@ -1,4 +1,5 @@
-// Progress of long work, on stderr: a bar on a terminal, otherwise a line now and then. Short work shows nothing.
+// Shows the progress of long work on stderr: as a bar on a terminal, otherwise as a line now and then. Short work shows
+// nothing.
 
 import { type Clock, countText, durationText, percentText, systemClock } from '../../common/index.ts';
 import { cutText, safeText } from './text.ts';

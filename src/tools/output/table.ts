@@ -1,17 +1,17 @@
-// Aligned tables. Every cell is made safe for terminals here.
+// Formats aligned tables. Every cell is made safe for terminals here.
 
 import { cutText, paint, type Style, safeText, textWidth } from './text.ts';
 
 export interface Column<Row> {
   readonly title: string;
   readonly text: (row: Row) => string;
-  /** For numbers. */
+  /** Aligns the column to the right, as suits numbers. */
   readonly right?: boolean;
   readonly maxWidth?: number;
   readonly style?: (row: Row) => Style | undefined;
 }
 
-/** A line of titles and a line for each row, without a line break at the end. */
+/** Returns a line of titles and a line for each row, without a line break at the end. */
 export function table<Row>(rows: readonly Row[], columns: readonly Column<Row>[]): string {
   const cells = columns.map((column) => cellsOf(column, rows));
   const line = (i: number): string => cells.map((column) => column[i]).join('  ');
@@ -29,7 +29,7 @@ function cellsOf<Row>({ title, text, right, maxWidth, style }: Column<Row>, rows
   });
 }
 
-/** Labels with their values, one a line. A label without a value is left out. */
+/** Returns labels with their values, one a line. A label without a value is left out. */
 export function facts(pairs: ReadonlyArray<readonly [label: string, value: string | undefined]>): string {
   const known = pairs.filter(([, value]) => value !== undefined);
   const width = Math.max(...known.map(([label]) => label.length));

@@ -1,16 +1,16 @@
-// Text for terminals.
+// Escapes, colours, measures and prints text for terminals.
 
 import { styleText } from 'node:util';
 
 export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green' | 'cyan';
 
-/** Characters that move the cursor, start an escape sequence, or change the direction of writing. */
+/** Matches characters that move the cursor, start an escape sequence, or change the direction of writing. */
 const UNSAFE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
 const SHORT_ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 const WIDE = /[\p{sc=Han}\p{sc=Hangul}\p{Emoji_Presentation}\u3000-\u30ff\uff01-\uff60]/u;
 const INVISIBLE = /[\p{Mn}\p{Cf}]/u;
 
-/** Text from a user, a file or a peer as one line that cannot control the terminal. The escapes are those of JSON. */
+/** Turns text from a user, a file or a peer into one line that cannot control the terminal. It uses JSON's escapes. */
 export function safeText(text: string): string {
   return text.replace(UNSAFE, (c) => SHORT_ESCAPES[c] ?? `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
@@ -20,7 +20,7 @@ export function paint(style: Style | undefined, text: string): string {
   return style !== undefined && process.stdout.isTTY && process.stdout.hasColors() ? styleText(style, text) : text;
 }
 
-/** Columns that a terminal needs for safe text. */
+/** Returns the number of columns that a terminal needs for safe text. */
 export function textWidth(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
   let width = 0;

@@ -1,4 +1,4 @@
-// gantry store convert.
+// Runs `gantry store convert`.
 
 import { resolve } from 'node:path';
 import { countOf } from '../../common/index.ts';

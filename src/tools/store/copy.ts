@@ -1,4 +1,4 @@
-// gantry store export and import.
+// Runs `gantry store export` and `gantry store import`.
 
 import { createWriteStream, existsSync, openSync, statSync } from 'node:fs';
 import { finished } from 'node:stream/promises';

@@ -1,4 +1,4 @@
-// gantry store diff.
+// Runs `gantry store diff`.
 
 import { countOf, countText } from '../../common/index.ts';
 import { type Difference, diffStores } from '../../offline/index.ts';

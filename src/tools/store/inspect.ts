@@ -1,4 +1,4 @@
-// gantry store inspect.
+// Runs `gantry store inspect`.
 
 import { bytesText, countOf, countText, percentText, timeText } from '../../common/index.ts';
 import { type Inspection, inspectStore, KIND_NAMES } from '../../offline/index.ts';

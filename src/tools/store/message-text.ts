@@ -1,4 +1,4 @@
-// The forms in which a stored message is printed.
+// Formats a stored message in the ways that the store commands offer.
 
 import { isUtf8 } from 'node:buffer';
 import { bytesText, timeText } from '../../common/index.ts';
@@ -10,7 +10,7 @@ import { textWidth } from '../output/text.ts';
 const BODY_WIDTH = 80;
 const HEX_BYTES = 16;
 const MAX_RECORD_BYTES = 128 * 1024 * 1024;
-/** What is shown of a record whose size field is damaged. */
+/** This many bytes are shown of a record whose size field is damaged. */
 const GUESSED_BYTES = 512;
 
 export interface Format {
@@ -59,7 +59,7 @@ function tableRows(): (message: StoredMessage) => string {
   };
 }
 
-/** The bytes at a physical offset, field by field. */
+/** Describes the record at a physical offset, field by field. */
 export function recordText({ log }: StoreDirectory, offset: number, { json }: Format): string {
   const size = log.read(offset, Buffer.alloc(4)).readInt32BE(0);
   const isCredible = size >= MIN_RECORD_BYTES && size <= Math.min(log.fileBytes, MAX_RECORD_BYTES);

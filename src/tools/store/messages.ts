@@ -1,4 +1,4 @@
-// gantry store cat, tail and grep.
+// Runs `gantry store cat`, `tail` and `grep`.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { decompressBody } from '../../client/index.ts';
@@ -12,8 +12,8 @@ import { openStore, type StoreOptions } from './open.ts';
 import { FaultNotes, LineWriter } from './output.ts';
 
 const FOLLOW_MS = 250;
-/** `tail` holds its messages in memory. */
-const MAX_TAIL = 100_000;
+/** `tail` holds its messages in memory, so their number is limited. */
+const MAX_TAIL_MESSAGES = 100_000;
 
 interface Options extends StoreOptions, Selection, Format {
   count?: number;
@@ -53,8 +53,8 @@ export async function grep(
 }
 
 export async function tail(directory: string, options: Options & { count: number; follow?: boolean }): Promise<void> {
-  if (options.count > MAX_TAIL)
-    throw new CommandFailure(`--count is at most ${MAX_TAIL}; use cat --since for more`, ExitCode.USAGE);
+  if (options.count > MAX_TAIL_MESSAGES)
+    throw new CommandFailure(`--count is at most ${MAX_TAIL_MESSAGES}; use cat --since for more`, ExitCode.USAGE);
   const store = await openStore(directory, options);
   const printer = new MessagePrinter(store, options);
   let finder = printer.finder(store);

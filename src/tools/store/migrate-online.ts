@@ -1,4 +1,5 @@
-// gantry store migrate -b: finds out how far a running broker has moved, and whether its next step is safe.
+// `gantry store migrate -b` finds out how far a running broker has come in moving its queues between files and RocksDB,
+// and whether the next step is safe.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CheckStatus, type DoubleWriteReport } from '../../broker/index.ts';
@@ -39,7 +40,7 @@ export async function migrateOnline(options: OnlineOptions): Promise<void> {
     };
     const { layout, fill } = await ask('state');
     const step = nextStep(layout, STORE_TYPES[options.to]);
-    // A move that is called off need not wait for the side that it gives up.
+    // If a move is called off, the copy of the queues that is given up need not be complete.
     const { comparison, objection } = step?.number === 2 || fill?.isComplete ? await compare(ask) : {};
     const isSafe = objection === undefined;
     const saved = isSafe && step !== undefined && options.write === true;

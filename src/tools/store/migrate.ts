@@ -1,4 +1,4 @@
-// gantry store migrate.
+// Runs `gantry store migrate`.
 
 import { countOf } from '../../common/index.ts';
 import { KIND_NAMES, type Migration, migrateStore } from '../../offline/index.ts';

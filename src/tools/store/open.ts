@@ -1,4 +1,4 @@
-// What the store commands share: from the command line to a store, its lock, and progress.
+// Opens the store that a command line names, takes its lock and shows progress, for all store commands.
 
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -74,7 +74,7 @@ async function settingsInFile(directory: string, configFile: string): Promise<Pa
   return { ...settings, storePathCommitLog: resolve(storePathCommitLog) };
 }
 
-/** With `writes`, `work` has the store's lock, and gets the store as it is under the lock. */
+/** If `writes` is true, `work` runs under the store's lock, and gets the store as it is after the lock was taken. */
 export async function withLock<T>(
   store: StoreDirectory,
   writes: boolean,
@@ -111,7 +111,7 @@ export function requireEmpty(path: string): void {
     throw new CommandFailure(`${path} is not empty; choose a new folder`);
 }
 
-/** Also for a path whose end does not exist yet. */
+/** Resolves symbolic links, also in a path whose last parts do not exist yet. */
 function realPath(path: string): string {
   const full = resolve(path);
   return existsSync(full) ? realpathSync(full) : join(realPath(dirname(full)), basename(full));

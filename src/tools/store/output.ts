@@ -1,4 +1,4 @@
-// Output of the store commands. Names of files and topics come from the disk, so all text is made safe.
+// Writes the output of the store commands. Names of files and topics come from the disk, so all text is made safe.
 
 import type { Fault, StoreDirectory } from '../../offline/index.ts';
 import { CommandFailure } from '../exit.ts';
@@ -42,7 +42,7 @@ export class FaultNotes {
     this.#seen.add(text);
   };
 
-  /** @throws CommandFailure if there were any. */
+  /** @throws CommandFailure if there was a fault. */
   end(...stores: StoreDirectory[]): void {
     for (const store of stores) [...store.unreadable, ...store.log.faults].forEach(this.add);
     failOnFaults(this.#seen.size);
@@ -51,7 +51,7 @@ export class FaultNotes {
 
 /** Writes many lines in large pieces, and no faster than they are read. */
 export class LineWriter {
-  /** The reader has gone, like `head` when it has enough. */
+  /** Whether the reader has exited, as `head` does when it has enough. */
   isClosed = false;
   readonly #stream: NodeJS.WritableStream;
   #parts: Uint8Array[] = [];

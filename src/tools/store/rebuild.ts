@@ -1,4 +1,4 @@
-// gantry store rebuild.
+// Runs `gantry store rebuild`.
 
 import {
   buildInto,

@@ -1,4 +1,4 @@
-// gantry store repair.
+// Runs `gantry store repair`.
 
 import { GantryError } from '../../common/index.ts';
 import {
@@ -55,7 +55,7 @@ async function mend(store: StoreDirectory, report: StoreReport, options: Options
   });
 }
 
-/** Leaves the building to Gantry's next start. */
+/** Moves damaged derived files aside. Gantry's next start builds them again. */
 async function moveAside(store: StoreDirectory, { faults }: StoreReport): Promise<Outcome> {
   const outcome: Outcome = { steps: [], advice: [], moved: [], left: faults };
   // Without a log, all derived files look damaged, and none could be built again.

@@ -1,4 +1,4 @@
-// gantry store undo.
+// Runs `gantry store undo`.
 
 import { timeText } from '../../common/index.ts';
 import { undoLast } from '../../offline/index.ts';

@@ -1,4 +1,4 @@
-// gantry store verify.
+// Runs `gantry store verify`.
 
 import { writeFileSync } from 'node:fs';
 import { checkStore, type StoreReport } from '../../offline/index.ts';

@@ -15,7 +15,7 @@ export async function loadOverview(last?: Overview): Promise<Overview> {
   const next = await get('overview', { since: last?.samples.at(-1)?.[0] });
   const kept = last?.samples.filter(([time]) => time > next.now - HISTORY_MS && time <= next.now) ?? [];
   remember('lag', [next.now, next.lag]);
-  // So the plot of a group that is far behind has a past when it is opened.
+  // The lag is recorded here too, so that the plot of a group that is far behind is not empty when it is opened.
   for (const { name, lag } of next.groups)
     if (currentRoute().query.name !== name) remember(`group ${name}`, [next.now, lag]);
   return { ...next, samples: [...kept, ...next.samples] };

@@ -40,7 +40,7 @@ export function Change({ title, children }: { title: string } & Children) {
   );
 }
 
-/** Submits once at a time, and shows why that failed. */
+/** Submits one request at a time, and shows why it failed. */
 export function Form({
   action,
   onSubmit,

@@ -16,7 +16,7 @@ const UNITS: Record<string, (value: number) => string> = {
 
 export const isNote = (problem: Problem): boolean => problem.severity === 'note';
 
-/** What is wrong and what helps, in the visitor's language. */
+/** Returns what is wrong and what helps, in the visitor's language. */
 export function wordsOf({ id, text, advice, figures, place }: Problem): string[] {
   const figure = (_: string, name: string) => {
     const value = figures[name];
@@ -27,7 +27,7 @@ export function wordsOf({ id, text, advice, figures, place }: Problem): string[]
   return [place === undefined ? what : `${place}: ${what}`, remedy].map(visible);
 }
 
-/** The worst ones, and the rest folded away. */
+/** Shows the worst problems, and folds the rest away. */
 export function Problems({ problems }: { problems: Problem[] }) {
   const worst = problems.slice(0, OPEN_PROBLEMS).filter((problem) => !isNote(problem));
   const rest = problems.slice(worst.length);

@@ -1,4 +1,4 @@
-// The CommitLog twice: all of its files as blocks, and its end enlarged, with a lane for each watermark.
+// Draws the CommitLog twice: all of its files as blocks, and its end enlarged, with a lane for each watermark.
 
 import { useRef } from 'preact/hooks';
 import type { Mark, Overview } from '../../api.ts';
@@ -61,7 +61,7 @@ export function StoreDrawing({ overview }: { overview: Overview }) {
   );
 }
 
-/** A mark has a problem of its own, or it waits at the position of an earlier mark that has one. */
+/** Says why a watermark is held up: it has a problem of its own, or it waits behind an earlier one that has. */
 function whyHeldUp({ marks, problems }: Overview, mark: Mark): string | undefined {
   const problemOf = (name: Mark) => problems.find(({ watermark }) => watermark === name);
   const own = problemOf(mark);
@@ -75,7 +75,7 @@ function whyHeldUp({ marks, problems }: Overview, mark: Mark): string | undefine
   return cause && t('Waits for "{0}".', t(cause));
 }
 
-/** The enlarged range. It stays until a mark leaves it, so that the marks are seen to move. */
+/** Chooses the enlarged range. It stays until a watermark leaves it, so that one can see the watermarks move. */
 function useView({ marks, samples }: Overview) {
   const view = useRef({ from: 0, to: 0 });
   const slowest = Math.min(...LANES.map(([mark]) => marks[mark]));

@@ -15,7 +15,7 @@ import { addTail } from './tail.ts';
 import { addUndo } from './undo.ts';
 import { addVerify } from './verify.ts';
 
-/** In the order of the help. */
+/** The help lists the commands in this order. */
 const COMMANDS = [
   addInspect,
   addCat,

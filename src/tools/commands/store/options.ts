@@ -1,4 +1,4 @@
-// Options that several store commands have.
+// Several store commands have these options.
 
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { command } from '../frame.ts';
