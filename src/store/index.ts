@@ -81,7 +81,7 @@ export type { QueryResult } from './read/message-reader.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
 export { type Placeholder, placeholderBytes, placeholdersFor } from './recovery/placeholders.ts';
-export { type LostUnit, QueueTrails } from './recovery/queue-trails.ts';
+export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';
 export { openQueueKinds } from './recovery/recover-kinds.ts';
 export { continueExpiredQueues } from './recovery/recover-queues.ts';
 export type { RecoveryReport } from './recovery/report.ts';

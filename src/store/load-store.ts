@@ -1,4 +1,5 @@
-// Opens a store: makes the parts that a start needs, runs the start (recovery/start.ts), and closes them again if it fails.
+// Opens a store: makes the parts that a start needs, runs the start (recovery/start.ts), and closes them again if it
+// fails.
 
 import { totalmem } from 'node:os';
 import {
@@ -35,27 +36,29 @@ export interface StoreDependencies {
   fs?: FileSystem;
   clock?: Clock;
   logger?: Logger;
-  /** Bytes of memory. A share of it decides which messages count as being in memory, and so which limits a pull has. */
+  /**
+   * The bytes of memory. A share of it decides which messages count as being in memory, and so which limits a pull has.
+   */
   memoryBytes?: number;
-  /** Threads that parse a long log at the start; for tests. */
+  /** Tests pass their own threads for parsing a long log at the start. */
   parser?: ShareParser;
-  /** Milliseconds after which a recovery saves its progress; for tests. */
+  /** Tests set the milliseconds after which a recovery saves its progress. */
   recoverySaveMs?: number;
-  /** Written into the file `abort`. */
+  /** This number is written into the file `abort`. */
   processId?: number;
   /** Whether a topic has batch queues (attribute queue.type = BatchCQ); undefined for a topic without a config. */
   isBatchTopic?: (topic: string) => boolean | undefined;
   /** The topics that have a config. A start looks among them for names that its disk cannot tell apart. */
   topicNames?: () => Iterable<string>;
-  /** Whether a topic is compacted by key (attribute cleanup.policy = COMPACTION). Default: none is. */
+  /** Whether a topic is compacted by key (attribute cleanup.policy = COMPACTION). By default, none is. */
   isCompactionTopic?: (topic: string) => boolean;
   random?: Random;
-  /** With `enableConsumeQueueExt`: computes the filter bits of a dispatched message. Default: no bits. */
+  /** Computes the filter bits of a dispatched message under `enableConsumeQueueExt`. By default there are none. */
   filterBits?: FilterBits;
 }
 
 const LOG_BLOCK_BYTES = 256 * 1024;
-/** A multiple of the unit's length, so that no unit lies in two blocks. */
+/** It is a multiple of the unit's length, so that no unit lies in two blocks. */
 const QUEUE_BLOCK_BYTES = 1638 * CQ_UNIT_BYTES;
 
 /** The parts of an open store. */
@@ -74,20 +77,20 @@ export interface StoreParts {
   logCache: ReadCache;
   /** All reads of old data from disk go through here. */
   reads: ReadLane;
-  /** undefined: the index is turned off. */
+  /** It is undefined if the index is turned off. */
   index: IndexService | undefined;
   checkpoint: StoreCheckpoint;
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   report: RecoveryReport;
   /**
-   * Cuts the files of an index that is turned off to the log's end. Otherwise the start that turns it on again would trust keys
-   * of records that are gone. @throws GantryError IO, DISK_FULL.
+   * Cuts the files of an index that is turned off to the log's end. Otherwise the start that turns it on again would
+   * trust keys of records that are gone. @throws GantryError IO, DISK_FULL.
    */
   cutIdleIndex: (offset: number) => Promise<void>;
 }
 
-/** Memory that this process may use: the machine's, or its control group's limit if that is lower. */
+/** Returns the memory that this process may use: the machine's, or its control group's limit if that is lower. */
 function memoryLimit(): number {
   const machine = totalmem();
   const limit = process.constrainedMemory();

@@ -16,7 +16,7 @@ import {
   PutResult,
   putStatusName,
 } from '../../src/store/index.ts';
-import { BetweenLives } from './between-lives.ts';
+import { BetweenLives } from './between-runs.ts';
 import {
   checkClosedFiles,
   checkCutIsDead,

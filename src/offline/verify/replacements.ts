@@ -6,12 +6,12 @@ import { BLANK_BYTES, CRC_PROPERTY_NAME, MAGIC_BLANK } from '../../message/index
 import {
   type ConsumeQueueStore,
   type DamagedRun,
+  GapFinder,
   isLightQueue,
   type LostUnit,
   type Placeholder,
   placeholderBytes,
   placeholdersFor,
-  QueueTrails,
   SegmentFile,
 } from '../../store/index.ts';
 import { type Damage, LogCursor } from './log-cursor.ts';
@@ -30,7 +30,7 @@ export interface Replacements {
 }
 
 /** Takes units from the queues' files, which may be damaged themselves. */
-class FileTrails extends QueueTrails {
+class FileTrails extends GapFinder {
   readonly #queues: readonly QueueFiles[];
 
   constructor(queues: readonly QueueFiles[], from: number) {

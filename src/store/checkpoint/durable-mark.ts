@@ -1,12 +1,14 @@
-// Saves how far the log is durable, in `<root>/gantry/durable`. RocketMQ's checkpoint only has a store time for that. Without a
-// position, nobody can tell a record that was damaged later from one that was never complete. The mark repeats the six values of
-// the checkpoint that belongs to it. If another broker has written another checkpoint since, the mark is ignored.
+// Saves how far the log is durable, in `<root>/gantry/durable`. RocketMQ's checkpoint only has a store time for that.
+// Without a position, nobody can tell a record that was damaged later from one that was never complete. The mark
+// repeats the six values of the checkpoint that belongs to it. If another broker has written another checkpoint since,
+// the mark is ignored.
 //
-//   slot 0 (512 bytes) | slot 1 (512 bytes)     each: crc32 of what follows, 8 hex digits | ' ' | JSON, padded with spaces | '\n'
+//   slot 0 (512 bytes) | slot 1 (512 bytes)
+//   a slot: crc32 of what follows, 8 hex digits | ' ' | JSON, padded with spaces | '\n'
 //
-// The slots are written in turn, each before its checkpoint. So after a power cut, one of them fits the checkpoint that is there.
-// A start that cuts the log below the mark lowers it first. A mark that is too low does no harm, except that some damage passes
-// for a torn end.
+// The slots are written in turn, each before its checkpoint. So after a power cut, one of them fits the checkpoint that
+// is there. A start that cuts the log below the mark lowers it first. A mark that is too low does no harm, except that
+// some damage passes for a torn end.
 
 import { type Clock, crc32, type GantryError } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, makeDirectoryDurably, readWhole } from '../../io/index.ts';
@@ -55,7 +57,9 @@ export class DurableMark {
     this.found = last.newest === 0 ? undefined : { ...last };
   }
 
-  /** Reads the file and writes nothing. `checkpoint` has the checkpoint's values. Without them, the newest slot counts. */
+  /**
+   * Reads the file and writes nothing. `checkpoint` has the checkpoint's values. Without them, the newest slot counts.
+   */
   static load(fs: FileSystem, clock: Clock, root: string, checkpoint: readonly number[] | undefined): DurableMark {
     const folder = `${root}/gantry`;
     const bytes = readWhole(fs, `${folder}/durable`) ?? new Uint8Array(0);
@@ -92,7 +96,7 @@ export class DurableMark {
     });
   }
 
-  /** As `save`, but durable on return. @throws GantryError IO, DISK_FULL. */
+  /** Does the same as `save`, but the mark is durable on return. @throws GantryError IO, DISK_FULL. */
   saveSync(checkpoint: readonly number[]): void {
     const slot = this.#encode(checkpoint);
     const file = this.#open();
@@ -105,7 +109,7 @@ export class DurableMark {
     return this.#last.flushed;
   }
 
-  /** For a recovery, before `follow`: the next saves name at least this much. */
+  /** A recovery calls this before `follow`, so that the next saves name at least this much. */
   raise({ flushed, newest }: Durable): void {
     const last = this.#last;
     this.#last = { flushed: Math.max(last.flushed, flushed), newest: Math.max(last.newest, newest, this.#clock.now()) };
@@ -151,7 +155,9 @@ export class DurableMark {
   }
 }
 
-/** Whether the checkpoint has the saved values. One flipped bit is tolerated, because another broker would change more. */
+/**
+ * Whether the checkpoint has the saved values. One flipped bit is tolerated, because another broker would change more.
+ */
 function belongs(saved: readonly number[], found: readonly number[]): boolean {
   const changed = saved.filter((value, i) => value !== found[i]);
   if (changed.length !== 1) return changed.length === 0;

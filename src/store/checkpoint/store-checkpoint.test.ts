@@ -99,7 +99,8 @@ test('a value beyond 2^53 is damage and reads 0', () => {
   assert.equal(StoreCheckpoint.load(fs, PATH).logicsMsgTimestamp, 0);
 });
 
-// The disk in memory may cut a write at any byte, a real one only between sectors; so the values here differ in one byte.
+// The disk in memory may cut a write at any byte, a real one only between sectors; so the values here differ in one
+// byte.
 test('after a power cut each value is the one flushed or the one written since', async () => {
   for (let seed = 0; seed < 50; seed++) {
     const fs = disk();

@@ -1,7 +1,7 @@
-// The store's checkpoint: how far log, queues and index were durable when it was written (docs/formats/checkpoint.md). It is one
-// page of 4096 bytes, rewritten in place by a single write. All fields lie in its first sector, which a disk writes completely or
-// not at all, so a power cut leaves either the old values or the new ones. Whoever sets a field must first have synced what it
-// describes (I5).
+// The store's checkpoint: how far log, queues and index were durable when it was written (docs/formats/checkpoint.md).
+// It is one page of 4096 bytes, rewritten in place by a single write. All fields lie in its first sector, which a disk
+// writes completely or not at all, so a power cut leaves either the old values or the new ones. Whoever sets a field
+// must first have synced what it describes (I5).
 //
 //   0 physicMsgTimestamp | 8 logicsMsgTimestamp | 16 indexMsgTimestamp | 24 masterFlushedOffset | 32 confirmPhyOffset
 //   40 logicsPhysicalOffset | 48 zeros                                              each i64, big-endian
@@ -10,28 +10,28 @@ import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
 import type { DurableMark } from './durable-mark.ts';
 
-/** Bytes of the file. */
+/** The length of the file in bytes. */
 export const CHECKPOINT_BYTES = 4096;
 
 /** Loads the mark that belongs to a checkpoint with these values. They are undefined if there is no checkpoint. */
 type MarkLoader = (values: number[] | undefined) => DurableMark;
 
 /**
- * The six values in memory, and their file. RocketMQ: StoreCheckpoint. Version 4.9 wrote the first three fields, 5.1 to 5.3 the
- * first five. A missing field reads 0, which means "not known".
+ * Holds the six values in memory, and writes their file. The class has the same name in RocketMQ, whose version 4.9
+ * wrote the first three fields, 5.1 to 5.3 the first five. A missing field reads 0, which means "not known".
  */
 export class StoreCheckpoint {
-  /** Store time (ms) of the last message whose CommitLog bytes are synced. */
+  /** The store time (ms) of the last message whose CommitLog bytes are synced. */
   physicMsgTimestamp = 0;
-  /** Store time (ms) of the last message whose ConsumeQueue unit is synced. */
+  /** The store time (ms) of the last message whose ConsumeQueue unit is synced. */
   logicsMsgTimestamp = 0;
-  /** Store time (ms) of the last message in an index file that became full and is synced. */
+  /** The store time (ms) of the last message in an index file that became full and is synced. */
   indexMsgTimestamp = 0;
-  /** For replication: how far the master had synced its log. */
+  /** How far the master of this replica had synced its log. */
   masterFlushedOffset = 0;
-  /** Start of the last valid message at the last recovery; the confirm offset in controller mode. */
+  /** The start of the last valid message at the last recovery. In controller mode it is the confirm offset. */
   confirmPhyOffset = 0;
-  /** Physical offset of the record that `logicsMsgTimestamp` belongs to; 0 if not known. */
+  /** The physical offset of the record that `logicsMsgTimestamp` belongs to; 0 if not known. */
   logicsPhysicalOffset = 0;
 
   /** Gantry's own mark, which is saved before each checkpoint. */
@@ -68,8 +68,8 @@ export class StoreCheckpoint {
   }
 
   /**
-   * Reads the file and writes nothing. Missing fields read 0, and so do values beyond 2^53, which no store can have written.
-   * Bytes behind the six fields are kept. @throws GantryError IO.
+   * Reads the file and writes nothing. Missing fields read 0, and so do values beyond 2^53, which no store can have
+   * written. Bytes behind the six fields are kept. @throws GantryError IO.
    */
   static load(fs: FileSystem, path: string, loadMark?: MarkLoader): StoreCheckpoint {
     const page = new Uint8Array(CHECKPOINT_BYTES);
@@ -103,8 +103,8 @@ export class StoreCheckpoint {
   }
 
   /**
-   * Writes the present values. With `sync` they are durable on return. No asynchronous write may be running, so call this at the
-   * start and the stop only. @throws GantryError IO, DISK_FULL.
+   * Writes the present values. With `sync` they are durable on return. No asynchronous write may be running, so call
+   * this at the start and the stop only. @throws GantryError IO, DISK_FULL.
    */
   flush(sync: boolean): void {
     if (sync) this.mark?.saveSync(this.values);
@@ -122,8 +122,8 @@ export class StoreCheckpoint {
   }
 
   /**
-   * Writes and syncs values that were lowered, before what they describe is changed. Unless a write is running, this blocks, and
-   * `done` has run on return.
+   * Writes and syncs values that were lowered, before what they describe is changed. Unless a write is running, this
+   * blocks, and `done` has run on return.
    */
   takeBack(done: Done): void {
     if (this.#writing) return this.flushAsync(done);
@@ -184,7 +184,7 @@ export class StoreCheckpoint {
     this.#fresh = false;
   }
 
-  /** A copy of the page with the present values, because the fields may change while it is being written. */
+  /** Returns a copy of the page with the present values, because the fields may change while it is being written. */
   #encode(): Uint8Array {
     const page = this.#page.slice();
     const view = viewOf(page);

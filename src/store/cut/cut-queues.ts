@@ -15,9 +15,9 @@ import {
 } from '../consume-queue/index.ts';
 
 /**
- * Drops units whose records don't end at or below `logEnd`.
- * From a plain queue it also drops units of records at or behind `dispatchFrom`. The scan has passed these records, and none
- * belonged to the queue: a power cut has damaged their properties.
+ * Drops units whose records don't end at or below `logEnd`. From a plain queue it also drops units of records at or
+ * behind `dispatchFrom`. The scan has passed these records, and none belonged to the queue: a power cut has damaged
+ * their properties.
  */
 export function cutToLog(
   kinds: QueueKinds,
@@ -31,23 +31,21 @@ export function cutToLog(
 }
 
 /**
- * Prepares a queue for the first of its records that the scan dispatches again: drops the unit of this record and all later ones.
- * From a plain queue it also drops units of any record at or behind `dispatchFrom`.
+ * Prepares a queue for the first of its records that the scan dispatches again: drops the unit of this record and all
+ * later ones. From a plain queue it also drops units of any record at or behind `dispatchFrom`.
  */
 export function rebuildFrom(
   kinds: QueueKinds,
   queue: AnyQueue,
-  ordinal: number,
+  queueOffset: number,
   physicalOffset: number,
   dispatchFrom: number = physicalOffset,
 ): void {
-  if (!queue.isBatch) rebuildPlainFrom(kinds.queues, queue, ordinal, physicalOffset, dispatchFrom);
+  if (!queue.isBatch) rebuildPlainFrom(kinds.queues, queue, queueOffset, physicalOffset, dispatchFrom);
   else kinds.batch.rebuildFrom(queue, physicalOffset);
 }
 
-/**
- * Drops the unit of a record with a torn topic, and all later units. Adds their queue to `rebuilt`.
- */
+/** Drops the unit of a record with a torn topic, and all later units. Adds their queue to `rebuilt`. */
 export function dropUnitOf(
   kinds: QueueKinds,
   { queueId, queueOffset, physicalOffset }: RecordView,
@@ -90,20 +88,20 @@ export function cutPlainToLog(
 }
 
 /**
- * Units in the files from `ordinal` on are not trusted, since a torn unit can look valid. New units overwrite them, and
- * `cutPlainToLog` removes the rest. If an earlier unit has a later record, it belongs to a topic that was deleted and created
- * again; the scan will reach that record.
+ * Units in the files from `queueOffset` on are not trusted, since a torn unit can look valid. New units overwrite them,
+ * and `cutPlainToLog` removes the rest. If an earlier unit has a later record, it belongs to a topic that was deleted
+ * and created again; the scan will reach that record.
  */
 export function rebuildPlainFrom(
   store: QueueStore,
   queue: ConsumeQueue,
-  ordinal: number,
+  queueOffset: number,
   physicalOffset: number,
   dispatchFrom: number,
 ): void {
-  let end = Math.min(ordinal, queue.maxOffset);
+  let end = Math.min(queueOffset, queue.maxOffset);
   let before = end < queue.maxOffset ? lastPhysicalEnd(store, queue, end) : queue.maxPhysicalEnd;
-  if (before > physicalOffset || ordinal < queue.firstKept) return store.clear(queue);
+  if (before > physicalOffset || queueOffset < queue.firstKept) return store.clear(queue);
   if (before > dispatchFrom) {
     end = provenEnd(store, queue, end, Number.POSITIVE_INFINITY, dispatchFrom);
     before = lastPhysicalEnd(store, queue, end);
@@ -112,7 +110,8 @@ export function rebuildPlainFrom(
 }
 
 /**
- * End of a queue, at most `limit`: behind its last unit whose record begins before `dispatchFrom` and ends at or below `logEnd`.
+ * Returns where a queue ends, at most at `limit`. That is behind its last unit whose record begins before
+ * `dispatchFrom` and ends at or below `logEnd`.
  */
 function provenEnd(
   store: QueueStore,
@@ -131,19 +130,19 @@ function provenEnd(
     const offset = unitOffset(view, 0);
     if (!isFiller && isUnit(view, 0) && offset < dispatchFrom && offset + unitSize(view, 0) <= logEnd) return at;
     at--;
-    // If only fillers are left, they stay. Their messages are gone, and their ordinals must not be given again.
+    // If only fillers are left, they stay. Their messages are gone, and their queue offsets must not be given again.
     if (!isFiller) end = at;
   }
   return end;
 }
 
-/** End of the record of the last unit before `end` that is no filler; -1 if there is none. */
+/** Returns the end of the record of the last unit before `end` that is no filler, or -1 if there is none. */
 export function lastPhysicalEnd(store: QueueStore, queue: ConsumeQueue, end: number): number {
   const unit = new Uint8Array(CQ_UNIT_BYTES);
   const view = new DataView(unit.buffer);
   const first = queue.firstKept;
-  for (let ordinal = end - 1; ordinal >= first; ordinal--) {
-    if (store.readUnitsSync(queue, ordinal, 1, unit) === 0) return -1;
+  for (let queueOffset = end - 1; queueOffset >= first; queueOffset--) {
+    if (store.readUnitsSync(queue, queueOffset, 1, unit) === 0) return -1;
     if (isUnit(view, 0) && unitSize(view, 0) !== FILLER_SIZE) return unitOffset(view, 0) + unitSize(view, 0);
   }
   return -1;

@@ -4,7 +4,9 @@ import { assert, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 
-/** Asserts that neither a queue nor the checkpoint reaches beyond `logEnd`, and that each queue's offsets are in order. */
+/**
+ * Asserts that neither a queue nor the checkpoint reaches beyond `logEnd`, and that each queue's offsets are in order.
+ */
 export function assertFitsLog(
   { kinds, checkpoint, logger }: { logger: Logger; kinds: QueueKinds; checkpoint: StoreCheckpoint },
   logEnd: number,

@@ -16,8 +16,8 @@ export interface Aside {
 }
 
 /**
- * Copies the bytes of the log from `offset` to the last one that is not zero to `<folder>/commitlog-<offset>-<time>`, durably.
- * Returns undefined if there are only zeros.
+ * Copies the bytes of the log from `offset` to the last one that is not zero to `<folder>/commitlog-<offset>-<time>`,
+ * durably. Returns undefined if there are only zeros.
  */
 export function keepAside(
   fs: FileSystem,
@@ -59,7 +59,10 @@ export function keepAside(
   return { path, bytes: kept };
 }
 
-/** As `keepAside`, for an open log: copies from `offset` to its end without blocking. Returns the path of the copy. */
+/**
+ * Does the same as `keepAside` for an open log. It copies from `offset` to its end without blocking. Returns the path
+ * of the copy.
+ */
 export async function copyAside(
   fs: FileSystem,
   clock: Clock,
@@ -90,7 +93,8 @@ export async function copyAside(
   return path;
 }
 
-function finished(work: (done: Done) => void): Promise<void> {
+/** Turns work that ends with a callback into a promise. */
+export function finished(work: (done: Done) => void): Promise<void> {
   return new Promise((resolve, reject) => work((error) => (error === undefined ? resolve() : reject(error))));
 }
 

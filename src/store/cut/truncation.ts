@@ -1,5 +1,5 @@
-// Cuts the log while the store is open, and everything derived from it. The disk is changed in such an order that a start in
-// between never finds a saved position that claims something already cut.
+// Cuts the log while the store is open, and everything derived from it. The disk is changed in such an order that a
+// start in between never finds a saved position that claims something already cut.
 
 import { assert, GantryError, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
@@ -33,15 +33,15 @@ export interface TruncationOptions {
   dispatcher: LogDispatcher;
   acks: { progress(committed: number, flushed: number): void };
   replicas: { readonly isShared: boolean; limit: number };
-  /** Called when the log is cut, before anything is dispatched from there again. */
+  /** It is called when the log is cut, before anything is dispatched from there again. */
   onCut: (offset: number) => void;
 }
 
 /**
- * Cuts the log at a record boundary, durably. Everything must be written, synced and dispatched. @throws GantryError IO,
- * DISK_FULL: some of the end may be gone.
- * Returns false, and changes nothing, if retention has removed the file of `offset` meanwhile.
- * With `base`, the log is empty and `offset` is 0: all that is known of earlier bytes goes, and the log moves to `base`.
+ * Cuts the log at a record boundary, durably. Everything must be written, synced and dispatched. @throws GantryError
+ * IO, DISK_FULL: some of the end may be gone. Returns false, and changes nothing, if retention has removed the file of
+ * `offset` meanwhile. With `base`, the log is empty and `offset` is 0: all that is known of earlier bytes goes, and the
+ * log moves to `base`.
  */
 export async function truncate(options: TruncationOptions, offset: number, base?: number): Promise<boolean> {
   const { logger, log, kinds, index, cutIdleIndex, checkpoint, derived, deleted, dispatcher, acks, onCut } = options;
@@ -67,7 +67,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     else moveEmptyLog(options, base);
     onCut(offset);
     dispatcher.startAt(base ?? Math.min(dispatcher.dispatched, offset));
-    // So that senders from now on wait for a sync of their own bytes.
+    // This makes senders from now on wait for a sync of their own bytes.
     acks.progress(log.committed, log.flushed);
     deleted.lowerTo(offset);
     dispatcher.forgetTopics();

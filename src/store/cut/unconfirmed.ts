@@ -8,7 +8,7 @@ import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { scanLog } from '../scan/scan-log.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 
-/** The confirm offset at a start. The checkpoint may be old, but whatever is in a queue was confirmed. */
+/** Returns the confirm offset at a start. The checkpoint may be old, but whatever is in a queue was confirmed. */
 export function savedConfirmOffset(checkpoint: StoreCheckpoint, kinds: QueueKinds): number {
   let offset = Math.max(checkpoint.confirmPhyOffset, checkpoint.logicsPhysicalOffset);
   for (const queue of kinds.all()) offset = Math.max(offset, queue.maxPhysicalEnd);

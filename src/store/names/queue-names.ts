@@ -1,4 +1,5 @@
-// Tells a broker which new names it must refuse, because the store's disk cannot hold them or would take them for others.
+// Tells a broker which new names it must refuse, because the store's disk cannot hold them or would take them for
+// others.
 
 import { foldName, type NameRules, nameFault } from '../../io/index.ts';
 import { isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
@@ -18,7 +19,10 @@ export class QueueNames {
     this.#kinds = kinds;
   }
 
-  /** Why a message cannot go to the light queues with these names; undefined if it can. Those in use are never refused. */
+  /**
+   * Tells why a message cannot go to the light queues with these names, or returns undefined if it can. Those in use
+   * are never refused.
+   */
   lightFault(names: readonly string[]): string | undefined {
     for (const name of names) {
       if (!isLightQueue(name) || this.#isInUse(name)) continue;

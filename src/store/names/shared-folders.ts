@@ -17,8 +17,9 @@ export interface SharedFolder {
 }
 
 /**
- * The folders that one of `topics` may have written to, although they are another topic's. That is so if the topic has no folder of
- * its own. With `afterJava` it is so in any case, because a Java broker does not use escaped names.
+ * Returns the folders that one of `topics` may have written to, although they are another topic's. That is so if the
+ * topic has no folder of its own. With `afterJava` it is so in any case, because a Java broker does not use escaped
+ * names.
  */
 export function sharedFolders(
   fs: FileSystem,
@@ -42,7 +43,7 @@ export function sharingText({ owner, topic }: SharedFolder): string {
   return `the topics ${owner} and ${topic} have shared a folder, because the disk cannot tell their names apart`;
 }
 
-/** Lets a finding stand for as long as there are topics whose queues a Java broker would not find. */
+/** Keeps a finding raised for as long as there are topics whose queues a Java broker would not find. */
 export function reportNames(fs: FileSystem, root: string, logger: Logger): void {
   if (!(fs instanceof TopicFolders)) return;
   const id = 'names-unfit-for-disk';

@@ -1,9 +1,9 @@
 // Gives each topic folders of its own, also on a disk that cannot hold the topic's name or takes it for another one.
 //
-// A broker refuses such names when they are new. But they can be in the log all the same: a Java broker or an earlier version of
-// Gantry has accepted them, or they come from a master on another system. So the store reaches such a disk through this layer,
-// which looks like a disk that holds every name. The first of two spellings has the folder that RocketMQ would use. The other one,
-// and every forbidden name, gets an escaped name (docs/formats/consume-queue.md):
+// A broker refuses such names when they are new. But they can be in the log all the same: a Java broker or an earlier
+// version of Gantry has accepted them, or they come from a master on another system. So the store reaches such a disk
+// through this layer, which looks like a disk that holds every name. The first of two spellings has the folder that
+// RocketMQ would use. The other one, and every forbidden name, gets an escaped name (docs/formats/consume-queue.md):
 //
 //   consumequeue/orders      the topic orders
 //   consumequeue/~~^orders   the topic Orders
@@ -27,14 +27,14 @@ interface Parent {
   readonly escaped: Set<string>;
 }
 
-/** The disk as the store at `root` uses it. A disk that holds every name is returned as it is. */
+/** Returns the disk as the store at `root` uses it. A disk that holds every name is returned as it is. */
 export function withTopicFolders(fs: FileSystem, root: string, mayWrite: boolean): FileSystem {
   if (fs instanceof TopicFolders && fs.covers(`${root}/`)) return fs;
   const rules = fs.nameRules?.(`${root}/consumequeue`, mayWrite) ?? ANY_NAME;
   return holdsAnyName(rules) ? fs : new TopicFolders(fs, root, rules);
 }
 
-/** The rules of the disk behind a result of `withTopicFolders`. */
+/** Returns the rules of the disk behind a result of `withTopicFolders`. */
 export function nameRulesOf(fs: FileSystem): NameRules {
   return fs instanceof TopicFolders ? fs.rules : ANY_NAME;
 }
@@ -44,7 +44,7 @@ export class TopicFolders implements FileSystem {
   readonly #watchers: Array<() => void> = [];
   readonly #fs: FileSystem;
   readonly #root: string;
-  /** By path. Each is read from the disk when it is first needed. */
+  /** The key is the path. Each entry is read from the disk when it is first needed. */
   readonly #parents = new Map<string, Parent>();
 
   constructor(fs: FileSystem, root: string, rules: NameRules) {
@@ -67,12 +67,12 @@ export class TopicFolders implements FileSystem {
     return path.startsWith(`${this.#root}/`);
   }
 
-  /** The topics whose folders in `folder` have escaped names. */
+  /** Returns the topics whose folders in `folder` have escaped names. */
   escapedIn(folder: string): ReadonlySet<string> {
     return this.#parent(folder).escaped;
   }
 
-  /** The other topic that has the folder in `folder` which RocketMQ would use for `topic`; undefined if there is none. */
+  /** Returns the other topic, if any, that has the folder in `folder` which RocketMQ would use for `topic`. */
   ownerIn(folder: string, topic: string): string | undefined {
     const owner = this.#parent(folder).plain.get(foldName(this.rules, topic));
     return owner === topic ? undefined : owner;
@@ -192,7 +192,10 @@ export class TopicFolders implements FileSystem {
   }
 }
 
-/** A capital letter becomes `^` and the small one. Each byte of any other unusual character becomes `#` and two hex digits. */
+/**
+ * A capital letter becomes `^` and the small one. Each byte of any other unusual character becomes `#` and two hex
+ * digits.
+ */
 function escaped(topic: string): string {
   const bytes = Buffer.from(topic, 'utf8').toString('latin1');
   const text = bytes.replace(/[^a-z0-9%$_+-]/g, (byte) =>
@@ -201,7 +204,7 @@ function escaped(topic: string): string {
   return ESCAPED + text;
 }
 
-/** The topic of an escaped name; undefined if the name is not one. */
+/** Returns the topic of an escaped name, or undefined if the name is not one. */
 function unescaped(name: string): string | undefined {
   if (!name.startsWith(ESCAPED)) return undefined;
   const bytes = name

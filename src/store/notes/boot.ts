@@ -1,6 +1,6 @@
-// Tells whether the last process of a store ran since the machine was started. If so, the system still has everything that the
-// process wrote, and a kill has lost none of it. The file `<root>/gantry/boot` names the boot and the file's own id, so that a
-// copy of the folder, made while the broker wrote, does not pass for the original.
+// Tells whether the last process of a store ran since the machine was started. If so, the system still has everything
+// that the process wrote, and a kill has lost none of it. The file `<root>/gantry/boot` names the boot and the file's
+// own id, so that a copy of the folder, made while the broker wrote, does not pass for the original.
 
 import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
 

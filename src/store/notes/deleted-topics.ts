@@ -1,12 +1,12 @@
-// Remembers in `<root>/gantry/deleted-topics.json` which topics were deleted. A deleted topic's messages stay in the log. Queues
-// that are built again from the log alone would contain them, and messages of a new topic with the same name would find their
-// offsets taken. RocketMQ keeps no such record, and has both faults.
+// Remembers in `<root>/gantry/deleted-topics.json` which topics were deleted. A deleted topic's messages stay in the
+// log. Queues that are built again from the log alone would contain them, and messages of a new topic with the same
+// name would find their offsets taken. Unlike Gantry, RocketMQ keeps no such record, and has both faults.
 //
-//   log   ··A0··A1··B0··A2··|··B1··A0'··A1'··        A was deleted at `|`: its queues get only what follows. B gets all.
+//   log   ··A0··A1··B0··A2··|··B1··A0'··A1'··   A was deleted at `|`, so its queues get only what follows.
 //                           ^ end of A
 //
-// Invariant (I5): an end is saved only after the log is durable up to it. If a start finds the log shorter than that, damage has
-// taken bytes from it, and the start lowers the ends before anything is appended.
+// Invariant (I5): an end is saved only after the log is durable up to it. If a start finds the log shorter than that,
+// damage has taken bytes from it, and the start lowers the ends before anything is appended.
 
 import type { Logger } from '../../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
@@ -24,9 +24,12 @@ export class DeletedTopics {
   readonly #root: string;
   readonly #path: string;
   #ends: Map<string, number>;
-  /** Topics whose entry in queue-bounds.json may still be that of the deleted topic. The value is the number of the deletion. */
+  /**
+   * Topics whose entry in queue-bounds.json may still be that of the deleted topic. The value is the number of the
+   * deletion.
+   */
   readonly #unbound: Map<string, number>;
-  /** Number of deletions so far. */
+  /** The number of deletions so far. */
   deletions = 0;
 
   private constructor(fs: FileSystem, root: string, ends: Map<string, number>) {
@@ -37,7 +40,9 @@ export class DeletedTopics {
     this.#unbound = new Map([...ends.keys()].map((topic) => [topic, 0]));
   }
 
-  /** Reads the file, or its `.bak` with a warning. Without either, no topic counts as deleted. @throws GantryError IO. */
+  /**
+   * Reads the file, or its `.bak` with a warning. Without either, no topic counts as deleted. @throws GantryError IO.
+   */
   static load(fs: FileSystem, root: string, logger: Logger): DeletedTopics {
     const path = `${root}/gantry/deleted-topics.json`;
     for (const candidate of [path, `${path}.bak`]) {
@@ -61,8 +66,8 @@ export class DeletedTopics {
   }
 
   /**
-   * Marks `topics` as deleted at `end`, durably. @throws GantryError IO, DISK_FULL: in memory nothing has changed, but the disk
-   * may have the deletion.
+   * Marks `topics` as deleted at `end`, durably. @throws GantryError IO, DISK_FULL: in memory nothing has changed, but
+   * the disk may have the deletion.
    */
   add(topics: readonly string[], end: number, logMinimum: number): void {
     const ends = new Map([...this.#ends].filter(([topic, other]) => other > logMinimum || this.#unbound.has(topic)));
@@ -83,8 +88,8 @@ export class DeletedTopics {
   }
 
   /**
-   * A failed save may have got as far as renaming the file. Saves the old state again, so that the next start doesn't find topics
-   * deleted that still exist.
+   * A failed save may have got as far as renaming the file. Saves the old state again, so that the next start doesn't
+   * find topics deleted that still exist.
    */
   #putBack(): void {
     try {
@@ -94,12 +99,14 @@ export class DeletedTopics {
     }
   }
 
-  /** The log was cut: records appended from `logEnd` on belong to the present topics. @throws GantryError IO, DISK_FULL. */
+  /**
+   * The log was cut: records appended from `logEnd` on belong to the present topics. @throws GantryError IO, DISK_FULL.
+   */
   lowerTo(logEnd: number): void {
     const lowered = [...this.#ends].filter(([, end]) => end > logEnd);
     if (lowered.length === 0) return;
-    // Once the end is lower, old queue files of the deleted topic can't be recognized any more. So their removal is made durable
-    // first.
+    // Once the end is lower, old queue files of the deleted topic can't be recognized any more. So their removal is
+    // made durable first.
     for (const kind of QUEUE_FOLDERS) {
       for (const topic of ['', ...lowered.map(([name]) => name)]) this.#syncFolder(`${this.#root}/${kind}/${topic}`);
     }

@@ -1,14 +1,15 @@
-// Saves how far each ConsumeQueue is durable, in `<root>/gantry/queue-bounds.json`. A start that finds a queue shorter than that
-// knows that files or pages are lost, and dispatches again from where the queue really ends. RocketMQ would trust the queue and
-// never repair it.
+// Saves how far each ConsumeQueue is durable, in `<root>/gantry/queue-bounds.json`. A start that finds a queue shorter
+// than that knows that files or pages are lost, and dispatches again from where the queue really ends. This is unlike
+// RocketMQ, which trusts the queue and never repairs it.
 //
 // With thousands of queues, a start takes them as saved here, and reads only their folders, not their files.
 //
-// The file names the checkpoint that was written after it. If another broker has moved the checkpoint on since, the file is
-// ignored. A bound that is too high only costs a scan.
+// The file names the checkpoint that was written after it. If another broker has moved the checkpoint on since, the
+// file is ignored. A bound that is too high only costs a scan.
 //
-// Once all messages of a queue have expired, only its files and this one know the offset at which it goes on. So this file is
-// replaced in one step, and what it knows of such queues outlives a cut of the log and a recovery that is interrupted.
+// Once all messages of a queue have expired, only its files and this one know the offset at which it goes on. So this
+// file is replaced in one step, and what it knows of such queues outlives a cut of the log and a recovery that is
+// interrupted.
 
 import { type Clock, crc32, crc32On, errorText, GantryError, type Logger } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
@@ -19,7 +20,7 @@ import type { SavedTimeOrder } from '../time-order/index.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import type { SavedSum } from './queue-sums.ts';
 
-/** Number of queues that are turned into text before other work gets a turn. */
+/** So many queues are turned into text before other work gets a turn. */
 const SLICE = 2000;
 
 interface Saved {
@@ -27,64 +28,64 @@ interface Saved {
   /** The logicsPhysicalOffset of the checkpoint that was written right after. */
   logicsPhysicalOffset: number;
   queues: SavedBounds;
-  /** See QueueBounds for these three. */
+  /** QueueBounds explains these three fields. */
   earlier?: SavedBounds;
   recoveryFrom?: number;
   times?: SavedTimeOrder;
-  /** Set while the log is being cut. Only `earlier` counts then. */
+  /** It is set while the log is being cut. Only `earlier` counts then. */
   cut?: true;
   /** How far the index was durable, if there was one. */
   index?: IndexProgress;
   /** Where the log began. */
   logMinimum?: number;
-  /** Checksums of the newest units of each queue; only after an orderly stop. */
+  /** The checksums of the newest units of each queue. Only an orderly stop saves them. */
   sums?: Record<string, Record<string, SavedSum>>;
-  /** For topics that were deleted once: the physical offset of the deletion before the present topic (DeletedTopics). */
+  /** For each topic that was deleted and created again, the physical offset of the deletion (DeletedTopics). */
   lives?: Record<string, number>;
 }
 
-/**
- * Queue offset behind the last durable unit, end of its record, first queue offset, place of its record. Both places are -1 if
- * unknown.
- */
+/** The file holds the fields of a QueueBound in this order. */
 type SavedBound = [units: number, physicalEnd: number, minimum: number, minPhysicalOffset: number];
 type SavedBounds = Record<string, Record<string, SavedBound>>;
 
 /** What was saved of one queue. */
 export interface QueueBound {
-  /** All units below this ordinal were durable. */
+  /** All units below this queue offset were durable. */
   bound: number;
-  /** End of the record of the last such unit; -1 if unknown. */
+  /** The end of the record of the last such unit; -1 if unknown. */
   physicalEnd: number;
   minOffset: number;
-  /** Place of the record at `minOffset`; -1 if unknown. */
+  /** The physical offset of the record at `minOffset`; -1 if unknown. */
   minPhysicalOffset: number;
   /**
-   * Checksum of the units [from, end) at the last orderly stop; undefined if there was none, or if there were too many queues.
+   * The checksum of the units [from, end) at the last orderly stop; undefined if there was none, or if there were too
+   * many queues.
    */
   sum?: { from: number; crc: number; end: number };
 }
 
-/** By topic and queueId. */
+/** The keys are the topic and the queueId. */
 export type BoundsByQueue = Map<string, Map<number, QueueBound>>;
 
 /** The content of the file. */
 export interface QueueBounds {
   /**
-   * False if there is no file, or it belongs to another checkpoint. If true, each record below logicsPhysicalOffset had durable
-   * units.
+   * It is false if there is no file, or it belongs to another checkpoint. If true, each record below
+   * logicsPhysicalOffset had durable units.
    */
   known: boolean;
-  /** Gantry must have saved the file, and it can't be used. Only the whole log can tell then which queues there were. */
+  /**
+   * Gantry must have saved the file, and it can't be used. Only the whole log can tell then which queues there were.
+   */
   lost: boolean;
   /** Topics that were deleted since are left out. */
   queues: BoundsByQueue;
   /**
-   * Bounds that queues had before a cut or an unfinished recovery. They say nothing about the files, only where a queue goes on if
-   * the log has no message for it.
+   * Bounds that queues had before a cut or an unfinished recovery. They say nothing about the files, only where a queue
+   * goes on if the log has no message for it.
    */
   earlier: BoundsByQueue;
-  /** Set if a recovery saved the file on its way: it has dispatched the records in [from, to). */
+  /** It is set if a recovery saved the file on its way. That recovery has dispatched the records in [from, to). */
   recovered?: { from: number; to: number } | undefined;
   /** Where store times step back in the log, up to logicsPhysicalOffset. */
   times?: SavedTimeOrder | undefined;
@@ -92,6 +93,9 @@ export interface QueueBounds {
   /** Where the log began; -1 if unknown. */
   logMinimum: number;
 }
+
+/** Where the file lies, and the notes that it must fit. */
+type BoundsPlace = { fs: FileSystem; root: string; checkpoint: StoreCheckpoint; deleted: DeletedTopics };
 
 /** What to save. */
 export interface BoundsSource {
@@ -103,21 +107,21 @@ export interface BoundsSource {
   logMinimum: number;
   times?: SavedTimeOrder | undefined;
   earlier?: BoundsByQueue;
-  /** Only during a recovery: where it began to dispatch. */
+  /** A recovery gives the position at which it began to dispatch. */
   recoveryFrom?: number;
   cut?: true;
-  /** Only at an orderly stop. */
+  /** Only an orderly stop gives checksums. */
   sums?: Record<string, Record<string, SavedSum>>;
 }
 
 function* pieces(source: BoundsSource): Generator<string> {
   const { logicsPhysicalOffset, queues, index, deleted, logMinimum, sums, times, recoveryFrom, cut } = source;
-  const lives = new Map<string, number>();
-  const noteLife = (topic: string): void => {
-    if (deleted.endOf(topic) > 0) lives.set(topic, deleted.endOf(topic));
+  const deletions = new Map<string, number>();
+  const noteDeletion = (topic: string): void => {
+    if (deleted.endOf(topic) > 0) deletions.set(topic, deleted.endOf(topic));
   };
   const earlier = source.earlier === undefined ? undefined : savedForm(source.earlier);
-  for (const topic of source.earlier?.keys() ?? []) noteLife(topic);
+  for (const topic of source.earlier?.keys() ?? []) noteDeletion(topic);
   const head = { version: 2, logicsPhysicalOffset, logMinimum, sums, index, times, recoveryFrom, cut, earlier };
   yield `${JSON.stringify(head).slice(0, -1)},"queues":{`;
   // All queues of a topic follow one another.
@@ -129,12 +133,12 @@ function* pieces(source: BoundsSource): Generator<string> {
     const bound = `"${queue.queueId}":[${units},${physicalEndOf(queue)},${queue.minOffset},${minPhysicalOffsetOf(queue)}]`;
     if (queue.topic === topic) yield `,${bound}`;
     else {
-      noteLife(queue.topic);
+      noteDeletion(queue.topic);
       yield `${topic === undefined ? '' : '},'}${JSON.stringify(queue.topic)}:{${bound}`;
     }
     topic = queue.topic;
   }
-  yield `${topic === undefined ? '}' : '}}'},"lives":${JSON.stringify(Object.fromEntries(lives))}}`;
+  yield `${topic === undefined ? '}' : '}}'},"lives":${JSON.stringify(Object.fromEntries(deletions))}}`;
 }
 
 function savedForm(bounds: BoundsByQueue): SavedBounds {
@@ -176,7 +180,7 @@ function pathOf(root: string): string {
   return `${root}/gantry/queue-bounds.json`;
 }
 
-/** The bytes of the file: JSON whose last field is the CRC of the text without that field. */
+/** Returns the bytes of the file, which are JSON whose last field is the CRC of the text without that field. */
 function sealed(texts: readonly string[]): Buffer {
   const body = new SealedBody();
   body.add(texts);
@@ -195,13 +199,16 @@ class SealedBody {
   }
 
   end(): Buffer {
-    // Without the closing brace.
+    // The closing brace is left out, so that the CRC can follow.
     const body = Buffer.concat(this.#parts).subarray(0, -1);
     return Buffer.concat([body, Buffer.from(`,"crc32":${this.#crc & 0x7fffffff}}`)]);
   }
 }
 
-/** Removes the CRC from the JSON. @throws Error if the CRC is missing or wrong, as even a topic's name may be damaged then. */
+/**
+ * Removes the CRC from the JSON. @throws Error if the CRC is missing or wrong, as even a topic's name may be damaged
+ * then.
+ */
 function unsealed(bytes: Uint8Array): string {
   const text = Buffer.from(bytes).toString('utf8');
   const end = text.lastIndexOf(',"crc32":');
@@ -211,8 +218,8 @@ function unsealed(bytes: Uint8Array): string {
 }
 
 /**
- * Saves the durable end of every queue. Call this before the checkpoint with these values is written. @throws GantryError IO,
- * DISK_FULL.
+ * Saves the durable end of every queue. Call this before the checkpoint with these values is written. @throws
+ * GantryError IO, DISK_FULL.
  */
 export function saveQueueBounds(fs: FileSystem, root: string, source: BoundsSource): void {
   const { deletions } = source.deleted;
@@ -228,7 +235,7 @@ function replaceFile(fs: FileSystem, root: string, bytes: Uint8Array): void {
   fs.syncDirectory(`${root}/gantry`);
 }
 
-/** As `saveQueueBounds`, in slices. All waiting for the disk happens in threads. */
+/** Does the same as `saveQueueBounds`, but in slices. All waiting for the disk happens in threads. */
 export function saveQueueBoundsLater(
   fs: FileSystem,
   clock: Clock,
@@ -288,15 +295,10 @@ export function saveQueueBoundsLater(
   collect();
 }
 
-/** Reads the saved bounds. An unreadable file counts as missing. `isOurs`: Gantry wrote the checkpoint last. */
-export function loadQueueBounds(input: {
-  fs: FileSystem;
-  root: string;
-  checkpoint: StoreCheckpoint;
-  isOurs: boolean;
-  deleted: DeletedTopics;
-  logger: Logger;
-}): QueueBounds {
+/**
+ * Reads the saved bounds. An unreadable file counts as missing. `isOurs` means that Gantry wrote the checkpoint last.
+ */
+export function loadQueueBounds(input: BoundsPlace & { isOurs: boolean; logger: Logger }): QueueBounds {
   const { fs, root, checkpoint, isOurs, deleted, logger } = input;
   const path = pathOf(root);
   const lost = isOurs && checkpoint.logicsPhysicalOffset > 0;
@@ -320,7 +322,7 @@ export function loadQueueBounds(input: {
   }
 }
 
-/** The values of bounds that say nothing. */
+/** Returns the fields of bounds that say nothing. */
 export function noBounds(): Omit<QueueBounds, 'lost' | 'logMinimum'> {
   const nothing = { index: undefined, times: undefined, recovered: undefined };
   return { known: false, queues: new Map(), earlier: new Map(), ...nothing };
@@ -328,20 +330,16 @@ export function noBounds(): Omit<QueueBounds, 'lost' | 'logMinimum'> {
 
 function readBounds(table: SavedBounds, saved: Saved, deleted: DeletedTopics): BoundsByQueue {
   const bounds: BoundsByQueue = new Map();
-  const lives = new Map(Object.entries(saved.lives ?? {}));
+  const deletions = new Map(Object.entries(saved.lives ?? {}));
   const sums = new Map(Object.entries(saved.sums ?? {}));
   for (const [topic, queues] of Object.entries(table)) {
-    if (deleted.endOf(topic) > (lives.get(topic) ?? 0)) continue;
+    if (deleted.endOf(topic) > (deletions.get(topic) ?? 0)) continue;
     const ofTopic = new Map<number, QueueBound>();
     for (const [queueId, [bound, physicalEnd, minOffset, minPhysicalOffset]] of Object.entries(queues)) {
       const sum = sums.get(topic)?.[queueId];
-      ofTopic.set(Number(queueId), {
-        bound,
-        physicalEnd,
-        minOffset,
-        minPhysicalOffset,
-        ...(sum === undefined ? {} : { sum: { from: sum[0], crc: sum[1], end: sum[2] ?? bound } }),
-      });
+      const one: QueueBound = { bound, physicalEnd, minOffset, minPhysicalOffset };
+      if (sum !== undefined) one.sum = { from: sum[0], crc: sum[1], end: sum[2] ?? bound };
+      ofTopic.set(Number(queueId), one);
     }
     bounds.set(topic, ofTopic);
   }
@@ -356,16 +354,12 @@ export interface QueueBeginning {
 }
 
 /**
- * Takes back the saved bounds durably, because the queues are about to be cut. No cut reaches below a queue's beginning, so the
- * file keeps the beginnings. On a disk that has no room for them it is removed. @throws GantryError IO.
+ * Takes back the saved bounds durably, because the queues are about to be cut. No cut reaches below a queue's
+ * beginning, so the file keeps the beginnings. On a disk that has no room for them it is removed. @throws GantryError
+ * IO.
  */
 export function dropQueueBounds(
-  {
-    fs,
-    root,
-    checkpoint,
-    deleted,
-  }: { fs: FileSystem; root: string; checkpoint: StoreCheckpoint; deleted: DeletedTopics },
+  { fs, root, checkpoint, deleted }: BoundsPlace,
   beginnings: Iterable<QueueBeginning>,
 ): void {
   const earlier: BoundsByQueue = new Map();
@@ -386,7 +380,10 @@ export function dropQueueBounds(
   fs.syncDirectory(`${root}/gantry`);
 }
 
-/** Removes the index's entry from the file durably, because the index is about to be cut. @throws GantryError IO, DISK_FULL. */
+/**
+ * Removes the index's entry from the file durably, because the index is about to be cut. @throws GantryError IO,
+ * DISK_FULL.
+ */
 export function dropIndexBound(fs: FileSystem, root: string): void {
   const bytes = readWhole(fs, pathOf(root));
   if (bytes === undefined) return;

@@ -1,21 +1,22 @@
-// Notes in `<root>/gantry` which of the two sides of the queues can be trusted. A store that never had RocksDB has no such notes.
+// Notes in `<root>/gantry` which of the two sides of the queues can be trusted. A store that never had RocksDB has no
+// such notes.
 
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
 import type { QueueSide } from '../consume-queue/index.ts';
 
 /** A side that is neither whole nor filling was left behind, and none of its units counts. */
 export interface QueueSides {
-  /** They have all units, apart from what a crash took. */
+  /** These sides have all units, apart from what a crash took. */
   whole: QueueSide[];
-  /** Its units are right, but some are still to be copied. */
+  /** The units of this side are right, but some are still to be copied. */
   filling?: QueueSide | undefined;
-  /** They gave out offsets or served reads. */
+  /** These sides gave out offsets or served reads. */
   inUse: QueueSide[];
   /** Light queues went to RocksDB only. */
   filesLackLight: boolean;
 }
 
-/** undefined if the file is missing or unreadable. It tells nothing if a Java broker has run since. */
+/** Returns undefined if the file is missing or unreadable. The note tells nothing if a Java broker has run since. */
 export function readQueueSides(fs: FileSystem, root: string): QueueSides | undefined {
   const bytes = readWhole(fs, `${root}/gantry/queue-sides.json`);
   try {

@@ -1,11 +1,11 @@
-// Remembers in `<root>/gantry/checked.json` which parts of the log a start has checked for damage. The check comes before every
-// other change on disk, and can take minutes. Without this note, a start that is killed meanwhile would begin it again each time.
-// Only a slow check writes the file, and the end of the recovery removes it.
+// Remembers in `<root>/gantry/checked.json` which parts of the log a start has checked for damage. The check comes
+// before every other change on disk, and can take minutes. Without this note, a start that is killed meanwhile would
+// begin it again each time. Only a slow check writes the file, and the end of the recovery removes it.
 
 import { GantryError } from '../../common/index.ts';
 import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
 
-/** From the start of one sound record or file to the start of a later sound record. */
+/** A range reaches from the start of one sound record or file to the start of a later sound record. */
 type Range = [from: number, to: number];
 
 export class CheckedRanges {
@@ -13,7 +13,7 @@ export class CheckedRanges {
   readonly #folder: string;
   readonly #path: string;
   readonly #key: string;
-  /** Sorted, and none touches the next. */
+  /** The ranges are sorted, and none touches the next. */
   #ranges: Range[] = [];
   /** Whether an earlier start has left ranges. */
   readonly isResumed: boolean;
@@ -34,7 +34,7 @@ export class CheckedRanges {
     this.isResumed = this.#ranges.length > 0;
   }
 
-  /** Where a check that begins at `offset` goes on. */
+  /** Returns where a check that begins at `offset` goes on. */
   behind(offset: number): number {
     return this.#ranges.find(([from, to]) => from <= offset && offset < to)?.[1] ?? offset;
   }

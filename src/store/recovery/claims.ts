@@ -1,4 +1,5 @@
-// Reads and lowers the claim of the checkpoint: the position in the log below which every record has its durable queue units.
+// Reads and lowers the claim of the checkpoint: the position in the log below which every record has its durable queue
+// units.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
@@ -15,8 +16,8 @@ export function recordBeginsAt(file: SegmentFile, offset: number): boolean {
 }
 
 /**
- * RocketMQ: without logicsPhysicalOffset, the scan begins with the newest file whose first record was stored by
- * logicsMsgTimestamp.
+ * Returns the start of the newest file whose first record was stored by `time`. As in RocketMQ, a scan begins there if
+ * the checkpoint has no logicsPhysicalOffset.
  */
 export function startByTime(files: readonly SegmentFile[], time: number): number {
   const head = new Uint8Array(ENTRY_HEAD_BYTES + 80);
@@ -47,7 +48,9 @@ export function claimOf(
   return logicsPhysicalOffset > 0 ? logicsPhysicalOffset : startByTime(files, logicsMsgTimestamp);
 }
 
-/** Call this before queues are emptied in order to be built again from the whole log. @throws GantryError IO, DISK_FULL. */
+/**
+ * Call this before queues are emptied in order to be built again from the whole log. @throws GantryError IO, DISK_FULL.
+ */
 export function claimNothing(files: readonly SegmentFile[], checkpoint: StoreCheckpoint): void {
   const minimum = files[0]?.base;
   if (minimum !== undefined && claimOf(files, checkpoint) > minimum) lowerClaim(checkpoint, minimum);

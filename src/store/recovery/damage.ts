@@ -1,13 +1,16 @@
-// Finds records that were durable and are damaged now. After a crash, a log simply ends at its first bad record (a torn tail).
-// But below the offset up to which it was synced, a bad record means that the disk or somebody changed it, and the good records
-// behind it must not be lost.
+// Finds records that were durable and are damaged now. After a crash, a log simply ends at its first bad record (a torn
+// tail). But below the offset up to which it was synced, a bad record means that the disk or somebody changed it, and
+// the good records behind it must not be lost.
 //
 //   |== sound ==|xx bad xx|== sound ==|== sound ==|~~~~ written, not synced ~~~~|
-//                                                 ^ durable: Gantry's own mark; in a store that Java left, the last record that
-//               damage: refuse, cut or skip         was stored by checkpoint.physicMsgTimestamp   torn tail: cut
+//               damage: refuse, cut or skip       ^ durable      torn tail: cut
 //
-// All this happens before the first change on disk, so a refused start leaves every file as it was; only a slow check notes its
-// progress. RocketMQ cuts the log at the first bad record, whatever stands behind it (`gantryDamagedRecord=cut`).
+// Gantry's own mark tells how far the log was durable. In a store that Java left, it was durable up to the last record
+// that was stored by checkpoint.physicMsgTimestamp.
+//
+// All this happens before the first change on disk, so a refused start leaves every file as it was; only a slow check
+// notes its progress. Unlike Gantry by default, RocketMQ cuts the log at the first bad record, whatever stands behind
+// it. The setting `gantryDamagedRecord=cut` does the same.
 
 import { GantryError } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
@@ -18,23 +21,23 @@ import { segmentAt } from '../segment/index.ts';
 import { CheckedRanges } from './checked-ranges.ts';
 import { type Placeholder, placeholdersFor } from './placeholders.ts';
 import type { StartPlan } from './plan.ts';
-import { QueueTrails } from './queue-trails.ts';
+import { GapFinder } from './queue-gaps.ts';
 import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
 import type { FoundStore } from './survey.ts';
 
 /**
- * In a store that Java left, a sound record proves that earlier bad bytes were durable. It is searched in so many bytes behind
- * them.
+ * In a store that Java left, a sound record proves that earlier bad bytes were durable. It is searched in so many bytes
+ * behind them.
  */
 const SEARCH_BYTES = 8 * 1024 * 1024;
 
 /** All damage from one position of the log on, and what stands behind the first damaged place. */
 interface DamageMap {
   runs: DamagedRun[];
-  trails: QueueTrails;
-  /** Store time of the last sound record before each run. */
+  finder: GapFinder;
+  /** The store time of the last sound record before each run. */
   times: number[];
-  /** Start and store time of the last sound record before the first run; -1 and 0 if there is none. */
+  /** The start and the store time of the last sound record before the first run; -1 and 0 if there is none. */
   lastBefore: number;
   lastTime: number;
   behind: { records: number; bytes: number; first: number; last: number };
@@ -47,19 +50,22 @@ export class DamageCheck {
   readonly verify: Verify;
   readonly #input: FoundStore;
   readonly #plan: StartPlan;
-  /** How far Gantry had synced the log. If another broker wrote last, it is undefined, and the checkpoint's time decides. */
+  /**
+   * How far Gantry had synced the log. If another broker wrote last, it is undefined, and the checkpoint's time
+   * decides.
+   */
   #durable: Durable | undefined;
   readonly #noted: CheckedRanges;
   /** Records that an earlier start was about to write over damaged ones when it was killed. */
   #planned: readonly Placeholder[];
   /** The bodies of all records in this part of the log have been checked. */
   checked: { from: number; to: number } = { from: 0, to: 0 };
-  /** Number of records in that part, and the last of them. */
+  /** The number of records in that part, and the last of them. */
   records = 0;
   readonly last: { physicalOffset: number; storeTimestamp: number } = { physicalOffset: -1, storeTimestamp: 0 };
   /** Damaged records were replaced: everything derived from the log must be built again from here on. */
   replacedFrom: number = Number.POSITIVE_INFINITY;
-  /** The replaced bytes, for the report. */
+  /** The report lists these replaced bytes. */
   readonly skipped: Array<{ offset: number; bytes: number; records: number }> = [];
 
   constructor(input: FoundStore, plan: StartPlan) {
@@ -75,9 +81,9 @@ export class DamageCheck {
   }
 
   /**
-   * Checks the durable part of the log from the start of a record on, except what was checked before. If a record is damaged,
-   * gantryDamagedRecord decides: the start is refused, or the record is replaced.
-   * @throws GantryError STORE_DAMAGED, with nothing changed; IO, DISK_FULL.
+   * Checks the durable part of the log from the start of a record on, except what was checked before. If a record is
+   * damaged, gantryDamagedRecord decides: the start is refused, or the record is replaced. @throws GantryError
+   * STORE_DAMAGED, with nothing changed; IO, DISK_FULL.
    */
   async check(from: number): Promise<void> {
     const { files } = this.#input;
@@ -133,7 +139,7 @@ export class DamageCheck {
     return enabledAppendPropCRC || forceVerifyPropCRC;
   }
 
-  /** End of the last check. */
+  /** The position at which the last check ended. */
   #reached = 0;
 
   /** Finds the first bad record in [from, limit) that was durable. */
@@ -202,15 +208,16 @@ export class DamageCheck {
     return this.#isLostTail(scan.end, durable.flushed) ? undefined : scan.end;
   }
 
-  /** Where the check of [from, to) begins: behind what earlier starts have checked, if the log is still that long. */
+  /** The check of [from, to) begins behind what earlier starts have checked, if the log is still that long. */
   #resumeAt(from: number, to: number): number {
     const at = Math.max(from, Math.min(to, this.#noted.behind(from)));
     return segmentAt(this.#input.files, at) === undefined ? from : at;
   }
 
   /**
-   * Whether the log has lost its end: no sound record stands behind `offset`, and there are zeros where the log ended. Refusing
-   * the start would protect nothing then. The rest is cut and kept aside like any torn tail, and the loss is logged.
+   * Whether the log has lost its end: no sound record stands behind `offset`, and there are zeros where the log ended.
+   * Refusing the start would protect nothing then. The rest is cut and kept aside like any torn tail, and the loss is
+   * logged.
    */
   #isLostTail(offset: number, flushed: number): boolean {
     const { files } = this.#input;
@@ -229,8 +236,8 @@ export class DamageCheck {
   }
 
   /**
-   * Whether the bad record at `offset`, or a sound one behind it, was stored by `time`. The log is synced in order, so both were
-   * durable then.
+   * Whether the bad record at `offset`, or a sound one behind it, was stored by `time`. The log is synced in order, so
+   * both were durable then.
    */
   #wasStoredBy(time: number, offset: number, newest: number): boolean {
     const { files, fs, root } = this.#input;
@@ -240,9 +247,9 @@ export class DamageCheck {
     // Java's DLedger does not erase what it cuts, so older records may lie behind the newest one.
     if (this.#input.config.enableDLegerCommitLog && newest >= time) return false;
     const own = recordLike(files[at]!, offset)?.record.storeTimestamp ?? 0;
-    // Several records may share the checkpoint's millisecond, and the last of them may not have been synced. If only Java has
-    // written the store, they count as durable all the same. A store of Gantry's has its own mark for that; if the mark is lost,
-    // a torn end must not refuse the start.
+    // Several records may share the checkpoint's millisecond, and the last of them may not have been synced. If only
+    // Java has written the store, they count as durable all the same. A store of Gantry's has its own mark for that; if
+    // the mark is lost, a torn end must not refuse the start.
     const isOurs = fs.stat(`${root}/gantry`) !== undefined;
     if (own >= newest && own > 0 && (isOurs ? own < time : own <= time)) return true;
     for (let i = at; i < files.length; i++) {
@@ -264,7 +271,7 @@ export class DamageCheck {
     const { verify } = this;
     const survey: DamageMap = {
       runs: [],
-      trails: new QueueTrails(kinds.queues, from),
+      finder: new GapFinder(kinds.queues, from),
       times: [],
       lastBefore: -1,
       lastTime: 0,
@@ -274,7 +281,7 @@ export class DamageCheck {
     const { behind } = survey;
     let newest = 0;
     const visit = (bytes: Uint8Array, record: RecordView): void => {
-      survey.trails.pass(bytes, record);
+      survey.finder.pass(bytes, record);
       newest = record.storeTimestamp;
       if (survey.runs.length === 0) {
         survey.lastBefore = record.physicalOffset;
@@ -354,7 +361,7 @@ export class DamageCheck {
     const times = new Map(survey.runs.map((run, i) => [run, survey.times[i]!]));
     const placeholders = placeholdersFor(
       runs,
-      survey.trails,
+      survey.finder,
       (run) => times.get(run) || survey.behind.first,
       propertyCrc,
     );

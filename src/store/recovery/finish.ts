@@ -1,5 +1,5 @@
-// The last round of a start (start.ts): cuts the log behind its last sound record, and fits the saved positions, the queues and
-// the index to that end.
+// The last round of a start (start.ts): cuts the log behind its last sound record, and fits the saved positions, the
+// queues and the index to that end.
 
 import { type ConsumeQueue, isLightQueue } from '../consume-queue/index.ts';
 import { cutToLog } from '../cut/cut-queues.ts';
@@ -102,7 +102,10 @@ function* savedBeginnings({ queues, earlier }: QueueBounds, logMinimum: number):
   }
 }
 
-/** Fits all that is derived to the beginning and the end of the log. Returns the number of queues that got records again. */
+/**
+ * Fits all that is derived to the beginning and the end of the log. Returns the number of queues that got records
+ * again.
+ */
 export async function fitDerivedFiles(recovery: Recovery, scan: ScanResult, dispatchFrom: number): Promise<number> {
   const { logger, files, kinds, deleted } = recovery;
   const minimum = files[0]?.base ?? scan.end;

@@ -1,6 +1,8 @@
-// After a crash, the bytes that a start finds in the log may be in the system's memory only. They count as durable once synced.
+// After a crash, the bytes that a start finds in the log may be in the system's memory only. They count as durable once
+// synced.
 
 import type { FileSystem } from '../../io/index.ts';
+import { finished } from '../cut/keep-aside.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
 /** Syncs the files of the CommitLog, one after the other, while the log is scanned. */
@@ -18,7 +20,7 @@ export class LogSyncs {
   /** Also syncs the files from index `from` on. */
   also(from: number): void {
     for (const file of this.#files.slice(from, this.#from)) {
-      this.#last = this.#last.then(() => (this.#stopped ? undefined : sync(file)));
+      this.#last = this.#last.then(() => (this.#stopped ? undefined : finished((done) => file.handle().sync(done))));
     }
     // `ended` reports the failure. Until somebody calls it, the rejection must not count as unhandled.
     this.#last.catch(() => {});
@@ -41,10 +43,4 @@ export class LogSyncs {
     this.#stopped = true;
     await this.#last.catch(() => {});
   }
-}
-
-function sync(file: SegmentFile): Promise<void> {
-  return new Promise((resolve, reject) => {
-    file.handle().sync((error) => (error === undefined ? resolve() : reject(error)));
-  });
 }

@@ -1,10 +1,11 @@
-// A log that is not there, although the store was in use: its disk may not be mounted. An empty store would lower every consumer
-// offset to 0, and the groups' progress would be lost when the disk is back. RocketMQ: starts with an empty store.
+// Notices that the log is not there, although the store was in use. Its disk may not be mounted. An empty store would
+// lower every consumer offset to 0, and the groups' progress would be lost when the disk is back. Unlike RocketMQ,
+// which starts with an empty store, Gantry refuses the start.
 
 import { GantryError } from '../../common/index.ts';
 import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
 
-export interface StoreTraces {
+export interface SavedPositions {
   root: string;
   logFolder: string;
   checkpoint: Pick<
@@ -20,7 +21,7 @@ export interface StoreTraces {
  * prove nothing: they can reach the disk before the log does.
  * @throws GantryError STORE_DAMAGED; nothing has been changed.
  */
-export function checkLogIsNotMissing({ root, logFolder, checkpoint, durable, bounds }: StoreTraces): void {
+export function checkLogIsNotMissing({ root, logFolder, checkpoint, durable, bounds }: SavedPositions): void {
   if (checkpoint.isAbsent) return;
   const end = Math.max(durable?.flushed ?? 0, checkpoint.confirmPhyOffset, checkpoint.logicsPhysicalOffset);
   const newest = Math.max(checkpoint.physicMsgTimestamp, checkpoint.logicsMsgTimestamp);

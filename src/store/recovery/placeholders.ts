@@ -1,13 +1,15 @@
-// Creates the records that replace damaged ones (`gantryDamagedRecord=skip`), so that all later records keep their offsets. Each
-// lost message gets a valid record in its place, with its topic, queueId and queueOffset, marked by a property. Whoever builds
-// the queues from the log again, RocketMQ included, then finds a record for every queue offset.
+// Creates the records that replace damaged ones (`gantryDamagedRecord=skip`), so that all later records keep their
+// offsets. Each lost message gets a valid record in its place, with its topic, queueId and queueOffset, marked by a
+// property. Whoever builds the queues from the log again, RocketMQ included, then finds a record for every queue
+// offset.
 //
-//   |== sound ==|????????????????????????????????|== sound ==|          Three sources tell which messages the bytes held:
-//               |-- unit ---|-- head --|- jumps -|                      1 queue units that point there
-//                                                                       2 record heads with fields that fit the queue
-//                                                                       3 queue offsets that are missing between sound records
+//   |== sound ==|????????????????????????????????|== sound ==|   Three sources tell which messages the bytes held:
+//               |-- unit ---|-- head --|- jumps -|               1 queue units that point there
+//                                                                2 record heads with fields that fit the queue
+//                                                                3 offsets that are missing between sound records
 //
-// Bytes of which no message is known become a rolled-back record, which belongs to no queue, or a filler if they end the file.
+// Bytes of which no message is known become a rolled-back record, which belongs to no queue, or a filler if they end
+// the file.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import {
@@ -29,16 +31,16 @@ import {
 } from '../../message/index.ts';
 import { canBeFolder } from '../consume-queue/index.ts';
 import { bytesAt, type DamagedRun, nextSound, recordLike } from '../scan/resync.ts';
-import { keyOf, type QueueTrails, topicOf } from './queue-trails.ts';
+import { type GapFinder, keyOf, topicOf } from './queue-gaps.ts';
 
 /** The property that marks a record as the replacement of a lost one. */
-export const LOST_PROPERTY = 'gantryLost';
+const LOST_PROPERTY = 'gantryLost';
 /** The topic of a record for bytes of which no message is known. */
-export const LOST_TOPIC = 'gantry-lost';
+const LOST_TOPIC = 'gantry-lost';
 
-/** Name and value only: the record must fit into the place of a short message. */
+/** The mark has no closing separator, because the record must fit into the place of a short message. */
 const MARK: Buffer = Buffer.from(`${LOST_PROPERTY}\u00011`, 'latin1');
-/** Largest record for bytes of which no message is known. */
+/** The size of the largest record for bytes of which no message is known. */
 const MAX_HOLE_BYTES = 4 * 1024 * 1024;
 const NO_HOST = new Uint8Array(8);
 
@@ -46,11 +48,11 @@ const NO_HOST = new Uint8Array(8);
 export interface Placeholder {
   start: number;
   size: number;
-  /** undefined for a filler. A filler must reach the end of its file. */
+  /** It is undefined for a filler, which must reach the end of its file. */
   topic: string | undefined;
   queueId: number;
   queueOffset: number;
-  /** 0, or the transaction bits of a message that is in no queue. */
+  /** It is 0, or has the transaction bits of a message that is in no queue. */
   sysFlag: number;
   storeTimestamp: number;
 }
@@ -64,29 +66,32 @@ interface Lost {
 }
 type Placed = Lost & { start: number; size: number };
 
-/** Creates the records that fill the damaged runs, in log order. `propertyCrc`: each record ends with a property CRC. */
+/**
+ * Creates the records that fill the damaged runs, in log order. With `propertyCrc`, each record ends with a property
+ * CRC.
+ */
 export function placeholdersFor(
   runs: readonly DamagedRun[],
-  trails: QueueTrails,
+  finder: GapFinder,
   storeTimestamp: (run: DamagedRun) => number,
   propertyCrc: boolean,
 ): Placeholder[] {
-  const placed = runs.map((run) => messagesIn(run, trails));
-  trails.follow(placed.flat());
-  const floating = assignGaps(runs, placed, trails, propertyCrc);
+  const placed = runs.map((run) => messagesIn(run, finder));
+  finder.follow(placed.flat());
+  const floating = assignGaps(runs, placed, finder, propertyCrc);
   return runs.flatMap((run, i) => layOut(run, placed[i]!, floating[i]!, storeTimestamp(run), propertyCrc));
 }
 
-/** The messages of a run whose position in the log is known. */
-function messagesIn(run: DamagedRun, trails: QueueTrails): Placed[] {
+/** Returns the messages of a run whose position in the log is known. */
+function messagesIn(run: DamagedRun, finder: GapFinder): Placed[] {
   const placed: Placed[] = [];
   let at = run.start;
-  for (const unit of trails.unitsIn(run.start, run.end)) {
-    if (unit.start < at || !trails.allows(unit.topic, unit.queueId, unit.queueOffset, unit.start)) continue;
+  for (const unit of finder.unitsIn(run.start, run.end)) {
+    if (unit.start < at || !finder.allows(unit.topic, unit.queueId, unit.queueOffset, unit.start)) continue;
     placed.push({ ...unit, sysFlag: 0 });
     at = unit.start + unit.size;
   }
-  // Record heads in the parts that no unit covers.
+  // The parts that no unit covers are searched for record heads.
   const heads: Placed[] = [];
   let from = run.start;
   for (const known of [...placed, { start: run.end, size: 0 }]) {
@@ -102,7 +107,7 @@ function messagesIn(run: DamagedRun, trails: QueueTrails): Placed[] {
       const size = record.totalSize;
       const counted = isCounted(record.sysFlag);
       if (from + size > known.start || !plausible(topic, queueId, queueOffset)) break;
-      if (counted && !trails.allows(topic, queueId, queueOffset, from)) break;
+      if (counted && !finder.allows(topic, queueId, queueOffset, from)) break;
       heads.push({ start: from, size, topic, queueId, queueOffset, sysFlag: counted ? 0 : record.sysFlag & 0xc });
       from += size;
     }
@@ -112,8 +117,8 @@ function messagesIn(run: DamagedRun, trails: QueueTrails): Placed[] {
 }
 
 /**
- * The first record of a run, if it is complete except for the physical offset that it names. Its body must have bytes, as the CRC
- * of an empty body proves nothing.
+ * Returns the first record of a run, if it is complete except for the physical offset that it names. Its body must have
+ * bytes, as the CRC of an empty body proves nothing.
  */
 function misplaced({ file, start, end, isOne }: DamagedRun): ReturnType<typeof recordLike> {
   const bytes = isOne ? bytesAt(file, start, end - start) : undefined;
@@ -128,19 +133,19 @@ function plausible(topic: string, queueId: number, queueOffset: number): boolean
 }
 
 /**
- * Gives missing messages of unknown position to the runs in which they can have lain. First, each run that is a single record
- * gets one, then the others get as many as fit. If several messages can belong to a run, the one with the earliest later
- * neighbour comes first.
+ * Gives missing messages of unknown position to the runs in which they can have lain. First, each run that is a single
+ * record gets one, then the others get as many as fit. If several messages can belong to a run, the one with the
+ * earliest later neighbour comes first.
  */
 function assignGaps(
   runs: readonly DamagedRun[],
   placed: ReadonlyArray<readonly Placed[]>,
-  trails: QueueTrails,
+  finder: GapFinder,
   propertyCrc: boolean,
 ): Lost[][] {
   const known = new Set(placed.flat().map((one) => `${keyOf(one.topic, one.queueId)} ${one.queueOffset}`));
   const missing: Array<Lost & { after: number; before: number }> = [];
-  for (const { topic, queueId, from, to, after, before } of trails.gaps) {
+  for (const { topic, queueId, from, to, after, before } of finder.gaps) {
     if (!runs.some(({ start }) => start > after && start < before)) continue;
     for (let queueOffset = from; queueOffset <= to; queueOffset++) {
       if (known.has(`${keyOf(topic, queueId)} ${queueOffset}`)) continue;
@@ -149,7 +154,7 @@ function assignGaps(
   }
   missing.sort((a, b) => a.before - b.before);
   const floating: Lost[][] = runs.map(() => []);
-  const give = (i: number, most: number): void => {
+  const give = (i: number, maxCount: number): void => {
     const run = runs[i]!;
     let room = run.end - run.start - placed[i]!.reduce((sum, one) => sum + one.size, 0);
     // What can still be read of the record's head tells which of the missing messages it was.
@@ -163,9 +168,9 @@ function assignGaps(
         run.start < one.before,
     );
     if (legible > 0) missing.unshift(...missing.splice(legible, 1));
-    for (let n = 0; n < missing.length && floating[i]!.length < most; n++) {
+    for (let n = 0; n < missing.length && floating[i]!.length < maxCount; n++) {
       const one = missing[n]!;
-      const size = leastBytes(one, propertyCrc, false);
+      const size = minBytes(one, propertyCrc, false);
       if (run.start <= one.after || run.start >= one.before || size > room) continue;
       const { topic, queueId, queueOffset, sysFlag } = one;
       floating[i]!.push({ topic, queueId, queueOffset, sysFlag });
@@ -197,8 +202,8 @@ function layOut(
   const fill = (start: number, end: number, isTail: boolean): void => {
     let at = start;
     while (waiting.length > 0) {
-      const size = leastBytes(waiting[0]!, propertyCrc, true);
-      const least = size <= end - at ? size : leastBytes(waiting[0]!, propertyCrc, false);
+      const size = minBytes(waiting[0]!, propertyCrc, true);
+      const least = size <= end - at ? size : minBytes(waiting[0]!, propertyCrc, false);
       if (least > end - at - (isTail ? BLANK_BYTES : 0)) break;
       add(waiting.shift()!, at, least);
       at += least;
@@ -210,7 +215,7 @@ function layOut(
       return;
     }
     const hole: Lost = { topic: LOST_TOPIC, queueId: 0, queueOffset: 0, sysFlag: SysFlag.TRANSACTION_ROLLBACK };
-    const smallest = leastBytes(hole, propertyCrc, true);
+    const smallest = minBytes(hole, propertyCrc, true);
     const last = out.at(-1);
     const mayGrow = last !== undefined && last.start + last.size === at && at > start;
     if (mayGrow && last.size + rest <= MAX_HOLE_BYTES) last.size += rest;
@@ -237,8 +242,8 @@ function layOut(
   return out;
 }
 
-/** Bytes of the smallest record that can replace a message, with or without the mark. */
-function leastBytes(lost: Lost, propertyCrc: boolean, mark: boolean): number {
+/** Returns the size of the smallest record that can replace a message, with or without the mark. */
+function minBytes(lost: Lost, propertyCrc: boolean, mark: boolean): number {
   const source = sourceOf(lost, mark);
   return recordBytes(source, recordVersion(lost.topic, true), propertiesBytes(source, propertyCrc, true));
 }
@@ -257,8 +262,8 @@ function sourceOf(lost: Lost, mark: boolean): RecordSource {
 }
 
 /**
- * The bytes of a replacement record. Zeros in its body fill the remaining space. If there is no room for the mark, it is left
- * out.
+ * Returns the bytes of a replacement record. Zeros in its body fill the remaining space. If there is no room for the
+ * mark, it is left out.
  */
 export function placeholderBytes(one: Placeholder, propertyCrc: boolean): Uint8Array {
   if (one.topic === undefined) {
@@ -268,7 +273,7 @@ export function placeholderBytes(one: Placeholder, propertyCrc: boolean): Uint8A
     return blank;
   }
   const lost: Lost = { ...one, topic: one.topic };
-  const source = sourceOf(lost, one.size >= leastBytes(lost, propertyCrc, true));
+  const source = sourceOf(lost, one.size >= minBytes(lost, propertyCrc, true));
   const version = recordVersion(source.topic, true);
   const propertyBytes = propertiesBytes(source, propertyCrc, true);
   source.bornTimestamp = one.storeTimestamp;

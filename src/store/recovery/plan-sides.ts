@@ -1,5 +1,5 @@
-// Decides which side of the queues a start keeps: the one in files, the one in RocksDB, both or neither. The function is pure;
-// queue-loader.ts gathers the facts and carries the plan out.
+// Decides which side of the queues a start keeps: the one in files, the one in RocksDB, both or neither. The function
+// is pure; queue-loader.ts gathers the facts and carries the plan out.
 
 import { FILES, otherSide, type QueueLayout, type QueueSide, ROCKSDB, SIDE_NAMES } from '../consume-queue/index.ts';
 import type { QueueSides } from '../notes/queue-sides.ts';

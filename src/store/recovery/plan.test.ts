@@ -1,4 +1,5 @@
-// The decisions of a start, each for a named situation. The log has three files of 1000 bytes, and its records end at 2500.
+// The decisions of a start, each for a named situation. The log has three files of 1000 bytes, and its records end at
+// 2500.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

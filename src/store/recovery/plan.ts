@@ -1,5 +1,5 @@
-// Decides what a start does. Every function here is pure: it reads a survey (survey.ts) or the result of the scan, and returns a
-// plain value that start.ts carries out. All positions are physical offsets.
+// Decides what a start does. Every function here is pure: it reads a survey (survey.ts) or the result of the scan, and
+// returns a plain value that start.ts carries out. All positions are physical offsets.
 
 import type { QueueName, Survey } from './survey.ts';
 
@@ -39,21 +39,25 @@ export function planStart(survey: Survey): StartPlan {
 /** Retention also removes the first files of a queue, but only after all their messages are gone from the log. */
 function hasLostFirstFile(queue: Survey['lateQueues'][number], bounds: Survey['bounds'], logMinimum: number): boolean {
   const { saved } = queue;
-  // While the log has its first file, nothing has expired. If all bounds are lost, nothing tells where a queue began, so every
-  // queue with messages is built again.
+  // While the log has its first file, nothing has expired. If all bounds are lost, nothing tells where a queue began,
+  // so every queue with messages is built again.
   if (saved === undefined) return logMinimum === 0 || (bounds.lost && queue.maxPhysicalEnd > logMinimum);
   if (saved.minOffset >= Math.min(queue.firstKept, saved.bound)) return false;
-  // If retention has moved on since the bounds were saved, it may have removed the file. The file that is first now nearly always
-  // begins with an expired message then. If it begins with one that is still in the log, only the log can tell.
+  // If retention has moved on since the bounds were saved, it may have removed the file. The file that is first now
+  // nearly always begins with an expired message then. If it begins with one that is still in the log, only the log can
+  // tell.
   return bounds.logMinimum === logMinimum || Math.max(saved.minPhysicalOffset, queue.firstRecord) >= logMinimum;
 }
 
-/** Begins the scan at the lowest position from which a queue or the index may lack something. The log must have a file. */
+/**
+ * Begins the scan at the lowest position from which a queue or the index may lack something. The log must have a file.
+ */
 export function planScan(survey: Survey): ScanPlan {
   const { clean, files, bounds, checkpoint, database } = survey;
   const minimum = files[0]!.base;
-  // Records are dispatched in log order, so no record behind the highest end of a queue has its unit, whatever a checkpoint
-  // claims. The exception is an interrupted recovery, which may have passed many records that belong to no queue.
+  // Records are dispatched in log order, so no record behind the highest end of a queue has its unit, whatever a
+  // checkpoint claims. The exception is an interrupted recovery, which may have passed many records that belong to no
+  // queue.
   let offset = Math.max(minimum, survey.queuesEnd, bounds.recovered?.to ?? 0);
   let reason = 'the queues end here';
   const lower = (position: number, why: string): void => {
@@ -89,14 +93,18 @@ const CLAIM_REASONS = {
   nothing: 'the checkpoint covers nothing',
 };
 
-/** Nothing that was derived from a replaced record is trusted, so dispatch begins at the first of them at the latest. */
+/**
+ * Nothing that was derived from a replaced record is trusted, so dispatch begins at the first of them at the latest.
+ */
 export function planAfterReplacing(plan: ScanPlan, files: Survey['files'], replacedFrom: number): ScanPlan {
   if (replacedFrom >= plan.dispatchFrom) return plan;
   const { base } = files.find((file) => file.base <= replacedFrom && replacedFrom < file.end) ?? files[0]!;
   return scanOf(base, replacedFrom, 'damaged records were replaced');
 }
 
-/** The scan has met a gap in a queue. Neither the checkpoint nor the saved bounds knew of it, so neither can be trusted. */
+/**
+ * The scan has met a gap in a queue. Neither the checkpoint nor the saved bounds knew of it, so neither can be trusted.
+ */
 export function planAfterGap(files: Survey['files'], queue: QueueName): ScanPlan {
   return scanOf(files[0]!.base, files[0]!.base, `${nameOf(queue)} lacks units`);
 }

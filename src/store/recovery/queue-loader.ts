@@ -1,12 +1,11 @@
 // Opens the plain queues that the settings ask for, whatever kind the store had before (docs/design/store.md).
 //
-//   load           decides which sides on disk can be trusted, and loads those; may refuse the start, and changes no queue
+//   load           loads the sides on disk that can be trusted; may refuse the start, and changes no queue
 //   beginChanges   empties the sides that are needed and not trusted; recovery or the back-fill builds them again
 //   noteProgress   during a long recovery: notes the leading side as whole, so that the next start keeps it
 //   finish         after recovery: notes the state of both sides, before the log takes a message
 
-import { type Clock, errorText, GantryError, type Logger, silentLogger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { errorText, GantryError, silentLogger } from '../../common/index.ts';
 import {
   CombinedQueues,
   ConsumeQueueStore,
@@ -29,33 +28,20 @@ import {
 } from '../consume-queue/index.ts';
 import { nameRulesOf, TopicFolders } from '../names/index.ts';
 import { isSameBoot } from '../notes/boot.ts';
-import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { noBounds, type QueueBounds } from '../notes/queue-bounds.ts';
 import { DamageNote, type QueueSides, readQueueSides, saveQueueSides } from '../notes/queue-sides.ts';
 import type { ReadCache } from '../segment/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 import { planSides } from './plan-sides.ts';
 import { QueueEnds } from './recover-queues.ts';
-import { findShortTwins, trimTwins } from './recover-twins.ts';
+import { findShortCopies, trimSecondSide } from './recover-second-side.ts';
+import type { SavedStore } from './survey.ts';
 import { SurveyedSide } from './survey-sides.ts';
 
-export interface QueueLoaderOptions {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
-  config: MessageStoreConfig;
-  root: string;
+interface QueueLoaderOptions extends SavedStore {
   cache: ReadCache;
-  /** The loader corrects them with what the queues on disk show. */
-  bounds: QueueBounds;
-  deleted: DeletedTopics;
-  clean: boolean;
-  /** Whether Gantry wrote the checkpoint last, and the checkpoint's logicsPhysicalOffset. */
+  /** Whether Gantry wrote the checkpoint last. */
   isOurs: boolean;
-  claim: number;
-  hasLog: boolean;
   logMinimum: number;
-  onDamagedDatabase: () => void;
 }
 
 /** What the sides on disk tell the plan of the start. */
@@ -88,7 +74,7 @@ export class QueueLoader {
   #saved: QueueSides | undefined;
   #keepsDatabase = false;
   #keepsFolder: (topic: string) => boolean = () => true;
-  /** How far the queues had come that must be built again, by the survey. */
+  /** How far the queues that must be built again had come, as the comparison of the sides has shown. */
   readonly #surveyedEnds: QueueBounds['queues'] = new Map();
 
   /** @throws GantryError CONFIG_VALUE. */
@@ -139,7 +125,10 @@ export class QueueLoader {
     );
   }
 
-  /** Whether a topic can have no folder: it would have the name of a file of the database, or an escaped name that is too long. */
+  /**
+   * Whether a topic can have no folder: it would have the name of a file of the database, or an escaped name that is
+   * too long.
+   */
   readonly isBlocked = (topic: string): boolean => {
     const { fs } = this.#options;
     if (!this.#layout.sides.includes(FILES)) return false;
@@ -152,13 +141,13 @@ export class QueueLoader {
     return sharesFolder && this.#layout.sides.includes(FILES) && clashesWithDatabase(name);
   }
 
-  /** False for a store that has only ever had files. */
+  /** It is false for a store that has only ever had files. */
   get #knowsRocksDb(): boolean {
     return this.#rocksDb !== undefined || this.#isSeparate !== undefined || this.#saved !== undefined;
   }
 
   async #chooseSides(): Promise<void> {
-    const { fs, logger, bounds, clean, isOurs, hasLog } = this.#options;
+    const { fs, logger, bounds, clean, isOurs, files } = this.#options;
     const { leader } = this.#layout;
     // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
     if (!isOurs) Object.assign(bounds, noBounds());
@@ -174,7 +163,14 @@ export class QueueLoader {
     // A side that has led before is built again, even if the lack of a checkpoint makes the note doubtful.
     const inUse = [...state.inUse, ...(readQueueSides(fs, this.#options.root)?.inUse ?? [])];
     const isNoted = this.#saved !== undefined;
-    const plan = planSides({ layout: this.#layout, present, state: { ...state, inUse }, isNoted, clean, hasLog });
+    const plan = planSides({
+      layout: this.#layout,
+      present,
+      state: { ...state, inUse },
+      isNoted,
+      clean,
+      hasLog: files.length > 0,
+    });
     if (plan.refusal !== undefined) throw new GantryError('CONFIG_VALUE', plan.refusal);
     this.#keepsDatabase = plan.keep.includes(ROCKSDB);
     this.#keepsFolder = (topic) => plan.keep.includes(FILES) && !(state.filesLackLight && isLightQueue(topic));
@@ -184,7 +180,7 @@ export class QueueLoader {
 
   /** Compares the sides on disk, through stores of its own. */
   async #survey(present: QueueSide[]): Promise<QueueSides> {
-    const { config, bounds, deleted, clean, claim, logMinimum, isOurs } = this.#options;
+    const { config, bounds, deleted, clean, checkpoint, logMinimum, isOurs } = this.#options;
     const { leader, lightLeader, sides } = this.#layout;
     const files = this.#newFiles();
     const rocksDb = this.#newSurveyDatabase();
@@ -193,7 +189,11 @@ export class QueueLoader {
       this.#findEnds(files, Number.POSITIVE_INFINITY);
       const isRead = present.includes(ROCKSDB) && this.#loadForSurvey(rocksDb);
       const found = {
-        default: new SurveyedSide(files, logMinimum, clean ? Number.POSITIVE_INFINITY : claim),
+        default: new SurveyedSide(
+          files,
+          logMinimum,
+          clean ? Number.POSITIVE_INFINITY : checkpoint.logicsPhysicalOffset,
+        ),
         defaultRocksDB: new SurveyedSide(isRead ? rocksDb : this.#newSurveyDatabase(), logMinimum, rocksDb.checkpoint),
       };
       const lacks = (side: QueueSide, light: boolean): boolean => found[side].lacks(found[otherSide(side)], light);
@@ -225,7 +225,7 @@ export class QueueLoader {
     });
   }
 
-  /** False if the settings don't ask for the database, and it cannot be read. */
+  /** Returns false if the settings don't ask for the database, and it cannot be read. */
   #loadForSurvey(rocksDb: RocksDbQueues): boolean {
     const { logMinimum, isOurs } = this.#options;
     try {
@@ -255,12 +255,12 @@ export class QueueLoader {
     }
     await this.#rocksDb?.beginWrites();
     ends.cut();
-    if (queues instanceof CombinedQueues) trimTwins(queues, logMinimum);
+    if (queues instanceof CombinedQueues) trimSecondSide(queues, logMinimum);
   }
 
   /**
-   * Call this before a checkpoint vouches for what recovery has built so far. It vouches for the leading side only: the other one
-   * may have fallen behind, or is not written at all. @throws GantryError IO, DISK_FULL.
+   * Call this before a checkpoint covers what recovery has built so far. The checkpoint covers the leading side only:
+   * the other one may have fallen behind, or is not written at all. @throws GantryError IO, DISK_FULL.
    */
   noteProgress(): void {
     const state = this.#state(this.#layout.sides.length === 1);
@@ -273,7 +273,7 @@ export class QueueLoader {
     const { fs, root, logMinimum } = this.#options;
     if (!this.#knowsRocksDb && readQueueSides(fs, root) === undefined) return;
     const fill = queues instanceof CombinedQueues ? queues.fill : undefined;
-    if (queues instanceof CombinedQueues) findShortTwins(queues, logMinimum);
+    if (queues instanceof CombinedQueues) findShortCopies(queues, logMinimum);
     if (this.#metDamage) throw new GantryError('STORE_DAMAGED', `${this.#rocksDb?.path} lacks units`);
     const state = this.#state(fill?.isLevel ?? true);
     if (JSON.stringify(state) !== JSON.stringify(this.#saved)) {
@@ -294,7 +294,7 @@ export class QueueLoader {
     };
   }
 
-  /** After a failed start. */
+  /** Closes both sides after a failed start. */
   async close(): Promise<void> {
     this.#files.close();
     await this.#rocksDb?.close();
@@ -321,12 +321,12 @@ export class QueueLoader {
     });
   }
 
-  #findEnds(files: ConsumeQueueStore, mostLookedAt: number): QueueEnds {
+  #findEnds(files: ConsumeQueueStore, maxQueuesRead: number): QueueEnds {
     const { fs, root, clean, bounds } = this.#options;
     const logger = files === this.#files ? this.#options.logger : silentLogger;
     const known = [...files.all()];
     const nothingLost = clean || isSameBoot(fs, root);
-    const ends = new QueueEnds(files, { clean, bounds, count: known.length, mostLookedAt, nothingLost, logger });
+    const ends = new QueueEnds(files, { clean, bounds, count: known.length, maxQueuesRead, nothingLost, logger });
     for (const queue of known) ends.find(queue);
     return ends;
   }

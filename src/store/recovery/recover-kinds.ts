@@ -13,9 +13,10 @@ import {
   type QueueStore,
 } from '../consume-queue/index.ts';
 import type { QueueBounds } from '../notes/queue-bounds.ts';
-import { batchSum, lastFileOf } from '../notes/queue-sums.ts';
+import { lastFileOf, unitsSum } from '../notes/queue-sums.ts';
 import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import { changedUnitsText } from './recover-queues.ts';
 
 /**
  * Finds the files of batch queues and extended units. Changes nothing on disk.
@@ -72,8 +73,8 @@ export interface LostUnits {
 }
 
 /**
- * Finds the real ends of batch queues and extended units. Returns the queues that had to be cut, because extended units were
- * missing or the newest units were damaged since the last stop.
+ * Finds the real ends of batch queues and extended units. Returns the queues that had to be cut, because extended units
+ * were missing or the newest units were damaged since the last stop.
  */
 export function recoverQueueKinds(
   kinds: QueueKinds,
@@ -88,11 +89,8 @@ export function recoverQueueKinds(
     const { sum } = bounds.queues.get(queue.topic)?.get(queue.queueId) ?? {};
     // A queue that is shorter is noticed by its bound.
     const isThere = sum !== undefined && sum.end <= queue.endUnit && sum.from >= lastFileOf(queue);
-    if (!clean || !isThere || batchSum(kinds.batch, queue, sum.from, sum.end) === sum.crc) continue;
-    logger.warn(
-      `${queue.topic} queue ${queue.queueId}: its units from ${sum.from} on are not what they were when the store was closed; they are ` +
-        'built again from the log',
-    );
+    if (!clean || !isThere || unitsSum(kinds.batch, queue, sum.from, sum.end).crc === sum.crc) continue;
+    logger.warn(changedUnitsText(queue, sum.from));
     kinds.batch.endAt(queue, sum.from);
     lost.push({ queue, position: queue.maxPhysicalEnd });
   }

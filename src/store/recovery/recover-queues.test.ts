@@ -6,7 +6,7 @@ import { MemoryFileSystem } from '../../io/memory-file-system.ts';
 import { type ConsumeQueue, ConsumeQueueStore } from '../consume-queue/index.ts';
 import { cutPlainToLog, rebuildPlainFrom } from '../cut/cut-queues.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
-import { isOfEarlierLife, QueueEnds } from './recover-queues.ts';
+import { belongsToDeletedTopic, QueueEnds } from './recover-queues.ts';
 
 function queues(): { clock: FakeClock; fs: MemoryFileSystem; store: ConsumeQueueStore } {
   const clock = new FakeClock(0);
@@ -28,7 +28,7 @@ function flush(clock: FakeClock, store: ConsumeQueueStore): void {
   for (let turn = 0; turn < 100 && !flushed; turn++) clock.advance(1);
 }
 
-test('a queue that begins with fillers gives their ordinals to nobody when the log is cut below its first message', () => {
+test('a queue that begins with fillers gives their offsets to nobody when the log is cut below its first message', () => {
   const { store } = queues();
   const queue = store.findOrCreate('T', 0);
   for (let n = 12; n < 22; n++) store.put(queue, n * 1000, 100, 0, n);
@@ -52,12 +52,12 @@ test('a queue that a cut has emptied, its older messages gone, goes on where it 
   const { store } = queues();
   const queue = store.findOrCreate('T', 0);
   for (let n = 0; n < 13; n++) store.put(queue, 5000 + n * 1000, 100, 0, n);
-  assert.equal(isOfEarlierLife(store, queue, 4000, 8000), false);
-  assert.equal(isOfEarlierLife(store, queue, 20_000, 8000), true);
+  assert.equal(belongsToDeletedTopic(store, queue, 4000, 8000), false);
+  assert.equal(belongsToDeletedTopic(store, queue, 20_000, 8000), true);
   // Of a second file with nothing in it; the first is gone.
   queue.resetTo(10, -1);
-  assert.equal(isOfEarlierLife(store, queue, 4000, 8000), false);
-  assert.equal(isOfEarlierLife(store, queue, 8000, 8000), true, 'nothing of the present topic has expired');
+  assert.equal(belongsToDeletedTopic(store, queue, 4000, 8000), false);
+  assert.equal(belongsToDeletedTopic(store, queue, 8000, 8000), true, 'nothing of the present topic has expired');
 });
 
 /** A queue of five files that are on disk, the first so many of them zeros. */
@@ -81,7 +81,7 @@ test('a queue whose older pages a power cut has taken, as all of the log, begins
 test('a queue of which a power cut has left zeros ends at 0, not where the look at its newest files began', () => {
   const { store, queue } = withZeros(5);
   const bounds = { known: false, lost: false, queues: new Map(), earlier: new Map(), index: undefined, logMinimum: -1 };
-  const options = { clean: false, bounds, count: 1, mostLookedAt: 10, nothingLost: false, logger: silentLogger };
+  const options = { clean: false, bounds, count: 1, maxQueuesRead: 10, nothingLost: false, logger: silentLogger };
   new QueueEnds(store, options).find(queue);
   assert.equal(queue.maxOffset, 0);
   assert.equal(queue.maxPhysicalEnd, -1);

@@ -1,8 +1,9 @@
-// Finds out at the start where each plain ConsumeQueue really ends and begins, from its own units, its saved bounds and the log.
-// RocketMQ: ConsumeQueue#recover, #truncateDirtyLogicFiles, #correctMinOffset.
+// Finds out at the start where each plain ConsumeQueue really ends and begins, from its own units, its saved bounds and
+// the log. RocketMQ calls this ConsumeQueue#recover, #truncateDirtyLogicFiles and #correctMinOffset.
 
 import type { Logger } from '../../common/index.ts';
 import {
+  type AnyQueue,
   type ConsumeQueue,
   type ConsumeQueueStore,
   CQ_UNIT_BYTES,
@@ -16,60 +17,63 @@ import {
 } from '../consume-queue/index.ts';
 import { lastPhysicalEnd } from '../cut/cut-queues.ts';
 import { eachBound, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
-import { UnitSum, unitsLookedAt } from '../notes/queue-sums.ts';
+import { unitsLookedAt, unitsSum } from '../notes/queue-sums.ts';
 
 const STEP_UNITS = 3200;
-/** Units of the first read if the queue should end within them: a little more than a page. */
+/** The first read takes so many units behind the saved end, which is about a page. */
 const FEW_UNITS = 204;
 const ZEROS = Buffer.alloc(STEP_UNITS * CQ_UNIT_BYTES);
 
 export interface QueueEndsOptions {
   clean: boolean;
   bounds: QueueBounds;
-  /** Number of queues in the store. */
+  /** The number of queues in the store. */
   count: number;
   /** With more queues than this, those with credible bounds are taken as saved. */
-  mostLookedAt: number;
+  maxQueuesRead: number;
   /**
-   * Whether everything that the last process wrote is there: it stopped in order, or it was killed while the machine kept
-   * running.
+   * Whether everything that the last process wrote is there: it stopped in order, or it was killed while the machine
+   * kept running.
    */
   nothingLost: boolean;
   logger: Logger;
 }
 
-/** Finds the ends of all queues, one after the other, with a shared buffer. Recovery asks it later how an end was found. */
+/**
+ * Finds the ends of all queues, one after the other, with a shared buffer. Recovery asks it later how an end was found.
+ */
 export class QueueEnds {
   readonly #store: ConsumeQueueStore;
   readonly #logger: Logger;
   readonly #clean: boolean;
   readonly #bounds: QueueBounds;
   readonly #lazily: boolean;
-  /** Number of units that are read below a known end. */
+  /** The number of units that are read below a known end. */
   readonly #look: number;
   readonly #step = Buffer.alloc(STEP_UNITS * CQ_UNIT_BYTES);
   readonly #view = new DataView(this.#step.buffer, this.#step.byteOffset);
-  /** Queues with bytes behind their ends. `cut` removes these bytes. */
+  /** These queues have bytes behind their ends, which `cut` removes. */
   readonly #dirty: ConsumeQueue[] = [];
-  /** Queues that were taken as saved. Their files were not read. */
+  /** These queues were taken as saved, and their files were not read. */
   readonly #asSaved = new Set<ConsumeQueue>();
 
   constructor(store: ConsumeQueueStore, options: QueueEndsOptions) {
-    const { clean, bounds, count, mostLookedAt, nothingLost, logger } = options;
+    const { clean, bounds, count, maxQueuesRead, nothingLost, logger } = options;
     this.#store = store;
     this.#logger = logger;
     this.#clean = clean;
     this.#bounds = bounds;
-    this.#lazily = nothingLost && count > mostLookedAt;
+    this.#lazily = nothingLost && count > maxQueuesRead;
     this.#look = unitsLookedAt(count);
   }
 
   /**
-   * Finds the end of a queue: it ends at the first invalid unit. If the saved bound is credible, only the newest units below it
-   * and everything behind it are read. Otherwise the last file is read, or after an unclean stop the last three, since pages
-   * reach the disk in any order. Changes nothing on disk.
+   * Finds the end of a queue: it ends at the first invalid unit. If the saved bound is credible, only the newest units
+   * below it and everything behind it are read. Otherwise the last file is read, or after an unclean stop the last
+   * three, since pages reach the disk in any order. Changes nothing on disk.
    *
-   * With very many queues, a credible bound is taken without reading anything. Records of units behind it are dispatched again.
+   * With very many queues, a credible bound is taken without reading anything. Records of units behind it are
+   * dispatched again.
    */
   find(queue: ConsumeQueue): void {
     const files = queue.files;
@@ -95,14 +99,12 @@ export class QueueEnds {
     // For the following reads, all bytes in the files count as written.
     queue.resetTo(limit, -1);
     queue.minOffset = first;
-    // Whoever cuts units below the saved bounds removes the checksum first. So if there is one, these units must still match it.
+    // Whoever cuts units below the saved bounds removes the checksum first. So if there is one, these units must still
+    // match it.
     const sum = saved?.sum;
     const fits = sum !== undefined && sum.from >= doubtful && bound > sum.from && bound <= limit;
-    if (fits && this.#isRotten(queue, sum, bound)) {
-      this.#logger.warn(
-        `${queue.topic} queue ${queue.queueId}: its units from ${sum.from} on are not what they were when the store was closed; they are ` +
-          'built again from the log',
-      );
+    if (fits && this.#hasChanged(queue, sum, bound)) {
+      this.#logger.warn(changedUnitsText(queue, sum.from));
       // The units before the damaged part are checked as usual.
       queue.resetTo(sum.from, -1);
       this.#scan(queue, first, doubtful, 0);
@@ -125,19 +127,16 @@ export class QueueEnds {
   }
 
   /** Whether the newest units below `bound` have changed since the last stop. */
-  #isRotten(queue: ConsumeQueue, saved: NonNullable<QueueBound['sum']>, bound: number): boolean {
-    const sum = new UnitSum();
-    for (let at = saved.from; at < bound; ) {
-      const got = this.#store.readUnitsSync(queue, at, Math.min(STEP_UNITS, bound - at), this.#step);
-      // The file is shorter than expected. The scan will notice that.
-      if (got === 0) return false;
-      sum.add(this.#step.subarray(0, got * CQ_UNIT_BYTES));
-      at += got;
-    }
-    return sum.value !== saved.crc;
+  #hasChanged(queue: ConsumeQueue, saved: NonNullable<QueueBound['sum']>, bound: number): boolean {
+    const { crc, isWhole } = unitsSum(this.#store, queue, saved.from, bound);
+    // If the file is shorter than expected, the scan will notice that.
+    return isWhole && crc !== saved.crc;
   }
 
-  /** Reads units from `from` on and sets the queue's end. Returns false and changes nothing if the queue ends below `bound`. */
+  /**
+   * Reads units from `from` on and sets the queue's end. Returns false and changes nothing if the queue ends below
+   * `bound`.
+   */
   #scan(queue: ConsumeQueue, first: number, from: number, bound: number): boolean {
     const store = this.#store;
     const limit = queue.maxOffset;
@@ -162,8 +161,8 @@ export class QueueEnds {
       count = STEP_UNITS;
     }
     if (end < bound) return false;
-    // If nothing was found from `from` on, the queue ends at its last valid unit before: a power cut may have left zeros in older
-    // pages, too.
+    // If nothing was found from `from` on, the queue ends at its last valid unit before: a power cut may have left
+    // zeros in older pages, too.
     if (end === from) while (end > first && !this.#isUnitAt(queue, end - 1)) end--;
     if (!dirty && !this.#clean && end < limit && end % store.unitsPerFile !== 0) {
       const got = store.readUnitsSync(queue, end, STEP_UNITS, step);
@@ -177,40 +176,45 @@ export class QueueEnds {
     return true;
   }
 
-  #isUnitAt(queue: ConsumeQueue, ordinal: number): boolean {
-    return this.#store.readUnitsSync(queue, ordinal, 1, this.#step) === 1 && isUnit(this.#view, 0);
+  #isUnitAt(queue: ConsumeQueue, queueOffset: number): boolean {
+    return this.#store.readUnitsSync(queue, queueOffset, 1, this.#step) === 1 && isUnit(this.#view, 0);
   }
 }
 
-/** Place of the record of the view's first unit; -1 if it has none. */
+export function changedUnitsText({ topic, queueId }: AnyQueue, from: number): string {
+  return `${topic} queue ${queueId}: its units from ${from} on are not what they were when the store was closed; they are built again from the log`;
+}
+
+/** Returns the physical offset in the view's first unit, or -1 if that unit names no record. */
 function placeOf(view: DataView): number {
   return isUnit(view, 0) && unitSize(view, 0) !== FILLER_SIZE ? unitOffset(view, 0) : -1;
 }
 
 /**
- * Whether the files of a queue belong to a topic that was deleted at `livesFrom`, and are there only because their removal was
- * not durable. The newest unit alone can't tell: after a cut of the log, old units may point to newer records.
+ * Whether the files of a queue belong to a topic that was deleted at `deletedBelow`, and are there only because their
+ * removal was not durable. The newest unit alone can't tell: after a cut of the log, old units may point to newer
+ * records.
  */
-export function isOfEarlierLife(
+export function belongsToDeletedTopic(
   store: QueueStore,
   queue: ConsumeQueue,
-  livesFrom: number,
+  deletedBelow: number,
   logMinimum: number,
 ): boolean {
-  if (livesFrom === 0) return false;
+  if (deletedBelow === 0) return false;
   // A queue without messages only tells where it continues. In the present topic that is 0 until some have expired.
-  if (queue.maxPhysicalEnd < 0) return queue.maxOffset > 0 && livesFrom >= logMinimum;
-  if (queue.maxPhysicalEnd <= livesFrom) return true;
+  if (queue.maxPhysicalEnd < 0) return queue.maxOffset > 0 && deletedBelow >= logMinimum;
+  if (queue.maxPhysicalEnd <= deletedBelow) return true;
   const unit = new Uint8Array(CQ_UNIT_BYTES);
   const view = new DataView(unit.buffer);
   const first = queue.firstKept;
   if (store.readUnitsSync(queue, first, 1, unit) === 0 || unitSize(view, 0) === FILLER_SIZE) return false;
-  return unitOffset(view, 0) < livesFrom;
+  return unitOffset(view, 0) < deletedBelow;
 }
 
 /**
- * Sets the first readable ordinal: that of the first unit whose record is at or above the log's minimum, or the queue's end if
- * there is none. `isAsSaved`: the queue was taken as saved, together with its present minimum.
+ * Sets the first readable queue offset: that of the first unit whose record is at or above the log's minimum, or the
+ * queue's end if there is none. `isAsSaved` means that the queue was taken as saved, together with its present minimum.
  */
 export function recoverQueueStart(
   store: QueueStore,
@@ -220,9 +224,9 @@ export function recoverQueueStart(
 ): void {
   let units = new Uint8Array(CQ_UNIT_BYTES);
   let view = new DataView(units.buffer);
-  /** The first ordinal from `ordinal` on that is no filler, if its record is still in the log; otherwise -1. */
-  const readableFrom = (ordinal: number): number => {
-    for (let at = ordinal; at < queue.maxOffset; ) {
+  /** Returns the first offset from `queueOffset` on that is no filler, or -1 if its record has left the log. */
+  const readableFrom = (queueOffset: number): number => {
+    for (let at = queueOffset; at < queue.maxOffset; ) {
       const got = store.readUnitsSync(queue, at, units.length / CQ_UNIT_BYTES, units);
       if (got === 0) return -1;
       for (let i = 0; i < got; i++) {
@@ -242,7 +246,7 @@ export function recoverQueueStart(
   const placeIsKnown = queue.minPhysicalOffset >= logMinimum || (isAsSaved && logMinimum === 0);
   if (placeIsKnown && high > queue.minOffset && queue.minOffset >= low) return;
   if (high > low && readableFrom(low) >= 0) high = low;
-  // A binary search, because physical offsets grow with the ordinal. A filler counts like the next unit.
+  // A binary search works, because physical offsets grow with the queue offset. A filler counts like the next unit.
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
     if (readableFrom(middle) >= 0) high = middle;
@@ -254,8 +258,8 @@ export function recoverQueueStart(
 }
 
 /**
- * If a queue has lost units, and retention has removed their messages from the log, the queue continues at its saved end, so that
- * no queue offset is given twice. RocketMQ lets such a queue begin at 0 again.
+ * If a queue has lost units, and retention has removed their messages from the log, the queue continues at its saved
+ * end, so that no queue offset is given twice. This is unlike RocketMQ, which lets such a queue begin at 0 again.
  */
 export function continueExpiredQueues(
   kinds: QueueKinds,

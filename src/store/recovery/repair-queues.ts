@@ -1,5 +1,5 @@
-// Repairs the queues before the log is scanned (start.ts). Nothing is built here: what can't be trusted is removed, and the scan
-// builds it again.
+// Repairs the queues before the log is scanned (start.ts). Nothing is built here: what can't be trusted is removed, and
+// the scan builds it again.
 
 import { raiseFinding } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
@@ -8,7 +8,7 @@ import { type QueueBounds, raiseBound } from '../notes/queue-bounds.ts';
 import { claimNothing } from './claims.ts';
 import type { StartPlan } from './plan.ts';
 import { type LostUnits, recoverQueueKinds } from './recover-kinds.ts';
-import { isOfEarlierLife } from './recover-queues.ts';
+import { belongsToDeletedTopic } from './recover-queues.ts';
 import type { FoundStore } from './survey.ts';
 
 const FINDING_MS = 3_600_000;
@@ -35,15 +35,16 @@ function removeDeletedQueues({ kinds, deleted }: FoundStore, logMinimum: number)
   for (const queue of [...kinds.all()]) {
     const deletedTo = deleted.endOf(queue.topic);
     const isOld = !queue.isBatch
-      ? isOfEarlierLife(kinds.queues, queue, deletedTo, logMinimum)
+      ? belongsToDeletedTopic(kinds.queues, queue, deletedTo, logMinimum)
       : queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deletedTo;
     if (isOld) kinds.removeQueue(queue);
   }
 }
 
 /**
- * Separates topics that have shared a folder on a disk that ignores case (names/topic-folders.ts). Their units have overwritten
- * each other there, but the log has all their messages. So the folder is emptied, and both topics are built again.
+ * Separates topics that have shared a folder on a disk that ignores case (names/topic-folders.ts). Their units have
+ * overwritten each other there, but the log has all their messages. So the folder is emptied, and both topics are built
+ * again.
  */
 function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[] {
   const { fs, logger, root, files, kinds, checkpoint, bounds, durable } = store;

@@ -1,5 +1,6 @@
-// The scan of a start (start.ts): reads the log as the plan says, and dispatches its records again. A record that its queue has
-// already is skipped as a repeat. After a crash no unit of a scanned record is trusted, since a torn unit can look valid.
+// The scan of a start (start.ts): reads the log as the plan says, and dispatches its records again. A record that its
+// queue has already is skipped as a repeat. After a crash no unit of a scanned record is trusted, since a torn unit can
+// look valid.
 
 import type { RecordView } from '../../message/index.ts';
 import type { AnyQueue } from '../consume-queue/index.ts';
@@ -78,7 +79,8 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     dispatcher.lastPhysicalOffset = last.physicalOffset;
   }
   let again = 0;
-  // Nothing behind a torn record was synced. A replica gives it up and copies it again, or its log would differ for ever.
+  // Nothing behind a torn record was synced. A replica gives it up and copies it again, or its log would differ for
+  // ever.
   const isReplica = isConfirmedByOthers(config) || config.brokerRole === 'SLAVE';
   const mayBeTorn = (record: RecordView): boolean => !clean && !damage.wasDurable(record);
   let isTorn = false;
@@ -128,8 +130,8 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
 }
 
 /**
- * Where the scan begins to read. Records that were checked and need no dispatch are not read again; their number and the last one
- * are returned.
+ * Returns where the scan begins to read. Records that were checked and need no dispatch are not read again; their
+ * number and the last one are returned.
  */
 function behindChecked(
   { files, damage, clean }: Recovery,

@@ -3,7 +3,7 @@
 import type { Clock } from '../../common/index.ts';
 import type { Aside } from '../cut/keep-aside.ts';
 
-/** Offsets are physical. */
+/** All offsets in the report are physical offsets. */
 export interface RecoveryReport {
   clean: boolean;
   /** Where the scan began, from where records were dispatched again, and where the log ends. */
@@ -13,10 +13,10 @@ export interface RecoveryReport {
   /** Records from here to the end wait for other brokers to confirm them. */
   confirmed: number;
   scannedBytes: number;
-  /** Number of sound records, and of those that were dispatched again. */
+  /** The number of sound records, and of those that were dispatched again. */
   records: number;
   dispatched: number;
-  /** Number of queues that got records again. */
+  /** The number of queues that got records again. */
   queuesRebuilt: number;
   /** Why the scan began where it did. */
   reason: string;
@@ -25,9 +25,9 @@ export interface RecoveryReport {
   aside: Aside | undefined;
   /** Damaged bytes that were replaced, and the number of records in their place (gantryDamagedRecord=skip). */
   skipped: ReadonlyArray<{ offset: number; bytes: number; records: number }>;
-  /** Start of the last sound record; -1 if there is none. */
+  /** The start of the last sound record; -1 if there is none. */
   lastRecord: number;
-  /** Milliseconds since the start began, in total and for each part. */
+  /** The milliseconds that the start took, in total and for each phase. */
   tookMs: number;
   phases: { queues: number; look: number; index: number; scan: number; sync: number; cut: number };
 }

@@ -1,7 +1,7 @@
-// Saves how far a long recovery has come, so that the next start goes on from there if this one is killed. What is saved is an
-// ordinary checkpoint in the middle of the log, and the next start is an ordinary start after a crash:
+// Saves how far a long recovery has come, so that the next start goes on from there if this one is killed. What is
+// saved is an ordinary checkpoint in the middle of the log, and the next start is an ordinary start after a crash:
 //
-//   sync the log ─► cut old units ─► write and sync queues and index ─► save the queues' bounds ─► write the checkpoint (I5)
+//   sync the log ─► cut old units ─► write and sync queues and index ─► save the bounds ─► write the checkpoint (I5)
 
 import { GantryError } from '../../common/index.ts';
 import type { Durable } from '../checkpoint/index.ts';
@@ -11,7 +11,7 @@ import type { IndexService } from '../index-file/index.ts';
 import { type BoundsByQueue, eachBound, raiseBound, saveQueueBounds } from '../notes/queue-bounds.ts';
 import type { FoundStore } from './survey.ts';
 
-/** Default of `StoreDependencies.recoverySaveMs`. */
+/** This is the default of `StoreDependencies.recoverySaveMs`. */
 export const SAVE_EVERY_MS = 1000;
 /** The scan runs at least so many times as long as the last save took. */
 const REST_FACTOR = 4;
@@ -19,7 +19,7 @@ const REST_FACTOR = 4;
 type ProgressInput = FoundStore & { index: IndexService | undefined; dispatcher: LogDispatcher };
 
 export class ProgressSaver {
-  /** Start and store time of the last record that the scan has dispatched; -1 if there is none. */
+  /** The start and the store time of the last record that the scan has dispatched; -1 if there is none. */
   lastOffset = -1;
   lastTime = 0;
   readonly #input: ProgressInput;
@@ -27,7 +27,10 @@ export class ProgressSaver {
   readonly #syncLog: () => Promise<Durable>;
   #dueAt: number;
 
-  /** `recoveryFrom` is where the first of the interrupted starts began. `syncLog` tells how far the log is sound and durable. */
+  /**
+   * `recoveryFrom` is where the first of the interrupted starts began. `syncLog` tells how far the log is sound and
+   * durable.
+   */
   constructor(input: ProgressInput, recoveryFrom: number, syncLog: () => Promise<Durable>) {
     this.#input = input;
     this.#recoveryFrom = recoveryFrom;
@@ -62,7 +65,8 @@ export class ProgressSaver {
 
   async #flush(): Promise<void> {
     const { kinds, index, logger } = this.#input;
-    // Behind the units that were put again, the files may hold old ones, torn ones among them. The next start would trust these.
+    // Behind the units that were put again, the files may hold old ones, torn ones among them. The next start would
+    // trust these.
     for (const queue of kinds.all()) cutToLog(kinds, queue, Number.POSITIVE_INFINITY, logger);
     await kinds.queues.syncCuts?.();
     await new Promise<void>((resolve, reject) => kinds.flush((error) => (error ? reject(error) : resolve())));

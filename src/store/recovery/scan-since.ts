@@ -1,4 +1,5 @@
-// Reads the newest records of the log again. The broker uses this to remember which messages were sent shortly before a restart.
+// Reads the newest records of the log again. The broker uses this to remember which messages were sent shortly before a
+// restart.
 
 import type { Clock, Logger } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
@@ -6,13 +7,13 @@ import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { scanLog, scanProgress } from '../scan/scan-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { startByTime } from './claims.ts';
-import { topicOf } from './queue-trails.ts';
+import { topicOf } from './queue-gaps.ts';
 
 export interface ScanSinceOptions {
   files: readonly SegmentFile[];
-  /** End of the written part of the log. */
+  /** The end of the written part of the log. */
   end: number;
-  /** Store time of the first record to visit. */
+  /** The store time of the first record to visit. */
   since: number;
   visit: (bytes: Uint8Array, record: RecordView) => void;
   deleted: DeletedTopics;
@@ -21,8 +22,8 @@ export interface ScanSinceOptions {
 }
 
 /**
- * Visits the records stored at `since` or later, except those of deleted topics. It ends at a damaged record, since recovery has
- * dealt with these.
+ * Visits the records stored at `since` or later, except those of deleted topics. It ends at a damaged record, since
+ * recovery has dealt with these.
  */
 export async function scanSince(options: ScanSinceOptions): Promise<void> {
   const { files, end, since, visit, deleted, clock, logger } = options;

@@ -1,12 +1,14 @@
-// Writes replacement records over damaged ones. If the process is killed at any moment, the next start completes the work:
+// Writes replacement records over damaged ones. If the process is killed at any moment, the next start completes the
+// work:
 //
 //   1 copy the damaged bytes to `gantry/cut`      2 save what will be written (`gantry/skip.json`)
 //   3 change `abort` and the checkpoint, so that everything from the damage on is derived again
 //   4 write the records and sync them             5 cut the index, and remove `skip.json` (`endSkip`)
 //
-// After a kill during 4, the next start finds damaged bytes again. It reads from `skip.json` which messages they held, because
-// the fields that told it may be overwritten by then. It writes all records of `skip.json` again, since no CRC would reveal a
-// torn mark. After a later kill it finds `skip.json` and only cuts the index. RocketMQ has nothing like this.
+// After a kill during 4, the next start finds damaged bytes again. It reads from `skip.json` which messages they held,
+// because the fields that told it may be overwritten by then. It writes all records of `skip.json` again, since no CRC
+// would reveal a torn mark. After a later kill it finds `skip.json` and only cuts the index. RocketMQ never replaces a
+// record.
 
 import { sameBytes } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably, writeWhole } from '../../io/index.ts';
@@ -16,19 +18,21 @@ import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import { type Placeholder, placeholderBytes } from './placeholders.ts';
 import type { SavedStore } from './survey.ts';
 
-/** Index of indexMsgTimestamp among the checkpoint's values. */
+/** The index of indexMsgTimestamp among the checkpoint's values. */
 const INDEX_TIME = 2;
 
 interface Saved {
   version: 1;
-  /** The checkpoint before and after. If the present one is neither, another broker was here, and nothing is written. */
+  /**
+   * The checkpoint before and after. If the present one is neither, another broker was here, and nothing is written.
+   */
   checkpoints: [number[], number[]];
   records: Placeholder[];
 }
 
 /**
- * Writes `placeholders` over `runs`, durably. `before` has the start and store time of the last sound record before the first
- * run. @throws GantryError IO, DISK_FULL; the next start completes the work.
+ * Writes `placeholders` over `runs`, durably. `before` has the start and store time of the last sound record before the
+ * first run. @throws GantryError IO, DISK_FULL; the next start completes the work.
  */
 export function skipRuns(
   input: SavedStore,
@@ -105,7 +109,7 @@ function planPath(root: string): string {
   return `${root}/gantry/skip.json`;
 }
 
-/** The records that an unfinished skip was about to write, in log order. */
+/** Returns the records that an unfinished skip was about to write, in log order. */
 export function plannedSkip(fs: FileSystem, root: string, checkpoint: StoreCheckpoint): Placeholder[] {
   const path = planPath(root);
   for (const candidate of [path, `${path}.bak`]) {

@@ -52,7 +52,7 @@ for (const end of ['stop', 'kill'] as const) {
     for (let i = 0; i < 450; i++) await put(store);
     await store.close();
     if (end === 'kill') {
-      // The checkpoint vouches for nearly all of the log, as after a long life.
+      // The checkpoint covers nearly all of the log, as after a long run.
       store = await open();
       await put(store);
       disk.kill(new SeededRandom(1));

@@ -1,47 +1,47 @@
 // Starts a store: finds out where the log really ends, and dispatches again whatever queues and index lack.
 //
-// Only the log is the truth. The last run may have ended at any moment, and after a power cut each file may have lost any of its
-// pages that were not synced. So the files that are derived from the log can lack units, hold torn ones, or point to records
-// that never reached the disk. A running store saves a few positions, each only after what it describes is durable (I5). They
-// divide the log into parts that need different care:
+// Only the log is the truth. The last run may have ended at any moment, and after a power cut each file may have lost
+// any of its pages that were not synced. So the files that are derived from the log can lack units, hold torn ones, or
+// point to records that never reached the disk. A running store saves a few positions, each only after what it
+// describes is durable (I5). They divide the log into parts that need different care:
 //
 //              scanFrom     dispatchFrom            durable mark          end
 //   log  ···──────┼──────────────┼───────────────────────┼─────────────────┼ torn │ zeros
 //        trusted  │   checked    │        checked and dispatched again     │ kept aside and cut
 //                 │◄─── a bad record here is damage ────►│◄── here it is a torn end ──►
 //
-// `dispatchFrom` is the lowest position from which a queue or the index may lack something, and `scanFrom` is normally the start
-// of its file. After an orderly stop, `dispatchFrom`, the durable mark and the end are one position.
+// `dispatchFrom` is the lowest position from which a queue or the index may lack something, and `scanFrom` is normally
+// the start of its file. After an orderly stop, `dispatchFrom`, the durable mark and the end are one position.
 //
-// A start surveys, plans and applies. A survey is a plain value that describes the store (survey.ts). A plan is a plain value
-// that a pure function makes of it (plan.ts), and is logged at the level debug. Some facts appear only when earlier work is done,
-// so there are three rounds:
+// A start surveys, plans and applies. A survey is a plain value that describes the store (survey.ts). A plan is a plain
+// value that a pure function makes of it (plan.ts), and is logged at the level debug. Some facts appear only when
+// earlier work is done, so there are three rounds:
 //
 //       survey                          plan                            apply
 //   1   files of the log, notes,   ──►  planStart: which queues to  ──► check the durable records (damage.ts)
-//       ends of the plain queues        rebuild, what to check,         - - - - - the disk changes from here on - - - - -
+//       ends of the plain queues        rebuild, what to check,         - - - the disk changes from here on - - -
 //                                       what to do about damage         write `abort`, repair queues (repair-queues.ts)
 //   2   the repaired queues,       ──►  planScan: where to scan     ──► check what round 1 has left out,
 //       the end of the index            and to dispatch from            scan and dispatch (replay.ts)
 //   3   the end that the scan      ──►  planCut: what to remove,    ──► cut the log, the saved positions,
 //       has found                       which claims to take back       the queues and the index (finish.ts)
 //
-// Round 2 is planned anew if damaged records were replaced, or if the scan meets a gap in a queue that no note knew of. Two
-// decisions come before round 1, because the queues can't be opened without them: whether the log is missing (missing-log.ts), and
-// whether the queues in files or those in RocksDB are to be trusted (plan-sides.ts).
+// Round 2 is planned anew if damaged records were replaced, or if the scan meets a gap in a queue that no note knew of.
+// Two decisions come before round 1, because the queues can't be opened without them: whether the log is missing
+// (missing-log.ts), and whether the queues in files or those in RocksDB are to be trusted (plan-sides.ts).
 //
 // Three rules fix the order of the steps:
 //
-//   - What can refuse the start comes first, so that a refused start leaves the store as it was. Above the dashed line, only
-//     the check writes: it notes its progress if it is slow, and replaces records under gantryDamagedRecord=skip. Damage that
-//     only round 2 reaches refuses the start later, with the log unchanged.
-//   - A start may itself be killed at any moment. So a saved position is lowered, durably, before what it describes is built
-//     again or cut in a way that the next start could not see. Long steps save their progress (checked-ranges.ts,
-//     save-progress.ts).
-//   - After a kill, the bytes that a start reads may be in the system's memory only. They are synced before they count as durable.
+//   - What can refuse the start comes first, so that a refused start leaves the store as it was. Above the dashed
+//     line, only the check changes files: it notes its progress if it is slow, and replaces records under
+//     gantryDamagedRecord=skip. Damage that only round 2 reaches refuses the start later, with the log unchanged.
+//   - A start may itself be killed at any moment. So the checkpoint's claim is lowered, durably, before the units
+//     below it are built again, and long steps save their progress (checked-ranges.ts, save-progress.ts).
+//   - After a kill, the bytes that a start reads may be in the system's memory only. They are synced before they
+//     count as durable.
 //
-// RocketMQ calls this DefaultMessageStore#recover. Unlike RocketMQ, which scans at most commitLogRecoverMaxNum files and loses
-// older messages that lack a unit, Gantry goes back as far as something is missing.
+// RocketMQ calls this DefaultMessageStore#recover. Unlike RocketMQ, which scans at most commitLogRecoverMaxNum files
+// and loses older messages that lack a unit, Gantry goes back as far as something is missing.
 
 import { assert } from '../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
@@ -160,26 +160,39 @@ async function recover(
   await recovery.syncs?.finish(store);
   watch.end('sync');
   const queuesRebuilt = await fitDerivedFiles(recovery, scan, plan.dispatchFrom);
-  const { end, scannedBytes, records, dispatched, lastRecord } = scan;
+  const { end } = scan;
   const confirmedEnd = Math.min(scan.unconfirmedFrom, end);
   if (isShared) await reserveOffsets(store, files, confirmedEnd, end);
   return {
     ...emptyReport(clean, plan.reason),
-    ...{ scannedFrom: plan.scanFrom, dispatchedFrom: plan.dispatchFrom, end, confirmed: confirmedEnd },
-    ...{ scannedBytes, records, dispatched, queuesRebuilt, lastRecord, damage: scan.damage, aside },
+    scannedFrom: plan.scanFrom,
+    dispatchedFrom: plan.dispatchFrom,
+    end,
+    confirmed: confirmedEnd,
+    scannedBytes: scan.scannedBytes,
+    records: scan.records,
+    dispatched: scan.dispatched,
+    queuesRebuilt,
+    lastRecord: scan.lastRecord,
+    damage: scan.damage,
+    aside,
     skipped: damage.skipped,
     phases: watch.phases,
   };
 }
 
-/** A scan can begin only at a record. If none starts where a shortcut wants to begin, the scan is planned without it. */
+/**
+ * A scan can begin only at a record. If none starts where a shortcut wants to begin, the scan is planned without it.
+ */
 function withRecordAtStart({ files }: FoundStore, survey: Survey, plan: ScanPlan): ScanPlan {
   const { isShortcut, scanFrom } = plan;
   if (!isShortcut || recordBeginsAt(segmentAt(files, scanFrom) ?? files.at(-1)!, scanFrom)) return plan;
   return planScan({ ...survey, noRecordAt: scanFrom });
 }
 
-/** Checks the part of the log that will be scanned. Returns the plan as it stands after damaged records were replaced. */
+/**
+ * Checks the part of the log that will be scanned. Returns the plan as it stands after damaged records were replaced.
+ */
 async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, intended: ScanPlan): Promise<ScanPlan> {
   await damage.check(intended.scanFrom);
   await index?.truncateTo(damage.replacedFrom);
@@ -189,7 +202,9 @@ async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, 
   return plan;
 }
 
-/** Makes the store's folders and the file `abort`. A start that finds this file knows that there was no orderly stop. */
+/**
+ * Makes the store's folders and the file `abort`. A start that finds this file knows that there was no orderly stop.
+ */
 function markRunning({ fs, root, logFolder, clean }: FoundStore, processId: number): void {
   for (const folder of [logFolder, `${root}/consumequeue`, `${root}/index`, `${root}/gantry`]) {
     makeDirectoryDurably(fs, folder);

@@ -1,4 +1,5 @@
-// Finds out from the queues themselves which side is whole. That is needed after a Java broker, which notes nothing about it.
+// Finds out from the queues themselves which side is whole. That is needed after a Java broker, which notes nothing
+// about it.
 
 import { viewOf } from '../../common/index.ts';
 import {
@@ -11,22 +12,22 @@ import {
 } from '../consume-queue/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { QueueBounds } from '../notes/queue-bounds.ts';
-import { isOfEarlierLife, recoverQueueStart } from './recover-queues.ts';
-import { differ } from './recover-twins.ts';
+import { belongsToDeletedTopic, recoverQueueStart } from './recover-queues.ts';
+import { differ } from './recover-second-side.ts';
 
 export class SurveyedSide {
   readonly #store: QueueStore;
   readonly #logMinimum: number;
   readonly #highest: number;
   /** Recovery would dispatch the records from here on to this side anyway. */
-  readonly #vouched: number;
+  readonly #durableEnd: number;
 
   /** The ends of the queues must be known. `claim` is the side's checkpoint. */
   constructor(store: QueueStore, logMinimum: number, claim: number) {
     this.#store = store;
     this.#logMinimum = logMinimum;
     this.#highest = highestEnd(store);
-    this.#vouched = Math.max(logMinimum, Math.min(claim, this.#highest));
+    this.#durableEnd = Math.max(logMinimum, Math.min(claim, this.#highest));
     for (const queue of store.all()) recoverQueueStart(store, queue, logMinimum, false);
   }
 
@@ -45,19 +46,19 @@ export class SurveyedSide {
     if (end >= theirs.maxOffset) return false;
     const next = new Uint8Array(CQ_UNIT_BYTES);
     other.#store.readUnitsSync(theirs, end, 1, next);
-    return unitOffset(viewOf(next), 0) < this.#vouched;
+    return unitOffset(viewOf(next), 0) < this.#durableEnd;
   }
 
-  /** Adds how far the queues had come by the newer side. Queues that are built again must go on from there. */
+  /** Adds how far the queues had come, as the newer side tells. Queues that are built again must go on from there. */
   addEnds(other: SurveyedSide, light: boolean, ends: QueueBounds['queues'], deleted: DeletedTopics): void {
     const newest = Math.max(this.#highest, other.#highest);
     const sides = [this, other].filter((side) => light || side.#highest === newest || newest <= this.#logMinimum);
     // A crash may have undone the removal of a deleted topic's queues.
-    const living = (side: SurveyedSide): ConsumeQueue[] =>
+    const present = (side: SurveyedSide): ConsumeQueue[] =>
       side
         .#queues(light)
-        .filter((queue) => !isOfEarlierLife(side.#store, queue, deleted.endOf(queue.topic), side.#logMinimum));
-    for (const queue of sides.flatMap(living)) {
+        .filter((queue) => !belongsToDeletedTopic(side.#store, queue, deleted.endOf(queue.topic), side.#logMinimum));
+    for (const queue of sides.flatMap(present)) {
       const { topic, queueId, maxOffset: bound, maxPhysicalEnd, minOffset, minPhysicalOffset } = queue;
       const ofTopic = ends.get(topic) ?? new Map();
       ends.set(topic, ofTopic);

@@ -73,10 +73,9 @@ export async function findQueues(
   cache: ReadCache,
   isBatchTopic: ((topic: string) => boolean | undefined) | undefined,
 ): Promise<FoundStore> {
-  const { fs, clock, logger, config, files, checkpoint, deleted } = saved;
+  const { fs, clock, logger, config, files, deleted } = saved;
   const isOurs = saved.durable !== undefined;
-  const log = { hasLog: files.length > 0, logMinimum: files[0]?.base ?? 0, claim: checkpoint.logicsPhysicalOffset };
-  const loader = new QueueLoader({ ...saved, ...log, cache, isOurs });
+  const loader = new QueueLoader({ ...saved, cache, isOurs, logMinimum: files[0]?.base ?? 0 });
   saved.onFailure(() => loader.close());
   const plain = await loader.load();
   const kinds = openQueueKinds(plain.queues, config, { fs, clock, logger, cache }, isBatchTopic);

@@ -1,6 +1,6 @@
-// Finds out which messages are lost, from the sound records around the damage. The offsets in each queue must follow one another,
-// so a jump names the missing ones and the part of the log in which they lay. If a jump began before the part of the log that was
-// read, the queue's own units tell where.
+// Finds out which messages are lost, from the sound records around the damage. The offsets in each queue must follow
+// one another, so a jump names the missing ones and the part of the log in which they lay. If a jump began before the
+// part of the log that was read, the queue's own units tell where.
 
 import { viewOf } from '../../common/index.ts';
 import { isCounted, type RecordView } from '../../message/index.ts';
@@ -17,11 +17,14 @@ import {
 /** A wider jump does not mean lost messages: the topic was deleted and created again, or the queue was moved. */
 const MAX_GAP = 1_000_000;
 
-/** Ordinals of a queue that no sound record has, and the physical offsets between which their records must have been. */
+/**
+ * A gap holds the offsets of a queue that no sound record has, and the physical offsets between which their records
+ * must have been.
+ */
 export interface QueueGap {
   topic: string;
   queueId: number;
-  /** First and last missing ordinal. */
+  /** The first and the last missing queue offset. */
   from: number;
   to: number;
   after: number;
@@ -37,20 +40,21 @@ export interface LostUnit {
   queueOffset: number;
 }
 
-interface Trail {
+/** The last message of a queue that the reading has passed. */
+interface LastSeen {
   topic: string;
   queueId: number;
-  lastOrdinal: number;
+  lastOffset: number;
   lastPosition: number;
 }
 
-export class QueueTrails {
+export class GapFinder {
   readonly gaps: QueueGap[] = [];
   readonly #queues: QueueStore;
   readonly #from: number;
   /** Whether reading begins with the first record that the log ever had. */
   readonly #whole: boolean;
-  readonly #trails = new Map<string, Trail>();
+  readonly #lastSeen = new Map<string, LastSeen>();
 
   /** `from` is the physical offset at which reading begins. */
   constructor(queues: QueueStore, from: number) {
@@ -65,40 +69,35 @@ export class QueueTrails {
     const topic = topicOf(bytes, record);
     const { queueId, queueOffset, physicalOffset } = record;
     const key = keyOf(topic, queueId);
-    let trail = this.#trails.get(key);
-    if (trail === undefined) {
-      const { ordinal, position } = this.#before(topic, queueId) ?? {
-        ordinal: this.#whole ? -1 : queueOffset - 1,
-        position: -1,
-      };
-      trail = { topic, queueId, lastOrdinal: ordinal, lastPosition: position };
-      this.#trails.set(key, trail);
+    let seen = this.#lastSeen.get(key);
+    if (seen === undefined) {
+      seen = this.#outside(topic, queueId) ?? { topic, queueId, lastOffset: queueOffset - 1, lastPosition: -1 };
+      this.#lastSeen.set(key, seen);
     }
-    this.#step(trail, queueOffset, physicalOffset);
+    this.#step(seen, queueOffset, physicalOffset);
   }
 
-  #step(trail: Trail, queueOffset: number, position: number): void {
-    const missing = queueOffset - trail.lastOrdinal - 1;
+  #step(seen: LastSeen, queueOffset: number, position: number): void {
+    const missing = queueOffset - seen.lastOffset - 1;
     if (missing > 0 && missing <= MAX_GAP) {
       this.gaps.push({
-        topic: trail.topic,
-        queueId: trail.queueId,
-        from: trail.lastOrdinal + 1,
+        topic: seen.topic,
+        queueId: seen.queueId,
+        from: seen.lastOffset + 1,
         to: queueOffset - 1,
-        after: trail.lastPosition,
+        after: seen.lastPosition,
         before: position,
       });
     }
-    trail.lastOrdinal = queueOffset;
-    trail.lastPosition = position;
+    seen.lastOffset = queueOffset;
+    seen.lastPosition = position;
   }
 
   /** Whether a message with this queue offset can have begun at `start`, judging by the sound records. */
   allows(topic: string, queueId: number, queueOffset: number, start: number): boolean {
-    const trail = this.#trails.get(keyOf(topic, queueId)) ?? this.#outside(topic, queueId);
-    if (trail === undefined) return true;
-    if (start > trail.lastPosition)
-      return queueOffset > trail.lastOrdinal && queueOffset <= trail.lastOrdinal + MAX_GAP;
+    const seen = this.#lastSeen.get(keyOf(topic, queueId)) ?? this.#outside(topic, queueId);
+    if (seen === undefined) return true;
+    if (start > seen.lastPosition) return queueOffset > seen.lastOffset && queueOffset <= seen.lastOffset + MAX_GAP;
     return this.gaps.some(
       (gap) =>
         gap.topic === topic &&
@@ -111,8 +110,8 @@ export class QueueTrails {
   }
 
   /**
-   * Takes in what damaged records still say of themselves, in log order. Behind the last sound record of a queue, they show
-   * missing messages too.
+   * Takes in what damaged records still say of themselves, in log order. Behind the last sound record of a queue, they
+   * show missing messages too.
    */
   follow(
     placed: ReadonlyArray<{ start: number; topic: string; queueId: number; queueOffset: number; sysFlag: number }>,
@@ -120,55 +119,55 @@ export class QueueTrails {
     for (const { start, topic, queueId, queueOffset, sysFlag } of placed) {
       if (!isCounted(sysFlag)) continue;
       const key = keyOf(topic, queueId);
-      const trail = this.#trails.get(key) ?? this.#outside(topic, queueId);
-      if (trail === undefined || start <= trail.lastPosition || queueOffset <= trail.lastOrdinal) continue;
-      this.#step(trail, queueOffset, start);
-      this.#trails.set(key, trail);
+      const seen = this.#lastSeen.get(key) ?? this.#outside(topic, queueId);
+      if (seen === undefined || start <= seen.lastPosition || queueOffset <= seen.lastOffset) continue;
+      this.#step(seen, queueOffset, start);
+      this.#lastSeen.set(key, seen);
     }
   }
 
-  /** Units of all queues that point into [start, end), in log order. */
+  /** Returns the units of all queues that point into [start, end), in log order. */
   unitsIn(start: number, end: number): LostUnit[] {
     const units: LostUnit[] = [];
     const bytes = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(bytes);
     for (const queue of this.#queues.all()) {
-      for (let ordinal = this.#firstAt(queue, start); ordinal < queue.maxOffset; ordinal++) {
-        if (this.#queues.readUnitsSync(queue, ordinal, 1, bytes) === 0) break;
+      for (let queueOffset = this.#firstAt(queue, start); queueOffset < queue.maxOffset; queueOffset++) {
+        if (this.#queues.readUnitsSync(queue, queueOffset, 1, bytes) === 0) break;
         const size = unitSize(view, 0);
         if (size === FILLER_SIZE) continue;
         const position = unitOffset(view, 0);
         if (position < start || position >= end) break;
         if (size <= 0 || position + size > end) continue;
-        units.push({ start: position, size, topic: queue.topic, queueId: queue.queueId, queueOffset: ordinal });
+        units.push({ start: position, size, topic: queue.topic, queueId: queue.queueId, queueOffset });
       }
     }
     return units.sort((a, b) => a.start - b.start || preference(a) - preference(b));
   }
 
-  /** The trail of a queue of which no record was read. */
-  #outside(topic: string, queueId: number): Trail | undefined {
-    const before = this.#before(topic, queueId) ?? (this.#whole ? { ordinal: -1, position: -1 } : undefined);
-    if (before === undefined) return undefined;
-    return { topic, queueId, lastOrdinal: before.ordinal, lastPosition: before.position };
+  /** Returns the last known message of a queue of which no record was read. */
+  #outside(topic: string, queueId: number): LastSeen | undefined {
+    const nothing = { topic, queueId, lastOffset: -1, lastPosition: -1 };
+    return this.#before(topic, queueId) ?? (this.#whole ? nothing : undefined);
   }
 
-  /** The last unit of a queue whose record lies before the part that is read. */
-  #before(topic: string, queueId: number): { ordinal: number; position: number } | undefined {
+  /** Finds the last unit of a queue whose record lies before the part that is read. */
+  #before(topic: string, queueId: number): LastSeen | undefined {
     const queue = this.#queues.find(topic, queueId);
     if (queue === undefined) return undefined;
     const bytes = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(bytes);
-    for (let ordinal = this.#firstAt(queue, this.#from) - 1; ordinal >= 0; ordinal--) {
-      if (this.#queues.readUnitsSync(queue, ordinal, 1, bytes) === 0) return undefined;
-      if (unitSize(view, 0) !== FILLER_SIZE) return { ordinal, position: unitOffset(view, 0) };
+    for (let queueOffset = this.#firstAt(queue, this.#from) - 1; queueOffset >= 0; queueOffset--) {
+      if (this.#queues.readUnitsSync(queue, queueOffset, 1, bytes) === 0) return undefined;
+      if (unitSize(view, 0) !== FILLER_SIZE)
+        return { topic, queueId, lastOffset: queueOffset, lastPosition: unitOffset(view, 0) };
     }
     return undefined;
   }
 
   /**
-   * The first ordinal whose unit points to `position` or behind. A binary search, because physical offsets grow with the ordinal.
-   * A filler counts like the next unit.
+   * Finds the first queue offset whose unit points to `position` or behind. A binary search works, because physical
+   * offsets grow with the queue offset. A filler counts like the next unit.
    */
   #firstAt(queue: ConsumeQueue, position: number): number {
     const bytes = new Uint8Array(CQ_UNIT_BYTES);

@@ -1,0 +1,53 @@
+// With double writes, makes sure at the start that the second copy of a queue holds no other units than the leading one
+// (combined-queues.ts).
+
+import type { CombinedQueues, ConsumeQueue, QueueStore } from '../consume-queue/index.ts';
+import { lastPhysicalEnd } from '../cut/cut-queues.ts';
+import { recoverQueueStart } from './recover-queues.ts';
+
+/**
+ * Runs before the scan. It removes what only the following side has, and empties copies that differ from the leading
+ * queue.
+ */
+export function trimSecondSide(queues: CombinedQueues, logMinimum: number): void {
+  const [leading, following] = [queues.sides[queues.leader], queues.sides[queues.follower]];
+  for (const copy of [...following.all()]) {
+    const queue = queues.find(copy.topic, copy.queueId);
+    if (queue === copy) continue;
+    if (queue === undefined) following.removeQueue(copy);
+    else if (queue.isFresh || queue.maxOffset < copy.firstKept || differ(leading, queue, following, copy, logMinimum))
+      following.clear(copy);
+    else if (copy.maxOffset > queue.maxOffset) following.dropTail(copy, queue.maxOffset, queue.maxPhysicalEnd);
+  }
+}
+
+/**
+ * Runs after the scan. It hands the copies that lack units to the back-fill. That only appends, so those that lack old
+ * units are emptied.
+ */
+export function findShortCopies(queues: CombinedQueues, logMinimum: number): void {
+  const following = queues.sides[queues.follower];
+  for (const queue of queues.sides[queues.leader].all()) {
+    const copy = queue.twin!;
+    recoverQueueStart(following, copy, logMinimum, false);
+    if (copy.minOffset !== Math.min(queue.minOffset, copy.maxOffset)) following.clear(copy);
+    if (copy.maxOffset < queue.maxOffset) queues.fill.add(queue);
+  }
+}
+
+/**
+ * Whether two sides of a queue name different records at the last queue offset that both have. Expired records don't
+ * count.
+ */
+export function differ(
+  store: QueueStore,
+  queue: ConsumeQueue,
+  otherStore: QueueStore,
+  other: ConsumeQueue,
+  logMinimum: number,
+): boolean {
+  const end = Math.min(queue.maxOffset, other.maxOffset);
+  const endIn = (side: QueueStore, each: ConsumeQueue): number =>
+    Math.max(logMinimum, end === each.maxOffset ? each.maxPhysicalEnd : lastPhysicalEnd(side, each, end));
+  return endIn(store, queue) !== endIn(otherStore, other);
+}
