@@ -1,130 +1,57 @@
-// Holds pops of lite topics that found no message, by client. An event for the client wakes the pop with the earliest deadline.
-// Otherwise each pop is answered by its own timer. RocketMQ: PopLiteLongPollingService.
+// Holds pops of lite topics that found no message, in a line for each client. An event for the client wakes the pop with
+// the earliest deadline. RocketMQ calls this PopLiteLongPollingService.
 
-import type { Clock, Timer } from '../../common/index.ts';
+import type { Clock } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
-import { EARLY_MS, endWait, Polling, type WaitingRequest } from '../longpolling/waiting-request.ts';
+import type { Polling, PollingLimits, PollingRequest } from '../longpolling/waiting-request.ts';
+import { Line, WaitingRoom } from '../longpolling/waiting-room.ts';
 
-export interface HeldPop extends WaitingRequest {
+export interface HeldPop extends PollingRequest {
   readonly clientId: string;
   readonly channel: Channel;
-  /** Wall-clock ms at which the pop is answered even if nothing has arrived. It comes from the client. */
-  readonly deadline: number;
 }
 
-export interface HoldLimits {
-  /** Most waiting pops of all clients. */
-  readonly maxPopPollingSize: number;
-  /** Most waiting pops of one client. */
-  readonly popPollingSize: number;
-}
-
-/** Upper limit for a timer. */
-const MAX_MS = 3600 * 1000;
-
-interface Waiting {
-  readonly pop: HeldPop;
-  timer: Timer;
-}
+const SWEEP_MS = 1000;
 
 export class LiteHold {
-  readonly #clock: Clock;
-  readonly #limits: HoldLimits;
-  /** Waiting pops of each client, ordered by deadline. */
-  readonly #clients = new Map<string, Waiting[]>();
-  /** Waiting pops of each connection, so that they end with it. */
-  readonly #channels = new WeakMap<Channel, Set<Waiting>>();
-  #count = 0;
-  #stopped = false;
+  readonly #limits: PollingLimits;
+  readonly #room: WaitingRoom<HeldPop, string>;
+  readonly #clients = new Map<string, Line<HeldPop, string>>();
+  readonly #watched = new WeakSet<Channel>();
 
-  constructor(clock: Clock, limits: HoldLimits) {
-    this.#clock = clock;
+  constructor(clock: Clock, limits: PollingLimits) {
     this.#limits = limits;
+    this.#room = new WaitingRoom<HeldPop, string>(clock, {
+      sweepMs: SWEEP_MS,
+      lineOf: (pop) => this.#lineOf(pop),
+      closed: (line) => this.#clients.delete(line.key),
+      abandoned: (line) => this.wake(line.key),
+    });
   }
 
   get size(): number {
-    return this.#count;
+    return this.#room.size;
   }
 
-  hold(pop: HeldPop): Polling {
-    if (this.#stopped) {
-      pop.forget();
-      return Polling.HELD;
-    }
-    if (this.#count >= this.#limits.maxPopPollingSize) return Polling.FULL;
-    const rest = pop.deadline - EARLY_MS - this.#clock.now();
-    if (rest < 0) return Polling.TIMEOUT;
-    const queue = this.#clients.get(pop.clientId) ?? [];
-    if (queue.length > this.#limits.popPollingSize) return Polling.FULL;
-    const waiting: Waiting = {
-      pop,
-      timer: this.#clock.after(Math.min(rest + 1, MAX_MS), () => this.#over(waiting)),
-    };
-    let at = queue.length;
-    while (at > 0 && queue[at - 1]!.pop.deadline > pop.deadline) at--;
-    queue.splice(at, 0, waiting);
-    this.#clients.set(pop.clientId, queue);
-    this.#count++;
-    this.#ofChannel(pop.channel).add(waiting);
-    return Polling.HELD;
+  hold(pop: HeldPop, pollTime: number): Polling {
+    return this.#room.poll(pop, pollTime, this.#limits);
   }
 
   /** Wakes one waiting pop of a client, if there is any. */
   wake(clientId: string): void {
-    const queue = this.#clients.get(clientId);
-    while (queue !== undefined && queue.length > 0) {
-      const waiting = queue[0]!;
-      this.#release(waiting);
-      if (waiting.pop.isWanted) {
-        this.#clock.soon(() => waiting.pop.resume());
-        return;
-      }
-      waiting.pop.forget();
-    }
+    const line = this.#clients.get(clientId);
+    if (line !== undefined && line.waits.length > 0) this.#room.wake(line, 0);
   }
 
-  /** Drops all waiting pops, and any later ones, without an answer. */
   stop(): void {
-    this.#stopped = true;
-    for (const queue of [...this.#clients.values()]) {
-      for (const waiting of [...queue]) {
-        this.#release(waiting);
-        waiting.pop.forget();
-      }
-    }
+    this.#room.stop();
   }
 
-  /** RocketMQ: a pop whose connection has closed keeps its place until its deadline. */
-  #ofChannel(channel: Channel): Set<Waiting> {
-    let waits = this.#channels.get(channel);
-    if (waits === undefined) {
-      const own = new Set<Waiting>();
-      waits = own;
-      this.#channels.set(channel, own);
-      channel.onClose(() => {
-        for (const waiting of [...own]) {
-          this.#release(waiting);
-          waiting.pop.forget();
-        }
-      });
-    }
-    return waits;
-  }
-
-  #over(waiting: Waiting): void {
-    this.#release(waiting);
-    endWait(waiting.pop);
-  }
-
-  #release(waiting: Waiting): void {
-    waiting.timer.cancel();
-    const { channel, clientId } = waiting.pop;
-    this.#channels.get(channel)?.delete(waiting);
-    const queue = this.#clients.get(clientId);
-    const at = queue?.indexOf(waiting) ?? -1;
-    if (queue === undefined || at < 0) return;
-    queue.splice(at, 1);
-    this.#count--;
-    if (queue.length === 0) this.#clients.delete(clientId);
+  #lineOf({ channel, clientId }: HeldPop): Line<HeldPop, string> {
+    // Unlike in RocketMQ, a pop whose connection has closed doesn't keep its place until its deadline.
+    if (!this.#watched.has(channel)) channel.onClose(() => this.#room.sweep());
+    this.#watched.add(channel);
+    if (!this.#clients.has(clientId)) this.#clients.set(clientId, new Line(clientId));
+    return this.#clients.get(clientId)!;
   }
 }

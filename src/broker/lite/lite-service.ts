@@ -9,12 +9,13 @@
 import type { Clock, Logger, Random, Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
+import type { PollingLimits } from '../longpolling/waiting-request.ts';
 import type { NameServers } from '../name-servers.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import { LiteEvents } from './lite-events.ts';
-import { type HoldLimits, LiteHold } from './lite-hold.ts';
+import { LiteHold } from './lite-hold.ts';
 import { LiteLags } from './lite-lag.ts';
 import { LiteLifecycle } from './lite-lifecycle.ts';
 import { isLiteQueue } from './lite-names.ts';
@@ -28,7 +29,7 @@ import { writeQueues } from './write-queues.ts';
 const ORDER_CLEAN_MS = 5 * 60_000;
 
 export interface LiteServiceOptions {
-  readonly config: LiteSettings & HoldLimits & Pick<BrokerConfig, 'brokerName' | 'disappearTimeAfterStart'>;
+  readonly config: LiteSettings & PollingLimits & Pick<BrokerConfig, 'brokerName' | 'disappearTimeAfterStart'>;
   readonly clock: Clock;
   /** Measures how long clients wait. */
   readonly peerClock: Clock;

@@ -101,8 +101,7 @@ export class PopLiteProcessor {
       pop.answer(ResponseCode.SUCCESS, 'FOUND', { ...fields, orderCountInfo }, body);
       return;
     }
-    let polling: Polling = Polling.TIMEOUT;
-    if (wants.pollTime > 0) polling = lite.hold.hold(pop);
+    const polling = lite.hold.hold(pop, wants.pollTime);
     if (polling === Polling.HELD) pop.channel.meter?.waits(pop.opaque);
     if (polling !== Polling.HELD) {
       const code = polling === Polling.FULL ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT;

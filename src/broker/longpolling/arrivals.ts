@@ -1,25 +1,33 @@
-// Distributes the arrival of messages to everything that waits for them: pulls, pops and notifications. The store accepts one
-// listener and reports only queues that are switched on; a queue stays on while anything waits for it. RocketMQ:
-// NotifyMessageArrivingListener.
+// Reports the arrival of messages to everything that waits for them: pulls, pops and notifications. The store accepts
+// one listener and reports only queues that are switched on. A queue stays on while anything waits for it.
+// RocketMQ calls this NotifyMessageArrivingListener.
 
-import type { QueueOffset } from '../../common/index.ts';
-import type { MessageStore } from '../../store/index.ts';
+import type { MessageStore, TagFilter } from '../../store/index.ts';
+
+const NO_BYTES = new Uint8Array(0);
+
+/** A record that has arrived in a watched queue. One object serves for all records, so nobody may keep it. */
+export class Arrival {
+  topic = '';
+  queueId = 0;
+  /** The queue offset after the record. */
+  maxOffset = 0;
+  tagsCode = 0;
+  /** The record lies in `bytes` from `start` to `end`. */
+  bytes: Uint8Array = NO_BYTES;
+  start = 0;
+  end = 0;
+
+  matches({ all, codes, record }: TagFilter): boolean {
+    if (!all && !codes.has(this.tagsCode | 0)) return false;
+    return record === undefined || record.matches(this.bytes, this.start, this.end);
+  }
+}
 
 /** A service that waits for messages. */
 export interface ArrivalWaiter {
-  /**
-   * A record has arrived in a watched queue; see the store's `ArrivalListener`. Runs for every record, so it must be cheap and
-   * must not throw.
-   */
-  arrived(
-    topic: string,
-    queueId: number,
-    maxOffset: QueueOffset,
-    tagsCode: number,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-  ): void;
+  /** This runs for every record, so it must be cheap and must not throw. */
+  arrived(arrival: Arrival): void;
   waitsFor(topic: string, queueId: number): boolean;
 }
 
@@ -38,10 +46,18 @@ export class Arrivals {
     waiters.push(waiter);
     if (this.#isListening) return;
     this.#isListening = true;
+    const arrival = new Arrival();
     this.#store.onArrival((topic, queueId, maxOffset, tagsCode, bytes, start, end) => {
-      for (let i = 0; i < waiters.length; i++) {
-        waiters[i]!.arrived(topic, queueId, maxOffset, tagsCode, bytes, start, end);
-      }
+      arrival.topic = topic;
+      arrival.queueId = queueId;
+      arrival.maxOffset = maxOffset;
+      arrival.tagsCode = tagsCode;
+      arrival.bytes = bytes;
+      arrival.start = start;
+      arrival.end = end;
+      for (let i = 0; i < waiters.length; i++) waiters[i]!.arrived(arrival);
+      // The bytes may be a large part of the log, which must not stay in memory because of this object.
+      arrival.bytes = NO_BYTES;
     });
   }
 

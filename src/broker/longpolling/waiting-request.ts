@@ -1,16 +1,7 @@
-// What all requests that wait for a message have in common. (Long polling: the broker answers when a message arrives or when time
-// is up.)
-//
-// Each kind waits in its own class, because an arrival wakes different requests:
-//   PullRequestHold  pulls: all that wait for the queue, since a pull takes nothing away from the others
-//   PopLongPolling   pops: one of the group, since others no longer see a popped message; also notifications
-//   LiteHold         pops of lite topics: one of the client that has the event
-
-/** RocketMQ: a pop is answered this many ms before its deadline, so that the client doesn't give up first. */
-export const EARLY_MS = 50;
+// What a request must offer so that it can wait in a WaitingRoom.
 
 export interface WaitingRequest {
-  /** False once the client's connection is closed. */
+  /** This is false once the client's connection is closed. */
   readonly isWanted: boolean;
   /** Runs the request again. For each wait, either this or `forget` is called, once. */
   resume(): void;
@@ -18,19 +9,24 @@ export interface WaitingRequest {
   forget(): void;
 }
 
-/** RocketMQ: PollingResult. */
+/** A pop or a notification. Its client says until when it waits. */
+export interface PollingRequest extends WaitingRequest {
+  /** The wall-clock time in ms by which the client expects an answer. */
+  readonly deadline: number;
+}
+
+export interface PollingLimits {
+  /** The limit for the requests in one room. */
+  readonly maxPopPollingSize: number;
+  /** The limit for the requests that stand before a new one in its line. */
+  readonly popPollingSize: number;
+}
+
+/** Whether a request was held, or else why not. RocketMQ calls this PollingResult. */
 export const Polling = { HELD: 0, FULL: 1, TIMEOUT: 2, NOT_POLLING: 3 } as const;
 export type Polling = (typeof Polling)[keyof typeof Polling];
 
-/** Ends a wait: runs the request again if its client is still connected. */
-export function endWait(request: WaitingRequest): void {
-  if (request.isWanted) request.resume();
-  else request.forget();
-}
-
-/**
- * When a client sent a request. A time in the future counts as now, so a fast client clock doesn't extend the wait.
- */
+/** When a client sent a request. A time in the future counts as now, so a fast client clock doesn't extend the wait. */
 export function sentAt(bornTime: number, now: number): number {
   return bornTime === 0 ? now : Math.min(bornTime, now);
 }

@@ -1,36 +1,35 @@
-// Holds pops and notifications that found no message, by topic, group and queue (-1: any queue of the topic). They run again when
-// a message arrives in the topic or in a retry topic of the group, when `notify` is called, or when their time is up.
+// Holds pops and notifications that found no message, in a line for each topic, group and queue. They run again when a
+// message arrives in the topic or in a retry topic of the group, when `notify` is called, or when their time is up.
 //
-//   message arrives ─► wakes one waiting pop whose filter matches ─► the pop runs at the end of the turn
-//                                                                     └─ if it leaves messages behind, it wakes the next one
+//   a message arrives ─► it wakes one pop whose filter matches ─► the pop runs at the end of the turn
+//                                                                 └─ if it leaves messages, it wakes the next one
 //
-// So pops need only one wake-up per turn and queue. A notification takes no messages, so each message wakes another one.
-// RocketMQ: PopLongPollingService wakes a pop for every message, and most find nothing. It also checks the filter of only one
-// waiting pop.
+// So pops need only one wake-up per turn and line. A notification takes no messages, so each message wakes another one.
+// This differs from RocketMQ's PopLongPollingService, which wakes a pop for every message although most of them find
+// nothing, and which checks the filter of only one waiting pop.
 
-import type { Clock, QueueOffset, Timer } from '../../common/index.ts';
+
+import type { Clock } from '../../common/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
+
+
 import type { TagFilter } from '../../store/index.ts';
-import type { Arrivals, ArrivalWaiter } from '../longpolling/arrivals.ts';
-import { EARLY_MS, endWait, Polling, type WaitingRequest } from '../longpolling/waiting-request.ts';
+import type { Arrival, Arrivals, ArrivalWaiter } from '../longpolling/arrivals.ts';
+import type { Polling, PollingLimits, PollingRequest } from '../longpolling/waiting-request.ts';
+import { Line, WaitingRoom } from '../longpolling/waiting-room.ts';
 
 /** A pop that found no message and may wait. */
-export interface WaitingPop extends WaitingRequest {
+export interface WaitingPop extends PollingRequest {
   /** The topic that the client asked for. Messages in the group's retry topics wake the pop too. */
   readonly topic: string;
   readonly group: string;
-  /** -1: any queue. */
+  /** The id -1 stands for any queue of the topic. */
   readonly queueId: number;
   readonly filter: TagFilter;
-  /** Wall-clock ms at which the pop is answered even if nothing has arrived. It comes from the client. */
-  readonly deadline: number;
 }
 
-/** Settings of BrokerConfig that are used here. */
-export interface PopPollingSettings {
-  readonly popPollingSize: number;
+export interface PopPollingSettings extends PollingLimits {
   readonly popPollingMapSize: number;
-  readonly maxPopPollingSize: number;
   readonly popLongPollingForceNotifyInterval: number;
 }
 
@@ -44,28 +43,20 @@ export interface PopLongPollingOptions {
   readonly notifications?: boolean;
 }
 
-/** Limits for the time between two checks for expired pops and closed connections. */
-const MIN_SWEEP_MS = 20;
-const MAX_SWEEP_MS = 1000;
+const SWEEP_MS = 1000;
 const ANY_QUEUE = -1;
 
-interface Held {
-  readonly pop: WaitingPop;
-  /** Monotonic time at which the pop is answered even if nothing has arrived. */
-  readonly answerAt: number;
+interface GroupQueue {
+  readonly group: WaitingGroup;
+  readonly queueId: number;
 }
 
-/** Pops that wait for one queue, ordered by deadline. */
-interface WaitingQueue {
-  readonly pops: Held[];
-  /** Whether one of them was already woken in this turn. */
-  woken: boolean;
-}
+type PopLine = Line<WaitingPop, GroupQueue>;
 
 interface WaitingGroup {
   readonly topic: string;
   readonly group: string;
-  readonly queues: Map<number, WaitingQueue>;
+  readonly queues: Map<number, PopLine>;
   /** Ids of the topic's queues that are watched. */
   readonly watched: Set<number>;
   /** Both generations of retry topics are read, whichever is written. */
@@ -85,76 +76,43 @@ interface WaitingTopic {
 }
 
 export class PopLongPolling implements ArrivalWaiter {
-  readonly #clock: Clock;
   readonly #config: PopPollingSettings;
   readonly #arrivals: Arrivals;
   readonly #queuesOf: PopLongPollingOptions['queuesOf'];
   readonly #notifications: boolean;
   readonly #topics = new Map<string, WaitingTopic>();
-  /** Removed from their queues, to run at the end of the turn. */
-  #woken: Array<{ pop: WaitingPop; queue: WaitingQueue }> = [];
-  #count = 0;
-  #keys = 0;
-  #timer: Timer | undefined;
-  /** Monotonic times of the next timer, and of the next full check. */
-  #timerAt = 0;
-  #cleanAt = 0;
-  #stopped = false;
+  readonly #room: WaitingRoom<WaitingPop, GroupQueue>;
 
   constructor(options: PopLongPollingOptions) {
-    this.#clock = options.clock;
     this.#config = options.config;
     this.#arrivals = options.arrivals;
     this.#queuesOf = options.queuesOf;
     this.#notifications = options.notifications ?? false;
+    this.#room = new WaitingRoom<WaitingPop, GroupQueue>(options.clock, {
+      sweepMs: SWEEP_MS,
+      lineOf: (pop) => this.#lineOf(pop),
+      closed: (line) => this.#closed(line.key),
+      // The first message of a new retry topic was not reported, since nothing watched the topic yet.
+      swept: ({ key }) => this.#watchRetries(key.group) && this.#wakeForRetry(key.group),
+      abandoned: (line) => this.#wakeNext(line),
+    });
   }
 
-  /** Drops all waiting pops, and any later ones, without an answer; see `PullRequestHold.stop` for the reason. */
   stop(): void {
-    this.#stopped = true;
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    for (const { pop } of this.#woken.splice(0)) pop.forget();
-    for (const { groups } of this.#topics.values()) {
-      for (const { queues } of groups.values()) {
-        for (const { pops } of queues.values()) for (const { pop } of pops.splice(0)) pop.forget();
-      }
-    }
-    this.#topics.clear();
-    this.#arrivals.remove(this);
-    this.#count = 0;
-    this.#keys = 0;
+    this.#room.stop();
   }
 
-  /** Number of waiting pops. */
   get size(): number {
-    return this.#count;
+    return this.#room.size;
   }
 
-  /** Number of pops that wait for one queue. */
+  /** The number of pops that wait for one queue. */
   sizeOf(topic: string, group: string, queueId: number): number {
-    return this.#topics.get(topic)?.groups.get(group)?.queues.get(queueId)?.pops.length ?? 0;
+    return this.#topics.get(topic)?.groups.get(group)?.queues.get(queueId)?.waits.length ?? 0;
   }
 
-  /** Checks the reasons for not holding a pop in RocketMQ's order. */
   polling(pop: WaitingPop, pollTime: number): Polling {
-    if (pollTime <= 0) return Polling.NOT_POLLING;
-    if (this.#stopped) {
-      pop.forget();
-      return Polling.HELD;
-    }
-    if (this.#count >= this.#config.maxPopPollingSize) return Polling.FULL;
-    // The deadline is wall time: it comes from the client. RocketMQ: holds it for longer if the client's clock is ahead.
-    const waitMs = Math.min(pop.deadline - this.#clock.now(), pollTime) - EARLY_MS;
-    if (waitMs < 0) return Polling.TIMEOUT;
-    const now = this.#clock.monotonic();
-    const answerAt = now + waitMs;
-    const queue = this.#queueOf(pop);
-    if (queue === undefined || queue.pops.length > this.#config.popPollingSize) return Polling.FULL;
-    insert(queue.pops, { pop, answerAt });
-    this.#count++;
-    this.#arm(answerAt, now);
-    return Polling.HELD;
+    return this.#room.poll(pop, pollTime, this.#config);
   }
 
   /**
@@ -182,145 +140,60 @@ export class PopLongPolling implements ArrivalWaiter {
     return this.#topics.has(topic);
   }
 
-  arrived(
-    topic: string,
-    queueId: number,
-    maxOffset: QueueOffset,
-    tagsCode: number,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-  ): void {
-    const waiting = this.#topics.get(topic);
+  arrived(arrival: Arrival): void {
+    const waiting = this.#topics.get(arrival.topic);
     if (waiting === undefined) return;
-    const interval = this.#config.popLongPollingForceNotifyInterval;
-    const force = interval > 0 && (maxOffset - 1) % interval === 0;
     for (const { queues } of waiting.groups.values()) {
-      this.#wakeFor(queues.get(ANY_QUEUE), force, tagsCode, bytes, start, end);
-      this.#wakeFor(queues.get(queueId), force, tagsCode, bytes, start, end);
+      this.#wakeFor(queues.get(ANY_QUEUE), arrival);
+      this.#wakeFor(queues.get(arrival.queueId), arrival);
     }
     for (const group of waiting.retriesOf) this.#wakeForRetry(group);
   }
 
-  #wakeFor(
-    queue: WaitingQueue | undefined,
-    force: boolean,
-    tagsCode: number,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-  ): void {
-    if (queue === undefined || queue.pops.length === 0 || (queue.woken && !this.#notifications)) return;
-    const { pops } = queue;
-    if (force) {
-      this.#wakeNext(queue);
-      return;
-    }
+  #wakeFor(line: PopLine | undefined, arrival: Arrival): void {
+    if (line === undefined || (line.isWoken && !this.#notifications)) return;
+    const { waits } = line;
+    // Now and then a message wakes a pop whatever its filter, so that the group's offset passes what nobody wants.
+    const interval = this.#config.popLongPollingForceNotifyInterval;
+    const isForced = interval > 0 && (arrival.maxOffset - 1) % interval === 0;
     const step = this.#notifications ? -1 : 1;
-    for (let i = step > 0 ? 0 : pops.length - 1; i >= 0 && i < pops.length; i += step) {
-      const { all, codes, record } = pops[i]!.pop.filter;
-      if (!all && !codes.has(tagsCode | 0)) continue;
-      if (record !== undefined && !record.matches(bytes, start, end)) continue;
-      this.#wake(queue, i);
-      return;
+    for (let i = step > 0 ? 0 : waits.length - 1; i >= 0 && i < waits.length; i += step) {
+      if (isForced || arrival.matches(waits[i]!.request.filter)) return this.#room.wake(line, i);
     }
   }
 
-  /**
-   * RocketMQ: a retry message in queue 0 doesn't wake pops that wait for another single queue, although all read retry topics.
-   */
+  /** Unlike in RocketMQ, a retry message also wakes a pop that waits for another queue: all pops read retry topics. */
   #wakeForRetry(group: WaitingGroup): void {
     if (this.#wakeNext(group.queues.get(ANY_QUEUE))) return;
-    for (const queue of group.queues.values()) if (this.#wakeNext(queue)) return;
+    for (const line of group.queues.values()) if (this.#wakeNext(line)) return;
   }
 
-  /** Wakes the next pop of a queue. Returns true if there was one, or if one was already woken this turn. */
-  #wakeNext(queue: WaitingQueue | undefined): boolean {
-    if (queue === undefined) return false;
-    if (queue.woken && !this.#notifications) return true;
-    if (queue.pops.length === 0) return false;
-    this.#wake(queue, this.#notifications ? queue.pops.length - 1 : 0);
+  /** Wakes the next pop of a line. Returns true if there was one, or if one was already woken this turn. */
+  #wakeNext(line: PopLine | undefined): boolean {
+    if (line === undefined) return false;
+    if (line.isWoken && !this.#notifications) return true;
+    if (line.waits.length === 0) return false;
+    this.#room.wake(line, this.#notifications ? line.waits.length - 1 : 0);
     return true;
   }
 
-  #wake(queue: WaitingQueue, index: number): void {
-    const { pop } = queue.pops[index]!;
-    queue.pops.splice(index, 1);
-    queue.woken = true;
-    if (this.#woken.push({ pop, queue }) === 1) this.#clock.soon(() => this.#resumeWoken());
-  }
-
-  #resumeWoken(): void {
-    const woken = this.#woken;
-    this.#woken = [];
-    for (const { queue } of woken) queue.woken = false;
-    for (const { pop, queue } of woken) {
-      this.#count--;
-      if (pop.isWanted && !this.#stopped) {
-        pop.resume();
-        continue;
-      }
-      // Its client is gone, so the message is for the next one.
-      pop.forget();
-      this.#wakeNext(queue);
-    }
-  }
-
-  /**
-   * Answers pops whose time is up. Once a second it also drops pops of closed connections, finds new retry topics, and removes
-   * unused queues.
-   */
-  #sweep(): void {
-    this.#timer = undefined;
-    const now = this.#clock.monotonic();
-    const cleans = now >= this.#cleanAt;
-    if (cleans) this.#cleanAt = now + MAX_SWEEP_MS;
-    const released: WaitingPop[] = [];
-    let next = this.#cleanAt;
-    for (const { groups } of this.#topics.values()) {
-      for (const group of groups.values()) {
-        for (const [queueId, queue] of group.queues) {
-          if (cleans) takeIf(queue.pops, ({ pop, answerAt }) => !pop.isWanted || now > answerAt, released);
-          else while (queue.pops.length > 0 && now > queue.pops[0]!.answerAt) released.push(queue.pops.shift()!.pop);
-          const first = queue.pops[0];
-          if (first !== undefined) next = Math.min(next, first.answerAt + 1);
-          else if (cleans && !queue.woken) {
-            group.queues.delete(queueId);
-            this.#keys--;
-          }
-        }
-        if (group.queues.size === 0) this.#drop(group);
-        // The first message of a new retry topic was not reported, since nothing watched the topic yet.
-        else if (cleans && this.#watchRetries(group)) this.#wakeForRetry(group);
-      }
-    }
-    this.#count -= released.length;
-    if (this.#topics.size > 0) this.#arm(next, now);
-    for (const pop of released) endWait(pop);
-  }
-
-  /** Makes sure that the next check happens at `at` or earlier. */
-  #arm(at: number, now: number): void {
-    const wanted = Math.min(Math.max(at, now + MIN_SWEEP_MS), now + MAX_SWEEP_MS);
-    if (this.#timer !== undefined && this.#timerAt <= wanted) return;
-    this.#timer?.cancel();
-    this.#timerAt = wanted;
-    this.#timer = this.#clock.after(wanted - now, () => this.#sweep());
-  }
-
-  /** The queue that a pop waits for, created if needed; undefined if the limit is reached. */
-  #queueOf(pop: WaitingPop): WaitingQueue | undefined {
+  #lineOf(pop: WaitingPop): PopLine | undefined {
+    const { queueId } = pop;
     let group = this.#topics.get(pop.topic)?.groups.get(pop.group);
-    let queue = group?.queues.get(pop.queueId);
-    if (queue === undefined) {
-      if (this.#keys >= this.#config.popPollingMapSize) return undefined;
+    let line = group?.queues.get(queueId);
+    if (line === undefined) {
+      if (this.#room.lineCount >= this.#config.popPollingMapSize) return undefined;
       group ??= this.#newGroup(pop.topic, pop.group);
-      queue = { pops: [], woken: false };
-      group.queues.set(pop.queueId, queue);
-      this.#keys++;
+      line = new Line({ group, queueId });
+      group.queues.set(queueId, line);
     }
-    this.#watch(group!, pop.queueId);
-    return queue;
+    this.#watch(line.key.group, queueId);
+    return line;
+  }
+
+  #closed({ group, queueId }: GroupQueue): void {
+    group.queues.delete(queueId);
+    if (group.queues.size === 0) this.#drop(group);
   }
 
   #newGroup(topic: string, group: string): WaitingGroup {
@@ -390,21 +263,4 @@ export class PopLongPolling implements ArrivalWaiter {
 
 function isUnused({ groups, retriesOf }: WaitingTopic): boolean {
   return groups.size === 0 && retriesOf.size === 0;
-}
-
-/** Inserts a pop by deadline. Searches from the end, where most pops belong. */
-function insert(pops: Held[], held: Held): void {
-  let at = pops.length;
-  while (at > 0 && pops[at - 1]!.answerAt > held.answerAt) at--;
-  pops.splice(at, 0, held);
-}
-
-/** Moves the pops selected by `due` to `taken`; the others keep their order. */
-function takeIf(pops: Held[], due: (held: Held) => boolean, taken: WaitingPop[]): void {
-  let kept = 0;
-  for (const held of pops) {
-    if (due(held)) taken.push(held.pop);
-    else pops[kept++] = held;
-  }
-  pops.length = kept;
 }
