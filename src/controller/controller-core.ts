@@ -19,6 +19,7 @@ import type {
 } from './protocol.ts';
 import { beyondForgotten, forgottenSet, isAhead, relearned, withForgotten } from './relearn.ts';
 import {
+  assertSuccessor,
   type Change,
   emptySet,
   FIRST_BROKER_ID,
@@ -95,7 +96,7 @@ export class ControllerCore {
       return refuse(`the controller has the limit of ${MAX_REPLICA_SETS} broker names`);
     }
     const address = registerCheckCode.split(';', 1)[0]!;
-    return { ...granted, change: changeTo(withReplica(set, { id, address, registerCheckCode })) };
+    return { ...granted, change: this.#changeTo(withReplica(set, { id, address, registerCheckCode })) };
   }
 
   registerBroker({ clusterName, brokerName, brokerId, brokerAddress }: RegisterBrokerRequest): Decision {
@@ -115,7 +116,7 @@ export class ControllerCore {
       code: SUCCESS,
       header: { clusterName, brokerName, ...(this.#hasMaster(set) ? masterHeaderOf(set) : {}) },
       body: syncStateSetOf(set),
-      change: set === before ? undefined : changeTo(set),
+      change: set === before ? undefined : this.#changeTo(set),
     };
   }
 
@@ -142,7 +143,7 @@ export class ControllerCore {
       return refusal(code, `${brokerName}: ${why}`);
     }
     const next = elected(set, winner);
-    return { ...electionAnswer(next), change: changeTo(next) };
+    return { ...electionAnswer(next), change: this.#changeTo(next) };
   }
 
   whyNoMaster(set: ReplicaSet): string {
@@ -166,21 +167,16 @@ export class ControllerCore {
     const heard = this.#heardOf(brokerName);
     const news = heard.filter(({ heartbeat }) => isAhead(set, heartbeat) || this.#isMissing(set, heartbeat));
     if (news.length > 0) {
-      const isTime = heard.some(({ forMs }) => forMs >= RELEARN_MS);
-      return isTime
-        ? changeTo(
-            relearned(
-              set,
-              heard.map(({ heartbeat }) => heartbeat),
-            ),
-          )
-        : undefined;
+      if (!heard.some(({ forMs }) => forMs >= RELEARN_MS)) return undefined;
+      // This change takes the brokers' word, so the rules for the controller's own decisions are not asserted.
+      const heartbeats = heard.map(({ heartbeat }) => heartbeat);
+      return { brokerName, set: relearned(set, heartbeats) };
     }
     if (set === undefined || (set.masterEpoch === 0 && !set.isRelearned)) return undefined;
     const winner = this.#hasMaster(set)
       ? (new Candidates(set, this.liveness).relief ?? set.masterBrokerId)
       : this.#winner(set);
-    return winner === set.masterBrokerId ? undefined : changeTo(elected(set, winner));
+    return winner === set.masterBrokerId ? undefined : this.#changeTo(elected(set, winner));
   }
 
   alterSyncStateSet(request: AlterSyncStateSetRequest, wanted: SyncStateSet): Decision {
@@ -211,7 +207,7 @@ export class ControllerCore {
     const replicas = set.replicas.filter(({ id }) => !isReplaced(set, id) || !this.liveness.isDead(brokerName, id));
     const next = withSyncStateSet({ ...set, replicas }, ids);
     const header = { newSyncStateSetEpoch: next.syncStateSetEpoch };
-    return { code: SUCCESS, header, body: syncStateSetOf(next), change: changeTo(next) };
+    return { code: SUCCESS, header, body: syncStateSetOf(next), change: this.#changeTo(next) };
   }
 
   getSyncStateData(brokerNames: readonly string[]): Decision {
@@ -251,7 +247,13 @@ export class ControllerCore {
     const inSync = set.syncStateSet.filter((id) => !ids.includes(id));
     if (inSync.length < set.syncStateSet.length) next = withSyncStateSet(next, inSync);
     if (ids.some((id) => id === set.masterBrokerId)) next = elected(next, this.#winner(next));
-    return { code: SUCCESS, change: changeTo(next) };
+    return { code: SUCCESS, change: this.#changeTo(next) };
+  }
+
+  #changeTo(set: ReplicaSet): Change {
+    const { clusterName, brokerName } = set;
+    assertSuccessor(this.#sets.get(brokerName) ?? emptySet(clusterName, brokerName), set);
+    return { brokerName, set };
   }
 
   #hasMaster(set: ReplicaSet): boolean {
@@ -307,10 +309,6 @@ function electionAnswer(set: ReplicaSet): Decision {
   const brokerMemberGroup = { cluster: set.clusterName, brokerName: set.brokerName, brokerAddrs };
   const body: ElectMasterBody = { syncStateSet: set.syncStateSet, brokerMemberGroup };
   return { code: SUCCESS, header: masterHeaderOf(set), body };
-}
-
-function changeTo(set: ReplicaSet): Change {
-  return { brokerName: set.brokerName, set };
 }
 
 function notRegistered(who: string): Decision {

@@ -2,7 +2,17 @@
 
 import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { type Clock, errorText, type Logger, type Random, type Timer, toJsonBytes } from '../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  guarded,
+  guardedClock,
+  type Logger,
+  type Random,
+  type Timer,
+  toJsonBytes,
+  withFailStop,
+} from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { NamesrvSettings } from '../namesrv/index.ts';
 import type { Envelope, Saved } from '../raft/index.ts';
@@ -59,8 +69,11 @@ export class Controller {
   #stopped: Promise<void> | undefined;
 
   /** @throws GantryError CONFIG_VALUE, STORE_DAMAGED, PORT_TAKEN, ADDRESS or IO. */
-  static async start(options: ControllerOptions): Promise<Controller> {
-    const { fs, clock, logger } = options.deps;
+  static async start(given: ControllerOptions): Promise<Controller> {
+    const logger = withFailStop(given.deps.logger);
+    const clock = guardedClock(logger, given.deps.clock);
+    const options = { ...given, deps: { ...given.deps, clock, logger } };
+    const { fs } = given.deps;
     const plan = planGroup(options.settings);
     const folder = folderOf(options.storePath, plan);
     const { host, port } = splitAddress(plan.peers[plan.selfId]!);
@@ -118,7 +131,9 @@ export class Controller {
       logger,
       send,
     });
-    this.#queue = new DecisionQueue(this.#core, this.#member, (set, before) => this.#announceMaster(set, before));
+    this.#queue = new DecisionQueue(this.#core, this.#member, logger, (set, before) =>
+      this.#announceMaster(set, before),
+    );
     this.#timer = this.#startTicks(settings.number('jRaftElectionTimeoutMs') / ELECTION_TICKS);
     this.#serveBrokersAndPeers();
     this.#serveConfig();
@@ -176,7 +191,7 @@ export class Controller {
       if (isBack) this.#queue.decideOverdue();
     });
     server.register(CONTROLLER_RAFT_MESSAGE, (request) => this.#receiveFromPeer(request));
-    server.onDisconnect((channel) => this.#disconnected(channel));
+    server.onDisconnect(guarded(this.#options.deps.logger, (channel) => this.#disconnected(channel)));
   }
 
   #serveConfig(): void {

@@ -1,6 +1,6 @@
 // Makes the leader's decisions one after the other, each on a state that holds all earlier ones.
 
-import { errorText } from '../common/index.ts';
+import { errorText, type Logger, reportBroken } from '../common/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 import { type ControllerCore, type Decision, refusal } from './controller-core.ts';
 import type { GroupMember } from './group-member.ts';
@@ -16,14 +16,16 @@ export const NOT_LEADER: Decision = refusal('CONTROLLER_NOT_LEADER', 'this contr
 export class DecisionQueue {
   readonly #core: ControllerCore;
   readonly #member: GroupMember;
+  readonly #logger: Logger;
   readonly #masterChanged: MasterChanged;
   readonly #overdue = new Set<string>();
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
-  constructor(core: ControllerCore, member: GroupMember, masterChanged: MasterChanged) {
+  constructor(core: ControllerCore, member: GroupMember, logger: Logger, masterChanged: MasterChanged) {
     this.#core = core;
     this.#member = member;
+    this.#logger = logger;
     this.#masterChanged = masterChanged;
   }
 
@@ -33,7 +35,10 @@ export class DecisionQueue {
     this.#waiting++;
     const decided = this.#last
       .then(() => this.#run(decide))
-      .catch((error) => refusal('SYSTEM_ERROR', errorText(error)))
+      .catch((error) => {
+        reportBroken(this.#logger, error);
+        return refusal('SYSTEM_ERROR', errorText(error));
+      })
       .finally(() => this.#waiting--);
     this.#last = decided;
     return decided;

@@ -1,6 +1,6 @@
 // Runs a RaftNode with a file and a network, and turns its output into promises.
 
-import { errorText, type Logger, type Random } from '../common/index.ts';
+import { errorText, type Logger, type Random, reportBroken } from '../common/index.ts';
 import {
   type Entry,
   type Envelope,
@@ -53,6 +53,7 @@ export class GroupMember {
       { id, random, electionTicks: ELECTION_TICKS, entriesPerAppend: ENTRIES_PER_APPEND },
       saved,
     );
+    options.logger.failStop?.onFailure(() => this.#end());
     if (Object.keys(this.members).length === 1) this.#node.election.campaign(true);
     this.#drain();
   }
@@ -146,6 +147,7 @@ export class GroupMember {
       this.#node.written();
       this.#drain();
     } catch (error) {
+      if (reportBroken(logger, error)) return;
       // After a failed sync nobody knows what the file holds.
       logger.error(`the controller cannot save its log, and decides nothing until a restart: ${errorText(error)}`);
       this.#end();

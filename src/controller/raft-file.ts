@@ -10,9 +10,11 @@ import {
   writeWhole,
 } from '../io/index.ts';
 import { afterWrite, type Saved, type Write } from '../raft/index.ts';
+import { isGapless } from './raft-wire.ts';
 
 const FILE_NAME = 'raft.log';
 const CHECKSUM_DIGITS = 8;
+const ADVICE = 'restore the file, or replace this controller with a new member (docs/controller.md)';
 
 /** What the folder holds; undefined if it has no log. @throws GantryError STORE_DAMAGED */
 export function readRaftFile(fs: FileSystem, folder: string, logger: Logger): Saved | undefined {
@@ -27,12 +29,10 @@ export function readRaftFile(fs: FileSystem, folder: string, logger: Logger): Sa
     else if (write !== undefined && saved !== undefined) saved = afterWrite(saved, write);
     // One write is under way at a time, so a crash can tear only the last line.
     else if (at > 0 && at === lines.length - 1) logger.warn(`${path}: dropped the unfinished line ${at + 1}`);
-    else {
-      const advice = 'restore the file, or replace this controller with a new member (docs/controller.md)';
-      throw new GantryError('STORE_DAMAGED', `${path}: line ${at + 1} has a wrong checksum; ${advice}`);
-    }
+    else throw new GantryError('STORE_DAMAGED', `${path}: line ${at + 1} has a wrong checksum; ${ADVICE}`);
   }
-  return saved;
+  if (saved === undefined || isGapless({ prevIndex: saved.snapshot.index, entries: saved.entries })) return saved;
+  throw new GantryError('STORE_DAMAGED', `${path}: entries are missing or out of order; ${ADVICE}`);
 }
 
 export class RaftFile {

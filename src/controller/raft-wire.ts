@@ -8,7 +8,8 @@ export const CONTROLLER_RAFT_MESSAGE = 32_100;
 
 type Check = (value: unknown) => boolean;
 
-const count: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
+/** A count leaves room for adding to it, so that terms and epochs can still rise. */
+const count: Check = (value) => Number.isInteger(value) && (value as number) >= 0 && (value as number) < 2 ** 52;
 const text: Check = (value) => typeof value === 'string';
 const flag: Check = (value) => typeof value === 'boolean';
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
@@ -61,6 +62,7 @@ export function decodeRaftMessage(body: Uint8Array): Message {
   throw new GantryError('BODY', 'the body is not a Raft message');
 }
 
-function isGapless({ prevIndex, entries }: Append): boolean {
+/** Whether the entries follow `prevIndex` one by one. RaftLog relies on that. */
+export function isGapless({ prevIndex, entries }: Pick<Append, 'prevIndex' | 'entries'>): boolean {
   return entries.every(({ index }, at) => index === prevIndex + 1 + at);
 }

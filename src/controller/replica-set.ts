@@ -1,5 +1,6 @@
 // The controller's durable state: one immutable value for each broker name. A change replaces the whole value.
 
+import { assert } from '../common/index.ts';
 import type { MasterHeader, SyncStateSet } from './protocol.ts';
 
 export interface Replica {
@@ -66,6 +67,19 @@ export function withSyncStateSet(set: ReplicaSet, syncStateSet: readonly number[
 export function withMaster(set: ReplicaSet, masterBrokerId: number | undefined): ReplicaSet {
   const next = { ...set, masterBrokerId, masterEpoch: set.masterEpoch + 1 };
   return masterBrokerId === undefined ? next : withSyncStateSet(next, [masterBrokerId]);
+}
+
+/** Asserts the rules that every decision of the controller keeps. */
+export function assertSuccessor(before: ReplicaSet, next: ReplicaSet): void {
+  const step = next.masterBrokerId === before.masterBrokerId ? 0 : 1;
+  assert(next.masterEpoch >= before.masterEpoch + step, 'the master epoch never falls, and rises with a new master');
+  assert(next.syncStateSetEpoch >= before.syncStateSetEpoch, 'the epoch of a sync state set never falls');
+  // A set that came from a Java controller's log or from heartbeats may have broken the rule before this decision.
+  assert(isMasterInSync(next) || !isMasterInSync(before), 'the master is in the sync state set');
+}
+
+function isMasterInSync({ masterBrokerId, syncStateSet }: ReplicaSet): boolean {
+  return masterBrokerId === undefined || syncStateSet.includes(masterBrokerId);
 }
 
 export function masterHeaderOf(set: ReplicaSet): MasterHeader {

@@ -1,5 +1,6 @@
 // What the leader of a DLedger group does in one term: it commits what a majority has, and hands the lead over.
 
+import { assert, type Logger } from '../common/index.ts';
 import { majorityValue } from '../raft/index.ts';
 import type { Entries, Ledger } from '../store/index.ts';
 import { LedgerCode, LedgerRequest, type Reply, type Send, TICKS_PER_SECOND } from './protocol.ts';
@@ -16,6 +17,7 @@ export interface LeaderOptions {
   readonly selfId: string;
   readonly term: number;
   readonly ledger: Ledger;
+  readonly logger: Logger;
   readonly followers: readonly string[];
   readonly preferred: readonly string[];
   readonly send: Send;
@@ -125,6 +127,7 @@ export class Leader {
     const index = majorityValue(reached);
     // §5.4.2. RocketMQ: also commits entries of earlier terms by their copies, and a later leader can undo that.
     if (index < this.#firstIndex) return;
+    assert(index <= ledger.endIndex, 'the DLedger commit index never passes the end of the log', this.#options.logger);
     const wasEstablished = this.isEstablished;
     ledger.commit(index);
     this.#handOver();

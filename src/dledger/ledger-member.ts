@@ -1,6 +1,15 @@
 // One member of a DLedger group, without sockets. Raft's Election decides the role; Leader and Follower move the log.
 
-import { type Clock, errorText, type Logger, type Random, SeldomWarning, type Timer } from '../common/index.ts';
+import {
+  assert,
+  type Clock,
+  errorText,
+  type Logger,
+  type Random,
+  reportBroken,
+  SeldomWarning,
+  type Timer,
+} from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { Election, type Members, type VoteRequest } from '../raft/index.ts';
 import type { Ledger, MessageStore, Standing } from '../store/index.ts';
@@ -106,6 +115,11 @@ export class LedgerMember {
     return this.#election.term;
   }
 
+  /** After a broken invariant a member neither votes nor leads, so that the others go on without it. */
+  get #isStopped(): boolean {
+    return this.#timer === undefined || this.#options.logger.failStop?.failure !== undefined;
+  }
+
   get #others(): string[] {
     return Object.keys(this.#peers).filter((id) => id !== this.#id);
   }
@@ -146,7 +160,7 @@ export class LedgerMember {
   receive(code: number, packet: Packet, connection: number, respond: Reply): void {
     const reply: Reply = (answer) =>
       respond({ code: LedgerCode.SUCCESS, group: this.#group, term: this.term, leaderId: this.leaderId, ...answer });
-    if (this.#timer === undefined) return reply({ code: LedgerCode.ILLEGAL_MEMBER_STATE });
+    if (this.#isStopped) return reply({ code: LedgerCode.ILLEGAL_MEMBER_STATE });
     if (packet.group !== this.#group) return reply({ code: LedgerCode.UNKNOWN_GROUP });
     if (packet.remoteId !== this.#id) return reply({ code: LedgerCode.UNKNOWN_MEMBER });
     try {
@@ -154,7 +168,8 @@ export class LedgerMember {
       else if (code === LedgerRequest.LEADERSHIP_TRANSFER) this.#transfer(packet, reply);
       else this.#fromPeer(code, packet, connection, reply);
     } catch (error) {
-      this.#warn('request', `request ${code} was refused: ${errorText(error)}`);
+      if (!reportBroken(this.#options.logger, error))
+        this.#warn('request', `request ${code} was refused: ${errorText(error)}`);
       // This code makes a Java leader compare the logs and send again.
       reply({ code: packet.type === 'APPEND' ? LedgerCode.INCONSISTENT_STATE : LedgerCode.DISK_ERROR });
     }
@@ -177,6 +192,7 @@ export class LedgerMember {
     this.#ballots.save(election.ballot);
     if (!this.#probation.mayAcknowledge) return reply({ code: LedgerCode.TERM_NOT_READY });
     if (code !== LedgerRequest.PUSH) return reply(this.#isFit ? {} : { gantryUnfit: true });
+    assert(this.#leader === undefined, 'a DLedger leader never takes entries or cuts from another member');
     this.#follower.push(packet, connection, reply);
     const { commitIndex = -1 } = packet;
     if (this.#follower.isFollowing && commitIndex >= 0) this.#probation.followed(term, commitIndex);
@@ -264,11 +280,13 @@ export class LedgerMember {
   }
 
   #lead(): void {
+    assert(this.#follower.work === undefined, 'a DLedger member never leads while its log is being cut');
     this.#follower.lostEntries();
     this.#leader = new Leader({
       selfId: this.#id,
       term: this.term,
       ledger: this.#ledger,
+      logger: this.#options.logger,
       followers: this.#others,
       preferred: this.#options.store.config.preferredLeaderId?.split(';').map((id) => id.trim()) ?? [],
       send: (to, code, request, done) => this.#send(to, code, request, done),
@@ -290,11 +308,11 @@ export class LedgerMember {
 
   /** A member whose disk fails gives up any claim to lead. */
   #guarded(work: () => void): void {
-    if (this.#timer === undefined) return;
+    if (this.#isStopped) return;
     try {
       work();
     } catch (error) {
-      this.#warn('disk', errorText(error));
+      if (!reportBroken(this.#options.logger, error)) this.#warn('disk', errorText(error));
       this.#election.stepDown();
     }
   }

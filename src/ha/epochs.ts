@@ -2,7 +2,7 @@
 // (docs/formats/replication.md). RocketMQ: EpochFileCache.
 
 import { dirname } from 'node:path';
-import { crc32, type Logger } from '../common/index.ts';
+import { assert, crc32, type Logger } from '../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../io/index.ts';
 
 export interface Epoch {
@@ -33,12 +33,14 @@ export function commonEnd(ours: readonly EpochEntry[], theirs: readonly EpochEnt
 
 export class EpochFile {
   readonly #fs: FileSystem;
+  readonly #logger: Logger;
   readonly #path: string;
   #epochs: readonly Epoch[] = [];
 
   /** Reads the file, or else its `.bak`. Epochs that begin behind `logEnd` were lost with the end of the log. */
   constructor(fs: FileSystem, logger: Logger, path: string, logEnd: number) {
     this.#fs = fs;
+    this.#logger = logger;
     this.#path = path;
     for (const candidate of [path, `${path}.bak`]) {
       const bytes = readWhole(fs, candidate);
@@ -76,7 +78,8 @@ export class EpochFile {
 
   /** Adds an epoch, and drops those that ended before the log's first byte. */
   begin(epoch: Epoch, logMinimum: number): void {
-    const all = [...this.#epochs, epoch];
+    // A slave saves an epoch before its bytes, so it may know of epochs that its log has never reached.
+    const all = [...this.#epochs.filter(({ startOffset }) => startOffset <= epoch.startOffset), epoch];
     this.save(all.filter((_, i) => (all[i + 1]?.startOffset ?? logMinimum) >= logMinimum));
   }
 
@@ -86,12 +89,18 @@ export class EpochFile {
 
   /** Replaces all epochs, durably. @throws GantryError IO, DISK_FULL. */
   save(epochs: readonly Epoch[]): void {
+    const isInOrder = epochs.every((entry, i) => follows(entry, epochs[i - 1]));
+    assert(isInOrder, 'the epochs of a log rise, and their start offsets never fall', this.#logger);
     const lines = linesOf(epochs);
     if (lines === linesOf(this.#epochs)) return;
     makeDirectoryDurably(this.#fs, dirname(this.#path));
     saveDurably(this.#fs, this.#path, `${epochs.length}\n${crc32(Buffer.from(lines))}\n${lines}`);
     this.#epochs = epochs;
   }
+}
+
+export function follows(next: Epoch, last: Epoch | undefined): boolean {
+  return last === undefined || (next.epoch > last.epoch && next.startOffset >= last.startOffset);
 }
 
 function linesOf(epochs: readonly Epoch[]): string {
@@ -107,8 +116,7 @@ function parse(text: string): Epoch[] | string {
     const match = /^(\d{1,10})-(\d{1,16})$/.exec(line);
     if (match === null) return `line ${i + 3} is not EPOCH-OFFSET`;
     const entry = { epoch: Number(match[1]), startOffset: Number(match[2]) };
-    const last = epochs.at(-1) ?? { epoch: -1, startOffset: 0 };
-    if (entry.epoch <= last.epoch || entry.startOffset < last.startOffset) return `line ${i + 3} is out of order`;
+    if (!follows(entry, epochs.at(-1))) return `line ${i + 3} is out of order`;
     epochs.push(entry);
   }
   const covered = linesOf(epochs).replaceAll('\n', text.includes('\r') ? '\r\n' : '\n');

@@ -8,7 +8,7 @@
 
 import { type Clock, GantryError, type Logger, SeldomWarning } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
-import { commonEnd, type Epoch, type EpochFile, withEnds } from './epochs.ts';
+import { commonEnd, type Epoch, type EpochFile, follows, withEnds } from './epochs.ts';
 import { LogComparer } from './log-comparer.ts';
 import { MasterLink, type Piece } from './master-link.ts';
 import type { HANetwork } from './network.ts';
@@ -273,8 +273,7 @@ export class Follower {
   /** Saves the master's epochs up to `end`. That comes before their bytes, so no byte ever counts for a wrong epoch. */
   #saveEpochs(named: Epoch, end: number): void {
     const known = this.#masterEpochs;
-    const last = known.at(-1)!;
-    if (named.epoch > last.epoch && named.startOffset >= last.startOffset) known.push(named);
+    if (follows(named, known.at(-1))) known.push(named);
     const count = known.findLastIndex(({ startOffset }) => startOffset <= end) + 1;
     if (count === this.#savedEpochs) return;
     this.#options.election?.epochs.save(known.slice(0, count));

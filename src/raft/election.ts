@@ -1,7 +1,7 @@
 // Terms, votes and who leads (§5.2). It knows the log only by its last entry, so a DLedger group uses it too.
 // The owner makes `ballot` durable before any message leaves.
 
-import type { Random } from '../common/index.ts';
+import { assert, type Random } from '../common/index.ts';
 import type { Ballot, VoteReply, VoteRequest } from './types.ts';
 
 export type RaftRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
@@ -29,8 +29,7 @@ const descending = (a: number, b: number): number => b - a;
 export class Election {
   role: RaftRole = 'follower';
   leader: string | undefined;
-  /** A new object after each change. */
-  ballot: Ballot;
+  #ballot: Ballot;
   readonly #host: ElectionHost;
   /** Who voted for this candidate, or who has answered this leader lately. */
   readonly #supporters = new Set<string>();
@@ -39,8 +38,20 @@ export class Election {
 
   constructor(host: ElectionHost, ballot: Ballot) {
     this.#host = host;
-    this.ballot = ballot;
+    this.#ballot = ballot;
     this.#restartTimer();
+  }
+
+  /** The term and the vote in it. Each change makes a new object, so the owner can tell that it must be saved. */
+  get ballot(): Ballot {
+    return this.#ballot;
+  }
+
+  private set ballot(next: Ballot) {
+    const { term, votedFor = next.votedFor } = this.#ballot;
+    assert(next.term >= term, 'the Raft term never falls');
+    assert(next.term > term || next.votedFor === votedFor, 'a Raft member votes only once in a term');
+    this.#ballot = next;
   }
 
   get term(): number {

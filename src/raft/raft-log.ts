@@ -1,5 +1,6 @@
 // A member's log in memory: a snapshot, the entries after it, and how much of that is on disk.
 
+import { assert } from '../common/index.ts';
 import type { Entry, Members, Saved, Snapshot, Write } from './types.ts';
 
 /** What a member of a new group starts from. */
@@ -15,10 +16,10 @@ export function afterWrite(saved: Saved, { ballot, snapshot, entries }: Write): 
 
 export class RaftLog {
   snapshot: Snapshot;
-  commit: number;
   /** The last entry that is on disk. */
   durable: number;
   #entries: Entry[];
+  #commit: number;
   /** The last entry that is on disk or in the write under way. */
   #handedOut: number;
   #snapshotHandedOut: Snapshot;
@@ -26,8 +27,19 @@ export class RaftLog {
   constructor(saved: Saved) {
     this.snapshot = this.#snapshotHandedOut = saved.snapshot;
     this.#entries = [...saved.entries];
-    this.commit = saved.snapshot.index;
+    this.#commit = saved.snapshot.index;
     this.durable = this.#handedOut = this.last.index;
+  }
+
+  /** The index of the last entry that is known to be committed. */
+  get commit(): number {
+    return this.#commit;
+  }
+
+  set commit(index: number) {
+    assert(index >= this.#commit, 'the Raft commit index never falls');
+    assert(index <= this.last.index, 'the Raft commit index never passes the end of the log');
+    this.#commit = index;
   }
 
   get last(): Entry | Snapshot {
@@ -59,6 +71,7 @@ export class RaftLog {
   /** §5.3: an entry that is already here stays. One that conflicts goes, with all after it. */
   add(entry: Entry): void {
     if (this.termAt(entry.index) === entry.term) return;
+    assert(entry.index > this.#commit, 'a committed Raft entry is never cut');
     this.#entries.length = entry.index - this.snapshot.index - 1;
     this.#entries.push(entry);
     this.#unsavedAfter(entry.index - 1);
@@ -67,6 +80,7 @@ export class RaftLog {
   /** §7: the entries after a snapshot stay if the log contains the snapshot's last entry. */
   install(snapshot: Snapshot): void {
     const continues = this.termAt(snapshot.index) === snapshot.term;
+    assert(continues || snapshot.index > this.#commit, 'a Raft snapshot never replaces newer committed entries');
     if (!continues) this.#unsavedAfter(this.commit);
     this.#entries = continues ? this.after(snapshot.index) : [];
     this.snapshot = snapshot;

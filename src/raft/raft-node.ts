@@ -1,7 +1,7 @@
 // One member of a Raft group, as a pure state machine. Messages, ticks and completed writes go in.
 // After each of them the owner calls `takeOutput` and does what it says.
 
-import type { Random } from '../common/index.ts';
+import { assert, type Random } from '../common/index.ts';
 import { Election } from './election.ts';
 import { Leadership } from './leadership.ts';
 import { RaftLog } from './raft-log.ts';
@@ -138,6 +138,7 @@ export class RaftNode {
     const { log } = this;
     if (this.#leadership !== undefined && !this.#mayLead()) this.election.stepDown();
     const write = this.#nextWrite();
+    assert(this.#applied <= log.commit, 'only committed Raft entries are applied');
     const restore = this.#applied < log.snapshot.index ? log.snapshot : undefined;
     const committed = log.after(restore?.index ?? this.#applied, log.commit);
     this.#applied = log.commit;
@@ -191,6 +192,7 @@ export class RaftNode {
   /** §5.3 */
   #append({ term, prevIndex, prevTerm, entries, commit, read }: Append): Message {
     const { log } = this;
+    assert(this.#leadership === undefined, 'a Raft leader never cuts its own log');
     if (prevIndex < log.commit) return { type: 'accepted', term, index: log.commit, read };
     if (log.termAt(prevIndex) !== prevTerm) {
       const hintIndex = log.lastPossibleMatch(prevIndex, prevTerm);

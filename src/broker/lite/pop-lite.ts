@@ -231,7 +231,7 @@ export class PopLiteProcessor {
     const bytes = new Uint8Array(result.totalBytes);
     await copyLater(store, result, bytes);
     const body = bytes.subarray(0, result.totalBytes);
-    const got = [...result.ordinals.subarray(0, result.count)];
+    const got = [...result.queueOffsets.subarray(0, result.count)];
     // The queue was deleted during the read, and perhaps created again.
     if (lite.endOf(queue) < result.nextBeginOffset) return undefined;
     if (got.length === 0) {

@@ -8,10 +8,8 @@
 // This differs from RocketMQ's PopLongPollingService, which wakes a pop for every message although most of them find
 // nothing, and which checks the filter of only one waiting pop.
 
-
 import type { Clock } from '../../common/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
-
 
 import type { TagFilter } from '../../store/index.ts';
 import type { Arrival, Arrivals, ArrivalWaiter } from '../longpolling/arrivals.ts';

@@ -1,7 +1,7 @@
 // The pop state of all queues, by topic, group and queue. RocketMQ: the tables of PopBufferMergeService,
 // PopInflightMessageCounter and QueueLockManager.
 
-import type { Clock, Timer } from '../../common/index.ts';
+import { assert, type Clock, type Logger, type Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { InTurns } from '../in-turns.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
@@ -16,6 +16,7 @@ const MANY_PENDING = 256;
 
 export interface PopQueuesOptions {
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly store: MessageStore;
   /** Where check points are stored. */
   readonly log: OwnLog;
@@ -109,6 +110,7 @@ export class PopQueues {
 
   /** Records a pop; `logEnd` as in PoppedRange. */
   add(queue: PopQueue, start: number, next: number, logEnd: number): PoppedRange {
+    assert(next > start, 'a pop moves forward in its queue', this.#options.logger);
     const range = queue.add(start, next, logEnd);
     this.#pending.add(queue);
     if (queue.pending % MANY_PENDING === 0) queue.synced(this.#safeEnd);

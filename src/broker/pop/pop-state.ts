@@ -74,6 +74,7 @@ export class PopState {
     this.revive = this.#kv ?? new RevivePut(parts);
     this.queues = new PopQueues({
       clock,
+      logger,
       store,
       log: this.revive.log,
       offsets,

@@ -290,7 +290,7 @@ export class QueueVisit {
       return true;
     }
     pop.starts = addItem(pop.starts, startOffsetItem(topic, queueId, offset));
-    pop.offsets = addItem(pop.offsets, messageOffsetsItem(topic, queueId, result.ordinals, count));
+    pop.offsets = addItem(pop.offsets, messageOffsetsItem(topic, queueId, result.queueOffsets, count));
     pop.rest += maxOffset - nextBeginOffset;
     pop.count += count;
     const start = pop.bodyBytes;
@@ -320,14 +320,14 @@ export class QueueVisit {
   }
 
   /** The copies in the answer get the number of deliveries that a copy in the retry topic would have. */
-  #takeAgain({ count, ordinals, sizes }: GetResult): void {
+  #takeAgain({ count, queueOffsets, sizes }: GetResult): void {
     const { body, bodyBytes, popTime, wants } = this.#pop;
     const view = viewOf(body);
     const record = new RecordView();
     for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
       const retries = this.#parts.context.pop.unstored.poppedAgain(
         this.#queue,
-        ordinals[i]!,
+        queueOffsets[i]!,
         popTime + wants.invisibleTimeMs,
       );
       if (readRecord(body, view, at, at + sizes[i]!, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) continue;
@@ -362,6 +362,11 @@ export class QueueVisit {
     const queue = this.#queue;
     const { offset } = this.#request;
     const { count, nextBeginOffset } = result;
+    // Only a damaged batch queue, whose units hold their own offsets, can lead backwards.
+    if (nextBeginOffset <= offset) {
+      pop.refused = `queue ${queue.queueId} of ${queue.topic} is damaged at offset ${offset}`;
+      return false;
+    }
     // After a reset, a second check point could get the same offset and ms, and so the same key. RocketMQ: mergeKey conflict.
     if (queue.lastStart === offset && queue.lastPopTime === pop.popTime) return false;
     const ck: PopCheckPoint = {
@@ -402,8 +407,8 @@ export class QueueVisit {
 }
 
 /** Queue offsets of the messages found, minus `base`. */
-function offsetsOf({ count, ordinals }: GetResult, base: number): number[] {
+function offsetsOf({ count, queueOffsets }: GetResult, base: number): number[] {
   const offsets = new Array<number>(count);
-  for (let i = 0; i < count; i++) offsets[i] = ordinals[i]! - base;
+  for (let i = 0; i < count; i++) offsets[i] = queueOffsets[i]! - base;
   return offsets;
 }

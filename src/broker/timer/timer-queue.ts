@@ -1,6 +1,6 @@
 // Reads the messages of the timer's topic in order, and puts them into the timer wheel.
 
-import { errorText, type Timer } from '../../common/index.ts';
+import { assert, errorText, type Timer } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
@@ -147,6 +147,7 @@ export class TimerQueue {
     if (!store.select(request, result, again)) return;
     const next = result.nextBeginOffset;
     if (result.status === GetMessageStatus.FOUND) {
+      assert(next > request.offset, "the timer's queue is read in the order of its offsets", state.logger);
       if (this.#bytes.length < result.totalBytes) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
       if (!store.copyRecords(result, this.#bytes, 0, again)) return;
       const reached = this.#take(this.#bytes, next);

@@ -13,7 +13,7 @@
 // Even a round that ends early moves the positions. They are committed when everything before them is on disk.
 // RocketMQ: TransactionalMessageServiceImpl#check.
 
-import { errorText } from '../../common/index.ts';
+import { assert, errorText } from '../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
@@ -133,7 +133,7 @@ export class TransactionCheck {
   }
 
   async #scan(queue: HalfQueue, end: number): Promise<void> {
-    const { clock, store } = this.#parts;
+    const { clock, logger, store } = this.#parts;
     const min = store.minOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
     if (queue.scanned < min) this.#lost(queue, queue.scanned, min);
     while (queue.scanned < end && !this.#parts.stopped()) {
@@ -145,6 +145,7 @@ export class TransactionCheck {
         const from = queue.scanned;
         const halves = await this.#read(queue, from, RUN_MESSAGES);
         if (!this.#scanRun(queue, halves, end)) return;
+        assert(queue.scanned >= from, 'half messages are scanned in the order of their offsets', logger);
         // Nothing could be read at all; the next round tries again.
         if (queue.scanned === from) return;
       }

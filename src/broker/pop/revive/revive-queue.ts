@@ -2,7 +2,7 @@
 // and determines how far the position may move. One bad record doesn't stop the others: invalid ones are set aside and logged,
 // and what can't be done now is stored again for later.
 
-import { viewOf } from '../../../common/index.ts';
+import { assert, viewOf } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
 import {
   ACK_TAG,
@@ -137,7 +137,7 @@ export class ReviveQueue {
   /** Returns false if there is nothing to read now. */
   async #readSome(): Promise<boolean> {
     const { topic, counts } = this.#state;
-    const { store } = this.#state.parts;
+    const { logger, store } = this.#state.parts;
     const result = this.#result;
     const request = {
       topic,
@@ -150,6 +150,7 @@ export class ReviveQueue {
     await repeated((ready) => store.select(request, result, ready));
     const next = result.nextBeginOffset;
     if (result.status !== GetMessageStatus.FOUND) return this.#skip(next);
+    assert(next > this.scanned, 'a revive queue is read in the order of its offsets', logger);
     if (result.totalBytes > this.#bytes.length) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
     const bytes = this.#bytes;
     await repeated((ready) => store.copyRecords(result, bytes, 0, ready));
