@@ -18,12 +18,14 @@ import { type NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
 import { NamesrvProcessor } from './processor.ts';
 import { RouteInfo } from './route-info.ts';
 
+/** A name server is given its disk, its clock and its logger. */
 export interface NameServerDependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
+/** The options of `NameServer.start`. */
 export interface NameServerOptions {
   /** The address to listen on. 0.0.0.0 and :: mean all addresses of the machine. */
   readonly host: string;
@@ -58,6 +60,7 @@ const STOP_GRACE_MS = 1_000;
 export class NameServer {
   /** The `host:port` to connect to from this machine. */
   readonly address: string;
+  /** The port that it listens on. */
   readonly port: number;
   readonly #server: RemotingServer;
   readonly #processor: NamesrvProcessor;

@@ -19,8 +19,11 @@ import type { Brokers } from './brokers/brokers.ts';
 import { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 import type { Service } from './service.ts';
 
+/** The options of `GrpcProxy.start`. */
 export interface ProxyOptions {
+  /** The settings of the proxy, by RocketMQ's names. Those that are left out keep their defaults. */
   readonly config?: Partial<ProxyConfig>;
+  /** The address to listen on. */
   readonly host: string;
   /** By default, clients may use TLS. A certificate in `config` replaces the one given here. */
   readonly tls?: Tls;
@@ -46,7 +49,9 @@ export interface ProxyOptions {
 const MAX_FRAME_BYTE = 1;
 const STOP_GRACE_MS = 1_500;
 
+/** A running proxy. It serves gRPC clients, and clients of the remoting protocol, on the same port. */
 export class GrpcProxy {
+  /** The port that it listens on. */
   readonly port: number;
   readonly #options: ProxyOptions;
   readonly #config: ProxyConfig;
@@ -92,6 +97,7 @@ export class GrpcProxy {
     return port;
   }
 
+  /** Closes the ports, waits up to `stopGraceMs` for calls under way, and ends all connections. */
   async close(): Promise<void> {
     for (const server of this.#servers) server.close();
     await this.suspend();

@@ -29,6 +29,7 @@ export interface ConnectionLimits {
   idleMs: number;
 }
 
+/** A server or client uses these limits unless its options replace them. */
 export const DEFAULT_LIMITS: ConnectionLimits = {
   frameLimit: 16_777_216,
   turnMessages: 256,

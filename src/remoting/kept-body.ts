@@ -2,6 +2,7 @@
 
 import type { SlabPool } from './slab-pool.ts';
 
+/** Holds the body that `Request.keepBody` returns, until `release` is called. */
 export class KeptBody {
   readonly bytes: Uint8Array;
   #slab: Buffer | undefined;

@@ -54,6 +54,7 @@ const NOTHING = Buffer.alloc(0);
 const NO_POOL = new SlabPool(0);
 const NO_FIELDS: ExtFields = Object.freeze({});
 
+/** Lets a part of this process send requests to a server without a socket. `connectLoopback` opens one. */
 export class LoopbackChannel implements ServedChannel, AnswerWriter {
   readonly local: AnswerWriter = this;
   readonly id: number;

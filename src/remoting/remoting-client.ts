@@ -14,6 +14,7 @@ import type { TlsDialer } from './tls.ts';
 import { failureText } from './tls-failures.ts';
 import type { Channel, ExtFields, RemotingResponse, RequestHandler } from './types.ts';
 
+/** The options of a RemotingClient. */
 export interface RemotingClientOptions {
   clock: Clock;
   logger: Logger;

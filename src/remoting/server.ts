@@ -17,6 +17,7 @@ import { Tls } from './tls.ts';
 import type { Channel, RequestGate, RequestGuard, RequestHandler } from './types.ts';
 import { UnsupportedCodes } from './unsupported-codes.ts';
 
+/** The options of a RemotingServer. */
 export interface RemotingServerOptions {
   clock: Clock;
   logger: Logger;

@@ -9,8 +9,12 @@ import { addressText, plainIp } from './address.ts';
 import { selfSignedCertificate } from './certificate.ts';
 import { certificatesIn, type LoadedTls, nodeTls, type TlsDependencies, TlsFiles, type TlsPaths } from './tls-files.ts';
 
+/**
+ * A `disabled` port refuses TLS, a `permissive` one takes both kinds of clients, and an `enforcing` one requires TLS.
+ */
 export type TlsMode = 'disabled' | 'permissive' | 'enforcing';
 
+/** Says how a server encrypts the connections that it accepts and opens. */
 export interface TlsConfig {
   /** Says whether clients must, may or must not use TLS. The default is `permissive`. */
   readonly mode?: TlsMode;
@@ -27,6 +31,7 @@ export interface TlsConfig {
   readonly limits?: Pick<SecureContextOptions, 'ciphers' | 'minVersion' | 'maxVersion'>;
 }
 
+/** Supplies the TLS options of outgoing connections. */
 export interface TlsDialer {
   /** Returns the options for the next outgoing connection, or undefined for plain TCP. */
   clientOptions(): ConnectionOptions | undefined;
@@ -36,6 +41,7 @@ export interface TlsDialer {
 export const TLS_HELLO = 0x16;
 export const HANDSHAKE_MS = 10_000;
 
+/** Does the TLS handshakes of one server, and follows changes of its key and certificate files. */
 export class Tls implements TlsDialer {
   readonly mode: TlsMode;
   readonly config: TlsConfig;

@@ -34,6 +34,7 @@ export interface TestGroup {
   readonly [field: string]: unknown;
 }
 
+/** The options of `startBroker`. All of them may be left out. */
 export interface StartBrokerOptions {
   /** The port of the broker. The default, 0, takes a free one. */
   port?: number;

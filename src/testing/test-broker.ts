@@ -37,6 +37,7 @@ export type CrashKind = 'kill' | 'power cut';
 /** `publish` takes a body, or a message without its topic. */
 export type MessageToPublish = Message['body'] | MessageContent;
 
+/** The options of `waitUntilConsumed`. */
 export interface WaitOptions {
   /** Only this topic is waited for. By default, all topics that the group subscribes to or has read count. */
   topic?: string;

@@ -48,10 +48,13 @@ export interface AdminClientOptions extends ClosableOptions {}
  * are changed.
  */
 export interface Target {
+  /** The masters of this cluster are changed. */
   cluster?: string;
+  /** Only the broker at this `host:port` is changed. It takes precedence over `cluster`. */
   brokerAddr?: string;
 }
 
+/** The settings of `createTopic`. */
 export interface TopicSettings extends Target {
   /** The number of queues that consumers read. The default is 8. */
   readQueueNums?: number;
@@ -65,6 +68,7 @@ export interface TopicSettings extends Target {
   attributes?: Readonly<Record<string, string>>;
 }
 
+/** These options narrow a search for messages. */
 export interface QueryOptions {
   /** Each broker returns at most this many messages. The default is 64. */
   maxNum?: number;

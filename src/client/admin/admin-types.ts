@@ -5,6 +5,7 @@ import { type BrokerData, parseBrokerData } from '../connection/route.ts';
 import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import { compareQueues, type MessageQueue } from '../message/queues.ts';
 
+/** Lists the brokers and clusters that a name server knows. */
 export interface ClusterInfo {
   /** Maps each broker name to its addresses. */
   brokers: Record<string, BrokerData>;
@@ -12,8 +13,10 @@ export interface ClusterInfo {
   clusters: Record<string, string[]>;
 }
 
+/** Says which offsets one queue holds. */
 export interface QueueStats {
   queue: MessageQueue;
+  /** The offset of the first message that is still there. */
   minOffset: number;
   /** The offset of the next message. */
   maxOffset: number;
@@ -21,12 +24,14 @@ export interface QueueStats {
   lastUpdateTimestamp: number;
 }
 
+/** Says how far a group has come in one queue. */
 export interface QueueProgress {
   queue: MessageQueue;
   /** The offset that the next stored message will get. */
   brokerOffset: number;
   /** The offset of the next message to consume. */
   consumerOffset: number;
+  /** The offset up to which the group has pulled. It may be ahead of what is consumed. */
   pullOffset: number;
   /** The number of messages that the group has yet to consume. */
   diff: number;
@@ -34,13 +39,16 @@ export interface QueueProgress {
   lastTimestamp: number;
 }
 
+/** Says how far a group has come in all its queues. */
 export interface ConsumerProgress {
   queues: QueueProgress[];
+  /** The messages consumed per second, as the brokers report it. */
   consumeTps: number;
   /** The number of messages that the group has yet to consume, in all queues together. */
   diffTotal: number;
 }
 
+/** Lists the members of a group that are online, and what they subscribe to. */
 export interface ConsumerConnection {
   connections: Array<{ clientId: string; clientAddr: string; language: string; version: number }>;
   consumeType: string;

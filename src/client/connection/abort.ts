@@ -12,6 +12,7 @@ export interface AbortSignalLike {
   addEventListener(type: 'abort', listener: () => void, options?: { once?: boolean }): void;
 }
 
+/** A call with these options can be ended early. */
 export interface Abortable {
   /** When it is aborted, the call ends at once and rejects with the signal's reason. */
   signal?: AbortSignalLike | undefined;

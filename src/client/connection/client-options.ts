@@ -56,8 +56,11 @@ export interface ClientOptions extends SecurityOptions {
   localOffsetStoreDir?: string;
   /** Gets the client's log lines. By default, warnings and errors go to standard error. */
   logger?: Logger;
+  /** Tests can pass a clock of their own. The default is the system's. */
   clock?: Clock;
+  /** Tests can pass a source of random numbers. The default is the system's. */
   random?: Random;
+  /** Local offsets and TLS files are read through this file system. The default is the real disk. */
   fs?: FileSystem;
 }
 

@@ -5,6 +5,7 @@ import { checkArgument, GantryError, is, isRecord, type Rules } from '../../comm
 import { type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
 import type { Credentials, TlsDialer } from '../../remoting/index.ts';
 
+/** These options say how a client signs and encrypts its requests. */
 export interface SecurityOptions {
   /**
    * Requests are signed with these credentials, or not at all if this is null. The default comes from the environment

@@ -7,7 +7,9 @@ import { compareText, type MessageQueue } from '../message/queues.ts';
 /** The queues of a topic on one broker name. */
 export interface QueueData {
   brokerName: string;
+  /** Consumers read the queues with ids below this number. */
   readQueueNums: number;
+  /** Producers write to the queues with ids below this number. */
   writeQueueNums: number;
   /** The permission bits: 4 allows reads, 2 allows writes, and 1 lets new topics inherit from this one. */
   perm: number;
@@ -35,7 +37,9 @@ export interface LogicQueue {
 export interface TopicRoute {
   /** An ordered topic has its queue layout here, such as `brokerA:4;brokerB:4`. */
   orderTopicConf: string | undefined;
+  /** The numbers of queues, with one entry for each broker name. */
   queueDatas: QueueData[];
+  /** The addresses, with one entry for each broker name. */
   brokerDatas: BrokerData[];
   /** The queues of a static topic; empty for other topics. */
   logicQueues: LogicQueue[];

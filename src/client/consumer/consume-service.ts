@@ -11,8 +11,10 @@ import type { MessageTrace } from '../producer/message-trace.ts';
 import { CallPool } from './call-pool.ts';
 import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
 
+/** A listener returns CONSUME_SUCCESS if it is done, and RECONSUME_LATER to have its messages tried again. */
 export type ConsumeStatus = 'CONSUME_SUCCESS' | 'RECONSUME_LATER';
 
+/** A handler or listener gets this with each call, and may change its fields before it returns. */
 export interface ConsumeContext {
   /** The queue that the messages come from. Its id is -1 for popped messages, each of which names its own queue. */
   readonly queue: MessageQueue;

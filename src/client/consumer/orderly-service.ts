@@ -17,9 +17,14 @@ import { byBroker, type QueueLocks } from '../rebalance/queue-locks.ts';
 import { CallPool } from './call-pool.ts';
 import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
 
+/**
+ * An ordered listener returns SUCCESS if it is done. The other status has the same messages tried again after a pause.
+ */
 export type OrderlyStatus = 'SUCCESS' | 'SUSPEND_CURRENT_QUEUE_A_MOMENT';
 
+/** An ordered handler or listener gets this with each call. */
 export interface OrderlyContext {
+  /** The queue that the messages come from. */
   readonly queue: MessageQueue;
   /**
    * A listener may set the pause before a failed message is tried again, from 10 to 30000 ms. With -1, the default, the

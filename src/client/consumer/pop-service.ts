@@ -16,6 +16,7 @@ import { CallPool } from './call-pool.ts';
 import { type ConsumeContext, type ConsumeStatus, type MessageListener, newContext } from './consume-service.ts';
 import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
 
+/** These limits apply while a PushConsumer pops, which it does only with `clientRebalance: false`. */
 export interface PopLimits {
   /** A popped message stays invisible to the group for this many ms, from 5000 to 300000. The default is 60000. */
   popInvisibleTime?: number;

@@ -38,6 +38,7 @@ export interface PullConsumerOptions extends ClosableOptions, PullLimits {
   pullThresholdForAll?: number;
 }
 
+/** The options of `poll`. */
 export interface PollOptions extends Abortable {
   /** `poll` waits this many ms for the first message. The default is 5000. */
   timeoutMs?: number | undefined;

@@ -33,6 +33,7 @@ export interface SimpleConsumerOptions extends ClosableOptions {
   fifo?: boolean;
 }
 
+/** The options of `receive` and `messages`. */
 export interface ReceiveOptions extends Abortable {
   /** At most this many messages are taken from the broker at once, from 1 to 32. The default is 16. */
   maxMessages?: number | undefined;

@@ -15,6 +15,7 @@ import { maxOffset } from '../offsets/initial-offset.ts';
 import type { ProcessQueue } from './process-queue.ts';
 import { PullKernel, type PullResult } from './pull-kernel.ts';
 
+/** These limits say how far a consumer pulls ahead of what it has consumed. */
 export interface PullLimits {
   /** One pull takes at most this many messages. The default is 32. */
   pullBatchSize?: number;

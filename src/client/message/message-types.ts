@@ -9,6 +9,7 @@ import { runInTraceContext } from './trace-context.ts';
 
 /** A message to send. */
 export interface Message {
+  /** The topic to send the message to. */
   topic: string;
   /** The body needs at least one byte. A string is sent as UTF-8. */
   body: Uint8Array | string;
@@ -51,6 +52,7 @@ export type SendStatus = 'SEND_OK' | 'FLUSH_DISK_TIMEOUT' | 'FLUSH_SLAVE_TIMEOUT
 
 /** Says where a message was stored. */
 export interface SendResult {
+  /** It is SEND_OK if the message is stored as safely as the broker's settings ask. */
   status: SendStatus;
   /**
    * The id that the client gave the message (UNIQ_KEY). This is the one to log. A batch has all its ids here, separated
@@ -62,6 +64,7 @@ export interface SendResult {
    * here, separated by commas.
    */
   offsetMsgId: string;
+  /** The queue that the message was sent to. */
   queue: MessageQueue;
   /**
    * The position in the queue. For a batch it is that of the first message, and for a delayed message that in the
@@ -121,6 +124,7 @@ export class ReceivedMessage {
   readonly topic: string;
   /** The queue that it was read from. */
   readonly queue: MessageQueue;
+  /** The number of the message in its queue. */
   readonly queueOffset: number;
   /** The position of the record in the broker's CommitLog. */
   readonly physicalOffset: number;
@@ -128,18 +132,24 @@ export class ReceivedMessage {
   readonly msgId: string;
   /** The id that the broker gave it. */
   readonly offsetMsgId: string;
+  /** The message's one tag, if it has one. */
   readonly tags: string | undefined;
+  /** The keys by which the message can be found. */
   readonly keys: readonly string[];
   /**
    * The producer's properties and RocketMQ's own. MAX_OFFSET, for instance, is where the queue ended when the message
    * was pulled.
    */
   readonly properties: ReadonlyMap<string, string>;
+  /** The number that the producer has set for its own use. */
   readonly flag: number;
+  /** RocketMQ's own bits, which say for instance how the body is compressed. */
   readonly sysFlag: number;
+  /** The time of the send, in ms since the Unix epoch, by the producer's clock. */
   readonly bornTimestamp: number;
   /** The `ip:port` of the producer. */
   readonly bornHost: string;
+  /** The time at which the message was stored, in ms since the Unix epoch, by the broker's clock. */
   readonly storeTimestamp: number;
   /** The `ip:port` of the broker. */
   readonly storeHost: string;

@@ -53,6 +53,7 @@ export interface MessageContent extends Partial<Omit<Message, 'topic' | 'tags' |
  * and JSON.parse.
  */
 export interface OutgoingMessage extends MessageContent {
+  /** The topic to send the message to. */
   topic: string;
 }
 

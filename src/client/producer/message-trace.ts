@@ -17,6 +17,7 @@ import { type EncodedMessage, encodeChecked } from '../message/message-encoder.t
 import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { SendKernel } from './send-kernel.ts';
 
+/** These options turn on RocketMQ's message trace, which records who has sent and consumed each message. */
 export interface TraceOptions {
   /** Sends a note about each message to the trace topic. The default is false. */
   enableMsgTrace?: boolean;

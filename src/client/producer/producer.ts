@@ -99,7 +99,9 @@ export interface Sending {
 
 /** The result of `sendBatch` also lists the ids of each message. */
 export interface BatchSendResult extends SendResult {
+  /** The ids that the client gave the messages, in the order of the batch. */
   msgIds: string[];
+  /** The ids that the broker gave the messages, in the order of the batch. */
   offsetMsgIds: string[];
 }
 

@@ -1,6 +1,7 @@
 import { checkArgument, GantryError, is, shown } from '../../common/index.ts';
 import { decodeRecallHandle, encodeRecallHandle } from '../../message/index.ts';
 
+/** Holds the parts of a `SendResult.recallHandle`. */
 export interface RecallHandle {
   topic: string;
   brokerName: string;

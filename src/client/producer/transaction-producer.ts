@@ -46,8 +46,10 @@ const RULES: Rules<TransactionProducerOptions> = {
   checkRequestHoldMax: is.whole(1),
 };
 
+/** Says where the half message was stored, and how its transaction ended. */
 export interface TransactionSendResult extends SendResult {
   transactionId: string;
+  /** The state that the producer has reported to the broker. */
   state: LocalTransactionState;
   /** Holds what the local transaction threw, if it did. The state is UNKNOW then. */
   error: unknown;
