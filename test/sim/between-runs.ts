@@ -1,4 +1,4 @@
-// What happens to a store's files while no process runs: derived files are damaged or deleted, bits of units and records flip.
+// Damages a store's files while no process runs: derived files are cut or deleted, and bits of units and records flip.
 
 import assert from 'node:assert/strict';
 import { type Logger, type Random, SeededRandom } from '../../src/common/index.ts';
@@ -12,18 +12,18 @@ import type { Ending, FlushDiskType } from './settings.ts';
 import type { Tables } from './tables.ts';
 import type { World } from './world.ts';
 
-export class BetweenLives {
+export class BetweenRuns {
   readonly policy: DamagedRecordPolicy;
-  /** What the disk claims of derived files is as the store left it: nothing was damaged since the last clean stop. */
+  /** Whether the derived files are as the store left them: nothing was damaged since the last clean stop. */
   claimsHold = true;
   /** Index files were damaged: key look-ups may miss messages, until the operator removes the folder. */
   indexIsBlind = false;
   /** A bit of a queue has flipped since the last start. */
   isRotten = false;
-  /** Damage that the next start meets. */
+  /** The next start will meet this damage. */
   rot: Rot | undefined;
   readonly #world: World;
-  /** Decides on damage of derived files; undefined: there is none. */
+  /** Decides on damage of derived files. It is undefined if there is none. */
   readonly #extra: Random | undefined;
   /** Decides on damage of the log. */
   readonly #rots: Random | undefined;
@@ -54,11 +54,11 @@ export class BetweenLives {
     return this.#rots !== undefined;
   }
 
-  /** Something happens to the files that are derived from the log, or to a table. */
+  /** Damages the files that are derived from the log, or a table. */
   damage(ending: Ending, config: MessageStoreConfig, tables: Tables | undefined): void {
     const extra = this.#extra;
-    // Of what rots after any other end, or where there are too many queues to look at, a start looks at nothing but the end.
-    // Files that only follow RocksDB have no checksum.
+    // After any other end, or if there are too many queues, a start reads only the end of a queue and would miss other
+    // damage. Files that only follow RocksDB have no checksum.
     const filesLed = queueLayout(config).leader === FILES;
     const isSummed = ending === 'clean' && this.claimsHold && config.gantryQueuesLookedAt > 0 && filesLed;
     if (extra !== undefined && isSummed && this.#rotten.int(6) === 0) {
@@ -84,7 +84,10 @@ export class BetweenLives {
     this.#report.damages++;
   }
 
-  /** Some bits flip. With the policy `refuse` the next start is refused, and everything is as before once they are back. */
+  /**
+   * Flips some bits. With the policy `refuse` the next start is refused, and everything is as before once they are
+   * flipped back.
+   */
   async decay(ending: Ending, flushDiskType: FlushDiskType, logger: Logger): Promise<void> {
     const { fs } = this.#world;
     if (this.#rots === undefined || this.rot !== undefined || this.#rots.int(2) === 0) return;
@@ -98,7 +101,7 @@ export class BetweenLives {
       return;
     }
     const before = contents(fs);
-    this.#world.newLife();
+    this.#world.newProcess();
     const config = smallConfig({ flushDiskType, messageIndexEnable: true });
     await assert.rejects(openStore(this.#world, config, { logger }), (error) => {
       checkRefusal(error, made);

@@ -1,4 +1,5 @@
-// Public faults of checkpoint, restart and index recovery, each named by its number in the list of known faults.
+// Tests publicly known faults of checkpoint, restart and index recovery, each named by its number in the list of known
+// faults.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -56,7 +57,8 @@ describe('physic time stays zero, so that a restart scans everything', () => {
       }
       const physic = checkpointField(small, 0);
       assert.ok(physic > 0, 'the physic time is set');
-      // Async flush writes back at least every flushCommitLogThoroughInterval when pages are few, which they are not here.
+      // Async flush writes back at least every flushCommitLogThoroughInterval when pages are few, which they are not
+      // here.
       assert.ok(last - physic <= 2000, `the physic time lags by ${last - physic} ms`);
       small.kill();
       const scanned = new Set<string>();
@@ -66,7 +68,7 @@ describe('physic time stays zero, so that a restart scans everything', () => {
       await small.start();
       small.world.watch = undefined;
       await small.expectQueue(0, 90);
-      // A look at the file that was made ahead tells that it is empty.
+      // Reading the file that was made ahead shows that it is empty.
       const ahead = `${LOG}/${String(Math.ceil(small.store.watermarks.wrote / 16_384) * 16_384).padStart(20, '0')}`;
       scanned.delete(ahead);
       assert.ok(scanned.size <= 3, `${scanned.size} files were scanned`);

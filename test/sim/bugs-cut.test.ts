@@ -1,4 +1,4 @@
-// Faults that the simulation has found where a log is cut, a start is cut short or a derived file fails; each arranged here by itself.
+// Tests faults that the simulation has found where a log is cut, a start is interrupted or a derived file fails.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -49,7 +49,7 @@ describe('a log that was cut', () => {
   it('a queue that is lost after it, before anything was flushed again, is noticed and built again', async () => {
     const small = await SmallStore.create();
     await small.sendMany(4, () => ({ topic: 'Lost' }));
-    // In files of the log behind it, where a start would begin to look.
+    // The old records lie in later files of the log, where a start would begin to look.
     const results = await small.sendMany(60, (n) => ({ body: Buffer.alloc(1000, 'x'), keys: `k${n}` }));
     // Behind the one that the log's growth has begun.
     while (await small.world.complete());
@@ -74,18 +74,18 @@ describe('a log that was cut', () => {
     assert.deepEqual(small.fingerprint(), before);
   });
 
-  it('the checkpoint vouches no longer for what has the same offsets as what was cut', async () => {
+  it('the checkpoint no longer covers what has the same offsets as what was cut', async () => {
     const small = await SmallStore.create();
     const results = await small.sendMany(20);
     await flushDerived(small);
     await cutAt(small, results[5]!);
-    const vouched = (): bigint => small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40);
-    assert.ok(vouched() <= BigInt(results[5]!.wroteOffset));
+    const covered = (): bigint => small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40);
+    assert.ok(covered() <= BigInt(results[5]!.wroteOffset));
     // Nor does the next flush say so, with nothing put since.
     await flushDerived(small);
     await small.world.advance(1500);
     while (await small.world.complete());
-    assert.ok(vouched() <= BigInt(results[5]!.wroteOffset));
+    assert.ok(covered() <= BigInt(results[5]!.wroteOffset));
     await small.sendMany(15, (n) => ({ queueId: 1, body: `new ${n}` }));
     small.fs.remove(`${ROOT}/gantry/queue-bounds.json`);
     small.powerCut();
@@ -104,14 +104,14 @@ describe('a log that was cut', () => {
       small.fs.powerOffAfter(operations);
       await cutAt(small, results[5]!).catch((error) => assert.ok(error instanceof PowerLost));
       small.powerCut();
-      const vouched = small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40);
+      const covered = small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40);
       const units = readConsumeQueue(small.fs, `${ROOT}/consumequeue/T/0`).length;
-      const claimed = results.filter(({ wroteOffset }) => wroteOffset < vouched).length;
-      assert.ok(units >= claimed, `${units} units, ${claimed} are vouched for, ${operations} operations`);
+      const claimed = results.filter(({ wroteOffset }) => wroteOffset < covered).length;
+      assert.ok(units >= claimed, `${units} units, ${claimed} are covered by the checkpoint, ${operations} operations`);
     }
   });
 
-  it('queues that a start has built again are not vouched for until they are durable', async () => {
+  it('queues that a start has built again are not covered by the checkpoint until they are durable', async () => {
     const small = await SmallStore.create({ messageIndexEnable: false });
     await small.sendMany(250);
     await small.stop();
@@ -120,7 +120,7 @@ describe('a log that was cut', () => {
     assert.equal(small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40), 0n);
     // Writes the units, without a sync.
     await small.send();
-    // As a cut of the log does.
+    // A cut of the log does the same.
     small.fs.remove(`${ROOT}/gantry/queue-bounds.json`);
     small.kill();
     await small.start();
@@ -156,19 +156,19 @@ describe('a log that was cut', () => {
     }
   });
 
-  it('a topic that is deleted where its last life ended begins at 0 again', async () => {
+  it('a topic that is deleted where the last deletion left the log begins at 0 again', async () => {
     const small = await SmallStore.create();
     const results = await small.sendMany(3);
     await cutAt(small, results[0]!);
-    for (let life = 0; life < 2; life++) {
-      const [first] = await small.sendMany(2, (n) => ({ body: `life ${life} ${n}` }));
+    for (let round = 0; round < 2; round++) {
+      const [first] = await small.sendMany(2, (n) => ({ body: `round ${round} ${n}` }));
       assert.equal(first!.queueOffset, 0);
-      if (life === 0) {
+      if (round === 0) {
         await cutAt(small, first!);
         await small.world.settle(small.store.deleteTopics(['T']), 'the topic is deleted');
       }
     }
-    assert.deepEqual(await bodies(small), ['life 1 0', 'life 1 1']);
+    assert.deepEqual(await bodies(small), ['round 1 0', 'round 1 1']);
   });
 
   it('lays bare no messages of a deleted topic: the removal of its files is durable before the cut', async () => {
@@ -177,13 +177,13 @@ describe('a log that was cut', () => {
     await flushDerived(small);
     await small.world.settle(small.store.deleteTopics(['T']), 'the topic is deleted');
     await cutAt(small, results[15]!);
-    // Other records, at the offsets that the old units name.
+    // Other records now lie at the offsets that the old units name.
     await small.sendMany(2, (n) => ({ topic: 'U', body: `message ${n + 15}` }));
     small.powerCut();
     assert.equal(small.fs.stat(`${ROOT}/consumequeue/T`), undefined);
     await small.start();
     assert.equal(small.store.maxOffsetInQueue('T', 0), 0);
-    const { queueOffset } = await small.send({ body: 'a new life' });
+    const { queueOffset } = await small.send({ body: 'a new topic' });
     assert.equal(queueOffset, 0);
   });
 
@@ -244,7 +244,7 @@ describe('a start that was cut short', () => {
     assert.equal(small.fs.stat(`${ROOT}/abort`), undefined);
     // The first thing that a log makes is the file ahead of the last one.
     const made: boolean[] = [];
-    small.world.newLife();
+    small.world.newProcess();
     small.fs.onOperation = (operation) => {
       if (operation === 'createSized') made.push(small.fs.stat(`${ROOT}/abort`) !== undefined);
     };
@@ -253,7 +253,7 @@ describe('a start that was cut short', () => {
     assert.deepEqual(made, [true]);
   });
 
-  it('folders that a killed process had made are durable once the checkpoint vouches for what is in them', async () => {
+  it('folders that a killed process had made are durable once the checkpoint covers what is in them', async () => {
     const small = await SmallStore.create();
     await small.sendMany(5);
     // The units are written, and the flush fails before the folders' names are durable.
@@ -280,17 +280,17 @@ describe('a file that fails', () => {
     await small.expectQueue(0, 10);
   });
 
-  it('a queue file whose sync failed is written again before the checkpoint vouches for it', async () => {
+  it('a queue file whose sync failed is written again before the checkpoint covers it', async () => {
     const small = await SmallStore.create();
     await small.sendMany(10);
     small.fs.fail({ operation: 'sync', path: 'consumequeue' });
     await flushDerived(small);
     await flushDerived(small);
-    const vouched = (): bigint => {
+    const covered = (): bigint => {
       const bytes = Buffer.from(readWhole(small.fs, `${ROOT}/checkpoint`) ?? []);
       return bytes.length < 48 ? 0n : bytes.readBigInt64BE(40);
     };
-    await small.world.until(() => vouched() > 0n, 'the checkpoint speaks of the second flush');
+    await small.world.until(() => covered() > 0n, 'the checkpoint speaks of the second flush');
     await small.world.advance(1);
     small.powerCut();
     assert.equal(readConsumeQueue(small.fs, `${ROOT}/consumequeue/T/0`).length, 10);
@@ -327,13 +327,13 @@ describe('a file that fails', () => {
     assert.equal(readConsumeQueue(small.fs, `${ROOT}/consumequeue/U/0`).length, 1);
   });
 
-  it('an index that was turned off at a crash is not trusted by the life after the next', async () => {
+  it('an index that was turned off at a crash is not trusted by the run after the next', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const small = await SmallStore.create({}, seed);
       await small.sendMany(30, (n) => ({ keys: `k${n}` }));
       await flushDerived(small);
       await small.sendMany(30, (n) => ({ keys: `k${n + 30}` }));
-      // In the middle of the next flush.
+      // This happens in the middle of the next flush.
       small.store.flushDerived();
       for (let i = 0; i < seed % 7; i++) await small.world.complete();
       small.powerCut(seed);
@@ -346,7 +346,7 @@ describe('a file that fails', () => {
     }
   });
 
-  it('an index that was removed is not vouched for by what the checkpoint said of the old one', async () => {
+  it('an index that was removed is not covered by what the checkpoint said of the old one', async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const small = await SmallStore.create({}, seed);
       await small.sendMany(100, (n) => ({ keys: `k${n}` }));

@@ -1,4 +1,5 @@
-// Public faults of recovery and truncation of the CommitLog, each named by its number in the list of known faults.
+// Tests publicly known faults of recovery and truncation of the CommitLog, each named by its number in the list of
+// known faults.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -7,7 +8,7 @@ import { GetMessageStatus } from '../../src/store/index.ts';
 import { pull, query, ROOT } from './engine.ts';
 import { LOG, SmallStore } from './small-store.ts';
 
-/** Body bytes that make a record of the small store fill a third of a log file. */
+/** A body of this size makes a record fill a third of a log file. */
 const THIRD_OF_A_FILE = Buffer.alloc(5000, 'x');
 
 /** True if one line of the log holds all of `parts`. */
@@ -352,7 +353,7 @@ describe('torn property block passes for a message', () => {
     const torn = await small.send({ topic: 'Orders' });
     await small.send();
     small.kill();
-    // Topic, and the length 0 of the properties.
+    // These bytes are the topic and the length of the properties, which is 0.
     const topicEnd = torn.wroteOffset + torn.wroteBytes - 2;
     small.overwrite(`${LOG}/${'0'.repeat(20)}`, topicEnd - 3, Buffer.alloc(3));
     small.fs.removeTree(`${ROOT}/consumequeue`);

@@ -1,4 +1,5 @@
-// Public faults of append, dispatch, flush and back-pressure, each named by its number in the list of known faults.
+// Tests publicly known faults of append, dispatch, flush and back-pressure, each named by its number in the list of
+// known faults.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -151,7 +152,7 @@ describe('"broker busy" with an empty queue, and a refused message that appears 
   it('a stalled disk: answers of 0 are stored, refusals are not, and service comes back', async () => {
     const small = await SmallStore.create({ flushDiskType: 'ASYNC_FLUSH', osPageCacheBusyTimeOutMills: 300 });
     await small.send({ body: 'before' });
-    // A write that takes long on the loop; the ones behind it do not come back at all.
+    // One write takes long on the loop, and the ones behind it do not come back at all.
     small.world.stall('write', 'commitlog', 50);
     await small.send({ body: 'slow' });
     const hold = small.fs.hold('write', 'commitlog');

@@ -1,4 +1,4 @@
-// Public faults of the ConsumeQueue, each named by its number in the list of known faults.
+// Tests publicly known faults of the ConsumeQueue, each named by its number in the list of known faults.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -47,7 +47,7 @@ describe('empty last ConsumeQueue file stops the broker', () => {
       small.overwrite(FIRST, 0, new Uint8Array(1000));
       if (abort) small.leaveAbort();
       await small.start();
-      // Still no message: it is an empty log, not a missing one.
+      // There is still no message, so the log is empty and not missing.
       await small.stop();
       await small.start();
       const max = small.store.maxOffsetInQueue('T', 0);

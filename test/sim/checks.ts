@@ -1,4 +1,4 @@
-// What is asked of a store that has just been opened, that runs, and that was closed.
+// Checks a store that has just been opened, one that runs, and one that was closed.
 
 import assert from 'node:assert/strict';
 import { type MemoryFileSystem, readWhole } from '../../src/io/index.ts';
@@ -40,7 +40,7 @@ export async function checkStarted(
   checkMarks(store);
 }
 
-/** Cut means dead: behind the log's end the files hold nothing but zeros. */
+/** Checks that the files hold nothing but zeros behind the log's end. */
 export function checkCutIsDead(fs: MemoryFileSystem, end: number): void {
   for (const name of segmentNames(fs, LOG)) {
     const bytes = readWhole(fs, `${LOG}/${name}`)!;
@@ -50,7 +50,7 @@ export function checkCutIsDead(fs: MemoryFileSystem, end: number): void {
   }
 }
 
-/** I4, and no queue that the model does not know. */
+/** Checks I4, and that there is no queue that the model does not know. */
 export function checkMarks(store: MessageStore): void {
   const { wrote, committed, flushed, confirmed, dispatched: reached } = store.watermarks;
   assert.ok(flushed <= committed && committed <= wrote, `flushed ${flushed}, committed ${committed}, wrote ${wrote}`);
@@ -60,7 +60,10 @@ export function checkMarks(store: MessageStore): void {
   );
 }
 
-/** While it runs: each queue begins with its first message that the log still has, as far as it is dispatched. */
+/**
+ * Checks that each queue of a running store begins with its first message that the log still has, as far as it is
+ * dispatched.
+ */
 export function checkMinimums(store: MessageStore, model: Model): void {
   for (const [key, entries] of model.queues()) {
     const { topic, queueId } = entries[0]!;
@@ -69,7 +72,10 @@ export function checkMinimums(store: MessageStore, model: Model): void {
   }
 }
 
-/** Every queue through the door: each message once, in order, unchanged (rules of I1 and I2). Everything must be dispatched. */
+/**
+ * Reads every queue through the store's API, and expects each message once, in order and unchanged (I1, I2). Everything
+ * must be dispatched.
+ */
 export async function checkQueues(world: World, store: MessageStore, model: Model, withRecords = true): Promise<void> {
   for (const { topic, queueId } of store.queues()) {
     const expected = model.queue(topic, queueId).length;
@@ -95,7 +101,7 @@ export async function checkQueues(world: World, store: MessageStore, model: Mode
   }
 }
 
-/** The index through the door: a key gives its messages, each once, and nothing else. */
+/** Looks up keys through the store's API. A key must give its messages, each once, and nothing else. */
 export async function checkKeys(world: World, store: MessageStore, model: Model): Promise<void> {
   const wanted = new Map<string, number[]>();
   const torn = new Set<number>();
@@ -125,7 +131,10 @@ export async function checkKeys(world: World, store: MessageStore, model: Model)
   }
 }
 
-/** After a clean stop: the derived files say exactly what the log says. `withIndex`: all of the index, too. */
+/**
+ * Checks after a clean stop that the queues say exactly what the log says. With `withIndex`, the whole index is checked
+ * too.
+ */
 export function checkClosedFiles(fs: MemoryFileSystem, model: Model, withIndex: boolean): void {
   assert.equal(fs.stat(`${ROOT}/abort`), undefined, 'abort is gone after a clean stop');
   const found = readLog(fs, LOG);
@@ -166,14 +175,14 @@ function checkSide(fs: MemoryFileSystem, model: Model, side: string): void {
     for (const queueId of fs.list(`${ROOT}/consumequeue/${topic}`)) {
       const folder = `${ROOT}/consumequeue/${topic}/${queueId}`;
       const last = readConsumeQueue(fs, folder).at(-1);
-      // Of a queue whose messages are all gone as old a file without units may be left, which begins at its end.
+      // A queue whose messages have all expired may be left with a file without units, which begins at its end.
       const end = last === undefined ? Number(fs.list(folder).sort()[0] ?? 0) / 20 : last.queueOffset + 1;
       assert.equal(end, model.queue(topic, Number(queueId)).length, `end of ${topic}/${queueId}`);
     }
   }
 }
 
-/** On a copy of a closed store without its derived files: a start rebuilds them, byte for byte. */
+/** Checks on a copy of a closed store that a start rebuilds the derived files, byte for byte. */
 export async function checkRebuild(world: World, model: Model, config: MessageStoreConfig): Promise<void> {
   const copy = world.copyDisk();
   copy.removeTree(`${ROOT}/consumequeue`);

@@ -1,4 +1,4 @@
-// Reads whose bytes lie in more places than the read cache can hold at once.
+// Tests reads whose bytes lie in more places than the read cache can hold at once.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -6,7 +6,10 @@ import { pull, query } from './engine.ts';
 import { SmallStore } from './small-store.ts';
 
 describe('a pull whose records lie in more blocks than the read cache holds', () => {
-  /** One message of the queue T/0 in each of 24 log files, between others, read from the disk after a restart. */
+  /**
+   * Puts one message of the queue T/0 into each of 24 log files, between others, and reads them from the disk after a
+   * restart.
+   */
   async function scattered(): Promise<SmallStore> {
     const small = await SmallStore.create({ gantryReadCacheBytes: 64 * 1024 });
     for (let n = 0; n < 24; n++) {

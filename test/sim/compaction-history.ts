@@ -34,11 +34,11 @@ class History {
     this.#bench = new CompactionBench(
       {
         flushDiskType: this.#sync ? 'SYNC_FLUSH' : 'ASYNC_FLUSH',
-        // Else a record whose properties are torn would be one without a key.
+        // Otherwise a record whose properties are torn would be one without a key.
         enabledAppendPropCRC: true,
         forceVerifyPropCRC: true,
         fileReservedTime: 1,
-        // Else the hour that the machine's time zone makes of it.
+        // Otherwise the hour would depend on the machine's time zone.
         deleteWhen: '',
         deleteCommitLogFilesInterval: 0,
         maxOffsetMapSize: this.#random.int(3) === 0 ? 0 : 1 << 20,
@@ -48,7 +48,7 @@ class History {
     this.#bench.fs.onOperation = (operation, path) => this.#note(`${operation} ${path}`);
   }
 
-  /** Sum of what happened, with its time. */
+  /** A checksum of what happened, and of when it did. */
   get digest(): string {
     return this.#events.copy().digest('hex');
   }
@@ -61,8 +61,8 @@ class History {
   }
 
   async run(): Promise<void> {
-    const lives = 2 + this.#random.int(5);
-    for (let life = 0; life < lives; life++) {
+    const runs = 2 + this.#random.int(5);
+    for (let run = 0; run < runs; run++) {
       await this.#start();
       const steps = 10 + this.#random.int(60);
       for (let i = 0; i < steps; i++) await this.#step();
@@ -169,7 +169,7 @@ class History {
         return;
       case 5:
         for (const fault of this.#faults.splice(0)) fault.clear();
-        // What a fault has held up is tried again; a sync that was under way may still fail.
+        // What a fault has held up is tried again. A sync that was under way may still fail.
         for (let tries = 0; tries < 5 && !(await b.settle(b.store.compaction!.flush())); tries++);
         return await this.#check();
       case 6:
@@ -192,7 +192,7 @@ class History {
     const body = random.int(8) === 0 ? '' : `${this.#serial++} ${'z'.repeat(random.int(300))}`;
     const result = b.tryPut(key, body);
     assert.equal(result.status, PutMessageStatus.PUT_OK, result.reason);
-    assert.equal(result.queueOffset, this.#model.length, 'the ordinal goes on');
+    assert.equal(result.queueOffset, this.#model.length, 'the queue offset goes on');
     this.#model.push({ key, body });
     if (random.int(3) > 0) return;
     const count = this.#model.length;
@@ -200,7 +200,7 @@ class History {
     if (this.#sync) this.#acked = Math.max(this.#acked, count);
   }
 
-  /** All files of the CommitLog but the last one go, as far as nothing needs them. */
+  /** Removes all files of the CommitLog but the last one, as far as nothing needs them. */
   async #retain(): Promise<void> {
     const b = this.#bench;
     const before = b.store.watermarks.minimum;
@@ -234,7 +234,7 @@ class History {
     const random = this.#random;
     const kind = random.int(4);
     if (kind === 3) {
-      // In the middle of a compaction.
+      // This happens in the middle of a compaction.
       fs.powerOffAfter(random.int(60));
       const compacting = store.compaction!.compact(TOPIC, 0);
       let over = false;

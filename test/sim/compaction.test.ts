@@ -3,8 +3,11 @@ import { test } from 'node:test';
 import { runCompactionHistory } from './compaction-history.ts';
 
 const SEEDS = 20;
-/** 1074: a sync failed while files were being replaced, and what was taken in again went into the old ones. 2466: the
- *  name of a folder was never synced after its first sync had failed, and a power cut took it with what the CommitLog had no more. */
+/**
+ * With seed 1074, a sync failed while files were being replaced, and what was taken in again went into the old ones.
+ * With 2466, the name of a folder was never synced after its first sync had failed, and a power cut took it with
+ * messages that the CommitLog no longer had.
+ */
 const FOUND_FAULTS = [1074, 2466];
 
 test(`${SEEDS} histories of a compaction topic: the newest message of each key stays, and nothing else that it should not`, async () => {

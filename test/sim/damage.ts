@@ -69,7 +69,9 @@ function removeQueues(fs: MemoryFileSystem, path: string | undefined): string | 
   return isWhole || known ? removeTree(fs, path) : undefined;
 }
 
-/** Removes one file of a queue. Without saved bounds, a missing first file would look like retention, so it stays then. */
+/**
+ * Removes one file of a queue. Without saved bounds, a missing first file would look like retention, so it stays then.
+ */
 function removeQueueFile(fs: MemoryFileSystem, path: string | undefined): string | undefined {
   // The simulated RocksDB needs its WAL, although that of the queues is empty.
   if (path === undefined || path.endsWith('/WAL')) return undefined;
@@ -90,7 +92,7 @@ function isFirst(fs: MemoryFileSystem, path: string): boolean {
   return path === filesBelow(fs, path.slice(0, path.lastIndexOf('/')))[0];
 }
 
-/** After a clean stop: flips a bit of a unit in some queue's last file; undefined if there is none. */
+/** Flips a bit of a unit in some queue's last file, after a clean stop. Returns undefined if there is none. */
 export function rotQueue(fs: MemoryFileSystem, random: Random): string | undefined {
   const folder = pick(
     random,
@@ -152,7 +154,7 @@ function filesBelow(fs: MemoryFileSystem, folder: string): string[] {
     });
 }
 
-/** Folders below `folder`, at any depth. */
+/** Lists the folders below `folder`, at any depth. */
 function folders(fs: MemoryFileSystem, folder: string): string[] {
   return fs
     .list(folder)

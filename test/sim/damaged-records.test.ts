@@ -1,4 +1,5 @@
-// Records that were durable and are damaged: what a start does under each policy, and what a running store answers.
+// Tests what a start does under each policy with records that were durable and are damaged, and what a running store
+// answers.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -148,14 +149,17 @@ describe('gantryDamagedRecord=cut', () => {
     assert.deepEqual(small.bytesOf(aside!.path), tail);
     await small.sendMany(3);
     small.kill();
-    // The default again: what was cut is durable no more, and no damage.
+    // The default policy starts too, since what was cut no longer counts as durable.
     await small.start();
     await small.expectQueue(0, 8, 'T', 0);
   });
 });
 
 describe('gantryDamagedRecord=skip', () => {
-  /** Starts, checks that only the messages `lost` of `sent` are replaced, stops, and compares the derived files with a rebuild. */
+  /**
+   * Starts, checks that only the messages `lost` of `sent` are replaced, stops, and compares the derived files with a
+   * rebuild.
+   */
   async function expectSkipped(small: SmallStore, sent: readonly PutResult[], lost: readonly number[]): Promise<void> {
     await small.start({ gantryDamagedRecord: 'skip' });
     for (const [topic, queueId, count] of [
@@ -263,7 +267,7 @@ describe('gantryDamagedRecord=skip', () => {
       assert.equal(sent[3]!.wroteOffset, FILE, 'a filler follows the third message');
       flip(small, sent[2]!.wroteOffset + 500);
       if (fillerToo) flip(small, filler + 6);
-      // Without the queues, so that the start looks at the whole log.
+      // The queues are removed, so that the start reads the whole log.
       small.fs.removeTree(`${ROOT}/consumequeue`);
       small.fs.settle();
       await small.start({ gantryDamagedRecord: 'skip' });

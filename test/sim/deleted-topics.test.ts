@@ -1,4 +1,5 @@
-// A topic that was deleted stays so, and what is sent to a topic of that name afterwards is kept, whatever happens in between.
+// A topic that was deleted stays so, and what is sent to a topic of that name afterwards is kept, whatever happens in
+// between.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -23,8 +24,8 @@ async function flushDerived(small: SmallStore): Promise<void> {
   assert.equal(await small.world.settle(flushed, 'the derived files are flushed'), undefined);
 }
 
-/** Five messages of topic T, its deletion, and three more. */
-async function twoLives(small: SmallStore): Promise<void> {
+/** Sends five messages to the topic T, deletes it, and sends three more. */
+async function deleteAndSendAgain(small: SmallStore): Promise<void> {
   await small.sendMany(5, () => ({ body: 'old' }));
   await deleteTopic(small);
   await small.sendMany(3, () => ({ body: 'new' }));
@@ -44,7 +45,7 @@ describe('a deleted topic: its messages came back and made those unreadable that
       const isPromised = flushDiskType === 'SYNC_FLUSH' || name !== 'a power cut';
       it(`delete, send, ${name}, start (${flushDiskType})`, { skip: !isPromised }, async () => {
         const small = await SmallStore.create({ flushDiskType });
-        await twoLives(small);
+        await deleteAndSendAgain(small);
         await end(small);
         await small.start();
         await expectNew(small, 3);
@@ -69,7 +70,7 @@ describe('a deleted topic: its messages came back and made those unreadable that
 
   it('delete, send, clean stop, start, send, kill, start', async () => {
     const small = await SmallStore.create();
-    await twoLives(small);
+    await deleteAndSendAgain(small);
     await small.stop();
     await small.start();
     await small.send({ body: 'new' });
@@ -80,7 +81,7 @@ describe('a deleted topic: its messages came back and made those unreadable that
 
   it('without its derived files', async () => {
     const small = await SmallStore.create();
-    await twoLives(small);
+    await deleteAndSendAgain(small);
     await small.stop();
     small.fs.removeTree(`${ROOT}/consumequeue`);
     small.fs.removeTree(`${ROOT}/index`);
@@ -104,8 +105,8 @@ describe('a deleted topic: its messages came back and made those unreadable that
 
   it('deleted three times', async () => {
     const small = await SmallStore.create();
-    for (let life = 0; life < 3; life++) {
-      await small.sendMany(2 + life, () => ({ body: 'old' }));
+    for (let round = 0; round < 3; round++) {
+      await small.sendMany(2 + round, () => ({ body: 'old' }));
       await deleteTopic(small);
     }
     await small.send({ body: 'new' });
@@ -200,7 +201,7 @@ describe('while a topic is deleted', () => {
 describe('the record of deleted topics', () => {
   it('falls back to its .bak, and says so', async () => {
     const small = await SmallStore.create();
-    await twoLives(small);
+    await deleteAndSendAgain(small);
     await small.send({ topic: 'U' });
     await deleteTopic(small, 'U');
     await small.stop();
@@ -240,14 +241,14 @@ describe('the record of deleted topics', () => {
   });
 });
 
-describe('a store of RocketMQ, which keeps no record of a deletion: the newest life of a topic is the one that is read', () => {
+describe('a store of RocketMQ, which keeps no record of a deletion: of two topics with one name, the newer is the one that is read', () => {
   const states: ReadonlyArray<readonly [string, (small: SmallStore) => void]> = [
     ['as it was left', () => {}],
     ['without its ConsumeQueues', (small) => small.fs.removeTree(`${ROOT}/consumequeue`)],
     ['without its index', (small) => small.fs.removeTree(`${ROOT}/index`)],
     ['without its checkpoint', (small) => small.fs.remove(`${ROOT}/checkpoint`)],
   ];
-  it('the start begins in the middle of the earlier life, and a unit of the newest is torn', async () => {
+  it('the start begins in the middle of the deleted topic, and a unit of the new one is torn', async () => {
     const small = await SmallStore.create({ messageIndexEnable: false });
     await small.sendMany(60, () => ({ body: 'old'.padEnd(300) }));
     await small.stop();
@@ -269,7 +270,7 @@ describe('a store of RocketMQ, which keeps no record of a deletion: the newest l
     for (const abort of [false, true]) {
       it(`${name}, ${abort ? 'after a kill' : 'after a clean stop'}`, async () => {
         const small = await SmallStore.create();
-        await twoLives(small);
+        await deleteAndSendAgain(small);
         await small.stop();
         small.fs.removeTree(`${ROOT}/gantry`);
         change(small);

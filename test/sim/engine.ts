@@ -1,4 +1,4 @@
-// The store under test, opened as the broker opens it, and small helpers to read through its door.
+// Opens the store under test as the broker does, and has small helpers to read through its API.
 
 import { type Logger, silentLogger } from '../../src/common/index.ts';
 import type { MemoryFileSystem } from '../../src/io/index.ts';
@@ -21,7 +21,7 @@ export const INDEX_ENTRIES: number = 64;
 
 const ALL: TagFilter = { all: true, codes: new Set() };
 
-/** Files so small that a few hundred messages roll all of them. */
+/** These files are so small that a few hundred messages fill several of each kind. */
 export function smallConfig(settings: Partial<MessageStoreConfig> = {}): MessageStoreConfig {
   return {
     ...defaultStoreConfig(ROOT),
@@ -41,7 +41,7 @@ export async function openStore(
   options: { fs?: MemoryFileSystem; logger?: Logger; recoverySaveMs?: number } = {},
 ): Promise<MessageStore> {
   const opening = MessageStore.open(config, {
-    fs: options.fs ?? world.diskOfThisLife(),
+    fs: options.fs ?? world.diskOfThisProcess(),
     clock: world.clock,
     logger: options.logger ?? silentLogger,
     memoryBytes: 64 * 1024 * 1024,
@@ -83,7 +83,7 @@ async function whenReady(world: World, read: (ready: (error?: Error) => void) =>
   throw new Error('a read was told a thousand times that it can be repeated, and never had its bytes');
 }
 
-/** One pull through select and copyRecords. */
+/** Pulls once, through select and copyRecords. */
 export async function pull(
   world: World,
   store: MessageStore,
@@ -114,7 +114,7 @@ export async function pull(
   return { status: result.status, nextBeginOffset: result.nextBeginOffset, records, bytes };
 }
 
-/** The whole queue from `offset` (default its minimum) to its maximum. */
+/** Reads the whole queue from `offset`, or from its minimum. */
 export async function drain(
   world: World,
   store: MessageStore,
@@ -135,7 +135,7 @@ export async function drain(
   return records;
 }
 
-/** The records that a key leads to. `type` K for keys, T for tags. */
+/** Returns the records that a key leads to. `type` is K for keys and T for tags. */
 export async function query(
   world: World,
   store: MessageStore,

@@ -1,4 +1,5 @@
-// Once the messages of a queue have expired, the log no longer tells where the queue goes on. That must survive every crash.
+// Once the messages of a queue have expired, the log no longer tells where the queue goes on. That must survive every
+// crash.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,5 @@
-// Starts of a store that fail at any operation on the disk: nothing stays open, and the next start finds everything.
+// Lets the start of a store fail at each operation on the disk. Nothing may stay open, and the next start must find
+// everything.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

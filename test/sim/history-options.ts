@@ -1,4 +1,4 @@
-// What a history is asked for, and what it went through.
+// Defines the options of a history, and the report of what it went through.
 
 import type { Random } from '../../src/common/index.ts';
 import type { DamagedRecordPolicy, MessageStoreConfig } from '../../src/store/index.ts';
@@ -17,21 +17,21 @@ export type SegmentsUnderTest = 'buffered' | 'mapped' | 'without-mmap' | 'pool' 
 export interface HistoryOptions {
   /** The disk reports syncs that it does not do: then acknowledged messages must be seen to go missing. */
   syncLies?: boolean;
-  /** Default: the seed decides, three of four times for SYNC_FLUSH. */
+  /** By default the seed decides, three of four times for SYNC_FLUSH. */
   flushDiskType?: 'SYNC_FLUSH' | 'ASYNC_FLUSH';
-  /** Sends, stops, cuts and kills alone, as seeds have it that were named before there was more. */
+  /** The history has only sends, stops, power cuts and kills. The seeds that tests name depend on that. */
   plain?: boolean;
-  /** Bits of durable records flip between the lives, and the start has this gantryDamagedRecord. Implies `plain`. */
+  /** Bits of durable records flip between the runs, and the start has this gantryDamagedRecord. Implies `plain`. */
   damage?: DamagedRecordPolicy;
-  /** Kind of segments; default buffered. */
+  /** The kind of segments, by default buffered. */
   segments?: SegmentsUnderTest;
-  /** A name in QUEUE_LAYOUTS, or `switching`; default files. */
+  /** A name in QUEUE_LAYOUTS, or `switching`. The default is files. */
   queues?: string;
-  /** Old files are removed now and then; without it, also on a full disk none is. */
+  /** Old files are removed now and then. Without this option none is, even on a full disk. */
   retention?: boolean;
   /** Starts save their progress after every file of the log, and most of them are interrupted. */
   recovery?: boolean;
-  /** Tells each event, to follow a failing seed. */
+  /** Gets a line for each event, which helps to follow a failing seed. */
   trace?: (line: string) => void;
 }
 
@@ -43,24 +43,24 @@ export interface HistoryReport {
   powerCuts: number;
   kills: number;
   cleanStops: number;
-  /** Power cuts and kills during a start. */
+  /** Counts power cuts and kills during a start. */
   cutStarts: number;
-  /** Deletions that were answered with success. */
+  /** Counts deletions that were answered with success. */
   deletions: number;
-  /** Derived files deleted, cut or flipped between two lives. */
+  /** Counts derived files that were deleted, cut or flipped between two runs. */
   damages: number;
-  /** Cuts of the log that were answered with success. */
+  /** Counts cuts of the log that were answered with success. */
   logCuts: number;
-  /** Times that a full disk was given space, and took sends again in time. */
+  /** Counts how often a full disk was given space, and took sends again in time. */
   refills: number;
-  /** Starts that met damaged records. */
+  /** Counts starts that met damaged records. */
   rotten: number;
-  /** Files of the log that were removed as old, those of a forced look among them. */
+  /** Counts files of the log that were removed as old, including forced removals. */
   removedFiles: number;
   forcedFiles: number;
-  /** Files of queues and index that followed. */
+  /** Counts files of queues and index that were removed after them. */
   derivedFiles: number;
-  /** 1 if it ended at a message that nobody was promised and that came back with a torn topic. */
+  /** It is 1 if the history ended at an unacknowledged message that came back with a torn topic. */
   tornTopics: number;
 }
 
@@ -85,7 +85,9 @@ export function emptyReport(): HistoryReport {
   };
 }
 
-/** Everything is old at once, and goes when asked for or when the disk is full; or, without retention, nothing ever is. */
+/**
+ * Everything is old at once, and goes when asked for or when the disk is full; or, without retention, nothing ever is.
+ */
 export function retentionOf(random: Random | undefined): Partial<MessageStoreConfig> {
   if (random === undefined) return { deleteWhen: '', fileReservedTime: 1_000_000, cleanFileForciblyEnable: false };
   return {

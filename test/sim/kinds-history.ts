@@ -1,6 +1,6 @@
-// Seeded histories of a store with all kinds of queues: plain ones with ext units, batch queues, light queues. Lives end by a stop, a kill or a power cut,
-// also in the middle of a start, and derived files fail now and then. After each start the queues must be what a rebuild from the
-// log alone makes of it, byte for byte.
+// Runs seeded histories of a store with all kinds of queues: plain ones with ext units, batch queues and light queues.
+// A run ends by a stop, a kill or a power cut, also in the middle of a start, and derived files fail now and then.
+// After each start the queues must equal a rebuild from the log alone, byte for byte.
 
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -26,8 +26,8 @@ class History {
   }
 
   async run(): Promise<number> {
-    const lives = 2 + this.#random.int(4);
-    for (let life = 0; life < lives; life++) {
+    const runs = 2 + this.#random.int(4);
+    for (let run = 0; run < runs; run++) {
       await this.#start();
       const steps = 20 + this.#random.int(80);
       for (let i = 0; i < steps; i++) await this.#step();
@@ -59,7 +59,7 @@ class History {
       await this.#bench.open();
     } catch (error) {
       if (!(error instanceof GantryError) || error.code !== 'STORE_FILE_SIZE') throw error;
-      // One cut file alone cannot be told from files that another setting made. Everybody then removes them.
+      // A single cut file cannot be told from files that another setting made. An operator would remove them.
       for (const kind of KINDS) fs.removeTree(`${ROOT}/${kind}`);
       await this.#bench.open();
     }
@@ -72,7 +72,7 @@ class History {
     await rebuilt.open();
     await rebuilt.store.close();
     const [ours, theirs] = [queueFiles(fs), queueFiles(copy)];
-    // A file that a power cut has left without any unit is as good as none, of which a rebuild knows nothing.
+    // A file that a power cut has left without any unit counts as missing, since a rebuild does not make it.
     for (const [path, hex] of ours) if (!theirs.has(path) && /^0*$/.test(hex)) ours.delete(path);
     assert.deepEqual([...ours.keys()], [...theirs.keys()]);
     for (const [path, hex] of theirs)
@@ -80,7 +80,7 @@ class History {
     await this.#bench.open();
   }
 
-  /** Another process on the same disk: what is left of the one before has no time any more. */
+  /** Begins another process on the same disk. The clock of the one before stands still. */
   #anew(): void {
     const { clock, config, fs } = this.#bench;
     this.#bench = Object.assign(new Bench(clock.now(), config, ['B', 'C']), { fs });
@@ -126,7 +126,7 @@ class History {
     if (this.#random.int(3) === 0) await this.#settle(this.#bench.written(result));
   }
 
-  /** Waits while time goes on: what a fault holds up is tried again. */
+  /** Waits while time goes on, so that what a fault holds up is tried again. */
   async #settle(promise: Promise<void>): Promise<void> {
     let settled = false;
     const end = promise.finally(() => {
@@ -158,7 +158,7 @@ function queueFiles(fs: MemoryFileSystem): Map<string, string> {
   return files;
 }
 
-/** Runs one history; answers how many puts it had. @throws whatever was found wrong */
+/** Runs one history, and returns how many puts it had. @throws whatever was found wrong */
 export async function runKindsHistory(seed: number): Promise<{ puts: number }> {
   return { puts: await new History(seed).run() };
 }

@@ -12,7 +12,7 @@ import { PowerLost } from './world.ts';
 const MESSAGES = 240;
 /** The log has 20 files, and a start reads each of them twice: to check it, and to dispatch it. */
 const FILES_PER_LIFE = 6;
-const MAX_LIVES = 20;
+const MAX_RUNS = 20;
 
 /** A stopped store. The queue of `Rare` has its only message near the end of the log. */
 async function filled(settings: Partial<MessageStoreConfig> = {}): Promise<SmallStore> {
@@ -26,8 +26,8 @@ async function filled(settings: Partial<MessageStoreConfig> = {}): Promise<Small
 }
 
 /** Starts the store, and kills it when it has read a few files of the log. Returns whether it was up before that. */
-async function shortLife({ world, fs, settings }: SmallStore): Promise<boolean> {
-  world.newLife();
+async function shortRun({ world, fs, settings }: SmallStore): Promise<boolean> {
+  world.newProcess();
   const read = new Set<string>();
   let isKilled = false;
   fs.onOperation = (operation, path) => {
@@ -37,7 +37,7 @@ async function shortLife({ world, fs, settings }: SmallStore): Promise<boolean> 
   };
   let store: MessageStore | undefined;
   let failure: unknown;
-  const opening = { fs: world.diskOfThisLife(), clock: world.clock, recoverySaveMs: 0 };
+  const opening = { fs: world.diskOfThisProcess(), clock: world.clock, recoverySaveMs: 0 };
   MessageStore.open(smallConfig(settings), opening).then(
     (opened) => (store = opened),
     (error) => (failure = error),
@@ -53,9 +53,9 @@ async function shortLife({ world, fs, settings }: SmallStore): Promise<boolean> 
 }
 
 async function supervise(small: SmallStore): Promise<void> {
-  let lives = 1;
-  while (!(await shortLife(small))) assert.ok(++lives <= MAX_LIVES, 'the starts make no progress');
-  assert.ok(lives > 2, 'the recovery is longer than a life');
+  let runs = 1;
+  while (!(await shortRun(small))) assert.ok(++runs <= MAX_RUNS, 'the starts make no progress');
+  assert.ok(runs > 2, 'the recovery is longer than a run');
   await small.start();
 }
 
@@ -102,7 +102,7 @@ test('interrupted starts keep the offsets of queues whose first messages have ex
 test('a part of the log that is damaged after an interrupted start has checked it is not cut off', async () => {
   const small = await filled();
   remove(small, 'consumequeue');
-  assert.equal(await shortLife(small), false);
+  assert.equal(await shortRun(small), false);
   small.overwrite(`${LOG}/00000000000000016384`, 4, Buffer.from('rot!'));
   await assert.rejects(small.start(), /was sound at offset 16384 when an interrupted start checked it/);
   await assert.rejects(small.start(), /gantryDamagedRecord=skip/);

@@ -1,4 +1,5 @@
-// The messages that the simulation sends: sizes, keys, tags and queues from the seed, no two alike.
+// Makes the messages that the simulation sends. Sizes, keys, tags and queues come from the seed, and no two messages
+// are alike.
 
 import type { Random } from '../../src/common/index.ts';
 import { encodeBatch, hostField } from '../../src/message/index.ts';
@@ -35,7 +36,9 @@ export function draft(random: Random, id: number, topic: string, queueId: number
   return { id, topic, queueId, flag: random.int(1000), bornTimestamp: now, body, properties, uniqueKey, keys, tags };
 }
 
-/** As `draft`, with a body of several sectors: one that is torn inside can look whole from outside. */
+/**
+ * Does the same as `draft`, with a body of several sectors. Such a body can be torn inside and look whole at both ends.
+ */
 export function longDraft(random: Random, id: number, topic: string, queueId: number, now: number): Draft {
   const body = Buffer.alloc(1500 + random.int(5000), 46);
   body.write(`#${id}.`);

@@ -1,5 +1,5 @@
-// What must be true of the store, kept by the simulation beside it: every message that was appended, in log order, how far the
-// log is promised to survive, and what was cut for ever.
+// Keeps what must be true of the simulated store: every message that was appended, in log order, how far the log is
+// promised to survive, and what was cut for ever.
 
 import assert from 'node:assert/strict';
 import { javaStringHash } from '../../src/common/index.ts';
@@ -31,7 +31,7 @@ export interface Entry {
   torn?: true;
 }
 
-/** Signed Java hash of the tags; 0 without. */
+/** The signed Java hash of the tags, or 0 if there are none. */
 export function tagsCode(entry: Entry): number {
   return javaStringHash(entry.tags);
 }
@@ -56,7 +56,7 @@ export class TornTopic extends Error {}
 
 export class Model {
   readonly fileSize: number;
-  /** In log order; those before `start` may be gone. */
+  /** The entries are in log order. Those before `start` may be gone. */
   log: Entry[] = [];
   /** Where the log begins: all before may have been removed as old, and may be there again after a start. */
   start = 0;
@@ -66,14 +66,17 @@ export class Model {
   durableTo = 0;
   /** Messages that a recovery has dropped, or the store has given up. */
   cut = 0;
-  /** Where the next record goes, unless the file has no room: the end of the last record, or of its file where a filler follows it. */
+  /**
+   * Where the next record goes, unless the file has no room: the end of the last record, or of its file where a filler
+   * follows it.
+   */
   end = 0;
   #queues = new Map<string, Entry[]>();
   /** Position from which a topic's messages are in its queues: where the log ended when it was deleted. */
-  readonly #livesFrom = new Map<string, number>();
-  /** A deletion that nobody was told the end of. */
+  readonly #deletedBelow = new Map<string, number>();
+  /** A deletion whose answer nobody got. */
   deleting: { readonly topics: readonly string[]; readonly end: number } | undefined;
-  /** A cut of the log that nobody was told the end of: nothing from there on is promised. */
+  /** A cut of the log whose answer nobody got. Nothing from there on is promised. */
   #cutTo = Number.POSITIVE_INFINITY;
 
   constructor(fileSize: number) {
@@ -88,12 +91,12 @@ export class Model {
     return this.#queues;
   }
 
-  /** Physical offset from which a topic's messages count. */
-  livesFrom(topic: string): number {
-    return this.#livesFrom.get(topic) ?? 0;
+  /** Returns the physical offset from which a topic's messages count. */
+  deletedBelow(topic: string): number {
+    return this.#deletedBelow.get(topic) ?? 0;
   }
 
-  /** Someone may rely on everything below `durable` and, while the machine lives, below `written`. */
+  /** Promises everything below `durable` and, as long as the machine keeps running, everything below `written`. */
   promise(written: number, durable: number): void {
     this.writtenTo = Math.max(this.writtenTo, Math.min(written, this.#cutTo));
     this.durableTo = Math.max(this.durableTo, Math.min(durable, this.#cutTo));
@@ -126,7 +129,7 @@ export class Model {
     this.#cutTo = Number.POSITIVE_INFINITY;
     let kept = this.log.length;
     while (kept > 0 && this.log[kept - 1]!.position >= offset) kept--;
-    this.#lowerLives(offset);
+    this.#lowerDeletions(offset);
     this.#keep(kept);
     this.end = offset;
   }
@@ -136,7 +139,7 @@ export class Model {
     return this.start === 0 ? this.log : this.log.filter((entry) => entry.position >= this.start);
   }
 
-  /** The first ordinal of a queue that can be read; its end if none can. */
+  /** Returns the first offset of a queue that can be read, or its end if none can. */
   firstOf(queue: readonly Entry[]): number {
     const first = queue.findIndex((entry) => entry.position >= this.start);
     return first < 0 ? queue.length : first;
@@ -176,14 +179,16 @@ export class Model {
     }
   }
 
-  /** The deletion under way has been answered with success; if a topic held anything, the log is durable up to there. */
+  /**
+   * The deletion under way has been answered with success; if a topic held anything, the log is durable up to there.
+   */
   deleted(): void {
     const { topics } = this.deleting!;
     // Since it began the log may have lost its end.
     const end = Math.min(this.deleting!.end, this.end);
     this.deleting = undefined;
     if (![...this.#queues.values()].some(([first]) => topics.includes(first!.topic))) return;
-    for (const topic of topics) this.#livesFrom.set(topic, end);
+    for (const topic of topics) this.#deletedBelow.set(topic, end);
     this.promise(end, end);
     this.#keep(this.log.length);
   }
@@ -194,19 +199,21 @@ export class Model {
    */
   settleDeletion(maxOffset: (topic: string, queueId: number) => number): void {
     const { topics = [], end = 0 } = this.deleting ?? {};
-    const doomed = [...this.#queues.values()].filter(
+    const toDelete = [...this.#queues.values()].filter(
       ([first]) => topics.includes(first!.topic) && first!.position < end,
     );
-    const gone = doomed.filter((queue) => {
+    const gone = toDelete.filter((queue) => {
       const { topic, queueId } = queue[0]!;
       return maxOffset(topic, queueId) === queue.filter((entry) => entry.position >= end).length;
     });
-    assert.ok(gone.length === 0 || gone.length === doomed.length, 'a deletion is done whole or not at all');
+    assert.ok(gone.length === 0 || gone.length === toDelete.length, 'a deletion is done whole or not at all');
     if (gone.length > 0) this.deleted();
     this.deleting = undefined;
   }
 
-  /** The store has given up what it could not write: everything from `end` on was never stored and must not come back. */
+  /**
+   * The store has given up what it could not write: everything from `end` on was never stored and must not come back.
+   */
   givenUp(end: number): void {
     let kept = this.log.length;
     while (kept > 0 && this.log[kept - 1]!.position >= end) kept--;
@@ -283,7 +290,7 @@ export class Model {
       sameMessage(entry, record);
     }
     this.#cutTo = Number.POSITIVE_INFINITY;
-    this.#lowerLives(end);
+    this.#lowerDeletions(end);
     const kept = before + found.records.length;
     const lost = this.log[kept];
     if (lost !== undefined) {
@@ -299,8 +306,8 @@ export class Model {
     this.durableTo = Math.min(this.durableTo, this.end);
   }
 
-  #lowerLives(end: number): void {
-    for (const [topic, from] of this.#livesFrom) if (from > end) this.#livesFrom.set(topic, end);
+  #lowerDeletions(end: number): void {
+    for (const [topic, from] of this.#deletedBelow) if (from > end) this.#deletedBelow.set(topic, end);
   }
 
   #keep(count: number): void {
@@ -308,7 +315,7 @@ export class Model {
     this.log.length = count;
     this.#queues = new Map();
     for (const entry of this.log) {
-      if (entry.position < (this.#livesFrom.get(entry.topic) ?? 0)) continue;
+      if (entry.position < (this.#deletedBelow.get(entry.topic) ?? 0)) continue;
       const key = `${entry.topic}/${entry.queueId}`;
       const queue = this.#queues.get(key);
       if (queue === undefined) this.#queues.set(key, [entry]);
@@ -347,7 +354,7 @@ export function sameMessage(entry: Entry, record: LogRecord): void {
   assert.equal(properties, entry.properties, `${where}: properties`);
 }
 
-/** Properties without the block that `enabledAppendPropCRC` puts behind them, which must be there. */
+/** Returns the properties without the block that `enabledAppendPropCRC` puts behind them, which must be there. */
 function withoutCrc(properties: string): string {
   const block = properties.slice(-20);
   assert.match(block, /^__CRC32#.\d{10}.$/s, 'the property CRC');

@@ -1,7 +1,7 @@
-// Shows that the simulation can fail: `npm run mutations` puts each fault of mutation-list.ts into a copy of the compiled engine, runs up to
-// `--seeds` histories (default 300) on it and tells which seed noticed first, and what it said. Exit code 1 if a fault is not noticed, or if
-// its place in the code is not there any more. `--only WORD` for the mutations whose name holds a word; `--markdown` prints the table of
-// docs/reliability.md.
+// Shows that the simulation can fail. `npm run mutations` puts each fault of mutation-list.ts into a copy of the
+// compiled engine, runs up to `--seeds` histories (default 300) on it, and prints which seed noticed first and what it
+// said. The exit code is 1 if a fault is not noticed, or if its place in the code is gone. `--only WORD` chooses the
+// mutations whose name holds a word, and `--markdown` prints the table of docs/reliability.md.
 
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -19,7 +19,7 @@ const { values } = parseArgs({
     markdown: { type: 'boolean', default: false },
   },
 });
-/** Longer than any run of the sound engine by far: an engine that does not come to an end is noticed, too. */
+/** This is far longer than any run of the sound engine, so an engine that never ends is noticed too. */
 const LIMIT_MS = 120_000;
 
 const compiled = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
@@ -79,7 +79,7 @@ function simulate(root: string, seeds: string, { histories, from = 0 }: Mutation
   });
 }
 
-/** What a run died of that did not end with a verdict. */
+/** Tells what killed a run that did not end with a verdict. */
 function firstError(output: string, signal: string | null): string {
   return signal === null
     ? (/^\w*Error.*$/m.exec(output)?.[0] ?? output.slice(-200))

@@ -1,12 +1,14 @@
-// Runs many simulated histories: `npm run sim -- --seeds 10000 --from 0`, or replays one: `npm run sim -- --seed 17`, which tells
-// each event. `--flush SYNC_FLUSH` or `ASYNC_FLUSH` instead of what the seed draws; `--segments mapped` (or another name in SEGMENTS).
-// `--damage refuse`, `cut` or `skip`: bits of durable records flip, too (implies --plain). `--kinds`: histories of all kinds of queues
-// instead, `--pop`: of pops, `--compaction`: of a compaction topic, `--raft`: of a Raft group.
-// `--queues rocksdb`: another name in QUEUE_LAYOUTS, or `switching`.
-// `--recovery`: starts save their progress all the time, and most are interrupted.
-// `--cluster`: of a master, two slaves and a controller.
-// Ends with exit code 1 if any seed fails, after naming each.
-// `--dledger`: of a DLedger group on real stores.
+// Runs many simulated histories (`npm run sim -- --seeds 10000 --from 0`), or replays one and prints each of its
+// events (`npm run sim -- --seed 17`). It names each seed that fails, and ends with exit code 1 if there is one.
+//
+//   --flush SYNC_FLUSH|ASYNC_FLUSH   replaces the flush mode that the seed draws
+//   --segments NAME                  chooses a kind of segments from SEGMENTS
+//   --queues NAME                    chooses a layout from QUEUE_LAYOUTS, or `switching`
+//   --damage refuse|cut|skip         flips bits of durable records too, and implies --plain
+//   --recovery                       lets starts save their progress all the time, and interrupts most of them
+//   --kinds, --pop, --compaction     simulate all kinds of queues, pops, or a compacted topic
+//   --cluster, --raft, --dledger     simulate a master with two slaves and a controller, a Raft group, or a DLedger
+//                                    group on real stores
 
 import { mock } from 'node:test';
 import { parseArgs } from 'node:util';

@@ -1,4 +1,4 @@
-// A table in one file as plain histories have it, whose seeds were named before there were more: saved whole, now and then.
+// Simulates the one table of a plain history. It lies in one file, and is saved whole now and then.
 
 import assert from 'node:assert/strict';
 import { GantryError } from '../../src/common/index.ts';
@@ -32,7 +32,7 @@ export class PlainOffsets {
     }
   }
 
-  /** After a start. @throws AssertionError */
+  /** Checks the table after a start. @throws AssertionError */
   check(): void {
     const { fs } = this.#world;
     const bytes = readWhole(fs, PATH) ?? readWhole(fs, `${PATH}.bak`);

@@ -1,9 +1,10 @@
-// One simulated history of pops: two groups pop, acknowledge one by one and together, change invisible times, forget; time passes, a topic is
-// deleted and made again, the broker stops, is killed or loses its power at any write. A model beside it knows what may be delivered:
+// One simulated history of pops: two groups pop, acknowledge one by one and together, change invisible times, forget;
+// time passes, a topic is deleted and made again, the broker stops, is killed or loses its power at any write. A model
+// beside it knows what may be delivered:
 //
 //   * A message that is durably stored comes again until it is acknowledged.
-//   * One that was acknowledged in time, durably, comes no more, but for what RocketMQ's at-least-once, which is ours, allows: a crash sets back
-//     what was saved last, and places that a group had popped since consumerOffset.json was saved are popped again.
+//   * One that was acknowledged in time, durably, comes no more. As in RocketMQ, a crash may break that: places that a
+//     group had popped since consumerOffset.json was saved are popped again.
 //   * A pop that is not acknowledged makes one copy; a power cut that takes what was not flushed may make it two.
 
 import assert from 'node:assert/strict';
@@ -33,8 +34,8 @@ type Outcome = 'open' | 'acked' | 'changed' | 'unknown';
 interface Handle {
   readonly popped: Popped;
   readonly place: string;
-  /** Life of the process in which it was popped. */
-  readonly life: number;
+  /** The run of the process in which it was popped. */
+  readonly run: number;
   readonly offset: number;
   readonly reviveMs: number;
   /** Tries that a copy of it counts. */
@@ -93,8 +94,8 @@ class History {
   readonly #trace: (line: string) => void;
   readonly #sent = new Map<string, Sent>();
   #nextId = 0;
-  #life = 0;
-  /** Group offsets that each life began with: `life group topic queue`. */
+  #runNumber = 0;
+  /** Group offsets that each run began with: `run group topic queue`. */
   readonly #from = new Map<string, number>();
   /** Groups with a pop whose answer nobody got. */
   readonly #hidden = new Set<string>();
@@ -127,8 +128,8 @@ class History {
   }
 
   async run(): Promise<PopReport> {
-    const lives = 1 + this.#random.int(4);
-    for (let life = 0; life < lives; life++) {
+    const runs = 1 + this.#random.int(4);
+    for (let run = 0; run < runs; run++) {
       if (this.#random.int(3) === 0)
         this.#world.fs.powerOffAfter(this.#random.int(this.#random.int(3) === 0 ? 60 : 1500));
       await this.#untilDown(() => this.#start());
@@ -142,7 +143,7 @@ class History {
     return this.report;
   }
 
-  // --- Lives
+  // --- Runs
 
   /** Does something; what fails because the power went has not failed. */
   async #untilDown(work: () => Promise<void>): Promise<void> {
@@ -155,7 +156,7 @@ class History {
 
   async #start(): Promise<void> {
     const world = this.#world;
-    this.#life++;
+    this.#runNumber++;
     if (!(await world.unlessDown(() => world.start()))) {
       this.report.cutStarts++;
       return;
@@ -168,7 +169,7 @@ class History {
     context.groups.persistIfChanged();
     for (const offsets of context.offsets.entries()) {
       for (const [queueId, offset] of offsets.committed) {
-        this.#from.set(`${this.#life} ${offsets.group} ${offsets.topic} ${queueId}`, offset);
+        this.#from.set(`${this.#runNumber} ${offsets.group} ${offsets.topic} ${queueId}`, offset);
       }
     }
   }
@@ -284,7 +285,7 @@ class History {
     const handle: Handle = {
       popped,
       place: `${place} ${message.queueId} ${message.queueOffset}`,
-      life: this.#life,
+      run: this.#runNumber,
       offset: message.queueOffset,
       reviveMs: parsed.popTime + parsed.invisibleTimeMs,
       level: message.reconsumeTimes,
@@ -303,14 +304,14 @@ class History {
     const before = handles.findLast(({ place }) => place === handle.place);
     if (before === undefined) return;
     const { topic, message } = handle.popped;
-    for (let life = before.life + 1; life <= this.#life; life++) {
-      const from = this.#from.get(`${life} ${group} ${topic} ${message.queueId}`) ?? 0;
+    for (let run = before.run + 1; run <= this.#runNumber; run++) {
+      const from = this.#from.get(`${run} ${group} ${topic} ${message.queueId}`) ?? 0;
       if (handle.offset >= from) {
         this.report.again++;
         return;
       }
     }
-    assert.fail(`${what}: the group had it in life ${before.life} (${before.outcome}), and no crash has set it back`);
+    assert.fail(`${what}: the group had it in run ${before.run} (${before.outcome}), and no crash has set it back`);
   }
 
   /** A copy is of a pop that was not acknowledged in time, and there is one for each, also over a kill. */
@@ -419,13 +420,13 @@ class History {
     const { context } = this.#world;
     const [topic] = TOPICS.at(-1)!;
     this.#trace(`delete ${topic}`);
-    const doomed = [
+    const toDelete = [
       topic,
       ...GROUPS.flatMap((group) => [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)]),
     ];
     this.#isDeleting = true;
     // Whether it is deleted when the power went nobody knows; the messages may come or not.
-    if (!(await this.#world.unlessDown(() => context.store.deleteTopics(doomed)))) {
+    if (!(await this.#world.unlessDown(() => context.store.deleteTopics(toDelete)))) {
       for (const sent of this.#sent.values()) if (sent.topic === topic) sent.isStored = false;
       return;
     }
@@ -433,7 +434,7 @@ class History {
     // The numbers begin anew.
     for (const key of this.#from.keys()) if (key.split(' ')[2]!.endsWith('U')) this.#from.delete(key);
     this.report.deletions++;
-    for (const name of doomed) {
+    for (const name of toDelete) {
       context.topics.delete(name);
       context.offsets.removeTopic(name);
     }
@@ -445,7 +446,9 @@ class History {
 
   // --- The end
 
-  /** Consumers take all there is and acknowledge it, until nothing has come for three times the longest invisible time. */
+  /**
+   * Consumers take all there is and acknowledge it, until nothing has come for three times the longest invisible time.
+   */
   async #drain(): Promise<void> {
     const world = this.#world;
     this.#trace('drain');

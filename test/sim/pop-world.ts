@@ -11,7 +11,7 @@ import { encodeBatchAcks, parseReceiptHandle } from '../../src/message/index.ts'
 import { RequestCode } from '../../src/remoting/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';
 
-/** Loop turns that a request is waited for. */
+/** A request is waited for during so many loop turns. */
 const MAX_TURNS = 60;
 
 export class PopSimWorld extends PopWorld {
@@ -22,7 +22,9 @@ export class PopSimWorld extends PopWorld {
     this.seed = seed;
   }
 
-  /** Starts what a broker runs for pops. @throws GantryError whatever the disk says, for one whose power goes meanwhile. */
+  /**
+   * Starts what a broker runs for pops. @throws GantryError whatever the disk says, for one whose power goes meanwhile.
+   */
   override async start(): Promise<void> {
     await super.start();
     const { context } = this.broker;
@@ -32,7 +34,7 @@ export class PopSimWorld extends PopWorld {
     this.clock.every(context.config.flushConsumerOffsetInterval, () => void saveInTurn([offsets, topics, groups]));
   }
 
-  /** Orderly stop; false if the power goes meanwhile. */
+  /** Stops in order. Returns false if the power goes meanwhile. */
   async stop(): Promise<boolean> {
     const { pop, revive, timer, store, topics, groups, offsets } = this.broker.context;
     const steps = [
@@ -49,7 +51,7 @@ export class PopSimWorld extends PopWorld {
     return true;
   }
 
-  /** Waits for some work while time goes on; false if the power goes meanwhile. */
+  /** Waits for some work while time goes on. Returns false if the power goes meanwhile. */
   async unlessDown(work: () => Promise<unknown>): Promise<boolean> {
     let outcome: { error?: unknown } | undefined;
     work().then(
@@ -69,7 +71,7 @@ export class PopSimWorld extends PopWorld {
     return true;
   }
 
-  /** What comes of some work within a few turns; undefined if nothing does. */
+  /** Returns the result of some work if it ends within a few turns, and otherwise undefined. */
   async #soon<T>(work: Promise<T>): Promise<T | undefined> {
     let done: T | undefined;
     work.then(
@@ -94,7 +96,7 @@ export class PopSimWorld extends PopWorld {
   }
 
   async tryAsk(code: number, fields: Fields, body: string | Uint8Array = ''): Promise<Answer | undefined> {
-    // A connection of its own: answers that never come must not be taken for others'.
+    // Each request has its own connection, so that an answer that never comes is not confused with another.
     const answer = this.broker.ask(code, fields, body);
     this.#turn();
     return this.#soon(answer);
@@ -108,7 +110,7 @@ export class PopSimWorld extends PopWorld {
     return result?.status === 0;
   }
 
-  /** What a group gets; undefined if there is no answer. */
+  /** Returns what a group gets, or undefined if there is no answer. */
   async tryPop(group: string, topic: string, max: number, invisibleTime: number): Promise<Popped[] | undefined> {
     const answer = await this.tryAsk(RequestCode.POP_MESSAGE, {
       consumerGroup: group,

@@ -1,4 +1,4 @@
-// Pops over many lives of a broker: seeded histories, and the cases that RocketMQ's users ask for.
+// Tests pops over many runs of a broker: seeded histories, and the cases that RocketMQ's users ask for.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -124,7 +124,7 @@ test('a slow consumer, 10 messages a second in batches of 32 with 60 s each: non
   await send(64);
   while (seen.size < many) {
     const batch = (await w.tryPop('G', 'T', 32, 60_000)) ?? [];
-    // A start now and then, in the middle of a batch.
+    // The broker restarts now and then, in the middle of a batch.
     const stopAt =
       seen.size > 0 && Math.floor(seen.size / 3200) > Math.floor((seen.size - batch.length) / 3200) ? 16 : -1;
     for (const [i, one] of batch.entries()) {

@@ -117,7 +117,7 @@ describe('seeded power cuts', () => {
     await replayable(452097, { retention: true });
   });
 
-  it('what was saved of the index does not vouch for the record that comes to lie where the log was cut at a start', async () => {
+  it('what was saved of the index does not cover the record that comes to lie where the log was cut at a start', async () => {
     await replayable(850085);
   });
 

@@ -1,5 +1,5 @@
-// One simulated history of a store: lives of the process one after the other, each with a random load, each ended by a cut, a
-// kill or a clean stop at a random moment, also in the middle of a start. A model beside it knows what must be there.
+// Simulates one history of a store: several runs of the process, each with a random load, and each ended by a power
+// cut, a kill or a clean stop at a random moment, also in the middle of a start. A model knows what must be there.
 //
 // A history depends only on its seed; `node dist/test/sim/nightly.js --seed N` replays one. Later additions (deletions,
 // changing settings, damage, log cuts, readers, faults of derived files) use a separate random source, so known seeds
@@ -16,7 +16,7 @@ import {
   PutResult,
   putStatusName,
 } from '../../src/store/index.ts';
-import { BetweenLives } from './between-runs.ts';
+import { BetweenRuns } from './between-runs.ts';
 import {
   checkClosedFiles,
   checkCutIsDead,
@@ -40,7 +40,7 @@ import { type Draft, draft, longDraft, QUEUES, requestOf, uniformDraft } from '.
 import { type Entry, Model, TornTopic } from './model.ts';
 import { PlainOffsets } from './plain-offsets.ts';
 import { checkProgress } from './progress.ts';
-import { advisedLayout, layoutOfLife } from './queue-layouts.ts';
+import { advisedLayout, layoutOfRun } from './queue-layouts.ts';
 import { Readers } from './readers.ts';
 import { type Ending, type FlushDiskType, SettingsDraw } from './settings.ts';
 import { readLog } from './store-files.ts';
@@ -51,7 +51,7 @@ import { PowerLost, World } from './world.ts';
 const PAGE = 4096;
 const SECTOR = 512;
 
-/** Refusals that a put may get while the disk is slow, full or failed; then nothing was appended. */
+/** A put may get these refusals while the disk is slow, full or failed. Nothing was appended then. */
 const REFUSALS: ReadonlySet<PutMessageStatus> = new Set<PutMessageStatus>([
   PutMessageStatus.OS_PAGE_CACHE_BUSY,
   PutMessageStatus.SERVICE_NOT_AVAILABLE,
@@ -64,30 +64,30 @@ class History {
   readonly #model = new Model(LOG_FILE_BYTES);
   readonly #queues: string;
   readonly #segments: SegmentsUnderTest;
-  /** What the history began with, and what the present life has. */
+  /** What the history began with, and what the present run has. */
   readonly #usualFlush: FlushDiskType;
   #config: MessageStoreConfig = smallConfig();
-  /** Decides on all that plain histories do not have; undefined in these. */
+  /** Decides on everything that plain histories do not have. In these it is undefined. */
   readonly #extra: Random | undefined;
   /** Decides how much a start looks at. */
   readonly #starts: Random;
-  readonly #between: BetweenLives;
+  readonly #between: BetweenRuns;
   readonly #settings: SettingsDraw | undefined;
   readonly #tables: Tables | undefined;
   readonly #readers: Readers;
   readonly #plainOffsets: PlainOffsets;
   /** All messages of the history have one size. */
   readonly #uniform: boolean;
-  /** Asks for the removal of old files alone, so that all else stays as the seed has it. */
+  /** Decides only on the removal of old files, so that all else stays as the seed has it. */
   readonly #retention: Random | undefined;
   readonly #trace: (line: string) => void;
   readonly #result = new PutResult();
   readonly #logger: Logger;
   #store: MessageStore | undefined;
   #nextId = 1;
-  /** How the last life ended. After a kill the next start finds all that was written. */
+  /** How the last run ended. After a kill the next start finds all that was written. */
   #ending: Ending = 'clean';
-  /** Nothing has been read in this life before its load begins. */
+  /** Nothing has been read in this run before its load begins. */
   #cold = false;
   #troubles: Troubles;
   readonly #opening: { logger: Logger; recoverySaveMs?: number };
@@ -102,7 +102,7 @@ class History {
     this.#world.fs.settle();
     const trace = options.trace ?? (() => {});
     this.#trace = trace;
-    this.#between = new BetweenLives(this.#world, seed, options, this.#extra, this.report, trace);
+    this.#between = new BetweenRuns(this.#world, seed, options, this.#extra, this.report, trace);
     this.#troubles = new Troubles(this.#world, trace);
     const tell = (text: string): void => trace(`  store: ${text}`);
     this.#logger = { debug: tell, info: tell, warn: tell, error: tell };
@@ -121,7 +121,7 @@ class History {
     this.#world.fs.tearsInterrupted = true;
   }
 
-  /** What consumers see is durable. */
+  /** Whether everything that consumers see is durable. */
   get #seenIsDurable(): boolean {
     return this.#syncFlush && !this.#config.readUnCommitted;
   }
@@ -131,14 +131,14 @@ class History {
   }
 
   async run(): Promise<HistoryReport> {
-    const lives = 1 + this.#world.random.int(4);
+    const runs = 1 + this.#world.random.int(4);
     try {
-      for (let life = 0; life < lives; life++) {
-        await this.#life();
+      for (let run = 0; run < runs; run++) {
+        await this.#oneRun();
         if (this.#opening.recoverySaveMs === 0)
-          for (let n = this.#world.random.int(5); n > 0; n--) await this.#life(true);
+          for (let n = this.#world.random.int(5); n > 0; n--) await this.#oneRun(true);
       }
-      await this.#lastLife();
+      await this.#lastRun();
     } catch (error) {
       if (!(error instanceof TornTopic)) throw error;
       this.report.tornTopics++;
@@ -147,8 +147,8 @@ class History {
     return this.report;
   }
 
-  /** One life of the process, to a violent or peaceful end. With `isShort` it ends during the start or soon after. */
-  async #life(isShort = false): Promise<void> {
+  /** Runs the process once, until a crash or a stop. With `isShort` it ends during the start or soon after. */
+  async #oneRun(isShort = false): Promise<void> {
     const random = this.#world.random;
     const fs = this.#world.fs;
     let started = false;
@@ -183,8 +183,10 @@ class History {
     }
   }
 
-  /** The last life has no faults: all is looked at, goes on, and is closed and compared with a rebuild. */
-  async #lastLife(): Promise<void> {
+  /**
+   * The last run has no faults. The store is checked, takes more messages, and is closed and compared with a rebuild.
+   */
+  async #lastRun(): Promise<void> {
     this.#between.damage(this.#ending, this.#config, this.#tables);
     await this.#between.decay(this.#ending, this.#usualFlush, this.#logger);
     if (this.#between.indexIsBlind) removeTree(this.#world.fs, `${ROOT}/index`);
@@ -211,10 +213,10 @@ class History {
 
   async #start(settings: Partial<MessageStoreConfig> = {}): Promise<void> {
     const world = this.#world;
-    world.newLife();
+    world.newProcess();
     this.#readers.forget();
     this.#troubles = new Troubles(this.#world, this.#trace);
-    const layout = layoutOfLife(this.#queues, this.#starts);
+    const layout = layoutOfRun(this.#queues, this.#starts);
     this.#config = smallConfig({
       flushDiskType: this.#usualFlush,
       messageIndexEnable: true,
@@ -222,7 +224,7 @@ class History {
       ...(this.#between.isRotten ? { gantryQueuesLookedAt: 1000 } : {}),
       ...this.#settings?.next(this.#usualFlush, this.#ending),
       gantryDamagedRecord: this.#between.policy,
-      // Damage before the place where it begins to look would not be seen.
+      // Damage before the place where the start begins to read would not be seen.
       ...(this.#between.damagesLog ? { enableAcceleratedRecovery: false } : {}),
       ...(this.#retention === undefined ? {} : { mappedFileSizeConsumeQueue: 200 }),
       ...retentionOf(this.#retention),
@@ -255,7 +257,10 @@ class History {
     else this.#tables.load(this.#logger, this.#ending);
   }
 
-  /** Opens the store. One whose queues have files of another size refuses; then the operator removes what can be built again. */
+  /**
+   * Opens the store. One whose queues have files of another size refuses; then the operator removes what can be built
+   * again.
+   */
   async #open(mayAsk = true): Promise<MessageStore> {
     try {
       return await openStore(this.#world, this.#config, this.#opening);
@@ -276,7 +281,7 @@ class History {
     }
   }
 
-  /** Settings that decide how much a start looks at, which must make no difference. */
+  /** Draws the settings that decide how much a start reads. They must make no difference. */
   #waysOfStarting(): Partial<MessageStoreConfig> {
     const random = this.#starts;
     return {
@@ -321,7 +326,7 @@ class History {
     this.#trace(`kill, ${this.#model.writtenTo} written, ${this.#model.durableTo} durable of ${this.#model.end}`);
     this.#note();
     this.#store = undefined;
-    // What a pull of the dead process still hears reaches nobody.
+    // The result of a pull of the dead process reaches nobody.
     this.#readers.forget();
     this.#world.fs.kill(this.#world.random);
     this.#ending = 'kill';
@@ -355,7 +360,7 @@ class History {
     if (this.#model.deleting === undefined && !this.#model.isBeingCut) checkMinimums(this.#store!, this.#model);
   }
 
-  /** Takes over what the store says of itself. */
+  /** Copies the store's watermarks into the model. */
   #note(): void {
     if (this.#store !== undefined) this.#noteRemoved();
     // A process that died while it cut its log has no marks any more; nothing was put meanwhile.
@@ -389,7 +394,10 @@ class History {
     this.#noteGivenUp();
   }
 
-  /** What plain histories do not have. Retention has its place here, too: it moves the log's minimum, and the model's with it. */
+  /**
+   * Takes a step that plain histories do not have. Retention is one of them: it moves the log's minimum, and the
+   * model's with it.
+   */
   async #extraStep(random: Random): Promise<void> {
     const choice = random.int(400);
     if (choice < 5) await this.#delete(random);
@@ -411,8 +419,8 @@ class History {
     this.#model.givenUp(wrote);
   }
 
-  /** `told` hears how it ended, also of a refusal. */
-  async #put(told?: (status: PutMessageStatus) => void): Promise<void> {
+  /** `onEnd` is called with the outcome, also with a refusal. */
+  async #put(onEnd?: (status: PutMessageStatus) => void): Promise<void> {
     const world = this.#world;
     const store = this.#store!;
     const [topic, queueId] = QUEUES[world.random.int(QUEUES.length)]!;
@@ -426,7 +434,7 @@ class History {
         drafts.push(longDraft(world.random, this.#nextId++, topic, queueId, now));
       else drafts.push(draft(world.random, this.#nextId++, topic, queueId, now));
     }
-    const wait = world.random.int(10) > 0 || told !== undefined;
+    const wait = world.random.int(10) > 0 || onEnd !== undefined;
     const result = this.#result;
     this.#noteGivenUp();
     store.put(requestOf(drafts, wait), result);
@@ -436,7 +444,7 @@ class History {
       assert.ok(REFUSALS.has(result.status), `a put is answered ${putStatusName(result.status)}: ${result.reason}`);
       assert.notEqual(result.reason, '', 'a refusal says why');
       this.#trace(`refused: ${putStatusName(result.status)} ${result.reason}`);
-      told?.(result.status);
+      onEnd?.(result.status);
       return;
     }
     const end = result.wroteOffset + result.wroteBytes;
@@ -457,8 +465,8 @@ class History {
     if (!wait) return;
     store.whenDurable(end, true, (status, reason) => {
       this.#trace(`answered ${end}: ${status} ${reason}`);
-      told?.(status);
-      // Not stored, timed out, or unknown: no promise.
+      onEnd?.(status);
+      // The message was not stored, has timed out, or its fate is unknown. Nothing is promised.
       if (status !== PutMessageStatus.PUT_OK) return;
       // An answer after the power went never reached anybody.
       if (this.#store !== store || world.fs.isDown) return;
@@ -479,7 +487,7 @@ class History {
     const end = store.watermarks.wrote;
     this.#model.deleting = { topics, end };
     this.#trace(`delete ${topics.join()} at ${end}`);
-    // Files that go away while their bytes are under way.
+    // Files may go away while their bytes are being read.
     for (let i = 0; i < reads; i++) this.#beginRead(random);
     store.deleteTopics(topics).then(
       () => {
@@ -490,7 +498,7 @@ class History {
         this.#model.deleted();
       },
       (error: unknown) => {
-        // As the call says: the next start may find the topics deleted.
+        // As `deleteTopics` documents, the next start may find the topics deleted.
         this.#trace(`not deleted: ${String(error)}`);
       },
     );
@@ -503,7 +511,7 @@ class History {
     this.#model.promise(end, this.#seenIsDurable ? end : 0);
   }
 
-  /** A pull that others do not wait for. */
+  /** Begins a pull that nobody waits for. */
   #beginRead(random: Random): void {
     const store = this.#store!;
     const [topic, queueId] = QUEUES[random.int(QUEUES.length)]!;
@@ -513,7 +521,7 @@ class History {
     this.#readers.begin(store, this.#model, place, 1 + random.int(10), (end) => this.#seen(end));
   }
 
-  /** The log is cut at a record, as a replica cuts it to where its master's is. */
+  /** Cuts the log at a record, as a replica does to match its master. */
   async #cutLog(random: Random): Promise<void> {
     const log = this.#model.live();
     const store = this.#store!;
@@ -542,7 +550,7 @@ class History {
     checkCutIsDead(this.#world.fs, position);
   }
 
-  /** A full disk is given space: within 10 s of it, sends are taken and answered. */
+  /** Gives a full disk space. Within 10 s, sends must be taken and answered. */
   async #refill(): Promise<void> {
     const { clock, fs } = this.#world;
     const store = this.#store!;
@@ -553,12 +561,12 @@ class History {
     await this.#world.until(() => store.unwritableReason === undefined, 'a disk that has space takes sends again');
     this.#noteGivenUp();
     for (let answer = -1; answer !== PutMessageStatus.PUT_OK; ) {
-      let told: number | undefined;
+      let outcome: number | undefined;
       await this.#put((status) => {
-        told = status;
+        outcome = status;
       });
-      await this.#world.until(() => told !== undefined, 'a send is answered');
-      answer = told!;
+      await this.#world.until(() => outcome !== undefined, 'a send is answered');
+      answer = outcome!;
       assert.ok(clock.now() - since <= 10_000, `no send is taken ${clock.now() - since} ms after there was space`);
       const later = clock.now() + 20;
       if (answer !== PutMessageStatus.PUT_OK) await this.#world.until(() => clock.now() >= later, 'time passes');

@@ -24,14 +24,17 @@ function readCheckpoint(fs: FileSystem): Claims {
   };
 }
 
-/** Requires that the machine has just come back, and that nothing was damaged since the last clean stop. @throws AssertionError */
+/**
+ * Requires that the machine has just come back, and that nothing was damaged since the last clean stop. @throws
+ * AssertionError
+ */
 export function checkProgress(fs: FileSystem, model: Model): void {
   const { physicMsgTimestamp } = readCheckpoint(fs);
   const found = readLog(fs, `${ROOT}/commitlog`);
   const last = found.records.at(-1);
   const logEnd = last === undefined ? found.start : last.position + last.size;
   for (const entry of model.log) {
-    // Of those with the very time of the claim only the first needs to be there.
+    // Of the records with exactly the time of the claim, only the first needs to be there.
     if (entry.storeTimestamp >= physicMsgTimestamp) break;
     assert.ok(
       entry.position + entry.size <= logEnd,
@@ -51,20 +54,20 @@ function checkClaimedUnits(fs: FileSystem, model: Model, side: string): void {
   for (const [key, entries] of model.queues()) {
     const { topic } = entries[0]!;
     if (model.deleting?.topics.includes(topic)) continue;
-    for (const [ordinal, entry] of entries.entries()) {
+    for (const [queueOffset, entry] of entries.entries()) {
       const claimed =
         logicsPhysicalOffset > 0 ? entry.position < logicsPhysicalOffset : entry.storeTimestamp < logicsMsgTimestamp;
       if (!claimed) break;
-      // Of what was removed as old the units may be gone, too.
+      // The units of expired records may be gone too.
       if (entry.position < model.start) continue;
       const held = unitsOf(key);
-      const unit = held[ordinal - (held[0]?.queueOffset ?? 0)];
+      const unit = held[queueOffset - (held[0]?.queueOffset ?? 0)];
       assert.ok(
         unit !== undefined && unit.position === entry.position && unit.size === entry.size,
-        `I5: the checkpoint vouches for the queues up to ${logicsPhysicalOffset} (time ${logicsMsgTimestamp}); ` +
-          `unit ${ordinal} of ${key} (message ${entry.id} at ${entry.position}) is ${JSON.stringify(unit)}`,
+        `I5: the checkpoint covers the queues up to ${logicsPhysicalOffset} (time ${logicsMsgTimestamp}); ` +
+          `unit ${queueOffset} of ${key} (message ${entry.id} at ${entry.position}) is ${JSON.stringify(unit)}`,
       );
-      assert.equal(unit.tagsCode, tagsCode(entry), `tag hash of unit ${ordinal} of ${key}`);
+      assert.equal(unit.tagsCode, tagsCode(entry), `tag hash of unit ${queueOffset} of ${key}`);
     }
   }
 }

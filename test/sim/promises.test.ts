@@ -15,7 +15,7 @@ const ROWS = [
   { row: 'replicated', settings: { flushDiskType: 'SYNC_FLUSH', brokerRole: 'SYNC_MASTER' } },
 ] as const;
 
-/** Different ends of the power, each with its own choice of what unsynced bytes are kept. */
+/** Each seed gives another power cut, with its own choice of the unsynced bytes that are kept. */
 const CUTS = 25;
 const ANSWERED = 20;
 
@@ -37,7 +37,9 @@ async function send(small: SmallStore, from: number, to: number): Promise<PutRes
   return results;
 }
 
-/** The queue holds messages 0, 1, 2, … unchanged, each once, and at least so many; answers how many. */
+/**
+ * Checks that the queue holds at least so many of the messages 0, 1, 2, …, unchanged and each once. Returns how many.
+ */
 async function expectBeginning(small: SmallStore, atLeast: number): Promise<number> {
   const count = small.store.maxOffsetInQueue('T', 0);
   assert.ok(count >= atLeast, `${count} messages are there, ${atLeast} were promised`);
@@ -51,7 +53,7 @@ for (const { row, settings } of ROWS) {
     it(`${row}, process dies: every message that was answered is there, and nothing else is lost than what was not`, async () => {
       const small = await SmallStore.create(settings);
       await send(small, 0, ANSWERED);
-      // Not answered: in the memory of the process alone.
+      // These are not answered, and lie only in the memory of the process.
       put(small, ANSWERED, ANSWERED + 3);
       small.kill();
       await small.start();

@@ -23,8 +23,8 @@ export const QUEUE_LAYOUTS: Record<string, Partial<MessageStoreConfig>> = {
   },
 };
 
-/** `switching` draws a layout for each life. */
-export function layoutOfLife(name: string, random: Random): Partial<MessageStoreConfig> {
+/** `switching` draws a layout for each run. */
+export function layoutOfRun(name: string, random: Random): Partial<MessageStoreConfig> {
   const all = Object.values(QUEUE_LAYOUTS);
   return name === 'switching' ? all[random.int(all.length)]! : QUEUE_LAYOUTS[name]!;
 }

@@ -13,7 +13,7 @@ const ALL: TagFilter = { all: true, codes: new Set() };
 
 export class Readers {
   readonly #world: World;
-  #life = 0;
+  #runNumber = 0;
   #failures: unknown[] = [];
   /** Pulls under way. */
   count = 0;
@@ -22,9 +22,9 @@ export class Readers {
     this.#world = world;
   }
 
-  /** Pulls begun so far are nobody's any more: process, log or topic is not what it was. */
+  /** Abandons the pulls begun so far, because the process, the log or the topic has changed. */
   forget(): void {
-    this.#life++;
+    this.#runNumber++;
     this.#failures = [];
     this.count = 0;
   }
@@ -34,7 +34,7 @@ export class Readers {
     if (this.#failures.length > 0) throw this.#failures[0];
   }
 
-  /** Begins a pull; `seen` is told where the records end that it got. */
+  /** Begins a pull. `seen` is called with the end of the records that it got. */
   begin(
     store: MessageStore,
     model: Model,
@@ -42,13 +42,13 @@ export class Readers {
     most: number,
     seen: (end: number) => void,
   ): void {
-    const life = this.#life;
+    const run = this.#runNumber;
     const { topic, queueId, offset } = place;
     const expected = model.queue(topic, queueId);
     this.count++;
     this.#pull(store, topic, queueId, offset, most)
       .then((pulled) => {
-        if (life !== this.#life || this.#world.fs.isDown) return;
+        if (run !== this.#runNumber || this.#world.fs.isDown) return;
         this.count--;
         const now = model.queue(topic, queueId);
         const untouched = now[0] === expected[0];
@@ -70,7 +70,7 @@ export class Readers {
         }
       })
       .catch((error: unknown) => {
-        if (life !== this.#life || this.#world.fs.isDown) return;
+        if (run !== this.#runNumber || this.#world.fs.isDown) return;
         this.count--;
         // Retention was quicker.
         const isGone = error instanceof GantryError && error.code === 'REMOVED';
@@ -78,7 +78,9 @@ export class Readers {
       });
   }
 
-  /** A consumer reads somewhere, and is waited for; `seen` is told where the records end that it got. */
+  /**
+   * Reads somewhere as a consumer, and waits for the result. `seen` is called with the end of the records that it got.
+   */
   async readNow(store: MessageStore, model: Model, seen: (end: number) => void): Promise<void> {
     const world = this.#world;
     const [topic, queueId] = QUEUES[world.random.int(QUEUES.length)]!;

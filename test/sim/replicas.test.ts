@@ -1,5 +1,5 @@
-// What a store needs to be a master or a slave: cuts where a slave must cut, the log's raw bytes out and in, and messages that are
-// not confirmed yet.
+// Tests what a store needs to be a master or a slave: cuts, reading and appending the log's raw bytes, and messages
+// that are not confirmed yet.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,4 +1,4 @@
-// Old files go: which, when, in what order, and what everyone else sees of it.
+// Tests the removal of old files: which go, when, in what order, and what everyone else sees of it.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -40,7 +40,7 @@ function pathOf(index: number): string {
   return `${LOG}/${String(index * FILE).padStart(20, '0')}`;
 }
 
-/** Files of the log on the disk, by number, without the one that is made ahead. */
+/** Lists the numbers of the log's files on the disk, without the one that is made ahead. */
 function onDisk(small: SmallStore): number[] {
   const { wrote } = small.store.watermarks;
   return segmentNames(small.fs, LOG)
@@ -53,7 +53,7 @@ async function request(small: SmallStore): Promise<void> {
   await idle(small);
 }
 
-/** How often a line with all of `parts` was said. */
+/** Counts the logged lines that hold all of `parts`. */
 function said(small: SmallStore, ...parts: string[]): number {
   return small.log.texts().filter((text) => parts.every((part) => text.includes(part))).length;
 }
@@ -253,7 +253,7 @@ describe('what follows the log', () => {
     await small.stop();
   });
 
-  it('a topic that was deleted stays deleted, and its later life keeps its ordinals', async () => {
+  it('a topic that was deleted stays deleted, and a new topic of that name keeps its offsets', async () => {
     const small = await filled(3, { fileReservedTime: 0 });
     await small.world.settle(small.store.deleteTopics(['T']), 'the topic is deleted');
     await small.sendMany(4, (n) => ({ body: THIRD_OF_A_FILE, keys: `again${n}` }));
@@ -277,7 +277,7 @@ describe('what follows the log', () => {
 });
 
 describe('what keeps a file', () => {
-  it('units that are not durable yet: their ordinals would be given twice', async () => {
+  it('units that are not durable yet: their offsets would be given twice', async () => {
     const small = await SmallStore.create({ fileReservedTime: 0, deleteWhen: '', deleteCommitLogFilesInterval: 0 });
     const hold = small.fs.hold('sync', 'consumequeue');
     await small.sendMany(7, () => ({ body: THIRD_OF_A_FILE }));

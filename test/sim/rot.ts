@@ -1,4 +1,4 @@
-// Bit rot in durable records while no process runs, and the expected result of a start under each policy. Only
+// Flips bits in durable records while no process runs, and knows the expected result of a start under each policy. Only
 // detectable bits flip: in sizes, magics, CRCs, offsets, lengths and bodies.
 
 import assert from 'node:assert/strict';
@@ -39,7 +39,7 @@ export function durableMark(fs: MemoryFileSystem): number {
       const fits = slot.checkpoint.every((value, i) => BigInt(value) === checkpoint.readBigInt64BE(i * 8));
       if (fits && slot.sequence > best.sequence) best = slot;
     } catch {
-      // Torn: the other slot counts.
+      // This slot is torn, so the other one counts.
     }
   }
   return best.flushed;
@@ -73,7 +73,7 @@ export function rot(
     if (records.has(record.position)) continue;
     records.add(record.position);
     const body = { from: 88, bytes: record.body.length };
-    // The last record of a queue is known by nothing but itself if the queues are gone: its fields must be legible.
+    // If the queues are gone, only the last record of a queue tells that it existed. So its fields must stay legible.
     const isLast = !durable.some(
       (other) => other.position > record.position && other.topic === record.topic && other.queueId === record.queueId,
     );
@@ -112,7 +112,10 @@ export function invert(fs: MemoryFileSystem, { flips }: Rot): void {
   }
 }
 
-/** Path and content of every file but the index, which repairs itself when it is opened, and files that were just being made. */
+/**
+ * Returns path and content of every file, except the index, which repairs itself when it is opened, and files that were
+ * just being made.
+ */
 export function contents(fs: MemoryFileSystem, folder: string = ROOT): Map<string, string> {
   const files = new Map<string, string>();
   for (const name of fs.list(folder)) {

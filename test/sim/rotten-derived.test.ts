@@ -1,5 +1,5 @@
-// What is derived from the log and rots, or loses a part, while no process runs: the start notices and builds it again; what a start does
-// not look at is left out alone, and named, when it is read.
+// Tests derived files that are damaged while no process runs. The start notices that and builds them again. A damaged
+// unit that the start does not read is left out and named when it is pulled.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -8,7 +8,7 @@ import { SmallStore } from './small-store.ts';
 
 const QUEUE = `${ROOT}/consumequeue/T/0`;
 const FIRST = `${QUEUE}/00000000000000000000`;
-/** Ten units a file. */
+/** A file holds ten units. */
 const SMALL_FILES = { mappedFileSizeConsumeQueue: 200, messageIndexEnable: true };
 
 function flip(small: SmallStore, path: string, at: number, bit: number): void {
@@ -165,7 +165,7 @@ describe('bits that flip in derived files after a clean stop', () => {
   });
 });
 
-it('the newest units rot when their messages are gone by retention: their ordinals are not given again', async () => {
+it('the newest units rot when their messages are gone by retention: their offsets are not given again', async () => {
   const small = await SmallStore.create({ ...SMALL_FILES, fileReservedTime: 0, deleteWhen: '' });
   await small.sendMany(15, () => ({ queueId: 0 }));
   await small.sendMany(60, () => ({ queueId: 1, body: 'x'.repeat(1000) }));

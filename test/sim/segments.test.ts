@@ -1,4 +1,4 @@
-// The store on each kind of segments: seeded histories, and the faults that belong to one kind.
+// Tests the store on each kind of segments, with seeded histories and with the faults that belong to one kind.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -178,7 +178,10 @@ describe('the transient store pool', () => {
 });
 
 describe('phantom messages from stale page tails', () => {
-  /** A log that ends with a record, and behind it, to the end of the page, whole records of before: what Java's shared buffer held. */
+  /**
+   * Makes a log whose last record is followed by old whole records up to the end of the page, as Java's shared buffer
+   * leaves them.
+   */
   async function staleTail(clean: boolean): Promise<{ small: SmallStore; end: number }> {
     const small = await SmallStore.create();
     await small.sendMany(6);

@@ -13,13 +13,16 @@ export type Ending = 'clean' | 'kill' | 'power';
 export class SettingsDraw {
   readonly #random: Random;
   readonly #flush: FlushDiskType | undefined;
-  /** 0: records without a property CRC; 1: all with one, and recovery may insist on it; 2: it is turned on and off. */
+  /**
+   * With 0, records have no property CRC. With 1, all have one, and recovery may insist on it. With 2, it is turned on
+   * and off.
+   */
   readonly #propertyCrc: number;
-  /** Fixed: turned on later it would not take what was torn, promised to nobody and kept before. */
+  /** This is fixed. Turned on later, it would refuse torn records that an earlier start has kept. */
   readonly #forceCrc: boolean;
   #queueFileBytes = QUEUE_FILE_BYTES;
 
-  /** `flush`: kept for all lives. */
+  /** `flush` is kept for all runs. */
   constructor(random: Random, flush: FlushDiskType | undefined) {
     this.#random = random;
     this.#flush = flush;
@@ -27,7 +30,7 @@ export class SettingsDraw {
     this.#forceCrc = this.#propertyCrc === 1 && random.int(2) === 0;
   }
 
-  /** The settings of the next life; `usual` is what the history began with. */
+  /** The settings of the next run; `usual` is what the history began with. */
   next(usual: FlushDiskType, ending: Ending): Partial<MessageStoreConfig> {
     const random = this.#random;
     const other: FlushDiskType = usual === 'SYNC_FLUSH' ? 'ASYNC_FLUSH' : 'SYNC_FLUSH';
@@ -39,9 +42,9 @@ export class SettingsDraw {
       readUnCommitted: random.int(8) === 0,
       enabledAppendPropCRC: this.#propertyCrc === 1 || (this.#propertyCrc === 2 && random.int(2) === 0),
       forceVerifyPropCRC: this.#forceCrc,
-      // Without it a torn body is taken for a message: only where nothing can be torn.
+      // Without the check a torn body is taken for a message, so it is turned off only where nothing can be torn.
       checkCRCOnRecover: ending !== 'clean' || random.int(4) > 0,
-      // Four blocks at least; so that blocks are evicted.
+      // The cache holds at least four blocks, and few enough that blocks are evicted.
       gantryReadCacheBytes: random.int(3) === 0 ? 1 : 16 * 1024 * 1024,
     };
   }

@@ -1,5 +1,5 @@
-// A store with small files on a simulated disk, for tests that arrange one state and look at what becomes of it: send, stop, kill,
-// cut the power, damage a file, start again.
+// A store with small files on a simulated disk, for tests that arrange one state and look at what becomes of it: send,
+// stop, kill, cut the power, damage a file, start again.
 
 import assert from 'node:assert/strict';
 import { CollectingLogger, SeededRandom } from '../../src/common/index.ts';
@@ -33,7 +33,7 @@ export interface Sending {
 export class SmallStore {
   readonly world: World;
   readonly fs: MemoryFileSystem;
-  /** What the life that began last has said. */
+  /** The lines that the latest run has logged. */
   log: CollectingLogger = new CollectingLogger();
   settings: Partial<MessageStoreConfig>;
   #store: MessageStore | undefined;
@@ -44,7 +44,7 @@ export class SmallStore {
     this.settings = settings;
   }
 
-  /** A new, empty, running store. Default SYNC_FLUSH. */
+  /** Makes a new, empty, running store, by default with SYNC_FLUSH. */
   static async create(settings: Partial<MessageStoreConfig> = {}, seed = 1): Promise<SmallStore> {
     const small = new SmallStore({ flushDiskType: 'SYNC_FLUSH', ...settings }, seed);
     await small.start();
@@ -58,7 +58,7 @@ export class SmallStore {
 
   /** Opens the store and waits for dispatch. */
   async start(settings: Partial<MessageStoreConfig> = {}): Promise<void> {
-    this.world.newLife();
+    this.world.newProcess();
     this.log = new CollectingLogger();
     this.#store = await openStore(this.world, smallConfig({ ...this.settings, ...settings }), { logger: this.log });
     await dispatched(this.world, this.#store);
@@ -75,13 +75,13 @@ export class SmallStore {
     this.#store = undefined;
   }
 
-  /** Ends the machine; `seed` decides what of the unsynced is kept, without it nothing is. */
+  /** Cuts the power. `seed` decides which unsynced bytes are kept. Without it, none are. */
   powerCut(seed?: number): void {
     this.fs.powerCut(seed === undefined ? { int: () => 0, fraction: () => 0 } : new SeededRandom(seed));
     this.#store = undefined;
   }
 
-  /** Hands one message to the store and answers what it said at once. */
+  /** Hands one message to the store and returns its immediate result. */
   put(sending: Sending = {}): PutResult {
     const { topic = 'T', queueId = 0, body = 'body', keys = '', tags = '', uniqueKey = '', wait = true } = sending;
     let properties = uniqueKey === '' ? '' : `UNIQ_KEY\u0001${uniqueKey}\u0002`;
@@ -156,7 +156,7 @@ export class SmallStore {
     return await drain(this.world, this.store, topic, queueId);
   }
 
-  /** Asserts that the queue holds offsets `from` to `to - 1`, each once, in order; answers its records. */
+  /** Asserts that the queue holds the offsets `from` to `to - 1`, each once and in order. Returns its records. */
   async expectQueue(from: number, to: number, topic = 'T', queueId = 0): Promise<LogRecord[]> {
     assert.equal(this.store.minOffsetInQueue(topic, queueId), from, `minimum of ${topic}/${queueId}`);
     assert.equal(this.store.maxOffsetInQueue(topic, queueId), to, `maximum of ${topic}/${queueId}`);
@@ -211,17 +211,17 @@ export class SmallStore {
     this.fs.settle();
   }
 
-  /** The marker of a process that did not stop in order. */
+  /** Writes the file `abort`, as a process leaves it that did not stop in order. */
   leaveAbort(): void {
     this.overwrite(`${ROOT}/abort`, 0, Buffer.from('1'));
   }
 
-  /** The derived files and the checkpoint as they are now, to be put back later by `restoreDerived`. */
+  /** Copies the derived files and the checkpoint, so that `restoreDerived` can put them back later. */
   saveDerived(): MemoryFileSystem {
     return this.fs.clone();
   }
 
-  /** Puts back derived files saved earlier: a process whose dispatcher had come no further. */
+  /** Puts back derived files that were saved earlier, as if dispatch had come no further. */
   restoreDerived(saved: MemoryFileSystem): void {
     for (const folder of ['consumequeue', 'index']) {
       this.fs.removeTree(`${ROOT}/${folder}`);
@@ -232,7 +232,7 @@ export class SmallStore {
     this.fs.settle();
   }
 
-  /** Path and content of every file, for tests in which nothing may change. */
+  /** Returns path and content of every file, for tests in which nothing may change. */
   fingerprint(folder: string = ROOT): Map<string, string> {
     const files = new Map<string, string>();
     const walk = (path: string): void => {

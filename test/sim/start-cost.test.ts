@@ -1,4 +1,5 @@
-// What a start looks at and what it leaves alone: with very many queues, after a kill, with and without what the last life has saved.
+// Tests what a start reads and what it leaves alone: with very many queues, after a kill, and with and without what the
+// last run has saved.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -18,7 +19,7 @@ async function startTouching(small: SmallStore, folder: string): Promise<Set<str
   return touched;
 }
 
-/** A store with `QUEUES` queues of 6 messages, all of them durable and vouched for. */
+/** A store with `QUEUES` queues of 6 messages, all of them durable and covered by the checkpoint. */
 async function manyQueues(lookedAt: number): Promise<SmallStore> {
   const small = await SmallStore.create({ gantryQueuesLookedAt: lookedAt });
   await small.sendMany(6 * QUEUES, (n) => ({ topic: `T${n % QUEUES}`, queueId: n % 2, body: 'x'.repeat(200) }));
@@ -44,7 +45,7 @@ async function expectAll(small: SmallStore): Promise<void> {
 
 describe('start time grows with the number of queues', () => {
   for (const how of ['stop', 'kill'] as const) {
-    it(`a start after a ${how} opens no queue whose messages are all vouched for`, async () => {
+    it(`a start after a ${how} opens no queue whose messages are all covered by the checkpoint`, async () => {
       const small = await manyQueues(QUEUES / 4);
       if (how === 'stop') await small.stop();
       else small.kill();
@@ -124,26 +125,26 @@ describe('start time grows with the number of queues', () => {
 });
 
 describe('after a kill', () => {
-  it('the scan begins at the file that holds what the checkpoint vouches for, and only what came since is dispatched', async () => {
+  it('the scan begins at the file that holds what the checkpoint covers, and only what came since is dispatched', async () => {
     const small = await SmallStore.create();
     await small.sendMany(200, () => ({ body: 'x'.repeat(500) }));
     await flushed(small);
-    const vouched = small.store.watermarks.wrote;
+    const covered = small.store.watermarks.wrote;
     await small.sendMany(20, () => ({ body: 'x'.repeat(500) }));
     const { wrote } = small.store.watermarks;
     small.kill();
     const scanned = await startTouching(small, LOG);
     const { recovery } = small.store;
-    assert.ok(wrote > vouched + 8000);
+    assert.ok(wrote > covered + 8000);
     // The record that the checkpoint names is dispatched once more.
     assert.equal(recovery.dispatched, 21);
     assert.equal(recovery.queuesRebuilt, 1);
-    assert.equal(recovery.scannedFrom, vouched - (vouched % 16_384));
+    assert.equal(recovery.scannedFrom, covered - (covered % 16_384));
     assert.ok(scanned.size <= 3, [...scanned].join(' '));
     await small.expectQueue(0, 220);
   });
 
-  it('enableAcceleratedRecovery: the scan begins at what the checkpoint vouches for', async () => {
+  it('enableAcceleratedRecovery: the scan begins at what the checkpoint covers', async () => {
     const small = await SmallStore.create({ enableAcceleratedRecovery: true });
     const sent = await small.sendMany(30, () => ({ body: 'x'.repeat(200) }));
     await flushed(small);
@@ -225,7 +226,7 @@ describe('a long scan', () => {
 });
 
 describe('flushConsumeQueueLeastPages', () => {
-  /** Syncs of the queue's file within 3 s after so many messages. */
+  /** Counts the syncs of the queue's file within 3 s after so many messages. */
   async function syncsAfter(messages: number, leastPages: number): Promise<number> {
     const small = await SmallStore.create({
       flushConsumeQueueLeastPages: leastPages,
@@ -256,14 +257,14 @@ describe('flushConsumeQueueLeastPages', () => {
   });
 });
 
-describe('a cut below what the checkpoint vouches for', () => {
+describe('a cut below what the checkpoint covers', () => {
   it('takes the claim back before anything is appended there', async () => {
     const small = await SmallStore.create();
     const sent = await small.sendMany(10);
     await flushed(small);
     assert.equal(await small.world.settle(small.store.truncateTo(sent[5]!.wroteOffset), 'the log is cut'), true);
-    const vouched = Number(small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40));
-    assert.ok(vouched <= sent[5]!.wroteOffset, `the checkpoint vouches for ${vouched}`);
+    const covered = Number(small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40));
+    assert.ok(covered <= sent[5]!.wroteOffset, `the checkpoint covers ${covered}`);
     await small.sendMany(5);
     small.powerCut();
     await small.start();

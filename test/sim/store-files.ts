@@ -1,5 +1,5 @@
-// What lies on the disk, read by the format pages alone (docs/formats) and with nothing of the engine, so that the engine is
-// not its own witness.
+// Reads what lies on the disk by the format pages alone (docs/formats). It uses nothing of the engine, so that the
+// engine does not check itself.
 
 import { crc32 as zlibCrc32 } from 'node:zlib';
 import type { FileSystem } from '../../src/io/index.ts';
@@ -30,11 +30,11 @@ export interface LogContent {
   records: LogRecord[];
   /** End of the last record, or the file's end where a filler follows it. */
   end: number;
-  /** Why the record at `end` is none. */
+  /** Why the bytes at `end` are no record. */
   reason: string;
 }
 
-/** Names that are offsets (20 digits), sorted. */
+/** Lists the names that are offsets (20 digits), sorted. */
 export function segmentNames(fs: FileSystem, folder: string): string[] {
   return fs
     .list(folder)
@@ -42,7 +42,7 @@ export function segmentNames(fs: FileSystem, folder: string): string[] {
     .sort();
 }
 
-/** One record, or the reason why there is none. IPv4 hosts only. */
+/** Reads one record, or returns why there is none. It knows only IPv4 hosts. */
 export function parseRecord(bytes: Buffer, at: number, position: number): LogRecord | string {
   if (at + 91 > bytes.length) return 'too few bytes';
   const size = bytes.readInt32BE(at);
@@ -131,7 +131,7 @@ export function readConsumeQueue(fs: FileSystem, folder: string): ConsumeQueueUn
   return units;
 }
 
-/** Hash and position of each index entry, file after file. */
+/** Returns hash and position of each index entry, file after file. */
 export function readIndex(fs: FileSystem, folder: string, slots: number): Array<{ hash: number; position: number }> {
   const entries: Array<{ hash: number; position: number }> = [];
   for (const name of fs

@@ -1,5 +1,5 @@
-// The broker's tables on the simulated disk (config/*.json): saved now and then, whole or in slices, and read back at each start. A table
-// of state n holds n in every entry, so that a mixture of two states shows.
+// Simulates the broker's tables (config/*.json). They are saved now and then, whole or in slices, and read back at each
+// start. A table of state n holds n in every entry, so that a mixture of two states shows.
 //
 // After any crash, a start must read the last saved state or the one being saved. After failed saves, it may read any
 // of those.
@@ -19,10 +19,10 @@ import type { World } from './world.ts';
 const GROUP = 'simulated';
 const TOPIC = 'Simulated';
 const TOPICS = 5;
-/** Entries of the offset table in state n: now more, now fewer. */
+/** The number of entries of the offset table in state n. It grows and shrinks. */
 const offsetsIn = (state: number): number => 1 + ((state * 37) % 100);
 
-/** The state in the bytes of either table, 0 if it holds nothing of ours. */
+/** Reads the state from the bytes of either table. It is 0 if they hold nothing of ours. */
 function stateIn(bytes: Uint8Array): number {
   const { offsetTable, topicConfigTable } = parseJson(Buffer.from(bytes).toString()) as {
     offsetTable?: Record<string, Record<string, number>>;
@@ -40,7 +40,10 @@ interface Table {
   /** The values of all entries. */
   values(): number[];
   entriesIn(state: number): number;
-  /** The state that was saved last, and those that may be there instead: begun since, and not ended or failed. */
+  /**
+   * The state that was saved last, and the later ones that may be there instead, because their saves have failed or not
+   * ended.
+   */
   saved: number;
   begun: number[];
   /** A save in slices is under way. */
@@ -52,7 +55,7 @@ export class Tables {
   readonly #random: Random;
   #tables: Table[] = [];
   #state = 0;
-  #life = 0;
+  #runNumber = 0;
 
   constructor(world: World, random: Random) {
     this.#world = world;
@@ -64,7 +67,7 @@ export class Tables {
    */
   load(logger: Logger, ending: Ending): void {
     const world = this.#world;
-    const life = ++this.#life;
+    const run = ++this.#runNumber;
     const environment = { fs: world.fs, clock: world.clock, logger, folder: `${ROOT}/config` };
     const config = defaultBrokerConfig();
     const offsets = new ConsumerOffsetManager(environment, config);
@@ -98,7 +101,7 @@ export class Tables {
       const values = table.values();
       const state = values[0] ?? 0;
       const { saved = 0, begun = [] } = this.#tables[i] ?? {};
-      const what = `${table.manager.path} after start ${life}`;
+      const what = `${table.manager.path} after start ${run}`;
       assert.ok(
         values.every((value) => value === state),
         `${what}: a mixture of states: ${[...new Set(values)]}`,
@@ -142,13 +145,14 @@ export class Tables {
   save(): void {
     const table = this.#tables[this.#random.int(this.#tables.length)]!;
     const sliced = this.#random.int(2) === 0;
-    // A table is written as it is when its turn comes: what is being saved in slices stays, unless a whole save overtakes it.
+    // A table is written as it is when its turn comes: what is being saved in slices stays, unless a whole save
+    // overtakes it.
     if (table.slicing && sliced) return;
-    const life = this.#life;
+    const run = this.#runNumber;
     const state = ++this.#state;
     const done = (): void => {
-      // What a process learns after the power went is told to nobody.
-      if (life !== this.#life || this.#world.fs.isDown) return;
+      // What a process learns after the power went reaches nobody.
+      if (run !== this.#runNumber || this.#world.fs.isDown) return;
       table.slicing = false;
       if (table.manager.changed || !table.begun.includes(state)) return;
       table.saved = state;

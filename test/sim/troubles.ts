@@ -1,17 +1,20 @@
-// What ails the disk in one life of a history: it is slow, full or faulty, and well again.
+// Makes the disk slow, full or faulty during one run of a history, and sound again.
 
 import type { Random } from '../../src/common/index.ts';
 import type { Hold, InjectedFault } from '../../src/io/index.ts';
 import type { World } from './world.ts';
 
 export class Troubles {
-  /** A sync has failed in this life: what the page cache holds is not what the disk holds, so only a power cut may follow. */
+  /**
+   * A sync has failed in this run: what the page cache holds is not what the disk holds, so only a power cut may
+   * follow.
+   */
   syncFailed = false;
-  /** A derived file has failed in this life: the index may have gaps until the next start. */
+  /** A derived file has failed in this run: the index may have gaps until the next start. */
   derivedFailed = false;
   readonly #world: World;
   readonly #trace: (line: string) => void;
-  /** So has a file of the gantry folder. */
+  /** A file of the gantry folder has failed in this run. */
   #gantryFailed = false;
   /** Faults that have not struck yet. */
   readonly #faults: InjectedFault[] = [];
@@ -22,13 +25,13 @@ export class Troubles {
     this.#trace = trace;
   }
 
-  /** The disk becomes slow, full or faulty, or well again. */
+  /** Makes the disk slow, full or faulty, or sound again. */
   strike(): void {
     const { fs, random } = this.#world;
     const kind = random.int(8);
     if (kind < 3) {
       if (this.#hold === undefined) {
-        // Slow writes first: the store then writes off the loop, where they can be held.
+        // Writes become slow first. The store then writes off the loop, where they can be held.
         this.#world.stall('write', 'commitlog', 30);
         this.#hold = fs.hold(random.int(2) === 0 ? 'sync' : 'write', 'commitlog');
         this.#trace('the disk is slow');
@@ -55,7 +58,7 @@ export class Troubles {
   /** A file that is derived from the log, or a table, fails once; the log does not. */
   failDerived(random: Random): void {
     const path = [/consumequeue/, /index/, /checkpoint/, /config/, /gantry/][random.int(5)]!;
-    // A deletion whose save fails, and then the taking back of it, too, may be found done: once is enough.
+    // If a deletion's save fails and undoing it fails too, the deletion may be found done. So only one fault is set.
     if (path.source === 'gantry' && this.#gantryFailed) return;
     this.#gantryFailed ||= path.source === 'gantry';
     const operation = (['sync', 'write', 'syncDirectory', 'create', 'rename'] as const)[random.int(5)]!;
@@ -66,7 +69,7 @@ export class Troubles {
     this.#trace(`the next ${operation} of ${path.source} fails`);
   }
 
-  /** The disk is well, and what has not struck does not. */
+  /** Makes the disk sound, and removes the faults that have not struck. */
   end(): void {
     this.#world.fs.freeSpace();
     this.#hold?.end();

@@ -1,5 +1,5 @@
-// The world that a simulated store lives in: one disk that survives, and for each life of the process a fresh clock and a
-// fresh queue of completions. One seed decides everything; nothing real (time, disk, timers) takes part.
+// Simulates the surroundings of a store: one disk that survives, and for each run of the process a fresh clock and a
+// fresh queue of completions. One seed decides everything, and no real time, disk or timer takes part.
 
 import { setImmediate as turn } from 'node:timers/promises';
 import { type Clock, FakeClock, GantryError, type Random, SeededRandom } from '../../src/common/index.ts';
@@ -8,7 +8,7 @@ import { type FileSystem, MemoryFileSystem, type Operation } from '../../src/io/
 /** Thrown to unwind whatever was going on when the power went. */
 export class PowerLost extends Error {}
 
-/** Steps after which something that should have happened is said never to happen. */
+/** After so many steps, something that should have happened is taken never to happen. */
 /** Turns of the loop in which nothing ends on the disk, one after the other. */
 const MAX_TURNS = 500;
 const MAX_STEPS = 20_000;
@@ -16,15 +16,15 @@ const MAX_STEPS = 20_000;
 export class World {
   readonly random: Random;
   readonly fs: MemoryFileSystem;
-  /** What the simulation moves. */
+  /** The simulation moves this clock. */
   #time: FakeClock = new FakeClock(1_700_000_000_000, { manual: true });
-  /** What the store sees: the same, plus what synchronous calls have taken. */
+  /** The store sees this clock. It adds the time that synchronous calls have taken. */
   readonly clock: Clock;
   #stalled = 0;
-  #life = 0;
+  #runNumber = 0;
   #tasks: Array<() => void> = [];
   #stall: ((operation: Operation, path: string) => void) | undefined;
-  /** Sees every operation on the disk, also of lives to come. */
+  /** Sees every operation on the disk, also those of later runs. */
   watch: ((operation: Operation, path: string) => void) | undefined;
 
   constructor(seed: number) {
@@ -49,24 +49,26 @@ export class World {
     };
   }
 
-  /** A new process: what the old one waited for never comes, and some time has passed. */
-  newLife(): void {
+  /** Begins a new process. What the old one waited for never comes, and some time has passed. */
+  newProcess(): void {
     this.#time = new FakeClock(this.clock.now() + 1 + this.random.int(5000), { manual: true });
     this.#stalled = 0;
-    this.#life++;
+    this.#runNumber++;
     this.#tasks = [];
     this.#stall = undefined;
   }
 
-  /** The disk as the process of this life has it: promises of an earlier one that run on must not touch it any more. */
-  diskOfThisLife(): FileSystem {
-    const life = this.#life;
+  /**
+   * Returns the disk for the present process. Promises of an earlier process that run on must not touch it any more.
+   */
+  diskOfThisProcess(): FileSystem {
+    const run = this.#runNumber;
     return new Proxy(this.fs, {
       get: (fs, name) => {
         const value: unknown = Reflect.get(fs, name, fs);
         if (typeof value !== 'function') return value;
         return (...args: unknown[]): unknown => {
-          if (life !== this.#life) throw new GantryError('IO', `${String(name)}: the process is gone`);
+          if (run !== this.#runNumber) throw new GantryError('IO', `${String(name)}: the process is gone`);
           return Reflect.apply(value, fs, args);
         };
       },
@@ -92,7 +94,7 @@ export class World {
     return this.#tasks.length;
   }
 
-  /** Lets one waiting completion happen, any of them; false if there is none. */
+  /** Lets any one waiting completion happen. Returns false if there is none. */
   async complete(): Promise<boolean> {
     if (this.#tasks.length === 0) return false;
     const index = this.random.int(this.#tasks.length);
@@ -103,7 +105,7 @@ export class World {
     return true;
   }
 
-  /** Ends the current turn of the loop; false if nothing was to be done. */
+  /** Ends the current turn of the loop. Returns false if there was nothing to do. */
   async soon(): Promise<boolean> {
     let ran = false;
     await this.#run(() => {
@@ -150,7 +152,7 @@ export class World {
     throw new Error(`this never happens: ${what}`);
   }
 
-  /** As `until`, for a promise; a rejection caused by a power cut becomes PowerLost. */
+  /** Does the same as `until` for a promise. A rejection caused by a power cut becomes PowerLost. */
   async settle<T>(promise: Promise<T>, what: string): Promise<T> {
     let outcome: { value: T } | { error: unknown } | undefined;
     promise.then(
