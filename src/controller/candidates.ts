@@ -1,8 +1,8 @@
-// Who may become the master of a replica set.
+// Decides who may become the master of a replica set.
 //
 // The sync state set names the brokers that have every acknowledged message. That is only known of a broker that has
 // run since: one that has restarted may be on a restored disk. Its heartbeats say so until it has caught up with a
-// master, and it is elected only in comparison with others. Unlike RocketMQ, which elects the first member that
+// master, and it is elected only in comparison with others. This is unlike RocketMQ, which elects the first member that
 // returns.
 
 import type { Liveness } from './liveness.ts';
@@ -31,7 +31,10 @@ export class Candidates {
     this.#inSync = this.#alive.filter(isInSync);
   }
 
-  /** The replica that is elected without the loss of an acknowledged message; undefined if that can't be told yet. */
+  /**
+   * Returns the replica that is elected without the loss of an acknowledged message, or undefined if that can't be told
+   * yet.
+   */
   get clean(): number | undefined {
     const current = this.#inSync.find(isCurrent);
     if (current !== undefined) return current.brokerId;
@@ -45,12 +48,12 @@ export class Candidates {
     return (this.#asksAll ? this.#alive : this.#inSync)[0]?.brokerId;
   }
 
-  /** The living replica with the newest log. */
+  /** Returns the living replica with the newest log. */
   get unclean(): number | undefined {
     return this.#alive[0]?.brokerId;
   }
 
-  /** The replicas that an election waits for, if no member of the sync state set has kept running. */
+  /** Returns the replicas that an election waits for, if no member of the sync state set has kept running. */
   get absent(): number[] {
     const set = this.#set;
     const needed = this.#asksAll ? set.replicas.map(({ id }) => id) : set.syncStateSet;
@@ -62,13 +65,19 @@ export class Candidates {
     return this.#set.syncStateSet.length === 1;
   }
 
-  /** Whether an operator may name this master. Without a master, that is how the wait for absent replicas is ended. */
+  /**
+   * Tells whether an operator may name this master. Without a master, that is how the wait for absent replicas is
+   * ended.
+   */
   allows(id: number, hasMaster: boolean): boolean {
     const pool = this.#set.isRelearned ? this.#alive : this.#inSync;
     return pool.some((heartbeat) => heartbeat.brokerId === id && (isCurrent(heartbeat) || !hasMaster));
   }
 
-  /** Who takes over from a living master whose disk is full or has failed. It must have the master's whole log. */
+  /**
+   * Returns the replica that takes over from a living master whose disk is full or has failed. It must have the
+   * master's whole log.
+   */
   get relief(): number | undefined {
     const master = this.#alive.find(({ brokerId }) => brokerId === this.#set.masterBrokerId);
     if (master === undefined || !isUnfit(master)) return undefined;
@@ -76,7 +85,7 @@ export class Candidates {
   }
 }
 
-/** A Java broker says nothing of the kind, and is believed. */
+/** A Java broker doesn't say whether its log is up to date, so it counts as up to date. */
 function isCurrent({ gantryTrust = 'current' }: BrokerHeartbeat): boolean {
   return gantryTrust === 'current';
 }

@@ -1,4 +1,5 @@
-// mqadmin getControllerConfig and updateControllerConfig. A new list of peers changes the members of the group.
+// Answers mqadmin's getControllerConfig and updateControllerConfig. A new list of peers changes the members of the
+// group.
 
 import { parsePeers, parseProperties } from '../common/config/index.ts';
 import type { NamesrvSettings } from '../namesrv/index.ts';

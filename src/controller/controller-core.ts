@@ -1,6 +1,6 @@
-// The controller's decisions, without sockets, files or timers. A method only decides. The caller makes the decision's
-// change durable, calls `apply`, and only then answers or asks for the next decision on the same replica set.
-// Only `liveness`, which is not durable, is changed at once.
+// Makes the controller's decisions, without sockets, files or timers. A method only decides. The caller makes the
+// decision's change durable, calls `apply`, and only then answers or asks for the next decision on the same replica
+// set. Only `liveness`, which is not durable, is changed at once.
 
 import type { Clock } from '../common/index.ts';
 import { type ExtFields, ResponseCode } from '../remoting/index.ts';
@@ -109,8 +109,8 @@ export class ControllerCore {
       set = added;
     } else if (replica.address !== brokerAddress) set = withReplica(set, { ...replica, address: brokerAddress });
     this.liveness.restarted(brokerName, brokerId);
-    // A master that registers has restarted, and may have lost the end of its log. Its epoch ends here.
-    // RocketMQ: lets it continue if it is back before its heartbeat expires.
+    // A master that registers has restarted, and may have lost the end of its log. Its epoch ends here. This is unlike
+    // RocketMQ, which lets it continue if it is back before its heartbeat expires.
     if (set.masterBrokerId === brokerId) set = elected(set, this.#winner(set));
     return {
       code: SUCCESS,
@@ -156,12 +156,15 @@ export class ControllerCore {
     return `the brokers [${inSync}] have restarted, and their logs must be compared with those of [${absent}] (${force})`;
   }
 
-  /** The names of the replica sets in which `failover` may have something to do. */
+  /** Returns the names of the replica sets in which `failover` may have something to do. */
   get names(): Set<string> {
     return new Set([...this.#sets.keys(), ...this.liveness.names]);
   }
 
-  /** The change that nobody asks for: what the brokers know better, or an election. Undefined if there is none. */
+  /**
+   * Returns the change that nobody asks for: what the brokers know better, or an election. Returns undefined if there
+   * is none.
+   */
   failover(brokerName: string): Change | undefined {
     const set = this.#sets.get(brokerName);
     const heard = this.#heardOf(brokerName);
@@ -230,7 +233,10 @@ export class ControllerCore {
     return { code: SUCCESS, body: { replicasInfoTable } };
   }
 
-  /** RocketMQ: with `isCleanLivingBroker` it ignores the ids and removes the whole set. */
+  /**
+   * Removes replicas from a set. Unlike RocketMQ, it heeds the ids with `isCleanLivingBroker` too, and does not remove
+   * the whole set.
+   */
   cleanBrokerData({ brokerName, brokerControllerIdsToClean, isCleanLivingBroker }: CleanBrokerDataRequest): Decision {
     const refuse = (remark: string) => refusal('CONTROLLER_INVALID_CLEAN_BROKER_METADATA', remark);
     const set = this.#sets.get(brokerName);
@@ -272,7 +278,7 @@ export class ControllerCore {
     return isAllowed ? replicaOf(set, id)?.id : undefined;
   }
 
-  /** The living brokers of this name, as far as they could be replicas of the set. */
+  /** Returns the living brokers of this name, as far as they could be replicas of the set. */
   #heardOf(brokerName: string): Array<{ heartbeat: BrokerHeartbeat; forMs: number }> {
     const heard = this.liveness.alive(brokerName);
     return heard.filter(({ heartbeat }) => this.#mayLearn(heartbeat.clusterName, brokerName, heartbeat.brokerId));

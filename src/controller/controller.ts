@@ -1,4 +1,4 @@
-// A running controller: one port for brokers, mqadmin and the other controllers of its group.
+// Runs a controller, with one port for brokers, mqadmin and the other controllers of its group.
 
 import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
@@ -40,10 +40,10 @@ import { masterHeaderOf, type ReplicaSet, syncStateSetOf } from './replica-set.t
 import { LEADER_REQUESTS, readHeartbeat } from './requests.ts';
 
 export interface ControllerOptions {
-  /** From `readNamesrvSettings`: a controller has the same file as a name server. */
+  /** These come from `readNamesrvSettings`, because a controller has the same file as a name server. */
   readonly settings: Settings;
   readonly storePath: string;
-  /** Address to listen on. Default: its own address in the list of peers. */
+  /** This is the address to listen on. The default is the controller's own address in the list of peers. */
   readonly host?: string | undefined;
   readonly deps: { readonly fs: FileSystem; readonly clock: Clock; readonly logger: Logger; readonly random: Random };
 }
@@ -159,7 +159,7 @@ export class Controller {
 
   async #stop(): Promise<void> {
     this.#timer.cancel();
-    // First, or the closing connections would look like dying masters.
+    // The member closes first, or the closing connections would look like dying masters.
     await this.#member.close();
     await Promise.all([this.#server.close(STOP_GRACE_MS), this.#client.close()]);
   }

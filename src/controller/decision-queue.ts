@@ -29,7 +29,7 @@ export class DecisionQueue {
     this.#masterChanged = masterChanged;
   }
 
-  /** Resolves once a majority has the decision on disk. Never rejects. */
+  /** Resolves once a majority has the decision on disk. It never rejects. */
   async decide(decide: Decide): Promise<Decision> {
     if (this.#waiting >= MAX_WAITING) return refusal('SYSTEM_BUSY', `${MAX_WAITING} requests wait already`);
     this.#waiting++;

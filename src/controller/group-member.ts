@@ -86,13 +86,16 @@ export class GroupMember {
     this.#node.election.suspect(id);
   }
 
-  /** True once the state holds all that was committed before this call. False if this member does not lead. */
+  /**
+   * Resolves with true once the state holds all that was committed before this call, or with false if this member does
+   * not lead.
+   */
   async catchUp(): Promise<boolean> {
     const read = this.isLeader ? this.#node.startRead() : undefined;
     return read !== undefined && this.#until((confirmed) => confirmed >= read);
   }
 
-  /** True once the command is applied. After false, the next leader may still commit it. */
+  /** Resolves with true once the command is applied. After false, the next leader may still commit it. */
   commit(command: string): Promise<boolean> {
     return this.#untilCommitted(this.#node.propose(command));
   }

@@ -1,4 +1,4 @@
-// Which group a controller belongs to, from the settings of either of RocketMQ's two controller types.
+// Finds out which group a controller belongs to, from the settings of either of RocketMQ's two controller types.
 
 import { parseAddressList, parsePeers, type Settings } from '../common/config/index.ts';
 import { GantryError, type Logger } from '../common/index.ts';

@@ -1,4 +1,4 @@
-// The controller, which elects the master of each replica set.
+// The controller elects the master of each replica set.
 
 export { Controller, type ControllerOptions } from './controller.ts';
 export { ControllerCore, type Decision } from './controller-core.ts';

@@ -32,7 +32,10 @@ interface JavaEvent {
   brokerIdSetToClean?: number[];
 }
 
-/** What a controller without a log of its own starts from. @throws GantryError STORE_DAMAGED, CONFIG_UNSUPPORTED */
+/**
+ * Tells what a controller without a log of its own starts from.
+ * @throws GantryError STORE_DAMAGED, CONFIG_UNSUPPORTED
+ */
 export function importJavaLog(fs: FileSystem, storePath: string, { selfId, peers }: GroupPlan): Saved {
   if (fs.stat(`${storePath}/raft_meta`) !== undefined) {
     throw new GantryError(
@@ -68,7 +71,7 @@ function* entriesIn(fs: FileSystem, folder: string): Generator<EntryHead & { bod
     const file = fs.open(`${folder}/${name}`, 'read');
     try {
       for (let at = 0; file.readSync(bytes, 0, bytes.length, at) === bytes.length; ) {
-        // Zeros, or a filler.
+        // Zeros or a filler end the entries of a file.
         if (view.getInt32(0) === 0 || view.getInt32(0) === -1) break;
         const head = readEntryHead(view, 0);
         if (headBytesAt(view, 0) === 0 || head.size > MAX_EVENT_BYTES) throw new Error('its head is damaged');

@@ -1,22 +1,25 @@
-// Which brokers are alive, by their heartbeats. Every controller keeps this for itself, in memory.
+// Knows which brokers are alive, by their heartbeats. Every controller keeps this for itself, in memory.
 
 import type { Clock } from '../common/index.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
 
-/** For a heartbeat that names no timeout. It is also how long a controller waits for a broker's first heartbeat. */
+/**
+ * This applies to a heartbeat that names no timeout. It is also how long a controller waits for a broker's first
+ * heartbeat.
+ */
 export const HEARTBEAT_TIMEOUT_MS = 10_000;
 
 interface Heard {
   heartbeat: BrokerHeartbeat;
   readonly connection: number;
-  /** Since when the broker has been alive without a break. */
+  /** The broker has been alive without a break since this time. */
   readonly since: number;
   aliveUntil: number;
 }
 
 export class Liveness {
   readonly #clock: Pick<Clock, 'monotonic'>;
-  /** By broker name and id. Never holds an empty inner map. */
+  /** The keys are broker name and id. No inner map is ever empty. */
   readonly #heard = new Map<string, Map<number, Heard>>();
   /** Brokers that an operator has removed while they ran. Their heartbeats must not bring them back. */
   readonly #dismissed = new Set<string>();
@@ -66,7 +69,7 @@ export class Liveness {
     return this.#heard.keys();
   }
 
-  /** The latest heartbeat of each living broker of this name, and for how many ms the broker has been heard. */
+  /** Returns the latest heartbeat of each living broker of this name, and for how many ms the broker has been heard. */
   alive(brokerName: string): Array<{ heartbeat: BrokerHeartbeat; forMs: number }> {
     const now = this.#clock.monotonic();
     return [...(this.#heard.get(brokerName)?.values() ?? [])]
@@ -81,7 +84,7 @@ export class Liveness {
     }
   }
 
-  /** Time in which this process did not run does not count against any broker. */
+  /** Returns the time in which this process did not run does not count against any broker. */
   paused(ms: number): void {
     const pausedAt = this.#clock.monotonic() - ms;
     if (this.#patientUntil > pausedAt) this.#patientUntil += ms;
@@ -97,7 +100,7 @@ export class Liveness {
     }
   }
 
-  /** The latest heartbeat of a broker that is alive. */
+  /** Returns the latest heartbeat of a broker that is alive. */
   latest(brokerName: string, id: number): BrokerHeartbeat | undefined {
     const heard = this.#heard.get(brokerName)?.get(id);
     return heard !== undefined && heard.aliveUntil >= this.#clock.monotonic() ? heard.heartbeat : undefined;

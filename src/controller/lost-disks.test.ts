@@ -25,7 +25,7 @@ class Scene {
     return this.core.sets.get('b')!;
   }
 
-  /** The master after all decisions that are due. */
+  /** Returns the master after all decisions that are due. */
   get master(): number | undefined {
     for (let change = this.core.failover('b'); change !== undefined; change = this.core.failover('b'))
       this.core.apply(change);

@@ -2,32 +2,37 @@
 
 import type { Trust } from '../store/index.ts';
 
-/** Header of CONTROLLER_GET_NEXT_BROKER_ID. The answer's header has `nextBrokerId`. */
+/** The header of CONTROLLER_GET_NEXT_BROKER_ID. The answer's header has `nextBrokerId`. */
 export type GetNextBrokerIdRequest = { clusterName: string; brokerName: string };
 
-/** Header of CONTROLLER_APPLY_BROKER_ID. `registerCheckCode` is `address;time`, and makes a repeat succeed. */
+/** The header of CONTROLLER_APPLY_BROKER_ID. `registerCheckCode` is `address;time`, and makes a repeat succeed. */
 export type ApplyBrokerIdRequest = GetNextBrokerIdRequest & { appliedBrokerId: number; registerCheckCode: string };
 
-/** Header of CONTROLLER_REGISTER_BROKER, sent once after each start. Answer: MasterHeader and SyncStateSet. */
+/**
+ * This is the header of CONTROLLER_REGISTER_BROKER, which is sent once after each start. The answer has a MasterHeader
+ * and a SyncStateSet.
+ */
 export type RegisterBrokerRequest = GetNextBrokerIdRequest & { brokerId: number; brokerAddress: string };
 
 /**
- * Header of CONTROLLER_ELECT_MASTER. `brokerId` is the sender, or with `designateElect` the wanted master.
- * Both SUCCESS and CONTROLLER_MASTER_STILL_EXIST come with MasterHeader and ElectMasterBody.
+ * The header of CONTROLLER_ELECT_MASTER. `brokerId` is the sender, or with `designateElect` the wanted master. Both
+ * SUCCESS and CONTROLLER_MASTER_STILL_EXIST come with MasterHeader and ElectMasterBody.
  */
 export type ElectMasterRequest = GetNextBrokerIdRequest & { brokerId: number; designateElect: boolean };
 
-/** Header of CONTROLLER_ALTER_SYNC_STATE_SET. Its body has the new set and the old epoch, the answer's the new one. */
+/**
+ * The header of CONTROLLER_ALTER_SYNC_STATE_SET. Its body has the new set and the old epoch, the answer's the new one.
+ */
 export type AlterSyncStateSetRequest = { brokerName: string; masterBrokerId: number; masterEpoch: number };
 
-/** Header of CLEAN_BROKER_DATA. The ids are separated by semicolons; none means the whole replica set. */
+/** The header of CLEAN_BROKER_DATA. The ids are separated by semicolons; none means the whole replica set. */
 export type CleanBrokerDataRequest = {
   brokerName: string;
   brokerControllerIdsToClean: string;
   isCleanLivingBroker: boolean;
 };
 
-/** Header of BROKER_HEARTBEAT, sent one-way to every controller. */
+/** The header of BROKER_HEARTBEAT, sent one-way to every controller. */
 export type BrokerHeartbeat = {
   clusterName: string;
   brokerName: string;
@@ -46,12 +51,12 @@ export type BrokerHeartbeat = {
   gantryUnfit?: boolean | undefined;
   /** The last election that it has heard of. */
   gantryMasterEpoch?: number | undefined;
-  /** Only from a master. The ids travel separated by commas. */
+  /** Only a master sends this. The ids travel separated by commas. */
   gantrySyncStateSet?: readonly number[] | undefined;
   gantrySyncStateSetEpoch?: number | undefined;
 };
 
-/** Header of the answers that name a master, and of NOTIFY_BROKER_ROLE_CHANGED (whose body is a SyncStateSet). */
+/** The header of the answers that name a master, and of NOTIFY_BROKER_ROLE_CHANGED (whose body is a SyncStateSet). */
 export type MasterHeader = {
   masterBrokerId: number | undefined;
   masterAddress: string | undefined;
@@ -59,13 +64,13 @@ export type MasterHeader = {
   syncStateSetEpoch: number;
 };
 
-/** Header of the answer to CONTROLLER_GET_METADATA_INFO. */
+/** The header of the answer to CONTROLLER_GET_METADATA_INFO. */
 export type ControllerMetadata = {
   group: string;
   controllerLeaderId: string | undefined;
   controllerLeaderAddress: string | undefined;
   isLeader: boolean;
-  /** `id:host:port;` for each member. */
+  /** This has `id:host:port;` for each member. */
   peers: string;
 };
 

@@ -1,4 +1,4 @@
-// The controller's Raft state on disk: one line for each write, with a checksum (docs/formats/controller.md).
+// Keeps the controller's Raft state on disk, as one line with a checksum for each write (docs/formats/controller.md).
 
 import { crc32, GantryError, type Logger } from '../common/index.ts';
 import {
@@ -16,7 +16,7 @@ const FILE_NAME = 'raft.log';
 const CHECKSUM_DIGITS = 8;
 const ADVICE = 'restore the file, or replace this controller with a new member (docs/controller.md)';
 
-/** What the folder holds; undefined if it has no log. @throws GantryError STORE_DAMAGED */
+/** Tells what the folder holds; undefined if it has no log. @throws GantryError STORE_DAMAGED */
 export function readRaftFile(fs: FileSystem, folder: string, logger: Logger): Saved | undefined {
   const path = `${folder}/${FILE_NAME}`;
   const bytes = readWhole(fs, path);

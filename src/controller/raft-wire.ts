@@ -1,9 +1,9 @@
-// Raft messages between Gantry's controllers: one-way requests with a JSON body (docs/formats/controller.md).
+// Gantry's controllers send Raft messages as one-way requests with a JSON body (docs/formats/controller.md).
 
 import { GantryError } from '../common/index.ts';
 import type { Append, Message } from '../raft/index.ts';
 
-/** Gantry's own request code. */
+/** This request code is Gantry's own. */
 export const CONTROLLER_RAFT_MESSAGE = 32_100;
 
 type Check = (value: unknown) => boolean;
@@ -62,7 +62,7 @@ export function decodeRaftMessage(body: Uint8Array): Message {
   throw new GantryError('BODY', 'the body is not a Raft message');
 }
 
-/** Whether the entries follow `prevIndex` one by one. RaftLog relies on that. */
+/** Tells whether the entries follow `prevIndex` one by one. RaftLog relies on that. */
 export function isGapless({ prevIndex, entries }: Pick<Append, 'prevIndex' | 'entries'>): boolean {
   return entries.every(({ index }, at) => index === prevIndex + 1 + at);
 }

@@ -1,6 +1,6 @@
 // Rebuilds what a controller has forgotten, after its store was lost or put back from a backup. The brokers still know
-// it: each heartbeat has an id and an epoch, and that of a Gantry master also has its sync state set. Unlike RocketMQ,
-// whose brokers stay without a role then.
+// it: each heartbeat has an id and an epoch, and that of a Gantry master also has its sync state set. By contrast,
+// RocketMQ's brokers stay without a role then.
 
 import type { BrokerHeartbeat } from './protocol.ts';
 import { emptySet, MAX_REPLICAS, type ReplicaSet, replicaOf, withReplica } from './replica-set.ts';
@@ -10,7 +10,10 @@ const ID_GAP = 10;
 /** Brokers ignore epochs that are not above those they know, and they may know higher ones than their logs have. */
 const EPOCH_GAP = 1000;
 
-/** Whether the heartbeat shows an election or a change of the sync state set of which the controller knows nothing. */
+/**
+ * Tells whether the heartbeat shows an election or a change of the sync state set of which the controller knows
+ * nothing.
+ */
 export function isAhead(set: ReplicaSet | undefined, heartbeat: BrokerHeartbeat): boolean {
   if (set === undefined) return true;
   const epoch = epochOf(heartbeat);
@@ -19,7 +22,7 @@ export function isAhead(set: ReplicaSet | undefined, heartbeat: BrokerHeartbeat)
   return gantrySyncStateSet !== undefined && (set.isRelearned || gantrySyncStateSetEpoch > set.syncStateSetEpoch);
 }
 
-/** Adds a replica that has its id from the controller's lost past. Undefined if there is no room for it. */
+/** Adds a replica that has its id from the controller's lost past. Returns undefined if there is no room for it. */
 export function withForgotten(set: ReplicaSet, id: number, address: string): ReplicaSet | undefined {
   if (set.replicas.length >= MAX_REPLICAS) return undefined;
   const nextBrokerId = id < set.nextBrokerId ? set.nextBrokerId : id + 1 + ID_GAP;
@@ -30,7 +33,7 @@ export function forgottenSet(clusterName: string, brokerName: string): ReplicaSe
   return { ...emptySet(clusterName, brokerName), isRelearned: true };
 }
 
-/** The replica set as the latest heartbeats of its living brokers describe it. */
+/** Returns the replica set as the latest heartbeats of its living brokers describe it. */
 export function relearned(before: ReplicaSet | undefined, heard: readonly BrokerHeartbeat[]): ReplicaSet {
   let set = before ?? forgottenSet(heard[0]!.clusterName, heard[0]!.brokerName);
   for (const { brokerId, brokerAddr } of heard) {
@@ -52,7 +55,10 @@ export function relearned(before: ReplicaSet | undefined, heard: readonly Broker
   };
 }
 
-/** The set from which the first election after the loss counts on. Both epochs lie above all that brokers may know. */
+/**
+ * Returns the set from which the first election after the loss counts on. Both epochs lie above all that brokers may
+ * know.
+ */
 export function beyondForgotten(set: ReplicaSet): ReplicaSet {
   const masterEpoch = set.masterEpoch + EPOCH_GAP;
   const syncStateSetEpoch = Math.max(set.syncStateSetEpoch, masterEpoch * EPOCH_GAP);

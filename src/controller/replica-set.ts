@@ -1,4 +1,4 @@
-// The controller's durable state: one immutable value for each broker name. A change replaces the whole value.
+// The controller's durable state is one immutable value for each broker name. A change replaces the whole value.
 
 import { assert } from '../common/index.ts';
 import type { MasterHeader, SyncStateSet } from './protocol.ts';
@@ -15,11 +15,11 @@ export interface ReplicaSet {
   readonly replicas: readonly Replica[];
   readonly nextBrokerId: number;
   readonly masterBrokerId?: number | undefined;
-  /** 0 until the first election. */
+  /** This is 0 until the first election. */
   readonly masterEpoch: number;
   readonly syncStateSet: readonly number[];
   readonly syncStateSetEpoch: number;
-  /** The controller had forgotten this set, and no master has told it who is in sync. Ends with the next election. */
+  /** The controller had forgotten this set, and no master has told it who is in sync. The next election clears this. */
   readonly isRelearned?: true | undefined;
 }
 
@@ -48,7 +48,7 @@ export function replicaOf(set: ReplicaSet, id: number | undefined): Replica | un
   return set.replicas.find((replica) => replica.id === id);
 }
 
-/** Whether a newer replica got its id at this one's address, which means that the store there was emptied. */
+/** Tells whether a newer replica got its id at this one's address, which means that the store there was emptied. */
 export function isReplaced(set: ReplicaSet, id: number): boolean {
   const claim = `${replicaOf(set, id)?.address};`;
   return set.replicas.some((other) => other.id > id && other.registerCheckCode.startsWith(claim));

@@ -1,4 +1,4 @@
-// DLedger's file `currterm`: the member's term and its vote in it.
+// Keeps DLedger's file `currterm`, which holds the member's term and its vote in that term.
 
 import { GantryError } from '../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../io/index.ts';
@@ -17,7 +17,7 @@ export class BallotFile {
     this.saved = found.term >= endTerm ? found : { term: endTerm };
   }
 
-  /** RocketMQ: does not sync this file, and ignores a failure. @throws GantryError IO, DISK_FULL */
+  /** Unlike RocketMQ, this syncs the file and reports a failure. @throws GantryError IO, DISK_FULL */
   save(ballot: Ballot): void {
     if (ballot.term === this.saved.term && ballot.votedFor === this.saved.votedFor) return;
     saveDurably(this.#fs, this.#path, `voteLeader=${ballot.votedFor ?? ''}\ncurrTerm=${ballot.term}\n`);

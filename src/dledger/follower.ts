@@ -1,4 +1,4 @@
-// A follower's side of DLedger's pushes.
+// Handles the pushes that a DLedger follower gets from its leader.
 //
 //   COMPARE until an entry is equal ─► TRUNCATE what lies behind it ─► APPEND and COMMIT
 //
@@ -67,7 +67,7 @@ export class Follower {
       if (last < ledger.endIndex || this.#waiting.length === 1) this.written();
       return;
     }
-    // Not INCONSISTENT_STATE: the leader would take that for "the entry differs".
+    // The answer is not INCONSISTENT_STATE, because the leader would take that for "the entry differs".
     const isInOrder = type === 'COMPARE' || (type === 'TRUNCATE' && session.hasCompared);
     if (this.work !== undefined || !isInOrder) return answer(LedgerCode.ILLEGAL_MEMBER_STATE);
     const entry = Buffer.from(entries!.subarray(0, head.size));
@@ -120,7 +120,7 @@ export class Follower {
     this.work = undefined;
   }
 
-  /** Index and term are not enough: a Java leader can lose entries and lead again in the same term. */
+  /** Returns the index and term are not enough: a Java leader can lose entries and lead again in the same term. */
   async #has(entry: Buffer, { index }: EntryHead): Promise<boolean> {
     await this.#store.replication.settle();
     if (index < this.#ledger.beginIndex || index > this.#ledger.endIndex) return false;

@@ -1,4 +1,4 @@
-// What the leader of a DLedger group does in one term: it commits what a majority has, and hands the lead over.
+// Does the work of a DLedger leader in one term: it commits what a majority has, and hands the lead over.
 
 import { assert, type Logger } from '../common/index.ts';
 import { majorityValue } from '../raft/index.ts';
@@ -7,7 +7,7 @@ import { LedgerCode, LedgerRequest, type Reply, type Send, TICKS_PER_SECOND } fr
 import { Pusher } from './pusher.ts';
 
 const PUSH_BYTES = 512 * 1024;
-/** Entries that a successor may lack when a transfer begins. */
+/** A successor must lack fewer entries than this when a transfer begins. */
 const TRANSFER_LAG = 1000;
 const TRANSFER_TICKS = 2 * TICKS_PER_SECOND;
 /** A preferred member follows this long before it gets the lead, so that it has copied the consumers' offsets. */
@@ -62,7 +62,7 @@ export class Leader {
     return this.#ledger.committedIndex >= this.#firstIndex;
   }
 
-  /** The members that follow now, each with the bytes that it lacks. */
+  /** Returns the members that follow now, each with the bytes that it lacks. */
   get followers(): Array<{ id: string; behindBytes: number }> {
     const steady = [...this.#pushers].filter(([, pusher]) => pusher.steadyTicks > 0);
     return steady.map(([id, { matched }]) => ({ id, behindBytes: this.#ledger.bytesAfter(matched) }));
@@ -125,7 +125,8 @@ export class Leader {
     const reached = [ledger.safeIndex];
     for (const pusher of this.#pushers.values()) reached.push(pusher.matched);
     const index = majorityValue(reached);
-    // §5.4.2. RocketMQ: also commits entries of earlier terms by their copies, and a later leader can undo that.
+    // Copies commit only an entry of the leader's own term (§5.4.2). This is unlike RocketMQ, which also commits
+    // entries of earlier terms by their copies, and a later leader can undo that.
     if (index < this.#firstIndex) return;
     assert(index <= ledger.endIndex, 'the DLedger commit index never passes the end of the log', this.#options.logger);
     const wasEstablished = this.isEstablished;

@@ -29,7 +29,7 @@ import {
 import { castVote, votePacket, voteReply } from './votes.ts';
 
 export interface MemberOptions {
-  /** Opened with enableDLegerCommitLog. */
+  /** The store must be opened with enableDLegerCommitLog. */
   readonly store: MessageStore;
   readonly fs: FileSystem;
   readonly clock: Clock;
@@ -39,7 +39,10 @@ export interface MemberOptions {
   changed(): void;
 }
 
-/** Seconds until an election; up to twice as many, by chance. A Java leader sends a heartbeat only every two. */
+/**
+ * An election begins after this many seconds of silence, or by chance up to twice as many. A Java leader sends a
+ * heartbeat only every two seconds.
+ */
 const Patience = { CANDIDATE: 0.5, GANTRY_LEADER: 1.5, ANY_LEADER: 3 } as const;
 const TAKE_OVER_TICKS = 2 * TICKS_PER_SECOND;
 
@@ -129,7 +132,7 @@ export class LedgerMember {
     return !this.#ledger.hasFailed && (!this.#standing.isUnfit || this.#others.length === 0);
   }
 
-  /** For monitors: who follows this leader, and how many must for a majority. */
+  /** Tells monitors who follows this leader, and how many must for a majority. */
   get replication(): { replicas: Array<{ address: string; behindBytes: number; inSync: boolean }>; needed: number } {
     const { haMaxGapNotInSync } = this.#options.store.config;
     const replicas = (this.#leader?.followers ?? []).map(({ id, behindBytes }) => ({

@@ -1,4 +1,4 @@
-// A member of a DLedger group on the network: its port, and one connection to each peer.
+// Puts a member of a DLedger group on the network, with its port and one connection to each peer.
 
 import type { ReplicaAccess } from '../auth/index.ts';
 import { parsePeers } from '../common/config/index.ts';
@@ -23,7 +23,10 @@ export class LedgerServer {
   readonly #peers: Members;
   readonly #server: RemotingServer;
   readonly #client: RemotingClient;
-  /** Kept for each connection, since a member can come back as a Java broker. */
+  /**
+   * These connections lead to Gantry brokers. That is noted for each connection, since a member can come back as a Java
+   * broker.
+   */
   readonly #toGantry = new WeakSet<Channel>();
 
   /** @throws GantryError CONFIG_VALUE, STORE_DAMAGED, IO */

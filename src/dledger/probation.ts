@@ -1,6 +1,7 @@
-// What a member must find out after its start, before it takes a full part in the group. Raft assumes that a member
-// remembers its terms and entries, and one on an empty or restored disk does not. Whatever it helped to decide, a
-// majority decided. So it asks so many others that each majority has one of them: in a group of three, both.
+// After its start, a member is on probation until it has found out that it may take a full part in the group. Raft
+// assumes that a member remembers its terms and entries, and one on an empty or restored disk does not. Whatever it
+// helped to decide, a majority decided. So it asks so many others that each majority has one of them: in a group of
+// three, both.
 //
 //   it acknowledges entries   once it has heard their terms, so that it helps no leader that was deposed
 //   it votes for a candidate  if none of them has a newer log than the candidate

@@ -1,4 +1,4 @@
-// DLedger 0.3.2's requests and answers, with its names. wire.ts turns them into frames.
+// These are the requests and answers of DLedger 0.3.2, with its names. wire.ts turns them into frames.
 
 export const LedgerRequest = {
   METADATA: 50_000,
@@ -40,7 +40,7 @@ export interface Packet {
   readonly group?: string;
   readonly localId?: string;
   readonly remoteId?: string;
-  /** In a request for a vote, the candidate. */
+  /** In a request for a vote, this is the candidate. */
   readonly leaderId?: string | undefined;
   readonly term?: number;
   readonly code?: number;
@@ -52,7 +52,7 @@ export interface Packet {
 
   readonly type?: 'APPEND' | 'COMMIT' | 'COMPARE' | 'TRUNCATE';
   readonly commitIndex?: number;
-  /** As they lie in the log. */
+  /** The entries have the same bytes as in the log. */
   readonly entries?: Uint8Array | undefined;
   readonly index?: number;
   readonly count?: number;
@@ -66,7 +66,7 @@ export interface Packet {
   /** The sender is a Gantry broker. Java ignores this field and the next ones. */
   readonly gantry?: boolean;
   readonly gantryPreVoteTerm?: number;
-  /** In the answer to a heartbeat: the disk of this member is full or has failed. */
+  /** In the answer to a heartbeat, this says that the member's disk is full or has failed. */
   readonly gantryUnfit?: boolean;
 }
 

@@ -17,7 +17,7 @@ export interface PusherHost {
   warn(text: string): void;
 }
 
-/** Lasts from a comparison to the next failure. Answers to an earlier stream are ignored. */
+/** A stream lasts from a comparison to the next failure. Answers to an earlier stream are ignored. */
 interface Stream {
   /** The next entry to send; undefined during the comparison. */
   next: number | undefined;
@@ -30,7 +30,7 @@ interface Stream {
 export class Pusher {
   /** The last entry that the follower has acknowledged. */
   matched = -1;
-  /** Whether the follower has answered the last heartbeat, and reported no trouble with its disk. */
+  /** Says whether the follower has answered the last heartbeat, and reported no trouble with its disk. */
   isFit = false;
   readonly #host: PusherHost;
   #stream: Stream | undefined;
@@ -42,7 +42,7 @@ export class Pusher {
     this.#host = host;
   }
 
-  /** For how long the follower has followed without a failure; 0 if it does not. */
+  /** Tells for how long the follower has followed without a failure; 0 if it does not. */
   get steadyTicks(): number {
     return this.#stream?.ticks ?? 0;
   }
@@ -52,7 +52,7 @@ export class Pusher {
     if (--this.#ticksToHeartbeat <= 0 && !this.#awaitsHeartbeat) this.#heartbeat();
     const stream = this.#stream;
     if (stream?.next === undefined) return;
-    // Once a second even without news: that is how an idle leader finds a follower that has restarted.
+    // A push is sent once a second even without news. That is how an idle leader finds a follower that has restarted.
     const isDue = ++stream.ticks % TICKS_PER_SECOND === 0 || stream.sentCommit < this.#host.ledger.committedIndex;
     if (isDue && stream.inFlight === 0) this.#push(stream, undefined);
   }
@@ -94,7 +94,10 @@ export class Pusher {
     });
   }
 
-  /** RocketMQ: steps back by one entry for each round trip. This is a binary search, which tries the end first. */
+  /**
+   * Finds the last common entry by a binary search, which tries the end first. This is unlike RocketMQ, which steps
+   * back by one entry for each round trip.
+   */
   async #align(stream: Stream): Promise<void> {
     const { ledger } = this.#host;
     let [low, high] = [ledger.beginIndex, ledger.writtenIndex];

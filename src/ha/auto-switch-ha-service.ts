@@ -1,4 +1,4 @@
-// Replication with elections: a controller says who is the master, and each election begins a new epoch.
+// Replicates with elections: a controller says who is the master, and each election begins a new epoch.
 
 import { assert } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -18,9 +18,9 @@ export interface AutoSwitchOptions extends HAOptions {
 export class AutoSwitchHAService extends HAService {
   readonly #options: AutoSwitchOptions;
   readonly #epochs: EpochFile;
-  /** Set while this broker is the master. */
+  /** This is set while this broker is the master. */
   #state: SyncState | undefined;
-  /** Its own id, while this broker is a slave. */
+  /** This is the broker's own id while it is a slave. */
   #slaveId: number | undefined;
   /** The newest epoch that the controller has named. */
   #masterEpoch = -1;
@@ -38,12 +38,12 @@ export class AutoSwitchHAService extends HAService {
     this.#epochs = epochs;
   }
 
-  /** undefined unless this broker is the master. */
+  /** Returns undefined unless this broker is the master. */
   get syncStateSet(): SyncStateSet | undefined {
     return this.#state?.set;
   }
 
-  /** The last epoch in the log; -1 if there is none. */
+  /** Returns the last epoch in the log, or -1 if there is none. */
   get lastEpoch(): number {
     return this.#epochs.lastEpoch;
   }
@@ -53,8 +53,9 @@ export class AutoSwitchHAService extends HAService {
   }
 
   /**
-   * Makes this broker the master, or keeps it so in a new epoch. False if a newer epoch is known. A slave's store must
-   * refuse messages until this resolves. @throws GantryError IO, DISK_FULL.
+   * Makes this broker the master, or keeps it so in a new epoch. Resolves with false if a newer epoch is known. A
+   * slave's store must refuse messages until this resolves.
+   * @throws GantryError IO, DISK_FULL.
    */
   changeToMaster(masterEpoch: number, brokerId: number, set: SyncStateSet): Promise<boolean> {
     return this.#change(masterEpoch, async () => {

@@ -1,4 +1,4 @@
-// Replication without elections: `brokerRole` says who is the master.
+// Replicates without elections: `brokerRole` says who is the master.
 //
 // Here no master confirms anything, so a slave has to take every byte of its log for acknowledged. Still, a master can
 // lose the unsynced end of its log in a power cut, or be a former slave that lagged, and the group must go on then. So
@@ -26,7 +26,7 @@ const MAX_FORKS = 32;
 const LEND_MS = 10_000;
 
 export class DefaultHAService extends HAService {
-  /** Number of brokers of this group that the name server knows, this one included. */
+  /** The number of brokers of this group that the name server knows, this one included. */
   aliveReplicas: number = Number.POSITIVE_INFINITY;
   readonly #countsReplicas: boolean;
   readonly #masterForks: () => Promise<readonly number[]>;

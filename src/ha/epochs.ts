@@ -1,5 +1,5 @@
 // An epoch is the time of one elected master. The epoch file says where each begins in the log
-// (docs/formats/replication.md). RocketMQ: EpochFileCache.
+// (docs/formats/replication.md). RocketMQ calls this EpochFileCache.
 
 import { dirname } from 'node:path';
 import { assert, crc32, type Logger } from '../common/index.ts';
@@ -16,7 +16,7 @@ export function withEnds(epochs: readonly Epoch[], end: number): EpochEntry[] {
   return epochs.map((entry, i) => ({ ...entry, endOffset: epochs[i + 1]?.startOffset ?? end }));
 }
 
-/** Where the last epoch that two logs share ends in the shorter of them; undefined if their epochs don't tell. */
+/** Tells where the last epoch that two logs share ends in the shorter of them; undefined if their epochs don't tell. */
 export function commonEnd(ours: readonly EpochEntry[], theirs: readonly EpochEntry[]): number | undefined {
   const byEpoch = new Map(theirs.map((entry) => [entry.epoch, entry]));
   const own = ours.findLast(({ epoch }) => byEpoch.has(epoch));
@@ -56,22 +56,22 @@ export class EpochFile {
     }
   }
 
-  /** Oldest first. An epoch without messages has the same start as the next one. */
+  /** The oldest comes first. An epoch without messages has the same start as the next one. */
   get epochs(): readonly Epoch[] {
     return this.#epochs;
   }
 
-  /** -1 if there is none. */
+  /** Returns -1 if there is no epoch. */
   get lastEpoch(): number {
     return this.#epochs.at(-1)?.epoch ?? -1;
   }
 
-  /** The epoch of the byte at `offset`. Bytes from before the first election count for the first epoch. */
+  /** Returns the epoch of the byte at `offset`. Bytes from before the first election count for the first epoch. */
   at(offset: number): Epoch | undefined {
     return this.#epochs.findLast(({ startOffset }) => startOffset <= offset) ?? this.#epochs[0];
   }
 
-  /** Start of the first epoch behind `offset`. */
+  /** Returns the start of the first epoch behind `offset`. */
   nextStart(offset: number): number {
     return this.#epochs.find(({ startOffset }) => startOffset > offset)?.startOffset ?? Number.POSITIVE_INFINITY;
   }

@@ -1,10 +1,10 @@
-// A slave that follows one master. RocketMQ: DefaultHAClient, AutoSwitchHAClient.
+// Follows one master as its slave. RocketMQ calls this DefaultHAClient and AutoSwitchHAClient.
 //
 //   connect ─► with elections: cut by epoch ─► ask for our last record ─► compare ─► append what follows
 //
-// RocketMQ: asks for the end of its log, and so appends to a log that may not be the master's. A record holds its
-// place, its store time and its id, so one equal record shows that both logs have the same history. If the first
-// record differs, the next connection asks for an earlier place. That works with a Java master, too.
+// By contrast, a RocketMQ slave asks for the end of its log, and so appends to a log that may not be the master's. A
+// record holds its place, its store time and its id, so one equal record shows that both logs have the same history. If
+// the first record differs, the next connection asks for an earlier place. That works with a Java master, too.
 
 import { type Clock, GantryError, type Logger, SeldomWarning } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
@@ -18,7 +18,7 @@ const FIRST_PAUSE_MS = 25;
 const MAX_PAUSE_MS = 1000;
 
 export interface Objection {
-  /** What the master lacks. */
+  /** Says what the master lacks. */
   readonly lacks: string;
   readonly advice: string;
 }
@@ -28,15 +28,15 @@ export interface FollowerOptions {
   clock: Clock;
   logger: Logger;
   network: HANetwork;
-  /** Why the log must not be cut at `offset` for this master; undefined if it may. @throws GantryError */
+  /** Tells why the log must not be cut at `offset` for this master; undefined if it may. @throws GantryError */
   objectToCut(offset: number): Promise<Objection | undefined>;
-  /** Only with elections. */
+  /** This exists only with elections. */
   election: { epochs: EpochFile; brokerId: number } | undefined;
 }
 
-/** What one connection tells the next about the search for the place where both logs agree. */
+/** Says what one connection tells the next about the search for the place where both logs agree. */
 interface Search {
-  /** Where to compare. Default: at our last record. */
+  /** This says where to compare. The default is our last record. */
   from?: number | 'where the master likes';
   /** The lowest record that is known to differ. */
   differsAt?: number;
@@ -45,7 +45,7 @@ interface Search {
 export class Follower {
   readonly address: string;
   link: MasterLink | undefined;
-  /** Why this slave does not follow; undefined while it does. */
+  /** Says why this slave does not follow; undefined while it does. */
   problem: string | undefined;
   readonly #options: FollowerOptions;
   readonly #store: MessageStore;
@@ -58,9 +58,9 @@ export class Follower {
   #masterEpochs: Epoch[] = [];
   /** Up to here both logs have the same epochs; -1 if that is not known. */
   #commonEnd = -1;
-  /** With elections: where the master's log ended at the handshake, until this log has come so far. */
+  /** With elections, this is where the master's log ended at the handshake, until this log has come so far. */
   #goal = Number.POSITIVE_INFINITY;
-  /** Number of the master's epochs that are in our epoch file; -1 before the first save of a connection. */
+  /** The number of the master's epochs that are in our epoch file; -1 before the first save of a connection. */
   #savedEpochs = -1;
 
   /** Begins when `ready` resolves. */
@@ -88,7 +88,7 @@ export class Follower {
   progressed(): void {
     if (!this.#isAppending) return;
     const { flushed, committed } = this.#store.watermarks;
-    // RocketMQ: reports bytes that are not synced, also with SYNC_FLUSH.
+    // Unlike in RocketMQ, a slave with SYNC_FLUSH reports only bytes that are synced.
     const safe = this.#store.config.flushDiskType === 'SYNC_FLUSH' ? flushed : committed;
     this.link?.acknowledge(safe);
     this.link?.pause(this.#store.pressed);
@@ -125,7 +125,7 @@ export class Follower {
     this.#pauseMs = Math.min(MAX_PAUSE_MS, 2 * this.#pauseMs);
   }
 
-  /** One connection. It ends with an error, or with what the next one should do. */
+  /** Runs one connection. It ends with an error, or with what the next one should do. */
   async #connect(search: Search): Promise<Search> {
     const { network, clock, election } = this.#options;
     const { config, replication } = this.#store;
@@ -182,7 +182,8 @@ export class Follower {
 
   async #beginEmpty(link: MasterLink): Promise<never> {
     const piece = await this.#askForAnyFile(link);
-    // Also needed if the place stays the same: the queues may still end where those of a log that was cut began.
+    // This is needed even if the place stays the same: the queues may still end where those of a log that was cut
+    // began.
     if (piece.offset > 0 || this.#store.watermarks.wrote > 0) await this.#store.replication.beginAt(piece.offset);
     if (piece.offset > 0) {
       this.#options.logger.warn(

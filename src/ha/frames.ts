@@ -3,7 +3,7 @@
 import { GantryError, peekI64, viewOf, writeI64 } from '../common/index.ts';
 import type { Epoch } from './epochs.ts';
 
-/** RocketMQ: HAConnectionState. */
+/** These are the states of a connection. RocketMQ calls them HAConnectionState. */
 const HANDSHAKE = 1;
 const TRANSFER = 2;
 const EPOCH_BYTES = 12;
@@ -21,11 +21,11 @@ export interface Hello {
   asyncLearner: boolean;
 }
 
-/** What stands before each piece of the log. A size of 0 makes a heartbeat. */
+/** Says what stands before each piece of the log. A size of 0 makes a heartbeat. */
 export interface Header {
   offset: number;
   size: number;
-  /** Only with elections. */
+  /** This exists only with elections. */
   epoch: Epoch | undefined;
   confirmOffset: number;
 }
@@ -33,7 +33,7 @@ export interface Header {
 /** Collects a given number of bytes from reads that may end anywhere. */
 export class Gatherer {
   readonly view: DataView;
-  /** Whether the last `take` has completed them. The next one begins again. */
+  /** Says whether the last `take` has completed them. The next one begins again. */
   isWhole = false;
   readonly #bytes: Uint8Array;
   #length = 0;
@@ -63,7 +63,7 @@ export function encodeHello({ brokerId, syncFromLastFile, asyncLearner }: Hello)
   return bytes;
 }
 
-/** Like all decoders here: @throws GantryError FRAME. */
+/** @throws GantryError FRAME, as all decoders here do. */
 export function decodeHello(view: DataView): Hello {
   expectState(view, HANDSHAKE);
   return {

@@ -16,7 +16,7 @@ export interface HAOptions {
   store: MessageStore;
   clock: Clock;
   logger: Logger;
-  /** Default: TCP. */
+  /** The default is TCP. */
   network?: HANetwork | undefined;
 }
 
@@ -65,7 +65,7 @@ export abstract class HAService {
   /** Sets the replication address of the master to follow. A master ignores it. */
   abstract setMaster(address: string | undefined): void;
 
-  /** Whether this slave is connected, and its whole log is known to be the master's. */
+  /** Tells whether this slave is connected, and its whole log is known to be the master's. */
   get isFollowing(): boolean {
     return this.#follower?.isAppending ?? false;
   }

@@ -4,12 +4,12 @@ import { BLANK_BYTES } from '../message/index.ts';
 import type { MessageStore } from '../store/index.ts';
 
 export class LogComparer {
-  /** Start of the first record that is compared. */
+  /** The start of the first record that is compared. */
   readonly from: number;
-  /** End of the records that are equal. */
+  /** The end of the records that are equal. */
   agreed: number;
   readonly #store: MessageStore;
-  /** End of the record at `agreed`; equal to `agreed` while its size is not read. */
+  /** The end of the record at `agreed`; equal to `agreed` while its size is not read. */
   #recordEnd: number;
 
   constructor(store: MessageStore, from: number) {

@@ -1,4 +1,4 @@
-// A slave's end of one connection to its master: the socket, its frames, and the reports. follower.ts decides what
+// Runs a slave's end of one connection to its master: the socket, its frames, and the reports. follower.ts decides what
 // the bytes mean.
 //
 // At first the follower awaits one piece after the other. Once its log is known to fit, `stream` hands it the rest
@@ -34,7 +34,7 @@ export interface Piece {
 export interface PieceSink {
   /** The bytes are reused after the call. A GantryError ends the connection. */
   take(piece: Piece): void;
-  /** Called after all pieces of one read from the socket. */
+  /** Is called after all pieces of one read from the socket. */
   endRead(): void;
 }
 
@@ -47,7 +47,7 @@ export interface LinkOptions {
 
 export class MasterLink implements HAReceiver {
   readonly flow: FlowMonitor;
-  /** Monotonic times. */
+  /** These times are on the monotonic clock. */
   readAt: number;
   wroteAt: number;
   readonly #options: LinkOptions;
@@ -55,9 +55,9 @@ export class MasterLink implements HAReceiver {
   readonly #headerInput: Gatherer;
   #unread = NOTHING;
   #header: Header | undefined;
-  /** Offset of the next byte of the log. */
+  /** The offset of the next byte of the log. */
   #position = 0;
-  /** -1 until the slave has asked for a place. */
+  /** This is -1 until the slave has asked for a place. */
   #acked = -1;
   #sink: PieceSink | undefined;
   #failure: GantryError | undefined;

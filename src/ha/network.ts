@@ -41,7 +41,7 @@ export interface HANetwork {
   connect(address: string, receiver: HAReceiver): HASocket;
 }
 
-/** TCP, with the TLS, the allowed addresses and the login of `access`. */
+/** Returns a network that uses TCP, with the TLS, the allowed addresses and the login of `access`. */
 export const guardedNetwork = (access?: ReplicaAccess): HANetwork => ({
   listen(host, port, accept) {
     const serve = (socket: Socket): void => {

@@ -1,4 +1,4 @@
-/** What `mqadmin haStatus` shows. RocketMQ: HARuntimeInfo. */
+/** Says what `mqadmin haStatus` shows. RocketMQ calls this HARuntimeInfo. */
 export type HARuntimeInfo = {
   master: boolean;
   masterCommitLogMaxOffset: number;
@@ -19,8 +19,8 @@ export type HARuntimeInfo = {
     lastWriteTimestamp: number;
     masterFlushOffset: number;
   };
-  /** On a slave: why it does not follow. On a master: why the last slave that connected was refused. */
+  /** A slave says here why it does not follow. A master says why the last slave that connected was refused. */
   gantryProblem?: string;
-  /** On a master with a fixed role: the places at which a slave may cut its log. */
+  /** A master with a fixed role lists here the places at which a slave may cut its log. */
   gantryForks?: number[];
 };

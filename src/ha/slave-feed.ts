@@ -1,5 +1,5 @@
-// A master's end of the connection to one slave: sends the log, and reads how far the slave has it.
-// RocketMQ: DefaultHAConnection, AutoSwitchHAConnection.
+// Runs a master's end of the connection to one slave: sends the log, and reads how far the slave has it. RocketMQ calls
+// this DefaultHAConnection and AutoSwitchHAConnection.
 //
 // One read of the log or one write to the socket runs at a time, so a slow slave holds a single buffer.
 
@@ -20,20 +20,20 @@ import {
 } from './frames.ts';
 import type { HAReceiver, HASocket } from './network.ts';
 
-/** Limits of one write. */
+/** These two limit one write. */
 const WRITE_BYTES = 1024 * 1024;
 const WRITE_FRAMES = 32;
-/** Limit of `#credit`. */
+/** `#credit` grows no further than this. */
 const MAX_CREDIT = 64 * 1024 * 1024;
 
 export interface FeedOptions {
   store: MessageStore;
   clock: Clock;
-  /** Only with elections. */
+  /** This exists only with elections. */
   epochs: EpochFile | undefined;
-  /** Called when the transfer begins, and for each report. */
+  /** Is called when the transfer begins, and for each report. */
   onReport(feed: SlaveFeed, isFirst: boolean): void;
-  /** `isRefused`: the slave has asked for something impossible. */
+  /** `isRefused` says that the slave has asked for something impossible. */
   onClosed(feed: SlaveFeed, reason: string, isRefused: boolean): void;
 }
 
@@ -41,7 +41,7 @@ export class SlaveFeed implements HAReceiver {
   readonly address: string;
   readonly flow: FlowMonitor;
   hello: Hello | undefined;
-  /** Offset of the next byte to send; -1 before the slave's first report. */
+  /** The offset of the next byte to send; -1 before the slave's first report. */
   next = -1;
   /** The slave's highest report. */
   reported = 0;
@@ -138,7 +138,8 @@ export class SlaveFeed implements HAReceiver {
     const first = (this.hello?.syncFromLastFile ?? config.brokerRole !== 'SLAVE') ? lastFile : minimum;
     this.next = offset === 0 ? first : offset;
     this.reported = offset;
-    // A Java slave that has everything would not report again before its next heartbeat. Its epochs vouch for it.
+    // A Java slave that has everything would not report again before its next heartbeat. Its epochs show that its log
+    // is this master's.
     if (this.#elected && offset === committed) this.acked = offset;
     const most = Math.min(WRITE_BYTES, WRITE_FRAMES * config.haTransferBatchSize);
     this.#buffer = new Uint8Array(this.#headroom + most);

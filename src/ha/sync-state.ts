@@ -1,12 +1,13 @@
 // A master's view of the sync state set: the brokers that have every acknowledged message, and so may be elected.
 // The controller keeps the set, and the master asks it for changes.
 //
-// Invariant: the master waits for every slave that the controller may have in the set.
+// The invariant is that the master waits for every slave that the controller may have in the set.
 //
 //   joining   keeps up ─► is waited for ─► has all that was written before ─► is proposed ─► is a member
 //   leaving   is gone or slow ─► a set without it is proposed ─► the controller agrees ─► is not waited for
 //
-// RocketMQ: stops waiting for a slave as soon as its connection ends, while the controller may still elect it.
+// This is unlike RocketMQ, which stops waiting for a slave as soon as its connection ends, while the controller may
+// still elect it.
 
 import { type Clock, errorText, type Logger, SeldomWarning } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
@@ -17,13 +18,15 @@ const JOIN_LAG_MS = 250;
 const RETRY_MS = 500;
 
 export interface SyncStateSet {
-  /** Broker ids, the master's included. */
+  /** The broker ids, the master's included. */
   readonly members: readonly number[];
-  /** Grows with each change. */
+  /** The epoch grows with each change. */
   readonly epoch: number;
 }
 
-/** Asks the controller for a change. Resolves with the new set, or undefined if it refused. Rejects without an answer. */
+/**
+ * Asks the controller for a change. Resolves with the new set, or undefined if it refused. Rejects without an answer.
+ */
 export type AlterSyncStateSet = (
   masterEpoch: number,
   members: number[],
@@ -37,7 +40,7 @@ export interface SyncStateOptions {
   alterSyncStateSet: AlterSyncStateSet;
   masterEpoch: number;
   brokerId: number;
-  /** Called when the controller has answered, or failed to. */
+  /** This is called when the controller has answered, or failed to. */
   onAnswer: () => void;
 }
 
@@ -49,9 +52,9 @@ class Replica {
   /** An end of the log that it has not reached yet, and when the log ended there. */
   goal = 0;
   goalAt = Number.NEGATIVE_INFINITY;
-  /** While it joins: the end of the log when the master began to wait for it. */
+  /** While the slave joins, this is where the log ended when the master began to wait for it. */
   joinsAt: number | undefined;
-  /** When a proposal with it got no answer. The controller may have taken it. */
+  /** At this time a proposal that named the slave got no answer. The controller may have taken it. */
   doubtfulSince: number | undefined;
 }
 

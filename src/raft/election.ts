@@ -1,5 +1,5 @@
-// Terms, votes and who leads (§5.2). It knows the log only by its last entry, so a DLedger group uses it too.
-// The owner makes `ballot` durable before any message leaves.
+// Keeps terms and votes, and knows who leads (§5.2). It knows the log only by its last entry, so a DLedger group uses
+// it too. The owner makes `ballot` durable before any message leaves.
 
 import { assert, type Random } from '../common/index.ts';
 import type { Ballot, VoteReply, VoteRequest } from './types.ts';
@@ -9,7 +9,7 @@ export type RaftRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 export interface ElectionHost {
   readonly id: string;
   readonly random: Pick<Random, 'int'>;
-  /** Ticks of silence after which a leader counts as lost. */
+  /** A leader counts as lost after this many ticks of silence. */
   electionTicks(): number;
   voters(): readonly string[];
   lastEntry(): { readonly index: number; readonly term: number };
@@ -19,7 +19,7 @@ export interface ElectionHost {
   changed(): void;
 }
 
-/** The greatest value that a majority has reached. Sorts `values`. */
+/** Returns the greatest value that a majority has reached. Sorts `values`. */
 export function majorityValue(values: number[]): number {
   return values.sort(descending)[values.length >> 1]!;
 }
@@ -31,7 +31,7 @@ export class Election {
   leader: string | undefined;
   #ballot: Ballot;
   readonly #host: ElectionHost;
-  /** Who voted for this candidate, or who has answered this leader lately. */
+  /** Says who voted for this candidate, or who has answered this leader lately. */
   readonly #supporters = new Set<string>();
   #elapsed = 0;
   #timeout = 0;
@@ -42,7 +42,9 @@ export class Election {
     this.#restartTimer();
   }
 
-  /** The term and the vote in it. Each change makes a new object, so the owner can tell that it must be saved. */
+  /**
+   * Returns the term and the vote in it. Each change makes a new object, so the owner can tell that it must be saved.
+   */
   get ballot(): Ballot {
     return this.#ballot;
   }
@@ -96,7 +98,7 @@ export class Election {
     this.#become('follower', undefined);
   }
 
-  /** A message from the leader of `term`. Returns false if that term is over. */
+  /** Takes note of a message from the leader of `term`. Returns false if that term is over. */
   follow(leader: string, term: number): boolean {
     if (term < this.term) return false;
     this.observe(term);
@@ -127,7 +129,7 @@ export class Election {
       return { type: 'voted', term: granted ? term : this.term, pre, granted };
     }
     this.observe(term);
-    // §5.2: one vote a term.
+    // §5.2: a member has one vote in each term.
     const isFree = (this.ballot.votedFor ?? this.leader ?? from) === from;
     const granted = term === this.term && isFree && this.isUpToDate(request);
     if (granted) {

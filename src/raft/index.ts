@@ -1,4 +1,4 @@
-// Raft as a pure state machine: no socket, file, timer or randomness of its own.
+// This is Raft as a pure state machine. It has no socket, file, timer or randomness of its own.
 
 export { Election, majorityValue, type RaftRole } from './election.ts';
 export { afterWrite, firstSaved } from './raft-log.ts';

@@ -1,10 +1,10 @@
-// What a leader does in one term: it copies its log to the followers, commits, and confirms reads.
+// Does the work of a leader in one term: it copies its log to the followers, commits, and confirms reads.
 
 import { majorityValue } from './election.ts';
 import type { RaftLog } from './raft-log.ts';
 import type { Accepted, Message, Rejected } from './types.ts';
 
-/** Appends that may be on their way to one follower. */
+/** This many appends may be on their way to one follower. */
 const PIPELINE_DEPTH = 8;
 
 interface Follower {
@@ -45,7 +45,7 @@ export class Leadership {
     return this.#log.termAt(this.#log.commit) === this.#options.term;
   }
 
-  /** §8: the latest read after whose start a majority has still followed this leader. */
+  /** §8: returns the latest read after whose start a majority has still followed this leader. */
   get confirmedRead(): number {
     return this.isEstablished ? this.#majority('read', this.#read) : 0;
   }
@@ -67,7 +67,7 @@ export class Leadership {
     this.#handOver(to);
   }
 
-  /** Called after an entry was added. */
+  /** Is called after an entry was added. */
   replicate(): void {
     const { members } = this.#log.membership();
     for (const id of this.#followers.keys()) if (!Object.hasOwn(members, id)) this.#followers.delete(id);

@@ -3,7 +3,7 @@
 import { assert } from '../common/index.ts';
 import type { Entry, Members, Saved, Snapshot, Write } from './types.ts';
 
-/** What a member of a new group starts from. */
+/** Tells what a member of a new group starts from. */
 export function firstSaved(members: Members, state: string): Saved {
   return { ballot: { term: 0 }, snapshot: { index: 0, term: 0, members, state }, entries: [] };
 }
@@ -31,7 +31,7 @@ export class RaftLog {
     this.durable = this.#handedOut = this.last.index;
   }
 
-  /** The index of the last entry that is known to be committed. */
+  /** Returns the index of the last entry that is known to be committed. */
   get commit(): number {
     return this.#commit;
   }
@@ -56,7 +56,7 @@ export class RaftLog {
     return index === this.snapshot.index ? this.snapshot.term : this.#entries[index - this.snapshot.index - 1]?.term;
   }
 
-  /** The entries after `index`, up to and including `upTo`. */
+  /** Returns the entries after `index`, up to and including `upTo`. */
   after(index: number, upTo: number = this.last.index): Entry[] {
     return this.#entries.slice(index - this.snapshot.index, upTo - this.snapshot.index);
   }

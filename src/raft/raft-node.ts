@@ -189,7 +189,7 @@ export class RaftNode {
     return this.#leadership;
   }
 
-  /** §5.3 */
+  /** §5.3: takes the leader's entries if this log has the entry before them. */
   #append({ term, prevIndex, prevTerm, entries, commit, read }: Append): Message {
     const { log } = this;
     assert(this.#leadership === undefined, 'a Raft leader never cuts its own log');
@@ -219,7 +219,7 @@ export class RaftNode {
   }
 }
 
-/** The ids that only one of the two has. */
+/** Returns the ids that only one of the two has. */
 export function differingMembers(a: Members, b: Members): string[] {
   return Object.keys({ ...a, ...b }).filter((id) => Object.hasOwn(a, id) !== Object.hasOwn(b, id));
 }

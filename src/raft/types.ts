@@ -38,7 +38,7 @@ export interface Saved extends Write {
 
 export interface VoteRequest {
   readonly type: 'vote';
-  /** For a pre-vote, the term that the sender would begin. */
+  /** In a pre-vote, this is the term that the sender would begin. */
   readonly term: number;
   readonly pre: boolean;
   readonly lastIndex: number;

@@ -1,6 +1,6 @@
-// Acknowledgements of messages from lite topics, and changes of when they become visible again: ACK_MESSAGE (200051) and
-// CHANGE_MESSAGE_INVISIBLETIME (200053) with a `liteTopic`. RocketMQ: AckMessageProcessor#ackLite,
-// ChangeInvisibleTimeProcessor#processChangeInvisibleTimeForLite.
+// Acknowledges messages of lite topics, and changes when they become visible again. These are the requests ACK_MESSAGE
+// (200051) and CHANGE_MESSAGE_INVISIBLETIME (200053) with a `liteTopic`. RocketMQ calls this ackLite and
+// processChangeInvisibleTimeForLite.
 
 import { isOrderHandle, parseReceiptHandle } from '../../message/index.ts';
 import { lightQueueOf } from '../../protocol/index.ts';

@@ -1,5 +1,6 @@
-// Requests of administrators about lite topics (200074 to 200079). In mqadmin: getBrokerLiteInfo, getParentTopicInfo,
-// getLiteTopicInfo, getLiteClientInfo, getLiteGroupInfo, triggerLiteDispatch. RocketMQ: LiteManagerProcessor.
+// Answers the requests of administrators about lite topics (200074 to 200079). They come from the mqadmin commands
+// getBrokerLiteInfo, getParentTopicInfo, getLiteTopicInfo, getLiteClientInfo, getLiteGroupInfo and triggerLiteDispatch.
+// RocketMQ calls this LiteManagerProcessor.
 
 import { lightQueueOf } from '../../protocol/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
@@ -13,7 +14,7 @@ import { bindTopicOf, boundGroups, isLiteTopic, isWildcardGroup, liteExpiration,
 
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'store' | 'topics'>;
 
-/** Most lite topics listed in one response. */
+/** One response lists at most this many lite topics. */
 const MAX_NAMED = 10_000;
 const DEFAULT_NAMED = 1000;
 
@@ -74,7 +75,10 @@ function groupOf({ groups }: Context, request: Request, name: string): Subscript
   return group;
 }
 
-/** Returns the parent topic of a lite group. If the group is missing or of another kind, sends an error and returns undefined. */
+/**
+ * Returns the parent topic of a lite group. If the group is missing or of another kind, sends an error and returns
+ * undefined.
+ */
 function boundTopicOf(context: Context, request: Request, name: string): string | undefined {
   const group = groupOf(context, request, name);
   const topic = bindTopicOf(group) ?? '';

@@ -1,13 +1,14 @@
-// Distributes news about lite topics to the clients that subscribe to them. A client may subscribe to thousands of lite topics,
-// but its next pop reads only those for which it has an event. An event is the name of a queue. It goes to one client of each
-// group, and each client can have a limited number.
+// Distributes news about lite topics to the clients that subscribe to them. A client may subscribe to thousands of lite
+// topics, but its next pop reads only those for which it has an event. An event is the name of a queue. It goes to one
+// client of each group, and each client can have a limited number.
 //
 //   message arrives ─────┐
 //   queue is unblocked ──┼─► event for one client of the group; its waiting pop is woken
 //   new subscription ────┘       │ no client has room ─► later, all its subscriptions are checked ("full dispatch")
 //                                └ the client doesn't pop ─► its events go to another client (scan)
 //
-// RocketMQ: LiteEventDispatcher checks every liteEventCheckInterval which full dispatches are due; here each has its own timer.
+// Each full dispatch has its own timer. This is unlike RocketMQ's LiteEventDispatcher, which looks for those that are
+// due every liteEventCheckInterval.
 
 import type { Clock, Logger, Random, Timer } from '../../common/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
@@ -18,7 +19,8 @@ import type { LiteSettings } from './lite-settings.ts';
 import type { ClientGroup, LiteSubscriptions, SubscriptionListener } from './lite-subscriptions.ts';
 
 /**
- * A client counts as blocked if it has events and doesn't pop for INACTIVE_MS, or if it doesn't pop at all for LONG_POLLING_MS.
+ * A client counts as blocked if it has events and doesn't pop for INACTIVE_MS, or if it doesn't pop at all for
+ * LONG_POLLING_MS.
  */
 const INACTIVE_MS = 10_000;
 const LONG_POLLING_MS = 35_000;
@@ -29,16 +31,16 @@ const BLACKLIST_MS = 10_000;
 /** A full dispatch adds events only if the client has fewer than this share of its limit. */
 const LOW_WATER = 0.2;
 const MIN_DELAY_MS = 50;
-/** Delay of the full dispatch when a wildcard group gets a new client. */
+/** When a wildcard group gets a new client, its full dispatch follows after this time. */
 const NEW_WILDCARD_MS = 5000;
-/** Queues that a full dispatch for a wildcard group checks in one event-loop turn. */
+/** A full dispatch for a wildcard group checks this many queues in one event-loop turn. */
 const SLICE = 2048;
 
 interface ClientEvents {
   readonly group: string;
   readonly queues: Set<string>;
   readonly most: number;
-  /** Wall-clock ms of the last pop. */
+  /** This is the wall-clock time in ms of the last pop. */
   accessedAt: number;
 }
 
@@ -51,7 +53,7 @@ export interface LiteEventsOptions {
   readonly offsets: ConsumerOffsetManager;
   readonly subscriptions: LiteSubscriptions;
   readonly endOf: (queue: string) => number;
-  /** Names of all queues in the store. */
+  /** The names of all queues in the store. */
   readonly queues: () => Iterable<string>;
   /** Wakes a waiting pop of a client. */
   readonly wake: (clientId: string) => void;
@@ -70,12 +72,12 @@ export class LiteEvents implements SubscriptionListener {
     this.#options = options;
   }
 
-  /** Number of clients that have or had events. */
+  /** Returns the number of clients that have or had events. */
   get size(): number {
     return this.#clients.size;
   }
 
-  /** Wall-clock ms of a client's last pop; -1 if unknown. */
+  /** Returns the wall-clock time in ms of a client's last pop, or -1 if unknown. */
   lastAccess(clientId: string): number {
     return this.#clients.get(clientId)?.accessedAt ?? -1;
   }
@@ -109,7 +111,7 @@ export class LiteEvents implements SubscriptionListener {
     return (this.#clients.get(clientId)?.queues.size ?? 0) > 0;
   }
 
-  /** Records that a client pops. RocketMQ: ignores this for a client that never had an event. */
+  /** Records that a client pops. As RocketMQ does, it ignores a client that never had an event. */
   asked(clientId: string): void {
     const events = this.#clients.get(clientId);
     if (events !== undefined) events.accessedAt = this.#options.clock.now();
@@ -129,7 +131,10 @@ export class LiteEvents implements SubscriptionListener {
     else if (endOf(queue) > 0) this.dispatch(group, queue);
   }
 
-  /** Passes the event to another client. RocketMQ: a client may still pop from a lite topic that it no longer subscribes to. */
+  /**
+   * Passes the event to another client. Unlike in RocketMQ, a client can't pop from a lite topic that it no longer
+   * subscribes to.
+   */
   unsubscribed(clientId: string, group: string, queue: string): void {
     if (this.#clients.get(clientId)?.queues.delete(queue) === true) this.dispatch(group, queue);
   }
@@ -140,7 +145,7 @@ export class LiteEvents implements SubscriptionListener {
     this.#takeFrom(clientId);
   }
 
-  /** Moves the events of blocked clients to others. Called every liteEventCheckInterval. */
+  /** Moves the events of blocked clients to others. It runs every liteEventCheckInterval. */
   scan(): void {
     const { clock, logger } = this.#options;
     const now = clock.now();
@@ -162,7 +167,7 @@ export class LiteEvents implements SubscriptionListener {
     this.#clients.clear();
   }
 
-  /** Checks all subscriptions of a client or group for unread messages. RocketMQ: doFullDispatchForClient, ...ByGroup. */
+  /** Checks all subscriptions of a client or group for unread messages. RocketMQ calls this doFullDispatchForClient. */
   fullForClient(clientId: string, group: string): void {
     const { config, endOf, offsets, subscriptions } = this.#options;
     const subscription = subscriptions.of(clientId);
@@ -217,7 +222,10 @@ export class LiteEvents implements SubscriptionListener {
     return clients.length > 0 && this.#give(queue, clients, undefined);
   }
 
-  /** Adds an event to one of the clients, all of the same group. Returns false if none has room. RocketMQ: selectAndDispatch. */
+  /**
+   * Adds an event to one of the clients, all of the same group. Returns false if none has room. RocketMQ calls this
+   * selectAndDispatch.
+   */
   #give(queue: string, clients: readonly ClientGroup[], except: string | undefined): boolean {
     if (clients.length === 0) return true;
     const { config, groups, random, wake } = this.#options;
@@ -267,7 +275,7 @@ export class LiteEvents implements SubscriptionListener {
     return events;
   }
 
-  /** RocketMQ: maybeBlock. */
+  /** RocketMQ calls this maybeBlock. */
   #isBlocked({ accessedAt, queues }: ClientEvents): boolean {
     const silent = this.#options.clock.now() - accessedAt;
     return silent > LONG_POLLING_MS || (queues.size > 0 && silent > INACTIVE_MS);
@@ -284,7 +292,7 @@ export class LiteEvents implements SubscriptionListener {
     this.#fullIn(clientId, delayMs, () => this.fullForClient(clientId, group));
   }
 
-  /** The key can't be equal to a client id. */
+  /** Plans a full dispatch for a group, under a key that can't be equal to a client id. */
   #fullForGroupIn(group: string, delayMs: number): void {
     this.#fullIn(`$${group}$`, delayMs, () => this.fullForGroup(group));
   }

@@ -1,5 +1,5 @@
-// Holds pops of lite topics that found no message, in a line for each client. An event for the client wakes the pop with
-// the earliest deadline. RocketMQ calls this PopLiteLongPollingService.
+// Holds pops of lite topics that found no message, in a line for each client. An event for the client wakes the pop
+// with the earliest deadline. RocketMQ calls this PopLiteLongPollingService.
 
 import type { Clock } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';

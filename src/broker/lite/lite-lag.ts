@@ -1,16 +1,16 @@
-// Consumer lag of groups in their lite topics. The number of messages is computed from offsets. The age of the oldest unread
-// message comes from pops that left messages in a queue. RocketMQ: LiteConsumerLagCalculator.
+// Computes how far groups lag behind in their lite topics. The number of messages comes from offsets. The age of the
+// oldest unread message comes from pops that left messages in a queue. RocketMQ calls this LiteConsumerLagCalculator.
 
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { isLiteQueue, liteParts } from './lite-names.ts';
 import type { LiteSettings } from './lite-settings.ts';
 
-/** RocketMQ: LiteLagInfo. */
+/** RocketMQ calls this LiteLagInfo. */
 export interface LiteLag {
   readonly liteTopic: string;
-  /** Number of unread messages. */
+  /** The number of unread messages. */
   readonly lagCount: number;
-  /** Store time of the first unread message; -1 if unknown. */
+  /** The store time of the first unread message; -1 if unknown. */
   readonly earliestUnconsumedTimestamp: number;
 }
 
@@ -23,7 +23,7 @@ export interface LiteLagOptions {
 
 export class LiteLags {
   readonly #options: LiteLagOptions;
-  /** Store time of the first unread message, by `<parent>@<group>` and queue. Only the oldest are kept. */
+  /** The store time of the first unread message, by `<parent>@<group>` and queue. Only the oldest are kept. */
   readonly #times = new Map<string, Map<string, number>>();
 
   constructor(options: LiteLagOptions) {
@@ -49,7 +49,7 @@ export class LiteLags {
     times.delete(newest);
   }
 
-  /** The lite topics of a group with the most unread messages, and the sum over all of them. */
+  /** Returns the lite topics of a group with the most unread messages, and the sum over all of them. */
   async byCount(group: string, most: number): Promise<{ lags: LiteLag[]; total: number }> {
     const { endOf, offsets, storeTimeOf } = this.#options;
     const behind: Array<{ queue: string; offset: number; lagCount: number }> = [];
@@ -70,7 +70,9 @@ export class LiteLags {
     return { lags, total };
   }
 
-  /** The lite topics of a group with the oldest unread messages, and the oldest store time; -1 if unknown. */
+  /**
+   * Returns the lite topics of a group with the oldest unread messages, and the oldest store time, or -1 if unknown.
+   */
   byTime(group: string, parent: string, most: number): { lags: LiteLag[]; oldest: number } {
     const { endOf, offsets } = this.#options;
     const times = [...(this.#times.get(`${parent}@${group}`) ?? [])].sort((a, b) => a[1] - b[1]);

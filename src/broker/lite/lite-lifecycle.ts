@@ -1,8 +1,8 @@
-// Deletes lite topics, with their offsets and subscriptions: those without new messages for as long as the parent topic allows,
-// and all of a deleted parent.
+// Deletes lite topics, with their offsets and subscriptions: those without new messages for as long as the parent topic
+// allows, and all of a deleted parent.
 //
-// RocketMQ: AbstractLiteLifecycleManager loses a message that arrives between the check and the deletion. Here the queue is
-// checked again when its deletion begins, and sends to it are refused until it is gone.
+// Unlike RocketMQ's AbstractLiteLifecycleManager, it loses no message that arrives between the check and the deletion.
+// The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
 
 import { type Clock, errorText, type Logger } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
@@ -20,10 +20,10 @@ import type { LiteSubscriptions } from './lite-subscriptions.ts';
 
 /** An empty queue is deleted if more checks than this in a row have found it empty. */
 const EMPTY_LOOKS = 5;
-/** Queues deleted together, because each deletion writes a file. */
+/** This many queues are deleted together, because each deletion writes a file. */
 const DELETED_AT_ONCE = 500;
 const MINUTE_MS = 60_000;
-/** Queues checked before other work gets a turn. */
+/** After this many queues are checked, other work gets a turn. */
 const QUEUES_PER_TURN = 2000;
 
 export interface LiteLifecycleOptions {
@@ -40,17 +40,17 @@ export interface LiteLifecycleOptions {
 }
 
 interface Seen {
-  /** Queue offset after the last message. */
+  /** The queue offset after the last message. */
   readonly end: number;
-  /** Store time of the last message. */
+  /** The store time of the last message. */
   readonly time: number;
 }
 
 export class LiteLifecycle {
   readonly #options: LiteLifecycleOptions;
-  /** Results of the last check, so that each last message is read only once. */
+  /** The results of the last check, so that each last message is read only once. */
   #seen = new Map<string, Seen>();
-  /** How many checks in a row have found a queue empty. */
+  /** Says how many checks in a row have found a queue empty. */
   #empty = new Map<string, number>();
   readonly #startedAt: number;
   #running: Promise<void> | undefined;
@@ -61,21 +61,21 @@ export class LiteLifecycle {
     this.#startedAt = options.clock.now() + options.config.disappearTimeAfterStart;
   }
 
-  /** Number of light queues (LMQ) in the store, including those of lite topics. */
+  /** Returns the number of light queues (LMQ) in the store, including those of lite topics. */
   get lightQueues(): number {
     let count = 0;
     for (const { topic } of this.#options.store.queues()) if (isLightQueue(topic)) count++;
     return count;
   }
 
-  /** The queues of all lite topics below a parent topic. */
+  /** Returns the queues of all lite topics below a parent topic. */
   queuesOf(parent: string): string[] {
     const queues: string[] = [];
     for (const { topic } of this.#options.store.queues()) if (isLiteQueueOf(topic, parent)) queues.push(topic);
     return queues;
   }
 
-  /** Deletes expired lite topics, except shortly after startup. Never rejects, and runs only once at a time. */
+  /** Deletes expired lite topics, except shortly after startup. It never rejects, and runs only once at a time. */
   clean(): Promise<void> {
     const { clock, config } = this.#options;
     if (clock.now() - this.#startedAt < config.minLiteTTl || this.#stopped) return Promise.resolve();
@@ -146,7 +146,7 @@ export class LiteLifecycle {
     return expired;
   }
 
-  /** Whether no message has arrived since the check, including messages that are not dispatched yet. */
+  /** Tells whether no message has arrived since the check, including messages that are not dispatched yet. */
   #isAsSeen(queue: string): boolean {
     const seen = this.#seen.get(queue);
     if (seen === undefined) return this.#isEmpty(queue);

@@ -1,60 +1,60 @@
-// Reads the attributes of topics and groups that concern lite topics. RocketMQ: LiteMetadataUtil, SubscriptionGroupConfig. There
-// a lookup may create the group; here it never does.
+// Reads the attributes of topics and groups that concern lite topics. Unlike in RocketMQ's LiteMetadataUtil, a lookup
+// never creates the group.
 
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 
-/** Most lite topics that a client may subscribe to, unless its group sets another limit. */
+/** A client may subscribe to this many lite topics, unless its group sets another limit. */
 const CLIENT_QUOTA = 2000;
 
-/** Whether a topic is a parent topic for lite topics. */
+/** Tells whether a topic is a parent topic for lite topics. */
 export function isLiteTopic(topic: TopicConfig | undefined): topic is TopicConfig {
   return topic?.attributes.get('message.type') === 'LITE';
 }
 
-/** Minutes without new messages after which this parent's lite topics are deleted; -1 for never. */
+/** Returns after how many minutes without new messages this parent's lite topics are deleted, or -1 for never. */
 export function liteExpiration(topic: TopicConfig): number {
   return Number(topic.attributes.get('lite.topic.expiration') ?? -1);
 }
 
-/** The parent topic whose lite topics a group consumes; undefined for an ordinary group. */
+/** Returns the parent topic whose lite topics a group consumes, or undefined for an ordinary group. */
 export function bindTopicOf(group: SubscriptionGroupConfig | undefined): string | undefined {
   return group?.attributes.get('lite.bind.topic');
 }
 
-/** Whether a `topic@group` key consists of a lite group and its parent topic. Such pairs have no offsets. */
+/** Tells whether a `topic@group` key consists of a lite group and its parent topic. Such pairs have no offsets. */
 export function isBound(groups: SubscriptionGroupManager, key: string): boolean {
   const at = key.lastIndexOf('@');
   return bindTopicOf(groups.find(key.slice(at + 1))) === key.slice(0, at);
 }
 
-/** Whether a group consumes all lite topics of its parent. RocketMQ: the attribute only has to exist. */
+/** Whether a group consumes all lite topics of its parent. As in RocketMQ, the attribute only has to exist. */
 export function isWildcardGroup(group: SubscriptionGroupConfig | undefined): boolean {
   return group?.attributes.has('lite.sub.wildcard') === true;
 }
 
-/** Whether only one client of a group may subscribe to a lite topic at a time. */
+/** Tells whether only one client of a group may subscribe to a lite topic at a time. */
 export function isExclusive(group: SubscriptionGroupConfig | undefined): boolean {
   return group?.attributes.get('lite.sub.model') === 'Exclusive';
 }
 
 /**
- * Whether a lite topic is read from its beginning again after another client has taken it over, or after its client has
- * unsubscribed.
+ * Tells whether a lite topic is read from its beginning again after another client has taken it over, or after its
+ * client has unsubscribed.
  */
 export function isReset(group: SubscriptionGroupConfig | undefined, when: 'exclusive' | 'unsubscribe'): boolean {
   return group?.attributes.get(`lite.sub.reset.offset.${when}`)?.toLowerCase() === 'true';
 }
 
-/** Most lite topics that a client of this group may subscribe to. */
+/** Returns how many lite topics a client of this group may subscribe to. */
 export function clientQuota(group: SubscriptionGroupConfig | undefined): number {
   const quota = Number(group?.attributes.get('lite.sub.client.quota') ?? CLIENT_QUOTA);
   return quota < 0 ? Number.POSITIVE_INFINITY : quota;
 }
 
-/** Most events that a client of this group may have. */
+/** Returns how many events a client of this group may have. */
 export function maxEvents(group: SubscriptionGroupConfig | undefined, otherwise: number): number {
   const own = Number(group?.attributes.get('lite.sub.client.max.event.cnt') ?? 0);
   return own > 0 ? own : otherwise;

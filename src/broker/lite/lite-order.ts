@@ -1,35 +1,37 @@
-// Tracks which messages of each lite topic are delivered but not acknowledged. A group gets further messages of the queue only
-// when all of them are acknowledged or visible again. The state is kept in memory only: after a restart, unacknowledged messages
-// are delivered again. (Ordinary topics use pop/queue-level-consumer-manager.ts, which saves this state in a file.)
+// Tracks which messages of each lite topic are delivered but not acknowledged. A group gets further messages of the
+// queue only when all of them are acknowledged or visible again. The state is kept in memory only: after a restart,
+// unacknowledged messages are delivered again. (Ordinary topics use pop/queue-level-consumer-manager.ts, which saves
+// this state in a file.)
 //
 //   popped 5 6 7 ─► acked 5 ─► offset 6 ─► acked 7 ─► offset 6 ─► acked 6 ─► offset 8, the queue is free
 //
-// RocketMQ: MemoryConsumerOrderInfoManager, QueueLevelConsumerManager, QueueLevelConsumerOrderInfoLockManager.
+// RocketMQ calls this MemoryConsumerOrderInfoManager, QueueLevelConsumerManager and
+// QueueLevelConsumerOrderInfoLockManager.
 
 import type { Clock, Timer } from '../../common/index.ts';
 
-/** Results of an acknowledgement that has no effect. Any other result is the offset to commit. */
+/** An acknowledgement without effect has one of these results. Any other result is the offset to commit. */
 export const Acked = { ILLEGAL: -1, STALE: -2 } as const;
 
-/** Ms after which old state is removed. The messages became visible again long before. */
+/** After this time, old state is removed. The messages became visible again long before. */
 const FORGOTTEN_MS = 24 * 3600 * 1000;
-/** Upper limit for a timer, since clients may request longer times. */
+/** No timer is set for longer than this, although clients may request longer times. */
 const MAX_MS = 3600 * 1000;
 
 interface Popped {
   readonly attemptId: string | undefined;
   readonly popTime: number;
-  /** Ms. */
+  /** This time is in ms. */
   invisibleTime: number;
-  /** Queue offsets, ascending. */
+  /** The queue offsets, ascending. */
   readonly offsets: readonly number[];
   readonly acked: Set<number>;
-  /** Wall-clock ms at which a message becomes visible again, if it has its own time. */
+  /** This is the wall-clock time in ms at which a message becomes visible again, if it has its own time. */
   visibleAt: Map<number, number> | undefined;
-  /** How often messages were popped before; 0 is left out. */
+  /** Says how often messages were popped before; 0 is left out. */
   counts: ReadonlyMap<number, number>;
   readonly at: number;
-  /** Timer for the moment when the queue is free again. */
+  /** This timer fires when the queue is free again. */
   bell: Timer | undefined;
 }
 
@@ -42,19 +44,24 @@ export class LiteOrder {
   readonly #since: number;
   readonly #onFree: (queue: string, group: string) => void;
 
-  /** @param onFree called when the messages of a queue may be delivered again */
+  /** `onFree` is called when the messages of a queue may be delivered again. */
   constructor(clock: Clock, onFree: (queue: string, group: string) => void) {
     this.#clock = clock;
     this.#since = clock.now();
     this.#onFree = onFree;
   }
 
-  /** Number of queues with unacknowledged messages, counted for each group. RocketMQ: includes earlier ones. */
+  /**
+   * Number of queues with unacknowledged messages, counted for each group. Unlike in RocketMQ, queues whose messages
+   * are all acknowledged don't count.
+   */
   get size(): number {
     return this.#table.size;
   }
 
-  /** Whether messages of an earlier pop are still outstanding. A repeated attempt of the same pop is not blocked. */
+  /**
+   * Tells whether messages of an earlier pop are still outstanding. A repeated attempt of the same pop is not blocked.
+   */
   isBlocked(attemptId: string | undefined, queue: string, group: string, invisibleTime: number): boolean {
     const popped = this.#table.get(keyOf(queue, group));
     if (popped === undefined) return false;
@@ -102,10 +109,9 @@ export class LiteOrder {
   }
 
   /**
-   * Records an acknowledgement. Returns the offset to commit, ILLEGAL if the pop has no such message, or STALE if the messages
-   * were popped again meanwhile. `committed` is the group's present offset.
-   * RocketMQ: if nothing is known about the queue, as after a restart, any message moves the offset behind itself and so skips
-   * earlier ones.
+   * Records an acknowledgement. Returns the offset to commit, ILLEGAL if the pop has no such message, or STALE if the
+   * messages were popped again meanwhile. `committed` is the group's present offset. Unlike in RocketMQ, an
+   * acknowledgement for a queue of which nothing is known, as after a restart, does not skip earlier messages.
    */
   ack(queue: string, group: string, offset: number, popTime: number, committed: number): number {
     const popped = this.#table.get(keyOf(queue, group));
@@ -160,7 +166,10 @@ export class LiteOrder {
     this.#table.clear();
   }
 
-  /** When the last outstanding message becomes visible again; in the past if there is none. RocketMQ: getMaxLockFreeTimestamp. */
+  /**
+   * Tells when the last outstanding message becomes visible again; in the past if there is none. RocketMQ calls this
+   * getMaxLockFreeTimestamp.
+   */
   #freeAt(popped: Popped): number {
     let latest = 0;
     for (const offset of popped.offsets) {
@@ -171,8 +180,8 @@ export class LiteOrder {
   }
 
   /**
-   * Sets the timer for the end of the block; otherwise nobody would pop the messages again. RocketMQ: only with
-   * enableNotifyAfterPopOrderLockRelease.
+   * Sets the timer for the end of the block; otherwise nobody would pop the messages again. Unlike in RocketMQ, this
+   * does not depend on enableNotifyAfterPopOrderLockRelease.
    */
   #ring(popped: Popped, queue: string, group: string): void {
     popped.bell?.cancel();

@@ -1,6 +1,6 @@
-// Lite topics: very many small topics below one parent topic, for example one for each chat session. A lite topic is created by
-// its first message, and can expire. Each is stored as a light queue (LMQ), see lite-names.ts. This class creates the parts that
-// work in the background. RocketMQ: the parts of BrokerController that end in Lite.
+// Lite topics are very many small topics below one parent topic, for example one for each chat session. A lite topic is
+// created by its first message, and can expire. Each is stored as a light queue (LMQ); see lite-names.ts. This class
+// creates the parts that work in the background, which RocketMQ keeps in BrokerController.
 //
 //   LiteSubscriptions   which client subscribes to what     LiteOrder       delivered, unacknowledged messages
 //   LiteEvents          which client must read what         LiteLifecycle   deletes expired lite topics
@@ -25,7 +25,7 @@ import { LiteSharding } from './lite-sharding.ts';
 import { LiteSubscriptions } from './lite-subscriptions.ts';
 import { writeQueues } from './write-queues.ts';
 
-/** Ms between two cleanups of `order`. */
+/** This many ms lie between two cleanups of `order`. */
 const ORDER_CLEAN_MS = 5 * 60_000;
 
 export interface LiteServiceOptions {
@@ -84,7 +84,7 @@ export class LiteService {
     this.lifecycle = new LiteLifecycle({ ...options, order, subscriptions, lags });
   }
 
-  /** Queue offset after the last message of a light queue; 0 if it has none. */
+  /** Returns the queue offset after the last message of a light queue, or 0 if it has none. */
   endOf(queue: string): number {
     return this.#options.store.maxOffsetInQueue(queue, 0);
   }

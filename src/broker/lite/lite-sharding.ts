@@ -1,20 +1,20 @@
-// Determines which broker of a cluster holds a lite topic: a consistent hash of its name selects one of the parent's write
-// queues. Clients send subscriptions to all brokers; each keeps those for its own lite topics, and those for which it has
-// messages. RocketMQ: LiteShardingImpl, Guava's Hashing#consistentHash.
+// Determines which broker of a cluster holds a lite topic: a consistent hash of its name selects one of the parent's
+// write queues. Clients send subscriptions to all brokers; each keeps those for its own lite topics, and those for
+// which it has messages. RocketMQ calls this LiteShardingImpl, and takes the hash from Guava.
 
 import type { Clock, Logger } from '../../common/index.ts';
 import { errorText, javaStringHash, SeldomWarning } from '../../common/index.ts';
 import { liteParts } from './lite-names.ts';
 
 /**
- * Asks a name server for the broker name of each write queue of a topic, in the order that Java clients use. Undefined if there
- * is no route.
+ * Asks a name server for the broker name of each write queue of a topic, in the order that Java clients use. It is
+ * undefined if there is no route.
  */
 export type WriteQueues = (topic: string) => Promise<readonly string[] | undefined>;
 
-/** Ms for which a route is valid. RocketMQ asks equally often. */
+/** A route is valid for this time. RocketMQ asks equally often. */
 const FRESH_MS = 30_000;
-/** Most routes kept, since clients can name any topic. */
+/** At most this many routes are kept, since clients can name any topic. */
 const MAX_ROUTES = 4096;
 
 interface Known {
@@ -37,7 +37,7 @@ export class LiteSharding {
     this.#warnings = new SeldomWarning(clock, logger);
   }
 
-  /** Whether a lite topic belongs to this broker, as far as the route is known. */
+  /** Tells whether a lite topic belongs to this broker, as far as the route is known. */
   isOwn(parent: string, queue: string): boolean {
     const brokers = this.#routes.get(parent)?.brokers;
     const lite = liteParts(queue)?.lite;
@@ -45,14 +45,15 @@ export class LiteSharding {
     return brokers[consistentHash(javaStringHash(lite), brokers.length)] === this.#brokerName;
   }
 
-  /** Whether the route of a topic is known, so that `know` need not be awaited. */
+  /** Tells whether the route of a topic is known, so that `know` need not be awaited. */
   isKnown(parent: string): boolean {
     const known = this.#routes.get(parent);
     return known !== undefined && this.#clock.now() - known.at < FRESH_MS;
   }
 
   /**
-   * Loads the route of a topic if necessary. Never rejects: without name servers, this broker has all lite topics (as RocketMQ).
+   * Loads the route of a topic if necessary, and never rejects. As in RocketMQ, a broker without name servers has all
+   * lite topics.
    */
   async know(parent: string): Promise<void> {
     if (this.isKnown(parent)) return;

@@ -1,5 +1,5 @@
-// Handles LITE_SUBSCRIPTION_CTL (200071): a proxy reports which lite topics its clients subscribe to. It sends changes at once,
-// and the complete list from time to time. RocketMQ: LiteSubscriptionCtlProcessor.
+// Handles LITE_SUBSCRIPTION_CTL (200071): a proxy reports which lite topics its clients subscribe to. It sends changes
+// at once, and the complete list from time to time. RocketMQ calls this LiteSubscriptionCtlProcessor.
 
 import { lightQueueOf } from '../../protocol/index.ts';
 import { type JsonObject, type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
@@ -16,7 +16,7 @@ type Context = Pick<BrokerContext, 'groups' | 'lite' | 'logger'>;
 const OPTIONS: readonly OffsetOption['type'][] = ['POLICY', 'OFFSET', 'TAIL_N', 'TIMESTAMP'];
 const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const;
 
-/** RocketMQ: LiteSubscriptionDTO. */
+/** RocketMQ calls this LiteSubscriptionDTO. */
 interface Wish {
   readonly action: (typeof ACTIONS)[number] | undefined;
   readonly clientId: string;
@@ -107,7 +107,7 @@ function followOne(
       subscriptions.removeAll(clientId);
       return undefined;
     default:
-      // RocketMQ: throws a NullPointerException.
+      // Unlike RocketMQ, which throws a NullPointerException here, we say what is wrong.
       return { code: ResponseCode.SYSTEM_ERROR, remark: 'the lite subscription has no action that is known' };
   }
 }

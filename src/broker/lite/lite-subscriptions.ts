@@ -1,9 +1,9 @@
-// Subscriptions of clients to lite topics, by client and by queue. They are kept in memory only. Clients renew them regularly;
-// others expire.
+// Subscriptions of clients to lite topics, by client and by queue. They are kept in memory only. Clients renew them
+// regularly; others expire.
 //
 //   client ─► Subscription { group, topic, queues }          queue ─► clients that subscribe to it
 //
-// A wildcard group consumes all lite topics of its parent. It has one entry, named <topic>@<group>. RocketMQ:
+// A wildcard group consumes all lite topics of its parent. It has one entry, named <topic>@<group>. RocketMQ calls this
 // LiteSubscriptionRegistryImpl.
 
 import type { Clock, Logger } from '../../common/index.ts';
@@ -15,7 +15,7 @@ import { liteParts } from './lite-names.ts';
 import type { LiteOrder } from './lite-order.ts';
 import type { LiteSettings } from './lite-settings.ts';
 
-/** RocketMQ: ClientGroup. */
+/** RocketMQ calls this ClientGroup. */
 export interface ClientGroup {
   readonly clientId: string;
   readonly group: string;
@@ -24,13 +24,13 @@ export interface ClientGroup {
 export interface LiteSubscription {
   readonly group: string;
   readonly topic: string;
-  /** Names of queues. */
+  /** The names of queues. */
   readonly queues: Set<string>;
-  /** Wall-clock ms of the last renewal. */
+  /** This is the wall-clock time in ms of the last renewal. */
   updatedAt: number;
 }
 
-/** RocketMQ: OffsetOption. */
+/** RocketMQ calls this OffsetOption. */
 export interface OffsetOption {
   readonly type: 'POLICY' | 'OFFSET' | 'TAIL_N' | 'TIMESTAMP';
   readonly value: number;
@@ -40,7 +40,7 @@ const POLICY_MIN = 1;
 const POLICY_MAX = 2;
 const FROM_MIN: OffsetOption = { type: 'POLICY', value: POLICY_MIN };
 
-/** Called on changes. RocketMQ: LiteCtlListener. */
+/** A listener learns of every change. RocketMQ calls this LiteCtlListener. */
 export interface SubscriptionListener {
   subscribed(clientId: string, group: string, queue: string): void;
   unsubscribed(clientId: string, group: string, queue: string): void;
@@ -57,9 +57,11 @@ export interface LiteSubscriptionsOptions {
   readonly order: LiteOrder;
   /** This is a function because the listener needs the subscriptions, and so is constructed after them. */
   readonly listener: () => SubscriptionListener;
-  /** Whether a lite topic belongs to this broker or has messages here. RocketMQ: isSubscriptionActive. */
+  /**
+   * Says whether a lite topic belongs to this broker or has messages here. RocketMQ calls this isSubscriptionActive.
+   */
   readonly isActive: (topic: string, queue: string) => boolean;
-  /** Queue offset after the last message. */
+  /** The queue offset after the last message. */
   readonly endOf: (queue: string) => number;
 }
 
@@ -67,7 +69,7 @@ export class LiteSubscriptions {
   readonly #options: LiteSubscriptionsOptions;
   readonly #channels = new Map<string, Channel>();
   readonly #clients = new Map<string, LiteSubscription>();
-  /** By queue and client id. A client belongs to one group. */
+  /** Holds the subscribers by queue and client id. A client belongs to one group. */
   readonly #queues = new Map<string, Map<string, ClientGroup>>();
   /** Wildcard groups with subscribers, by parent topic. */
   readonly #wildcards = new Map<string, Set<string>>();
@@ -77,12 +79,12 @@ export class LiteSubscriptions {
     this.#options = options;
   }
 
-  /** Number of pairs of client and lite topic. */
+  /** Returns the number of pairs of client and lite topic. */
   get count(): number {
     return this.#count;
   }
 
-  /** Number of clients whose connection is known. */
+  /** Returns the number of clients whose connection is known. */
   get connections(): number {
     return this.#channels.size;
   }
@@ -103,8 +105,9 @@ export class LiteSubscriptions {
   }
 
   /**
-   * Returns why a client may not subscribe to these lite topics, or undefined. `whole`: they replace its present subscriptions.
-   * RocketMQ: checks only additions, and allows any number in one request.
+   * Returns why a client may not subscribe to these lite topics, or undefined. If `whole` is true, they replace its
+   * present subscriptions. Unlike RocketMQ, which checks only additions and allows any number in one request, we check
+   * what the client would have afterwards.
    */
   overQuota(
     clientId: string,
@@ -209,14 +212,14 @@ export class LiteSubscriptions {
     }
   }
 
-  /** The clients of one group that subscribe to a queue. */
+  /** Returns the clients of one group that subscribe to a queue. */
   subscribers(group: string, queue: string): ClientGroup[] {
     const parent = liteParts(queue)?.parent ?? '';
     if (isWildcardGroup(this.#options.groups.find(group))) return this.wildcardSubscribers(group, parent);
     return [...(this.#queues.get(queue)?.values() ?? [])].filter((client) => client.group === group);
   }
 
-  /** The clients that subscribe to a queue, by group. */
+  /** Returns the clients that subscribe to a queue, by group. */
   allSubscribers(queue: string): Map<string, ClientGroup[]> {
     const byGroup = new Map<string, ClientGroup[]>();
     for (const client of this.#queues.get(queue)?.values() ?? []) {
@@ -237,7 +240,7 @@ export class LiteSubscriptions {
     return [...(this.#queues.get(wildcardName(topic, group))?.values() ?? [])];
   }
 
-  /** Whether there are no subscriptions at all. */
+  /** Tells whether there are no subscriptions at all. */
   get isEmpty(): boolean {
     return this.#queues.size === 0 && this.#wildcards.size === 0;
   }
@@ -298,7 +301,8 @@ export class LiteSubscriptions {
   #exclude(newcomer: ClientGroup, queue: string): void {
     const { groups, logger } = this.#options;
     for (const { clientId, group } of [...(this.#queues.get(queue)?.values() ?? [])]) {
-      // RocketMQ: also notifies a client that repeats its own subscription, which then drops it.
+      // Unlike in RocketMQ, a client that repeats its own subscription is not notified, because it would drop the
+      // subscription.
       if (group !== newcomer.group || clientId === newcomer.clientId) continue;
       const subscription = this.#clients.get(clientId);
       subscription?.queues.delete(queue);
@@ -317,7 +321,7 @@ export class LiteSubscriptions {
     }
   }
 
-  /** Resets a group's offset in a queue. RocketMQ: resetOffset; the option TIMESTAMP has no effect. */
+  /** Resets a group's offset in a queue. As in RocketMQ's resetOffset, the option TIMESTAMP has no effect. */
   #moveTo(queue: string, group: string, { type, value }: OffsetOption): void {
     const { endOf, logger, offsets, order } = this.#options;
     const current = offsets.query(group, queue, 0);

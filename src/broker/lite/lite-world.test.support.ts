@@ -1,5 +1,5 @@
-// A broker with lite topics (small topics below a parent topic): parent P, lite group G, clients without sockets, and a clock
-// that is moved by hand.
+// A broker with lite topics (small topics below a parent topic): parent P, lite group G, clients without sockets, and a
+// clock that is moved by hand.
 
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';

@@ -1,5 +1,5 @@
-// Handles POP_LITE_MESSAGE (200070): returns the next messages from those lite topics of a parent that have news for the client.
-// RocketMQ: PopLiteMessageProcessor.
+// Handles POP_LITE_MESSAGE (200070): returns the next messages from those lite topics of a parent that have news for
+// the client. RocketMQ calls this PopLiteMessageProcessor.
 //
 //   checks ─► events of the client ─► for each queue: blocked? ─► offset ─► read ─► record as delivered (LiteOrder) ─► response
 //                │ no messages, and the client may wait ─► wait for an event or the deadline (LiteHold)
@@ -28,7 +28,7 @@ type Context = Pick<
 const MAX_MESSAGES = 32;
 /** A request that arrives more than this many ms after its deadline is refused. */
 const TOO_LATE_MS = 500;
-/** Most bytes in one response. */
+/** One response has at most this many bytes. */
 const MAX_POP_BYTES = 4 * 1024 * 1024;
 
 /** The fields of the request. */
@@ -51,7 +51,10 @@ interface Taken {
 
 export class PopLiteProcessor {
   readonly #context: Context;
-  /** Queues that a pop is reading, by `queue@group`. True if another pop wanted the same queue meanwhile. */
+  /**
+   * Holds the queues that a pop is reading, by `queue@group`. A value is true if another pop wanted the same queue
+   * meanwhile.
+   */
   readonly #busy = new Map<string, boolean>();
 
   constructor(context: Context) {
@@ -112,7 +115,7 @@ export class PopLiteProcessor {
       this.#context.logger.info(`lite pop of ${wants.clientId} waits: ${polling === Polling.HELD}`);
   }
 
-  /** RocketMQ: preCheck, with the same order of checks. */
+  /** Checks a pop in the same order as RocketMQ's preCheck. */
   #refusalOf({ bornTime, group, most, pollTime, topic }: Wants): { code: number; remark: string } | undefined {
     const { config, groups, peerClock, topics } = this.#context;
     const broker = `the broker[${config.brokerIP1}]`;
@@ -156,7 +159,7 @@ export class PopLiteProcessor {
     return undefined;
   }
 
-  /** Reads messages from the queues that have news for the client. RocketMQ: popByClientId. */
+  /** Reads messages from the queues that have news for the client. RocketMQ calls this popByClientId. */
   async #take(wants: Wants, popTime: number, pop: Pop): Promise<Taken[]> {
     const { clientId, group, most } = wants;
     const taken: Taken[] = [];
@@ -196,7 +199,7 @@ export class PopLiteProcessor {
     return taken;
   }
 
-  /** The queues that the client must read: those with events or, if events are off, all its subscriptions. */
+  /** Returns the queues that the client must read: those with events or, if events are off, all its subscriptions. */
   *#newsOf(clientId: string): Generator<string> {
     const { config, lite } = this.#context;
     if (!config.enableLiteEventMode) {
@@ -256,7 +259,10 @@ export class PopLiteProcessor {
     return { bytes: body, counts };
   }
 
-  /** The group's offset in a queue. A new group starts as it does with a pop of the latest messages. RocketMQ: getPopOffset. */
+  /**
+   * Returns the group's offset in a queue. A new group starts as it does with a pop of the latest messages. RocketMQ
+   * calls this getPopOffset.
+   */
   async #offsetOf(queue: string, group: string): Promise<number> {
     const { config, lite, offsets, store } = this.#context;
     if (offsets.query(group, queue, 0) < 0) {
@@ -290,7 +296,7 @@ export class PopLiteProcessor {
   }
 }
 
-/** Whether the group's offset was invalid; the result then contains the next valid one. */
+/** Tells whether the group's offset was invalid; the result then contains the next valid one. */
 function isElsewhere(status: GetMessageStatus): boolean {
   switch (status) {
     case GetMessageStatus.OFFSET_TOO_SMALL:

@@ -1,5 +1,5 @@
-// The write queues of a topic in the whole cluster, in the order that Java clients use. RocketMQ: TopicRouteInfoManager,
-// MQClientInstance#topicRouteData2TopicPublishInfo.
+// The write queues of a topic in the whole cluster, in the order that Java clients use. RocketMQ calls this
+// TopicRouteInfoManager and MQClientInstance#topicRouteData2TopicPublishInfo.
 
 import type { JsonObject } from '../../remoting/index.ts';
 import { readInteger, readList, readObject, readText } from '../json-fields.ts';
@@ -15,7 +15,10 @@ export function writeQueues(servers: NameServers): WriteQueues {
   };
 }
 
-/** The broker name of each write queue in a TopicRouteData. @throws GantryError CONFIG_FILE if it is invalid. */
+/**
+ * Returns the broker name of each write queue in a TopicRouteData.
+ * @throws GantryError CONFIG_FILE if it is invalid.
+ */
 export function brokersOfQueues(route: JsonObject): string[] {
   const order = readText(route, 'orderTopicConf') ?? '';
   const brokers: string[] = [];

@@ -22,11 +22,14 @@ export interface PollingLimits {
   readonly popPollingSize: number;
 }
 
-/** Whether a request was held, or else why not. RocketMQ calls this PollingResult. */
+/** Says whether a request was held, or else why not. RocketMQ calls this PollingResult. */
 export const Polling = { HELD: 0, FULL: 1, TIMEOUT: 2, NOT_POLLING: 3 } as const;
 export type Polling = (typeof Polling)[keyof typeof Polling];
 
-/** When a client sent a request. A time in the future counts as now, so a fast client clock doesn't extend the wait. */
+/**
+ * Tells when a client sent a request. A time in the future counts as now, so a fast client clock doesn't extend the
+ * wait.
+ */
 export function sentAt(bornTime: number, now: number): number {
   return bornTime === 0 ? now : Math.min(bornTime, now);
 }

@@ -1,5 +1,5 @@
-// The one place where requests wait for messages: pulls, pops, notifications and pops of lite topics. The broker answers
-// such a request when a message arrives or when its time is up, which is known as long polling.
+// The one place where requests wait for messages: pulls, pops, notifications and pops of lite topics. The broker
+// answers such a request when a message arrives or when its time is up, which is known as long polling.
 //
 // Requests that wait for the same thing stand in one line, ordered by deadline. Each wait ends in one of four ways:
 //
@@ -37,7 +37,7 @@ export class Line<R, K> {
   readonly key: K;
   /** The earliest deadline comes first. */
   readonly waits: Array<Wait<R>> = [];
-  /** Whether a request of this line was woken in this turn. */
+  /** Says whether a request of this line was woken in this turn. */
   isWoken = false;
   timer: Timer | undefined;
   /** The monotonic time for which `timer` is set. */
@@ -83,7 +83,7 @@ export class WaitingRoom<R extends WaitingRequest, K> {
     this.#sweeping = new InTurns(clock);
   }
 
-  /** The number of requests that wait, including those that are woken but have not run yet. */
+  /** Returns the number of requests that wait, including those that are woken but have not run yet. */
   get size(): number {
     return this.#size;
   }

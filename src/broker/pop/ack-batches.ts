@@ -1,5 +1,6 @@
-// Collects the acknowledgements of one event-loop turn. Consumers acknowledge messages one by one, in requests that follow each
-// other. All acknowledgements of one check point are stored as one record, in RocketMQ's format for client batches.
+// Collects the acknowledgements of one event-loop turn. Consumers acknowledge messages one by one, in requests that
+// follow each other. All acknowledgements of one check point are stored as one record, in RocketMQ's format for client
+// batches.
 //
 // Only the first request is parsed completely. The following ones are compared with it, and only their offset is read.
 
@@ -11,7 +12,10 @@ import type { TurnAnswers } from '../requests/turn-answers.ts';
 
 type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
 
-/** Most acknowledgements in one record. A check point has at most 32 messages, but a client may repeat itself. */
+/**
+ * One record has at most this many acknowledgements. A check point has at most 32 messages, but a client may repeat
+ * itself.
+ */
 const MAX_OFFSETS = 64;
 const KEPT = 64;
 /** The words of a receipt handle that identify the check point. Queue id and offset of the message follow. */
@@ -23,7 +27,7 @@ export class PendingAck {
   topic = '';
   queueId = 0;
   handle!: ReceiptHandle;
-  /** Range of offsets that may be acknowledged, including both ends. */
+  /** The range of offsets that may be acknowledged, including both ends. */
   minOffset = 0;
   maxOffset = 0;
   readonly offsets: number[] = [];
@@ -45,7 +49,7 @@ export class AckBatches {
     this.#answers = answers;
   }
 
-  /** The entry that a request belongs to: the last one, if it matches and has room. */
+  /** Returns the entry that a request belongs to: the last one, if it matches and has room. */
   match(header: HeaderView): PendingAck | undefined {
     const last = this.#pending.at(-1);
     if (last?.handleStart === undefined || last.offsets.length >= MAX_OFFSETS) return undefined;

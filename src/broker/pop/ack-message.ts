@@ -1,9 +1,11 @@
-// ACK_MESSAGE (200051) and BATCH_ACK_MESSAGE (200151) acknowledge popped messages. RocketMQ: AckMessageProcessor.
+// ACK_MESSAGE (200051) and BATCH_ACK_MESSAGE (200151) acknowledge popped messages. RocketMQ calls this
+// AckMessageProcessor.
 //
 //   ACK        ─► checks ─► with the others of this turn and check point ─► at its end one record for all of them ─► answers parked
 //   BATCH_ACK  ─► a record for each check point ─► answer parked
 //
-// An acknowledgement that can't be stored is refused. RocketMQ: answers SUCCESS, and delivers the message again.
+// An acknowledgement that can't be stored is refused. This is unlike RocketMQ, which answers SUCCESS and delivers the
+// message again.
 
 import {
   type BatchAck,
@@ -25,9 +27,9 @@ import { illegalQueue } from './pop-checks.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'>;
 
-/** Far more than a client needs to acknowledge its pops. */
+/** This limit is far above what a client needs to acknowledge its pops. */
 const BATCH_BODY_BYTES = 1024 * 1024;
-/** Most messages in one record. Readers reject records above 64 KiB. */
+/** One record names at most this many messages, because readers reject records above 64 KiB. */
 const MAX_OFFSETS = 1024;
 
 export class AckMessageProcessor {
@@ -52,7 +54,7 @@ export class AckMessageProcessor {
     });
   }
 
-  /** Called at the end of each turn of the server: the turn's acknowledgements are stored, and their answers wait for that. */
+  /** Stores the acknowledgements of a turn of the server, at its end. Their answers wait for that. */
   endTurn(): void {
     this.#turn.end();
     this.#answers.endTurn();
@@ -108,7 +110,7 @@ export class AckMessageProcessor {
       return;
     }
     if (!pop.isReviveQueue(reviveQueueId)) {
-      // RocketMQ: stores it in a queue that nobody reads.
+      // Unlike RocketMQ, which stores it in a queue that nobody reads, we refuse it.
       request.respond(ResponseCode.MESSAGE_ILLEGAL, noReviveQueue(reviveQueueId));
       return;
     }
@@ -168,13 +170,13 @@ export class AckMessageProcessor {
   }
 
   /**
-   * Returns the topic and offsets of one check point's messages; undefined if the queue or all messages are missing.
+   * Returns the topic and offsets of one check point's messages, or undefined if the queue or all messages are missing.
    */
   #offsetsOf(ack: BatchAck): { topic: string; offsets: number[] } | undefined {
     const { store, topics } = this.#context;
     const topic = realTopicOf(ack.topic, ack.group, ack.retryFlag)!;
     const config = topics.select(topic);
-    // RocketMQ: looks the queue up, and creates it if it is missing.
+    // Unlike RocketMQ, we don't create a queue that is missing.
     if (config === undefined || ack.queueId < 0 || ack.queueId >= config.readQueueNums) return undefined;
     const min = store.minOffsetInQueue(topic, ack.queueId);
     const max = store.maxOffsetInQueue(topic, ack.queueId);
@@ -182,7 +184,7 @@ export class AckMessageProcessor {
     return offsets.length === 0 ? undefined : { topic, offsets };
   }
 
-  /** undefined: there is nothing to store. */
+  /** Returns undefined if there is nothing to store. */
   #store(ack: BatchAck, brokerName: string | undefined): boolean | undefined {
     const { pop, traffic } = this.#context;
     const { group, popTime, queueId, reviveQueueId, startOffset } = ack;

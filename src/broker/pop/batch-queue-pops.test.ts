@@ -1,4 +1,5 @@
-// Pops from a topic with batch queues: a record that contains a batch is delivered as a whole and acknowledged as one message.
+// Pops from a topic with batch queues: a record that contains a batch is delivered as a whole and acknowledged as one
+// message.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 // CHANGE_MESSAGE_INVISIBLETIME (200053) changes when a popped message is delivered again. It stores a new check point,
-// then acknowledges the old one. A crash in between can duplicate the message, but can't lose it. RocketMQ:
+// then acknowledges the old one. A crash in between can duplicate the message, but can't lose it. RocketMQ calls this
 // ChangeInvisibleTimeProcessor.
 
 import { errorText } from '../../common/index.ts';
@@ -19,12 +19,12 @@ type Context = Pick<
   'clock' | 'config' | 'groups' | 'lite' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'
 >;
 
-/** RocketMQ: the fields of ChangeInvisibleTimeResponseHeader are there even in a refusal. */
+/** As in RocketMQ, the fields of ChangeInvisibleTimeResponseHeader are present even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0 };
 
 const notStored = (reason: string): string => `the check point cannot be stored: ${reason}`;
 
-/** Whose time is to change. */
+/** Names the message whose invisible time is to change. */
 interface Change {
   readonly group: string;
   readonly topic: string;
@@ -52,7 +52,7 @@ export class ChangeInvisibleTimeProcessor {
     registry.register(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, (request) => this.#handle(request));
   }
 
-  /** Called at the end of each turn of the server. */
+  /** Is called at the end of each turn of the server. */
   endTurn(): void {
     this.#answers.endTurn();
   }
@@ -115,7 +115,8 @@ export class ChangeInvisibleTimeProcessor {
     // The new check point needs another pop time than the old one, or one acknowledgement would end both.
     const aheadMs = handle.popTime - now;
     let popTime = aheadMs >= 0 && aheadMs < MAX_AHEAD_MS ? handle.popTime + 1 : now;
-    // In kvStore the same holds for the deadline, which is part of a row's key. RocketMQ: loses the message then.
+    // In kvStore the same holds for the deadline, which is part of a row's key. Unlike RocketMQ, which loses the
+    // message then, we move the deadline.
     if (config.popConsumerKVServiceEnable && popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs)
       popTime++;
     const fields = { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId };
@@ -162,7 +163,10 @@ export class ChangeInvisibleTimeProcessor {
     writer.response(ResponseCode.SUCCESS, request.opaque, NO_REMARK_SET, fields);
   }
 
-  /** RocketMQ: ackOrigin. A failure is only logged; both check points then redeliver the message. */
+  /**
+   * Acknowledges the old pop. A failure is only logged; both check points then redeliver the message. RocketMQ calls
+   * this ackOrigin.
+   */
   #ackOrigin({ group, handle, offset, queueId, topic }: Change): void {
     const { logger, pop } = this.#context;
     const { brokerName, invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;
@@ -172,7 +176,7 @@ export class ChangeInvisibleTimeProcessor {
     logger.error(`the old invisible time of ${topic} queue ${queueId} offset ${offset} stays: ${pop.revive.reason}`);
   }
 
-  /** RocketMQ: processChangeInvisibleTimeForOrder: the pop time stays, and the invisible time is counted from it. */
+  /** As in RocketMQ, the pop time of an ordered pop stays, and the invisible time is counted from it. */
   #changeInOrder(responder: Responder, change: Change): void {
     const { clock, offsets, pop } = this.#context;
     const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;

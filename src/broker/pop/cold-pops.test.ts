@@ -1,4 +1,5 @@
-// Pops that read messages from disk: the queue is locked meanwhile, and messages deleted during the read are not delivered.
+// Pops that read messages from disk: the queue is locked meanwhile, and messages deleted during the read are not
+// delivered.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
-// Recorded traffic between a Java pop consumer and a Java 5.5.0 broker. Every field of our responses must be equal. The order in
-// which queues are visited is random, so messages and items in texts are compared by queue.
+// Recorded traffic between a Java pop consumer and a Java 5.5.0 broker. Every field of our responses must be equal. The
+// order in which queues are visited is random, so messages and items in texts are compared by queue.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,5 @@
-// Pops and receipt handles that are invalid, forged, late or foreign. Each gets an error code, and other groups are not affected.
+// Pops and receipt handles that are invalid, forged, late or foreign. Each gets an error code, and other groups are not
+// affected.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

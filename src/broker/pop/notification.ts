@@ -1,5 +1,5 @@
 // NOTIFICATION (200054) waits until there is something to pop; proxies use it. POLLING_INFO (200055) counts the pops
-// that wait for a queue. RocketMQ: NotificationProcessor, PollingInfoProcessor.
+// that wait for a queue. RocketMQ calls this NotificationProcessor and PollingInfoProcessor.
 //
 //   checks ─► look at the queues, one after the other ─► something: hasMsg
 //                │ bytes must come from disk first        └ nothing ─► held until an arrival or its time ─► looks again
@@ -33,7 +33,7 @@ type Context = Pick<
   'clock' | 'config' | 'groups' | 'logger' | 'orders' | 'peerClock' | 'pop' | 'random' | 'store' | 'topics'
 >;
 
-/** RocketMQ: primitive header fields are present even in a refusal. */
+/** As in RocketMQ, primitive header fields are present even in a refusal. */
 const NOTHING: ExtFields = { hasMsg: false, pollingFull: false };
 
 export class NotificationProcessor {
@@ -171,7 +171,10 @@ export class NotificationProcessor {
     return this.#context.store.maxOffsetInQueue(topic, queueId);
   }
 
-  /** The queues to look at: those of the topic, then those of the group's retry topics, which need not match the filter. */
+  /**
+   * Returns the queues to look at: those of the topic, then those of the group's retry topics, which need not match the
+   * filter.
+   */
   #places(wants: Notification): Place[] {
     const { config, random, topics } = this.#context;
     const { topic, group, queueId } = wants;
@@ -188,9 +191,7 @@ export class NotificationProcessor {
     return places;
   }
 
-  /**
-   * Whether a queue has something to pop. Undefined: the check continues after a disk read.
-   */
+  /** Tells whether a queue has something to pop. Returns undefined if the check continues after a disk read. */
   #hasMessage(notification: Notification, place: Place): boolean | undefined {
     const { topic, queueId, filter } = place;
     const { config, orders, pop, store } = this.#context;
@@ -216,7 +217,7 @@ interface Place {
   readonly topic: string;
   readonly queueId: number;
   readonly filter: TagFilter;
-  /** Where the queue ended when it was looked at. */
+  /** Says where the queue ended when it was looked at. */
   seenEnd: number;
 }
 

@@ -1,26 +1,35 @@
-// The messages that an ordered pop has delivered from one queue. The group gets no further messages of that queue until all of
-// them are acknowledged or visible again. RocketMQ: QueueLevelConsumerManager.OrderInfo.
+// The messages that an ordered pop has delivered from one queue. The group gets no further messages of that queue until
+// all of them are acknowledged or visible again. RocketMQ calls this QueueLevelConsumerManager.OrderInfo.
 
 import type { JsonObject, PrettyBean } from '../../common/index.ts';
 import { readInteger, readIntegerMap, readList, readObject, readText, toInteger } from '../json-fields.ts';
 
-/** Results of an acknowledgement that moves no offset: message not delivered, delivered by another pop, queue unknown. */
+/**
+ * An acknowledgement moves no offset if its message was not delivered, if another pop delivered it, or if the queue is
+ * unknown.
+ */
 export const Acknowledged = { ILLEGAL: -1, STALE: -2, UNKNOWN: -3 } as const;
 
 export class OrderInfo {
   readonly popTime: number;
-  /** Ms. If undefined, 0 or less, the next pop's invisible time is used. */
+  /** This time is in ms. If it is undefined, 0 or less, the next pop's invisible time is used. */
   invisibleTime: number | undefined;
-  /** Queue offsets, ascending. */
+  /** The queue offsets, ascending. */
   readonly offsets: readonly number[];
   /**
-   * Wall-clock ms at which a message becomes visible again, by queue offset. Others become visible at `popTime + invisibleTime`.
+   * This is the wall-clock time in ms at which a message becomes visible again, by queue offset. Others become visible
+   * at `popTime + invisibleTime`.
    */
   readonly nextVisible: Map<number, number>;
-  /** How often a message was delivered before, by queue offset; 0 is left out. Undefined if this is the first known pop. */
+  /**
+   * Says how often a message was delivered before, by queue offset; 0 is left out. It is undefined if this is the first
+   * known pop.
+   */
   consumed: Map<number, number> | undefined;
   lastConsumeMs: number;
-  /** Bit i is set if `offsets[i]` is acknowledged. A number has room for 53 bits; a pop delivers at most 32 messages. */
+  /**
+   * Bit i is set if `offsets[i]` is acknowledged. A number has room for 53 bits; a pop delivers at most 32 messages.
+   */
   committed: number;
   readonly attemptId: string | undefined;
 
@@ -41,7 +50,10 @@ export class OrderInfo {
     this.committed = 0;
   }
 
-  /** Takes over the delivery counts of messages that the previous pop delivered too. RocketMQ: mergeOffsetConsumedCount. */
+  /**
+   * Takes over the delivery counts of messages that the previous pop delivered too. RocketMQ calls this
+   * mergeOffsetConsumedCount.
+   */
   follow(before: OrderInfo): void {
     if (before.attemptId !== undefined && before.attemptId === this.attemptId) {
       this.consumed = before.consumed ?? new Map();
@@ -55,7 +67,10 @@ export class OrderInfo {
     this.consumed = consumed;
   }
 
-  /** Whether a pop must wait. A repeated attempt, whose response was lost, need not. RocketMQ: needBlock. */
+  /**
+   * Tells whether a pop must wait. A repeated attempt, whose response was lost, need not. RocketMQ calls this
+   * needBlock.
+   */
   blocks(attemptId: string | undefined, invisibleTime: number, now: number): boolean {
     if (this.attemptId !== undefined && this.attemptId === attemptId) return false;
     if (this.invisibleTime === undefined || this.invisibleTime <= 0) this.invisibleTime = invisibleTime;
@@ -63,7 +78,10 @@ export class OrderInfo {
     return false;
   }
 
-  /** Wall-clock ms at which the first outstanding message becomes visible again; `now` if none is; undefined if unknown. */
+  /**
+   * Returns the wall-clock time in ms at which the first outstanding message becomes visible again, or `now` if none
+   * is; undefined if unknown.
+   */
   freeAt(now: number): number | undefined {
     if (this.offsets.length === 0) return undefined;
     for (let i = 0; i < this.offsets.length; i++) {
@@ -94,7 +112,7 @@ export class OrderInfo {
     return this.nextVisible.get(this.offsets[index]!) ?? this.popTime + (this.invisibleTime ?? 0);
   }
 
-  /** The form in the file: the first offset, then the differences from it. */
+  /** Returns the form that the file has: the first offset, then the differences from it. */
   toBean(): PrettyBean {
     const first = this.offsets[0] ?? 0;
     return {

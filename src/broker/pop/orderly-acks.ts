@@ -1,5 +1,5 @@
-// Acknowledges messages that were popped in order. The group's offset moves to the first message that is not acknowledged.
-// RocketMQ: AckMessageProcessor#ackOrderly.
+// Acknowledges messages that were popped in order. The group's offset moves to the first message that is not
+// acknowledged. RocketMQ calls this AckMessageProcessor#ackOrderly.
 
 import { popQueueKey } from '../../message/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -17,8 +17,8 @@ export interface OrderlyAck {
 }
 
 /**
- * Acknowledges a message: at once, or as soon as no pop is reading its queue. `done` gets the reason if the acknowledgement is
- * invalid (answered with MESSAGE_ILLEGAL).
+ * Acknowledges a message: at once, or as soon as no pop is reading its queue. `done` gets the reason if the
+ * acknowledgement is invalid (answered with MESSAGE_ILLEGAL).
  */
 export function ackOrderly(
   context: Context,
@@ -40,8 +40,8 @@ export function ackOrderly(
       return;
     }
     let next = pop.order.commitAndNext(topic, group, queueId, offset, popTime);
-    // After a crash, nobody knows which messages were delivered. RocketMQ: moves the offset behind this message, and so skips
-    // earlier ones that are not acknowledged.
+    // After a crash, nobody knows which messages were delivered. Unlike RocketMQ, we don't move the offset past this
+    // message, because that would skip earlier ones that are not acknowledged.
     if (next === Acknowledged.UNKNOWN && offset === old) next = offset + 1;
     if (next === Acknowledged.ILLEGAL) {
       const key = popQueueKey(topic, group, queueId);

@@ -1,4 +1,5 @@
-// PEEK_MESSAGE (200052): what a group would pop next, without popping it. Rare: proxies ask it. RocketMQ: PeekMessageProcessor.
+// PEEK_MESSAGE (200052) shows what a group would pop next, without popping it. Only proxies send it, and rarely.
+// RocketMQ calls this PeekMessageProcessor.
 
 import { MATCH_ALL } from '../../filter/index.ts';
 import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -14,12 +15,12 @@ import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'groups' | 'logger' | 'pop' | 'random' | 'store' | 'topics'>;
 
-/** Limit for all queues together. The last message may exceed it. */
+/** This limit holds for all queues together. The last message may exceed it. */
 const MAX_BYTES = 4 * 1024 * 1024;
-/** RocketMQ: one in this many peeks reads the retry topic first. */
+/** As in RocketMQ, one in this many peeks reads the retry topic first. */
 const RETRY_FIRST = 5;
 const HUNDRED = 100;
-/** RocketMQ: the primitive fields of PopMessageResponseHeader. */
+/** As in RocketMQ, the primitive fields of PopMessageResponseHeader are always present. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
 
 interface Peek {
@@ -74,7 +75,7 @@ function refusalOf(context: Context, request: Request, peek: Peek): PopRefusal |
     const remark = illegalQueue(peek.queueId, topic, request.channel.remoteAddress);
     return { code: ResponseCode.INVALID_PARAMETER, remark };
   }
-  // RocketMQ: creates it.
+  // Unlike in RocketMQ, a peek does not create the group.
   const group = groups.findOrDefault(peek.group);
   if (group === undefined) {
     return {
@@ -88,7 +89,7 @@ function refusalOf(context: Context, request: Request, peek: Peek): PopRefusal |
   return undefined;
 }
 
-/** The queues in the order in which they are looked into. */
+/** Returns the queues in the order in which they are looked into. */
 function queuesOf(context: Context, peek: Peek): Array<{ topic: string; queueId: number }> {
   const { config, random, topics } = context;
   const chance = random.int(HUNDRED);

@@ -1,13 +1,14 @@
-// With enablePopBufferMerge, pops and their acknowledgements are matched in memory, so a pop that is acknowledged within seconds
-// is never stored. The group's offset moves only afterwards. If the process is killed, the messages are popped again, even
-// acknowledged ones.
+// With enablePopBufferMerge, pops and their acknowledgements are matched in memory, so a pop that is acknowledged
+// within seconds is never stored. The group's offset moves only afterwards. If the process is killed, the messages are
+// popped again, even acknowledged ones.
 //
 //   pop ─► entry ─► each acknowledgement sets a bit ─► all set: entry removed, offset moves
 //                   │ after popCkStayBufferTime, or popCkStayBufferTimeOut before the messages become visible again
 //                   └─► check point stored, offset moves ─► acknowledgements stored ─► entry removed
 //
-// A check point is the stored record of a pop: which messages were delivered, to which group, and until when.
-// RocketMQ: PopBufferMergeService checks every entry every 5 ms; here an entry is checked when something happens to it.
+// A check point is the stored record of a pop: which messages were delivered, to which group, and until when. An entry
+// is checked when something happens to it. This is unlike RocketMQ's PopBufferMergeService, which checks every entry
+// every 5 ms.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import {
@@ -32,9 +33,9 @@ export interface PopBufferMergeDependencies {
   readonly hasGroup: (group: string) => boolean;
 }
 
-/** RocketMQ: an entry accepts nothing more during its last ms. */
+/** As in RocketMQ, an entry accepts nothing more for this time before it must be stored. */
 const MARGIN_MS = 1500;
-/** Ms between two checks for entries that must be stored. The timer runs only while there are entries. */
+/** This many ms lie between two checks for entries that must be stored. The timer runs only while there are entries. */
 const TICK_MS = 100;
 
 /** One pop in memory. */
@@ -44,7 +45,7 @@ interface Entry {
   readonly reviveQueueId: number;
   readonly queue: PopQueue;
   readonly range: PoppedRange;
-  /** One bit for each message: acknowledged, and acknowledgement stored. */
+  /** These two have a bit for each message: whether it is acknowledged, and whether its acknowledgement is stored. */
   acked: number;
   storedAcks: number;
   isStored: boolean;
@@ -62,12 +63,14 @@ export class PopBufferMerge {
     this.#parts = parts;
   }
 
-  /** Number of pops in memory. */
+  /** Returns the number of pops in memory. */
   get size(): number {
     return this.#entries.size;
   }
 
-  /** Keeps a pop in memory; its messages may then be delivered. Returns false if its check point must be stored instead. */
+  /**
+   * Keeps a pop in memory; its messages may then be delivered. Returns false if its check point must be stored instead.
+   */
   add(ck: PopCheckPoint, reviveQueueId: number, queue: PopQueue, next: number): boolean {
     const { clock, config, queues } = this.#parts;
     if (!config.enablePopBufferMerge || this.#stopped) return false;
@@ -195,14 +198,14 @@ export class PopBufferMerge {
       else return false;
     }
     if (ackOffsets.length === 0) return true;
-    // RocketMQ: omits the broker name, and its reader assumes its own.
+    // As RocketMQ does, we omit the broker name. The reader then assumes its own.
     if (!revive.bufferedAck({ ...ack, ackOffsets }, reviveQueueId, reviveTimeOf(ck))) return false;
     entry.storedAcks = entry.acked;
     return true;
   }
 }
 
-/** Returns why an acknowledgement must be stored, or '' if it can stay in memory. RocketMQ: addAk. */
+/** Returns why an acknowledgement must be stored, or '' if it can stay in memory. RocketMQ calls this addAk. */
 function refusalAt(ck: PopCheckPoint, config: BrokerConfig, now: number): string {
   // kvStore can't take an acknowledgement before its pop.
   if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) return '';

@@ -1,4 +1,5 @@
-// Checks whether a pop is allowed, when it arrives and each time it is woken. RocketMQ: PopMessageProcessor.
+// Checks whether a pop is allowed, when it arrives and each time it is woken. RocketMQ does this in
+// PopMessageProcessor.
 
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
@@ -9,7 +10,7 @@ import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'groups' | 'peerClock' | 'topics'>;
 
-/** RocketMQ: how long after its deadline a pop may still arrive. */
+/** As in RocketMQ, a pop may still arrive this long after its deadline. */
 const LATE_MS = 500;
 
 export interface PopRefusal {
@@ -17,7 +18,7 @@ export interface PopRefusal {
   readonly remark: string;
 }
 
-/** What the checks look at. */
+/** Says what the checks look at. */
 export interface PopToCheck {
   readonly group: string;
   readonly topic: string;
@@ -28,7 +29,7 @@ export interface PopToCheck {
   readonly channel: { readonly remoteAddress: string };
 }
 
-/** Shared by all pops. The results of `refusalOf` are valid until its next call. */
+/** All pops share one such object. The results of `refusalOf` are valid until its next call. */
 export class PopChecks {
   readonly #context: Context;
   topic!: TopicConfig;

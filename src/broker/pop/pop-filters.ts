@@ -1,5 +1,5 @@
-// The filter of a pop, which comes from the expression in its request. Subscriptions in heartbeats don't matter here, and SQL92
-// works without `enablePropertyFilter`. RocketMQ: PopMessageProcessor.
+// The filter of a pop, which comes from the expression in its request. Subscriptions in heartbeats don't matter here,
+// and SQL92 works without `enablePropertyFilter`. RocketMQ does this in PopMessageProcessor.
 
 import type { Clock } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
@@ -16,7 +16,9 @@ export class PopFilters {
     this.#clock = clock;
   }
 
-  /** Returns undefined if the expression is invalid. If it took long to compile, the connection's next requests wait. */
+  /**
+   * Returns undefined if the expression is invalid. If it took long to compile, the connection's next requests wait.
+   */
   of(topic: string, expression: string | undefined, type: string | undefined, channel: Channel): TagFilter | undefined {
     if (expression === undefined || expression === '') return MATCH_ALL;
     try {

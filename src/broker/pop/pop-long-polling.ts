@@ -35,9 +35,9 @@ export interface PopLongPollingOptions {
   readonly clock: Clock;
   readonly config: PopPollingSettings;
   readonly arrivals: Arrivals;
-  /** Number of readable queues of a topic; 0 if it doesn't exist. */
+  /** The number of readable queues of a topic; 0 if it doesn't exist. */
   readonly queuesOf: (topic: string) => number;
-  /** True for notifications: each message wakes one, the one with the latest deadline. */
+  /** This is true for notifications. Each message then wakes one, the one with the latest deadline. */
   readonly notifications?: boolean;
 }
 
@@ -55,7 +55,7 @@ interface WaitingGroup {
   readonly topic: string;
   readonly group: string;
   readonly queues: Map<number, PopLine>;
-  /** Ids of the topic's queues that are watched. */
+  /** The ids of the topic's queues that are watched. */
   readonly watched: Set<number>;
   /** Both generations of retry topics are read, whichever is written. */
   readonly retryTopics: readonly RetryTopic[];
@@ -63,11 +63,11 @@ interface WaitingGroup {
 
 interface RetryTopic {
   readonly name: string;
-  /** Number of watched queues. 0 until a first message is retried, which creates the topic. */
+  /** The number of watched queues. 0 until a first message is retried, which creates the topic. */
   watched: number;
 }
 
-/** Who waits for messages of a topic: groups that pop it, and groups whose retry topic it is. */
+/** Says who waits for messages of a topic: groups that pop it, and groups whose retry topic it is. */
 interface WaitingTopic {
   readonly groups: Map<string, WaitingGroup>;
   readonly retriesOf: Set<WaitingGroup>;
@@ -104,7 +104,7 @@ export class PopLongPolling implements ArrivalWaiter {
     return this.#room.size;
   }
 
-  /** The number of pops that wait for one queue. */
+  /** Returns the number of pops that wait for one queue. */
   sizeOf(topic: string, group: string, queueId: number): number {
     return this.#topics.get(topic)?.groups.get(group)?.queues.get(queueId)?.waits.length ?? 0;
   }
@@ -114,8 +114,8 @@ export class PopLongPolling implements ArrivalWaiter {
   }
 
   /**
-   * Wakes one pop that waits for this queue (-1: for any queue), regardless of its filter. Returns true if there was one, or if
-   * one was already woken this turn.
+   * Wakes one pop that waits for this queue (-1: for any queue), regardless of its filter. Returns true if there was
+   * one, or if one was already woken this turn.
    */
   notify(topic: string, group: string, queueId: number): boolean {
     return this.#wakeNext(this.#topics.get(topic)?.groups.get(group)?.queues.get(queueId));

@@ -1,4 +1,4 @@
-// POP_MESSAGE (200050) delivers a group's next messages, which must be acknowledged in time. RocketMQ:
+// POP_MESSAGE (200050) delivers a group's next messages, which must be acknowledged in time. RocketMQ calls this
 // PopMessageProcessor.
 //
 //   checks ─► stages: [retry topic] queues [retry topic] ─► a visit a queue (pop/queue-visit.ts) ─► answer, when its check points are safe
@@ -43,21 +43,24 @@ type Context = Pick<
 >;
 
 const SPARE_RESULTS = 32;
-/** Number and maximum size of the body buffers kept for reuse. */
+/** The number and maximum size of the body buffers kept for reuse. */
 const SPARE_BODIES = 8;
 const MAX_SPARE_BYTES = 1024 * 1024;
 const HUNDRED = 100;
-/** A queue gives way to another if it is ahead in the log by so many bytes. Further apart, they share no reads anyway. */
+/**
+ * A queue gives way to another if it is ahead in the log by at least this many bytes, and at most MAX_LEAD. Queues that
+ * are further apart share no reads anyway.
+ */
 const MIN_LEAD = 256 * 1024;
 const MAX_LEAD = 64 * 1024 * 1024;
 /** Describes the outcome of a pop that found nothing, indexed by Polling. */
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
 /** A pop that waited for the disk and found nothing retries this often before it waits for a message. */
 const MAX_EMPTY_RUNS = 3;
-/** Enough for a response header, not counting its strings. */
+/** This is enough for a response header, not counting its strings. */
 const HEADER_ROOM = 1024;
 
-/** RocketMQ: the primitive fields of PopMessageResponseHeader are present even in a refusal. */
+/** As in RocketMQ, the primitive fields of PopMessageResponseHeader are present even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
 
 export class PopMessageProcessor implements PopRunner, VisitDependencies {
@@ -67,7 +70,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   readonly #filters: PopFilters;
   readonly #results: GetResult[] = [];
   readonly #bodies: Buffer[] = [];
-  /** RocketMQ: ckMessageNumber. */
+  /** Counts the pops. RocketMQ calls this ckMessageNumber. */
   #pops = 0;
 
   constructor(context: Context) {
@@ -88,7 +91,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const pop = new Pop(this, request.channel, request.opaque, request.oneway, {
       group,
       topic,
-      // RocketMQ: the numbers are 0 in a request without them.
+      // As in RocketMQ, a number that the request lacks counts as 0.
       queueId: Math.max(-1, header.intOr('queueId', 0)),
       maxMessages: header.intOr('maxMsgNums', 0),
       invisibleTimeMs: header.longOr('invisibleTime', 0),
@@ -126,7 +129,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     else this.#begin(pop);
   }
 
-  /** Of a pop that `#checks` let through. */
+  /** Begins a run of a pop that has passed `#checks`. */
   #begin(pop: Pop): void {
     const { clock, config, offsets, random, unordered } = this.context;
     const { isOrder } = pop.wants;
@@ -138,7 +141,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       topic.attributes.get('message.type') === 'PRIORITY' && !isOrder && chance < priorityFactor(group);
     const reviveQueueId = isOrder ? POP_ORDER_REVIVE_QUEUE : this.#pops++ % config.reviveQueueNum;
     if (pop.body.length === 0) pop.body = this.#bodies.pop() ?? pop.body;
-    // RocketMQ: queues are priorities then, and the highest one always comes first.
+    // As in RocketMQ, queues are priorities then, and the highest one always comes first.
     const turn = byPriority ? 0 : this.#turnOf(pop, topic, chance);
     const retryChance = byPriority ? config.popFromRetryProbabilityForPriority : config.popFromRetryProbability;
     pop.begin(clock.now(), reviveQueueId, turn, this.#stages(pop, topic, chance, chance < retryChance));
@@ -146,8 +149,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   }
 
   /**
-   * Where a pop begins: at a random queue, or at a second one that is a little behind it in the log. By chance alone
-   * the queues of a backlog drift apart, and each reads the whole log from disk.
+   * Chooses where a pop begins: at a random queue, or at a second one that is a little behind it in the log. If chance
+   * alone decided, the queues of a backlog would drift apart, and each would read the whole log from disk.
    */
   #turnOf(pop: Pop, topic: TopicConfig, chance: number): number {
     const { queues } = this.context.pop;
@@ -159,7 +162,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     return lead > MIN_LEAD && lead < MAX_LEAD ? other : chance;
   }
 
-  /** As RocketMQ, a pop reads one kind of retry topic. Unlike RocketMQ, it also reads the other kind if it finds nothing else. */
+  /**
+   * As in RocketMQ, a pop reads one kind of retry topic. Unlike in RocketMQ, it also reads the other kind if it finds
+   * nothing else.
+   */
   #stages(pop: Pop, { topicName, readQueueNums }: TopicConfig, chance: number, retryFirst: boolean): PopStage[] {
     const { config, topics } = this.context;
     const { group, isOrder, queueId } = pop.wants;
@@ -181,7 +187,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     while (pop.stage < stages.length) {
       const stage = stages[pop.stage]!;
       const visits = stage.only >= 0 ? 1 : stage.queues;
-      // RocketMQ: retry topics that come last are skipped once the pop has enough messages.
+      // As in RocketMQ, retry topics that come last are skipped once the pop has enough messages.
       const isEnough = stage.isLast === true ? pop.count > 0 : pop.isFull;
       if (pop.visit >= visits || (stage.isRetry && pop.stage > 0 && pop.visit === 0 && isEnough)) {
         pop.stage++;
@@ -201,7 +207,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     return only >= 0 ? only : this.#queueAt(visit, pop.turn, queues);
   }
 
-  /** RocketMQ: visits the queues from the highest priority down, rotated by `turn`. */
+  /** As RocketMQ does, a pop visits the queues from the highest priority down, rotated by `turn`. */
   #queueAt(visit: number, turn: number, queues: number): number {
     return ((this.context.config.priorityOrderAsc ? queues - 1 - visit : visit) + turn) % queues;
   }
@@ -212,7 +218,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const queue = pops.queues.of(topic, pop.group, queueId);
     const at = Math.max(queue.latest, queue.committed);
     if (at >= 0 && !pop.wants.isOrder && !queue.hasReset && pops.unstored.due(queue) === undefined) {
-      // The common case: the queue has no new messages, or the pop has enough.
+      // In the common case, the queue has no new messages, or the pop has enough.
       const left = store.maxOffsetInQueue(topic, queueId) - at;
       if (left === 0 || (left > 0 && pop.isFull)) {
         pop.rest += left;
@@ -221,7 +227,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     }
     if (!queue.tryLock()) {
       if (pop.wants.isOrder) {
-        // RocketMQ: skips the queue. A pop repeated after a lost answer would then wait for its own messages.
+        // Unlike RocketMQ, we don't skip the queue. A pop that is repeated after a lost answer would then wait for its
+        // own messages.
         pop.visit--;
         queue.whenFree(() => this.goOn(pop));
         return false;
@@ -239,7 +246,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     return new QueueVisit(this, pop, stage, queue).run();
   }
 
-  /** Called when a queue that a pop found locked is free again. This pop or a similar waiting one then reads it. */
+  /** Is called when a queue that a pop found locked is free again. This pop or a similar waiting one then reads it. */
   #isFree(pop: Pop): void {
     pop.hasWaited = true;
     this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
@@ -271,7 +278,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     }
     stats.getMissed++;
     if (pop.refused !== undefined) {
-      // RocketMQ: delivers the messages without a check point, so they are never redelivered.
+      // Unlike RocketMQ, we don't deliver messages without a check point, because they would never be redelivered.
       this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${pop.refused}`);
       return;
     }
@@ -292,7 +299,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     if (polling === Polling.HELD) {
       pop.channel.meter?.waits(pop.opaque);
       this.#giveBody(pop);
-      // RocketMQ: retries whenever messages are left, so it spins while a queue is locked or has too many in flight.
+      // Unlike RocketMQ, we don't retry whenever messages are left. That would spin while a queue is locked or has too
+      // many in flight.
       if (pop.hasMore) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
       return;
     }
@@ -361,7 +369,7 @@ function fieldsOf(pop: Pop): ExtFields {
 }
 
 /**
- * Percentage of a priority topic's pops that follow the priorities. RocketMQ:
+ * Returns the percentage of a priority topic's pops that follow the priorities. RocketMQ calls this
  * SubscriptionGroupConfig#getPriorityFactor.
  */
 function priorityFactor({ attributes }: SubscriptionGroupConfig): number {

@@ -4,12 +4,13 @@
 //        │  check points   │  check points     │
 //        │  not synced     │  not stored       │  not popped yet
 //
-// A pop moves the last position. The committed offset, which everybody else sees, follows when the pop's check point is in the
-// log. (With the merge buffer it also follows when all messages are acknowledged.) Pops are committed in their order.
-// consumerOffset.json gets an offset only after the check point is synced. So after a power failure, each message is popped again
-// or comes back through its check point.
+// A pop moves the last position. The committed offset, which everybody else sees, follows when the pop's check point is
+// in the log. (With the merge buffer it also follows when all messages are acknowledged.) Pops are committed in their
+// order. consumerOffset.json gets an offset only after the check point is synced. So after a power failure, each
+// message is popped again or comes back through its check point.
 //
-// RocketMQ: commitOffsets of PopBufferMergeService, QueueLockManager. It saves offsets without checking what is synced.
+// RocketMQ has this in PopBufferMergeService and QueueLockManager. Unlike this class, they save offsets without
+// checking what is synced.
 
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 
@@ -20,13 +21,13 @@ export interface PoppedRange {
   /** The group's offset before this pop, assuming that earlier pops are committed. */
   readonly start: number;
   readonly next: number;
-  /** End of the check point in the log; 0 if none is needed, -1 if it isn't stored yet. */
+  /** The end of the check point in the log; 0 if none is needed, -1 if it isn't stored yet. */
   logEnd: number;
 }
 
-/** Access to the consumer offsets. */
+/** Gives access to the consumer offsets. */
 export interface PopOffsets {
-  /** The group's offsets in the topic; a new entry if they were removed. */
+  /** Returns the group's offsets in the topic; a new entry if they were removed. */
   of(group: string, topic: string): GroupOffsets;
   commit(offsets: GroupOffsets, queueId: number, offset: number): void;
 }
@@ -35,22 +36,27 @@ export class PopQueue {
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
-  /** Delivered messages that are neither acknowledged nor visible again. RocketMQ: PopInflightMessageCounter. */
+  /**
+   * Delivered messages that are neither acknowledged nor visible again. RocketMQ calls this PopInflightMessageCounter.
+   */
   inFlight = 0;
-  /** Wall-clock ms of the last pop. */
+  /** This is the wall-clock time in ms of the last pop. */
   usedMs = 0;
-  /** Start offset and time of the last check point. Two check points with equal values could not be told apart. */
+  /** The start offset and time of the last check point. Two check points with equal values could not be told apart. */
   lastStart = -1;
   lastPopTime = -1;
-  /** Physical offset of the last message that was popped. */
+  /** The physical offset of the last message that was popped. */
   lastPosition = -1;
-  /** Changes when earlier knowledge about the queue becomes invalid: its topic or group was deleted, or its offset was reset. */
+  /**
+   * This number rises when earlier knowledge about the queue becomes invalid: its topic or group was deleted, or its
+   * offset was reset.
+   */
   #life = 0;
   #isLocked = false;
   #waiting: Array<() => void> = [];
   readonly #positions: PopOffsets;
   #offsets: GroupOffsets | undefined;
-  /** Pops in order. The first `#committed` of them are included in the group's offset. */
+  /** Holds the pops in order. The first `#committed` of them are included in the group's offset. */
   #ranges: PoppedRange[] = [];
   #committed = 0;
 
@@ -105,27 +111,30 @@ export class PopQueue {
     return this.#offsets;
   }
 
-  /** Number of pops whose offset may not be saved yet. */
+  /** Returns the number of pops whose offset may not be saved yet. */
   get pending(): number {
     return this.#ranges.length;
   }
 
-  /** Number of pops that wait for their check point. */
+  /** Returns the number of pops that wait for their check point. */
   get uncommitted(): number {
     return this.#ranges.length - this.#committed;
   }
 
-  /** Start of the next pop if earlier pops still wait for their check points; otherwise -1. RocketMQ: getLatestOffset. */
+  /**
+   * Returns the start of the next pop if earlier pops still wait for their check points; otherwise -1. RocketMQ calls
+   * this getLatestOffset.
+   */
   get latest(): number {
     return this.#offsets?.removed === true || this.uncommitted === 0 ? -1 : this.#ranges.at(-1)!.next;
   }
 
-  /** The group's offset; -1 if it has none. Pending resets are not considered. */
+  /** Returns the group's offset, or -1 if it has none. Pending resets are not considered. */
   get committed(): number {
     return this.#groupOffsets.committed.get(this.queueId) ?? -1;
   }
 
-  /** Whether an administrator has reset the offset and no pop has applied it yet. */
+  /** Tells whether an administrator has reset the offset and no pop has applied it yet. */
   get hasReset(): boolean {
     return this.#groupOffsets.resets?.has(this.queueId) ?? false;
   }
@@ -134,7 +143,10 @@ export class PopQueue {
     this.#positions.commit(this.#groupOffsets, this.queueId, offset);
   }
 
-  /** Records a pop from `start` to `next`. If its check point isn't stored yet (`logEnd` -1), `advance` must be called later. */
+  /**
+   * Records a pop from `start` to `next`. If its check point isn't stored yet (`logEnd` -1), `advance` must be called
+   * later.
+   */
   add(start: number, next: number, logEnd: number): PoppedRange {
     const offsets = this.#groupOffsets;
     const before = this.latest;
@@ -145,7 +157,9 @@ export class PopQueue {
     return range;
   }
 
-  /** Pops that are over and wait behind an open one become one range, so that one slow message can't fill the memory. */
+  /**
+   * Pops that are over and wait behind an open one become one range, so that one slow message can't fill the memory.
+   */
   #joinFinished(): void {
     const joined = this.#ranges.slice(0, this.#committed + 1);
     for (const range of this.#ranges.slice(this.#committed + 1)) {
@@ -190,7 +204,8 @@ export class PopQueue {
     if (at < 0) return;
     const { start } = ranges[at]!;
     ranges.splice(at);
-    // Some of these messages will never be acknowledged, and nobody knows which. Counting too few is safe: it blocks no queue.
+    // Some of these messages will never be acknowledged, and nobody knows which. Counting too few is safe: it blocks no
+    // queue.
     this.inFlight = 0;
     if (at >= this.#committed) return;
     this.#committed = at;
@@ -198,7 +213,7 @@ export class PopQueue {
     if (at === 0) offsets.unsaved?.delete(this.queueId);
   }
 
-  /** Forgets all pops, because the group continues at another offset. RocketMQ: clearOffsetQueue. */
+  /** Forgets all pops, because the group continues at another offset. RocketMQ calls this clearOffsetQueue. */
   clear(): void {
     this.#offsets?.unsaved?.delete(this.queueId);
     this.#offsets = undefined;

@@ -1,5 +1,5 @@
-// The pop state of all queues, by topic, group and queue. RocketMQ: the tables of PopBufferMergeService,
-// PopInflightMessageCounter and QueueLockManager.
+// Holds the pop state of all queues, by topic, group and queue. RocketMQ keeps this in the tables of
+// PopBufferMergeService, PopInflightMessageCounter and QueueLockManager.
 
 import { assert, type Clock, type Logger, type Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
@@ -8,7 +8,9 @@ import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts
 import type { OwnLog } from '../own-log.ts';
 import { type PopOffsets, type PoppedRange, PopQueue } from './pop-queue.ts';
 
-/** RocketMQ: ms after which an unused queue is removed, and ms between two checks. */
+/**
+ * As in RocketMQ, an unused queue is removed after the first of these times, and the second lies between two checks.
+ */
 const UNUSED_MS = 300_000;
 const SWEEP_MS = 30_000;
 /** After this many pops, the queue checks which of them are synced. */
@@ -18,14 +20,14 @@ export interface PopQueuesOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly store: MessageStore;
-  /** Where check points are stored. */
+  /** Says where check points are stored. */
   readonly log: OwnLog;
   readonly offsets: ConsumerOffsetManager;
   readonly hasTopic: (topic: string) => boolean;
   readonly hasGroup: (group: string) => boolean;
   /** If a queue has more delivered but unacknowledged messages than this, nothing is popped from it. */
   readonly threshold: () => number;
-  /** Called when a queue has come down to the threshold again. */
+  /** This is called when a queue has come down to the threshold again. */
   readonly onRelief: (queue: PopQueue) => void;
 }
 
@@ -37,7 +39,7 @@ export class PopQueues {
   readonly #topics = new Map<string, Map<string, PopQueue[]>>();
   /** Queues with pops whose offset may not be saved yet. */
   readonly #pending = new Set<PopQueue>();
-  /** Earlier pops are not included in `inFlight`. RocketMQ: shouldStartTime. */
+  /** Earlier pops are not included in `inFlight`. RocketMQ calls this shouldStartTime. */
   readonly #startMs: number;
   readonly #upkeep: InTurns;
   #timer: Timer | undefined;
@@ -103,12 +105,15 @@ export class PopQueues {
     else queue.whenFree(run);
   }
 
-  /** Start of the next pop if earlier pops still wait for their check points; otherwise -1. RocketMQ: getLatestOffset. */
+  /**
+   * Returns the start of the next pop if earlier pops still wait for their check points; otherwise -1. RocketMQ calls
+   * this getLatestOffset.
+   */
   latestOffset(topic: string, group: string, queueId: number): number {
     return this.find(topic, group, queueId)?.latest ?? -1;
   }
 
-  /** Records a pop; `logEnd` as in PoppedRange. */
+  /** Records a pop. PoppedRange explains `logEnd`. */
   add(queue: PopQueue, start: number, next: number, logEnd: number): PoppedRange {
     assert(next > start, 'a pop moves forward in its queue', this.#options.logger);
     const range = queue.add(start, next, logEnd);
@@ -119,7 +124,7 @@ export class PopQueues {
 
   // --- Delivered and not acknowledged
 
-  /** Number of pops that wait for their check point. */
+  /** Returns the number of pops that wait for their check point. */
   get uncommitted(): number {
     return [...this.#pending].reduce((sum, queue) => sum + queue.uncommitted, 0);
   }
@@ -160,7 +165,9 @@ export class PopQueues {
     return this.#pending.size > 0;
   }
 
-  /** Forgets all pops, because another broker serves them from now on. Those whose check points it may lack are undone. */
+  /**
+   * Forgets all pops, because another broker serves them from now on. Those whose check points it may lack are undone.
+   */
   forget(): void {
     if (!this.#isActing) this.cut(this.#log.keptEnd);
     for (const topic of this.#topics.keys()) this.#forgetTopic(topic);
@@ -199,7 +206,7 @@ export class PopQueues {
     for (const [topic, groups] of this.#topics) {
       for (const [group, queues] of groups) {
         yield;
-        // Removed, and perhaps created again, during the pause.
+        // The queues were removed, and perhaps created again, during the pause.
         if (groups.get(group) !== queues) continue;
         if (this.#options.hasTopic(topic) && this.#options.hasGroup(group)) {
           const isUsed = (queue: PopQueue): boolean =>

@@ -97,14 +97,20 @@ export class PopState {
     return this.unstored.ack(ack, offsets) || this.buffer.ack(ack, offsets);
   }
 
-  /** Whether a receipt handle of this broker can contain this revive queue. The topic may have had more queues earlier. */
+  /**
+   * Tells whether a receipt handle of this broker can contain this revive queue. The topic may have had more queues
+   * earlier.
+   */
   isReviveQueue(queueId: number): boolean {
     const { config, topics } = this.#parts;
     const queues = Math.max(config.reviveQueueNum, topics.select(this.revive.topic)?.writeQueueNums ?? 0);
     return queueId >= 0 && queueId < queues;
   }
 
-  /** Start of the next pop of a queue, after pops that still wait for their check points; -1 if the group has no offset. */
+  /**
+   * Returns the start of the next pop of a queue, after pops that still wait for their check points, or -1 if the group
+   * has no offset.
+   */
   nextOffset(topic: string, group: string, queueId: number): number {
     const { offsets } = this.#parts;
     const latest = offsets.hasReset(group, topic, queueId) ? -1 : this.queues.latestOffset(topic, group, queueId);

@@ -188,13 +188,13 @@ export class PopWorld extends ClockWorld {
     await this.start();
   }
 
-  /** The process is killed; data passed to the operating system is kept. */
+  /** Returns the process is killed; data passed to the operating system is kept. */
   async kill(): Promise<void> {
     this.die((fs) => fs.kill(this.random));
     await this.start();
   }
 
-  /** The group's offset in consumerOffset.json for a queue of T; -1 if there is none. */
+  /** Returns the group's offset in consumerOffset.json for a queue of T, or -1 if there is none. */
   savedOffset(queueId = 0): number {
     const { offsets } = this.context;
     offsets.persistIfChanged();
@@ -203,7 +203,7 @@ export class PopWorld extends ClockWorld {
   }
 }
 
-/** The messages of a response, with handles built as clients do. */
+/** Returns the messages of a response, with handles built as clients do. */
 export function poppedOf(answer: Answer, topic: string, group: string, brokerName: string): Popped[] {
   if (answer.code !== 0) return [];
   const { popTime, invisibleTime, reviveQid, startOffsetInfo, msgOffsetInfo } = answer.ext;

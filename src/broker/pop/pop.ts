@@ -1,4 +1,5 @@
-// One pop request: what it asks for, and what it has found so far. A pop visits queues one by one, and may wait and run again.
+// One pop request: what it asks for, and what it has found so far. A pop visits queues one by one, and may wait and run
+// again.
 
 import type { Channel, ExtFields } from '../../remoting/index.ts';
 import type { TagFilter } from '../../store/index.ts';
@@ -9,12 +10,12 @@ import type { WaitingPop } from './pop-long-polling.ts';
 export interface PopWants {
   readonly group: string;
   readonly topic: string;
-  /** -1: any queue. */
+  /** The id -1 stands for any queue. */
   readonly queueId: number;
   readonly maxMessages: number;
   readonly invisibleTimeMs: number;
   readonly pollTimeMs: number;
-  /** Ms since 1970, by the client's clock. */
+  /** This time is in ms since 1970, by the client's clock. */
   readonly bornTime: number;
   readonly initMode: number;
   readonly isOrder: boolean;
@@ -26,10 +27,10 @@ export interface PopWants {
 export interface PopStage {
   readonly topic: string;
   readonly isRetry: boolean;
-  /** Number of queues of the topic. `only` is the one queue that was asked for, if any. */
+  /** The number of queues of the topic. `only` is the one queue that was asked for, if any. */
   readonly queues: number;
   readonly only: number;
-  /** Visited only if no message was found before. */
+  /** Such a stage is visited only if no message was found before. */
   readonly isLast?: boolean;
 }
 
@@ -37,7 +38,10 @@ export interface PopRunner {
   resume(pop: Pop): void;
 }
 
-/** RocketMQ: ConsumeInitMode. With this value a group without an offset starts at the first message, otherwise at the end. */
+/**
+ * With this value a group without an offset starts at the first message, otherwise at the end. RocketMQ calls this
+ * ConsumeInitMode.
+ */
 export const INIT_MIN = 0;
 
 export class Pop implements WaitingPop {
@@ -47,7 +51,7 @@ export class Pop implements WaitingPop {
   readonly wants: PopWants;
   readonly #runner: PopRunner;
 
-  // Results of the current run.
+  // The following fields are the results of the current run.
   popTime = 0;
   reviveQueueId = 0;
   /** Decides which queue of a topic is visited first. */
@@ -72,7 +76,7 @@ export class Pop implements WaitingPop {
   bodyBytes = 0;
   /** The response must wait until the log is safe up to this offset. */
   logEnd = 0;
-  /** Why a check point could not be stored. */
+  /** Says why a check point could not be stored. */
   refused: string | undefined;
 
   constructor(runner: PopRunner, channel: Channel, opaque: number, oneway: boolean, wants: PopWants) {
@@ -159,7 +163,7 @@ export class Pop implements WaitingPop {
     else sendAnswer(this.channel, code, this.opaque, remark, fields, body);
   }
 
-  /** The same for a response that is encoded already. */
+  /** Sends a response that is encoded already, as `answer` does. */
   send(frame: Uint8Array, slab?: Buffer): void {
     if (this.oneway) this.channel.drop(1);
     else this.channel.send(frame, 1, slab);

@@ -1,8 +1,8 @@
-// State of ordered pops (config/consumerOrderInfo.json): the delivered messages of each topic, group and queue, and timers that
-// report when a queue is no longer blocked. It is saved from time to time. After a crash the committed offsets decide, and
-// messages may be delivered again.
+// State of ordered pops (config/consumerOrderInfo.json): the delivered messages of each topic, group and queue, and
+// timers that report when a queue is no longer blocked. It is saved from time to time. After a crash the committed
+// offsets decide, and messages may be delivered again.
 //
-// RocketMQ: QueueLevelConsumerManager, QueueLevelConsumerOrderInfoLockManager. It keeps the state of a deleted topic until the
+// RocketMQ calls this QueueLevelConsumerManager. Unlike this class, it keeps the state of a deleted topic until the
 // next save, so a new topic with the same name can start blocked.
 
 import { type JsonObject, type PrettyDocument, PrettyTable, type Timer } from '../../common/index.ts';
@@ -11,26 +11,26 @@ import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readObject, toInteger } from '../json-fields.ts';
 import { Acknowledged, OrderInfo } from './order-info.ts';
 
-/** RocketMQ: CLEAN_SPAN_FROM_LAST. */
+/** The state of a queue is kept this long after its last pop. RocketMQ calls this CLEAN_SPAN_FROM_LAST. */
 const KEPT_MS = 24 * 3600 * 1000;
 const NOTHING_CONSUMED: ReadonlyMap<number, number> = new Map();
 
-/** What this table asks about settings, topics and groups. */
+/** Says what this table asks about settings, topics and groups. */
 export interface OrderTables {
   readonly enableNotifyAfterPopOrderLockRelease: () => boolean;
-  /** Number of readable queues of a topic; undefined if it doesn't exist. */
+  /** The number of readable queues of a topic; undefined if it doesn't exist. */
   readonly queuesOf: (topic: string) => number | undefined;
   readonly hasGroup: (group: string) => boolean;
 }
 
-/** For a table that is only read and checked. */
+/** These answers serve a table that is only read and checked. */
 export const NO_ORDER_TABLES: OrderTables = {
   enableNotifyAfterPopOrderLockRelease: () => false,
   queuesOf: () => undefined,
   hasGroup: () => false,
 };
 
-/** Called when a blocked queue becomes free. */
+/** This is called when a blocked queue becomes free. */
 export type QueueFree = (topic: string, group: string, queueId: number) => void;
 
 interface QueueOrder {
@@ -48,7 +48,7 @@ type OrderBeans = Map<number, ReturnType<OrderInfo['toBean']>>;
 
 export class QueueLevelConsumerManager extends ConfigManager {
   readonly #tables: OrderTables;
-  /** By `topic@group`. */
+  /** The keys are `topic@group`. */
   readonly #table = new Map<string, GroupOrder>();
   readonly #freeListeners: QueueFree[] = [];
   readonly #changeListeners: Array<(key: string) => void> = [];
@@ -87,8 +87,8 @@ export class QueueLevelConsumerManager extends ConfigManager {
   }
 
   /**
-   * Records the messages that a pop delivers from a queue, with ascending `offsets`. Returns the items for the response: how
-   * often each message was delivered before, and the lowest of these numbers. RocketMQ: update.
+   * Records the messages that a pop delivers from a queue, with ascending `offsets`. Returns the items for the
+   * response: how often each message was delivered before, and the lowest of these numbers. RocketMQ calls this update.
    */
   popped(
     attemptId: string | undefined,
@@ -121,7 +121,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     return addItem(items, queueOrderCountItem(topic, queueId, least));
   }
 
-  /** Whether a pop must skip this queue. RocketMQ: checkBlock. */
+  /** Tells whether a pop must skip this queue. RocketMQ calls this checkBlock. */
   isBlocked(
     attemptId: string | undefined,
     topic: string,
@@ -133,13 +133,13 @@ export class QueueLevelConsumerManager extends ConfigManager {
     return info?.blocks(attemptId, invisibleTime, this.environment.clock.now()) ?? false;
   }
 
-  /** Whether a pop is a repeated attempt whose response was lost. */
+  /** Tells whether a pop is a repeated attempt whose response was lost. */
   isAttempt(attemptId: string | undefined, topic: string, group: string, queueId: number): boolean {
     const known = this.#find(topic, group, queueId)?.info.attemptId;
     return known !== undefined && known === attemptId;
   }
 
-  /** The offset behind the messages of the last pop; 0 if there was none. */
+  /** Returns the offset behind the messages of the last pop, or 0 if there was none. */
   deliveredTo(topic: string, group: string, queueId: number): number {
     return (this.#find(topic, group, queueId)?.info.offsets.at(-1) ?? -1) + 1;
   }
@@ -171,7 +171,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     nextVisibleTime: number,
   ): void {
     const order = this.#find(topic, group, queueId);
-    // RocketMQ: also records offsets that were not delivered.
+    // Unlike RocketMQ, we record no offset that was not delivered.
     if (order === undefined || popTime !== order.info.popTime || !order.info.offsets.includes(offset)) return;
     order.info.nextVisible.set(offset, nextVisibleTime);
     this.#changed(topic, group, queueId, order);
@@ -185,7 +185,10 @@ export class QueueLevelConsumerManager extends ConfigManager {
     this.#removeIf((one) => one.group === group);
   }
 
-  /** Removes topics, groups and queues that no longer exist, and queues without a pop for a day. RocketMQ: autoClean. */
+  /**
+   * Removes topics, groups and queues that no longer exist, and queues without a pop for a day. RocketMQ calls this
+   * autoClean.
+   */
   clean(): void {
     const { queuesOf, hasGroup } = this.#tables;
     const now = this.environment.clock.now();
@@ -201,7 +204,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     }
   }
 
-  /** The keys `topic@group` of all entries. */
+  /** Returns the keys `topic@group` of all entries. */
   keys(): Iterable<string> {
     return this.#table.keys();
   }
@@ -267,7 +270,10 @@ export class QueueLevelConsumerManager extends ConfigManager {
     this.#retime(topic, group, queueId, order, isTold);
   }
 
-  /** @param isTold true if the caller itself wakes pops when the queue is already free */
+  /**
+   * Sets the timer for the end of a block. `callerWakes` is true if the caller itself wakes pops when the queue is
+   * already free.
+   */
   #retime(topic: string, group: string, queueId: number, order: QueueOrder, isTold = false): void {
     if (!this.#running || !this.#tables.enableNotifyAfterPopOrderLockRelease()) return;
     const { clock } = this.environment;
@@ -288,7 +294,9 @@ function beansOf({ queues }: GroupOrder): OrderBeans {
   return new Map([...queues].map(([queueId, { info }]) => [queueId, info.toBean()]));
 }
 
-/** Returns undefined for a key without "@". RocketMQ skips keys that don't give two parts; valid names contain no "@". */
+/**
+ * Returns undefined for a key without "@". RocketMQ skips keys that don't give two parts; valid names contain no "@".
+ */
 function readGroupOrder(key: string, json: JsonObject): GroupOrder | undefined {
   const queues = new Map<number, QueueOrder>();
   for (const queueId of Object.keys(json)) {

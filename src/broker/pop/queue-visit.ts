@@ -1,4 +1,4 @@
-// Takes messages for one pop from one queue. RocketMQ: popMsgFromQueue.
+// Takes messages for one pop from one queue. RocketMQ calls this popMsgFromQueue.
 //
 //   lock ─► offset (a reset, the group's, or that of a new group) ─► select ─► copy ─► store check point ─► move offset ─► unlock
 //                                                                                       │ failed: take nothing
@@ -32,16 +32,16 @@ type Context = Pick<
   'beginnings' | 'config' | 'groups' | 'logger' | 'offsets' | 'pop' | 'stats' | 'store' | 'traffic'
 >;
 
-/** Upper limit for the bytes of one read. */
+/** The upper limit for the bytes of one read. */
 const MAX_BYTES = 128 * 1024 * 1024;
 
-/** What a visit needs from the pop processor. */
+/** Says what a visit needs from the pop processor. */
 export interface VisitDependencies {
   readonly context: Context;
   readonly retries: RetryRecords;
   takeResult(): GetResult;
   giveResult(result: GetResult): void;
-  /** Called when a visit that had to wait is finished. */
+  /** Is called when a visit that had to wait is finished. */
   goOn(pop: Pop): void;
 }
 
@@ -54,11 +54,11 @@ export class QueueVisit {
   #result: GetResult | undefined;
   #step: () => boolean;
   #hasMoved = false;
-  /** Whether the visit reads messages of unstored pops whose time is over. */
+  /** Says whether the visit reads messages of unstored pops whose time is over. */
   #isAgain = false;
-  /** Where a group without an offset begins, unless the queue is young. */
+  /** Says where a group without an offset begins, unless the queue is young. */
   #first = 0;
-  /** `queue.life` when the visit started to read. */
+  /** This is the `queue.generation` at which the visit started to read. */
   #life: number | undefined;
 
   constructor(parts: VisitDependencies, pop: Pop, stage: PopStage, queue: PopQueue) {
@@ -72,7 +72,8 @@ export class QueueVisit {
   }
 
   /**
-   * Returns true if the visit is finished. Otherwise it continues later and calls `goOn`. The caller must have locked the queue.
+   * Returns true if the visit is finished. Otherwise it continues later and calls `goOn`. The caller must have locked
+   * the queue.
    */
   run(): boolean {
     try {
@@ -153,7 +154,7 @@ export class QueueVisit {
     return this.#beginNew(this.#first);
   }
 
-  /** RocketMQ: starts at the last message, not behind it, so that the group gets an offset. */
+  /** As in RocketMQ, a new group starts at the last message, not behind it, so that it gets an offset. */
   #last(): number {
     const { topic, queueId } = this.#queue;
     return Math.max(0, this.#parts.context.store.maxOffsetInQueue(topic, queueId) - 1);
@@ -186,7 +187,8 @@ export class QueueVisit {
     const { group, topic, queueId } = queue;
     const { attemptId, invisibleTimeMs, isOrder } = pop.wants;
     if (isOrder) {
-      // RocketMQ: messages behind blocked ones are not counted as left over, since that would wake pops in vain.
+      // Unlike in RocketMQ, messages behind blocked ones are not counted as left over, since that would wake pops in
+      // vain.
       if (context.pop.order.isBlocked(attemptId, topic, group, queueId, invisibleTimeMs)) return true;
       queue.inFlight = 0;
     }
@@ -225,7 +227,8 @@ export class QueueVisit {
       status === GetMessageStatus.OFFSET_OVERFLOW_BADLY ||
       status === GetMessageStatus.OFFSET_FOUND_NULL;
     if (isLost && !this.#hasMoved && !this.#isAgain) {
-      // RocketMQ: the check point keeps the wrong offset, and so may contain negative differences.
+      // The read begins again at the valid offset. This is unlike RocketMQ, which keeps the wrong offset in the check
+      // point, which may then contain negative differences.
       this.#hasMoved = true;
       if (nextBeginOffset > request.offset && !this.#pop.wants.isOrder) {
         context.pop.queues.add(queue, request.offset, nextBeginOffset, 0);
@@ -254,7 +257,7 @@ export class QueueVisit {
     return this.#take(result);
   }
 
-  /** Moves past messages that don't match or no longer exist. RocketMQ: addCkMock. */
+  /** Moves past messages that don't match or no longer exist. RocketMQ calls this addCkMock. */
   #nothing(result: GetResult): boolean {
     if (this.#isAgain) {
       // The message no longer exists, so nobody can acknowledge it.
@@ -304,7 +307,8 @@ export class QueueVisit {
       pop.body.set(records, at);
       pop.bodyBytes += records.length;
     }
-    // A batch is acknowledged and redelivered as one message. RocketMQ: counts its members, and so blocks the queue in the end.
+    // A batch is acknowledged and redelivered as one message. This is unlike RocketMQ, which counts its members, and so
+    // blocks the queue in the end.
     if (!this.#isAgain) this.#queue.inFlight += count;
     const messages = count + result.batched;
     this.#queue.usedMs = pop.popTime;
@@ -367,7 +371,8 @@ export class QueueVisit {
       pop.refused = `queue ${queue.queueId} of ${queue.topic} is damaged at offset ${offset}`;
       return false;
     }
-    // After a reset, a second check point could get the same offset and ms, and so the same key. RocketMQ: mergeKey conflict.
+    // After a reset, a second check point could get the same offset and ms, and so the same key. RocketMQ calls this a
+    // mergeKey conflict.
     if (queue.lastStart === offset && queue.lastPopTime === pop.popTime) return false;
     const ck: PopCheckPoint = {
       startOffset: offset,
@@ -406,7 +411,7 @@ export class QueueVisit {
   }
 }
 
-/** Queue offsets of the messages found, minus `base`. */
+/** Returns the queue offsets of the messages found, minus `base`. */
 function offsetsOf({ count, queueOffsets }: GetResult, base: number): number[] {
   const offsets = new Array<number>(count);
   for (let i = 0; i < count; i++) offsets[i] = queueOffsets[i]! - base;

@@ -1,9 +1,10 @@
-// Rewrites messages from a retry topic for a pop response: they get the topic that the client asked for. Since that topic doesn't
-// say where a message lies, the property POP_CK contains its full receipt handle. RocketMQ: popMsgFromQueue,
-// MessageDecoder#encode (always record version 1).
+// Rewrites messages from a retry topic for a pop response: they get the topic that the client asked for. Since that
+// topic doesn't say where a message lies, the property POP_CK contains its full receipt handle. As RocketMQ does, it
+// always writes records of version 1.
 //
-// If a message's properties have no room for the handle, it is sent unchanged, under its retry topic. Clients then build the
-// handle from the response's startOffsetInfo, as for any message. RocketMQ: leaves such a message out of every response.
+// If a message's properties have no room for the handle, it is sent unchanged, under its retry topic. Clients then
+// build the handle from the response's startOffsetInfo, as for any message. This is unlike RocketMQ, which leaves such
+// a message out of every response.
 
 import { copyBytes, viewOf } from '../../common/index.ts';
 import {
@@ -25,8 +26,8 @@ export class RetryRecords {
   readonly #crc = nameBytes(PropertyName.CRC32);
 
   /**
-   * Rewrites the records in `bytes[start, end)`. `handlePrefix` is their common part of the handle; queue id and offset of each
-   * message follow. Unreadable records are left out.
+   * Rewrites the records in `bytes[start, end)`. `handlePrefix` is their common part of the handle; queue id and offset
+   * of each message follow. Unreadable records are left out.
    */
   recode(bytes: Uint8Array, start: number, end: number, topic: string, handlePrefix: string): Uint8Array {
     const view = viewOf(bytes);

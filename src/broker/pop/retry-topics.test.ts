@@ -1,5 +1,5 @@
-// Unacknowledged messages are stored in a retry topic of their topic and group, of which there are two kinds. Pops of the topic
-// read them too.
+// Unacknowledged messages are stored in a retry topic of their topic and group, of which there are two kinds. Pops of
+// the topic read them too.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

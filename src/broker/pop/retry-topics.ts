@@ -1,11 +1,11 @@
-// Which retry topics hold the messages that a group has popped from a topic and not acknowledged.
+// Tells which retry topics hold the messages that a group has popped from a topic and not acknowledged.
 
 import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 
 /**
- * The one that is written comes first. Unlike RocketMQ, the V2 topic is also read without enableRetryTopicV2: the setting may
- * have been on earlier, and a retry that has no room for its group's name always goes there.
+ * The one that is written comes first. Unlike RocketMQ, the V2 topic is also read without enableRetryTopicV2: the
+ * setting may have been on earlier, and a retry that has no room for its group's name always goes there.
  */
 export function retryTopicsToRead(config: BrokerConfig, topic: string, group: string): string[] {
   const v1 = popRetryTopicV1(topic, group);

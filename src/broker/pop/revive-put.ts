@@ -1,7 +1,7 @@
-// Stores check points and acknowledgements for the revive topic, which PopReviveService reads to find messages that were not
-// acknowledged in time. They go through the timer, which delivers a check point one second before its acknowledgements.
-// RocketMQ: buildCkMsg, appendAck and their put hooks. The property text is the same byte for byte, since the order in its maps
-// doesn't depend on the values.
+// Stores check points and acknowledgements for the revive topic, which PopReviveService reads to find messages that
+// were not acknowledged in time. They go through the timer, which delivers a check point one second before its
+// acknowledgements. The text of the properties is byte for byte that of RocketMQ's buildCkMsg and appendAck, since the
+// order in their maps doesn't depend on the values.
 
 import type { Clock, Random } from '../../common/index.ts';
 import {
@@ -41,23 +41,23 @@ export interface RevivePutDependencies {
   readonly storeHost: Uint8Array;
 }
 
-/** What the client asked for in a pop. */
+/** Says what the client asked for in a pop. */
 export type PopOrigin = Pick<PopWants, 'topic' | 'attemptId'>;
 
 /** Rapid changes may push the pop time this far ahead of the clock. A larger lead means the clock was set back. */
 export const MAX_AHEAD_MS = 1000;
 
-/** Separators between properties. */
+/** The separators between properties. */
 const NAME_END = '\u0001';
 const PAIR_END = '\u0002';
-/** Most UTF-8 bytes for one UTF-16 unit. */
+/** One UTF-16 unit needs at most this many bytes in UTF-8. */
 const UNIT_BYTES = 3;
 
 export class RevivePut {
   events: BrokerEvents | undefined;
   readonly topic: string;
   readonly log: OwnLog;
-  /** Result of the last put. */
+  /** The result of the last put. */
   readonly result: PutResult = new PutResult();
   readonly #parts: RevivePutDependencies;
   readonly #request = new PutRequest();
@@ -71,7 +71,7 @@ export class RevivePut {
     this.topic = reviveTopic(parts.config.brokerClusterName);
     this.#topicBytes = Buffer.from(this.topic, 'utf8');
     const request = this.#request;
-    // RocketMQ: uses the broker's own address as the sender.
+    // As RocketMQ does, we name the broker's own address as the sender.
     request.bornHost = parts.storeHost;
     request.storeHost = parts.storeHost;
     request.plain = true;
@@ -84,8 +84,8 @@ export class RevivePut {
   }
 
   /**
-   * Calls `end`, which acknowledges the old pop, once a crash can't keep that and lose the last check point. If that is
-   * not at once, the result tells when both are durable.
+   * Calls `end`, which acknowledges the old pop, as soon as no crash can keep that acknowledgement and lose the new
+   * check point. If that is not at once, the returned promise resolves when both are durable.
    */
   replace(_old: ReceiptHandle, end: () => void): Promise<void> | undefined {
     end();
@@ -98,7 +98,10 @@ export class RevivePut {
     queue.advance();
   }
 
-  /** Appends a check point. Returns true if it is in the log (see `result`); it counts once committed. Otherwise see `reason`. */
+  /**
+   * Appends a check point. Returns true if it is in the log (see `result`); it counts once committed. Otherwise see
+   * `reason`.
+   */
   checkPointInLog(ck: PopCheckPoint, reviveQueueId: number): boolean {
     const due = reviveTimeOf(ck) - ACK_TIME_INTERVAL_MS;
     const isStored = this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due);
@@ -113,31 +116,31 @@ export class RevivePut {
     return isStored;
   }
 
-  /** Several acknowledgements of one check point in one record, with the id that client batches get. */
+  /** Appends several acknowledgements of one check point as one record, with the id that client batches get. */
   batchAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeBatchAckMsg(ack), ackUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
     this.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
 
-  /** Same as `batchAck`, with the id for acknowledgements from the merge buffer. */
+  /** Works like `batchAck`, but uses the id for acknowledgements from the merge buffer. */
   bufferedAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeBatchAckMsg(ack), batchAckUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
     this.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
 
-  /** Where in `log` the answer to the last request must wait. */
+  /** Tells where in `log` the answer to the last request must wait. */
   get logEnd(): number {
     return this.recordEnd;
   }
 
-  /** End of the last stored record in the log. */
+  /** Returns the end of the last stored record in the log. */
   get recordEnd(): number {
     return this.result.wroteOffset + this.result.wroteBytes;
   }
 
-  /** Why the last put was refused. */
+  /** Tells why the last put was refused. */
   get reason(): string {
     const { reason, status } = this.result;
     return reason === '' ? putStatusName(status) : reason;
@@ -146,8 +149,8 @@ export class RevivePut {
   #put(body: string, uniqKey: string, tag: string, reviveQueueId: number, due: number): boolean {
     const { clock, timer } = this.#parts;
     const { result } = this;
-    // Group and broker name come from the client's receipt handle. A separator in them would add properties, such as another
-    // REAL_TOPIC. RocketMQ: accepts them.
+    // Group and broker name come from the client's receipt handle. A separator in them would add properties, such as
+    // another REAL_TOPIC. Unlike RocketMQ, we refuse such names.
     if (uniqKey.includes(NAME_END) || uniqKey.includes(PAIR_END)) {
       result.status = PutMessageStatus.MESSAGE_ILLEGAL;
       result.reason = 'a name in the receipt handle holds a separator of properties';

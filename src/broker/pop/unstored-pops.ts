@@ -1,8 +1,9 @@
-// The pops of a slave that acts as master while no other master takes their check points. They are kept in memory, and the
-// group's offset moves over a message only when it is acknowledged. A message whose time is over is popped again from its own
-// queue. So nothing is lost if the slave dies or the master returns: the group goes on at its first unacknowledged message.
+// The pops of a slave that acts as master while no other master takes their check points. They are kept in memory, and
+// the group's offset moves over a message only when it is acknowledged. A message whose time is over is popped again
+// from its own queue. So nothing is lost if the slave dies or the master returns: the group goes on at its first
+// unacknowledged message.
 //
-// Unlike RocketMQ, which hands the messages out and loses their check points.
+// This is unlike RocketMQ, which hands the messages out and loses their check points.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import { type AckMsg, offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../message/index.ts';
@@ -11,7 +12,7 @@ import type { PopQueues } from './pop-queues.ts';
 
 /** A queue with this many unacknowledged messages hands out only those whose time is over. */
 export const MAX_UNACKNOWLEDGED = 10_000;
-/** Ms between two looks for messages whose time is over. */
+/** This many ms lie between two looks for messages whose time is over. */
 const LOOK_MS = 200;
 
 /** A message that is not acknowledged. */
@@ -19,14 +20,14 @@ interface Open {
   /** The messages of one pop share this. */
   readonly pop: { readonly range: PoppedRange; left: number };
   visibleMs: number;
-  /** How often it has come back. */
+  /** Says how often it has come back. */
   retries: number;
 }
 
 interface OpenQueue {
-  /** The queue's `life` at the first of these pops. */
+  /** This is the queue's `generation` at the first of these pops. */
   readonly life: number;
-  /** By offset, the lowest first. */
+  /** The keys are queue offsets, the lowest first. */
   readonly messages: Map<number, Open>;
   /** No message is due before this time. */
   dueMs: number;
@@ -39,7 +40,7 @@ export class UnstoredPops {
   readonly #open = new Map<PopQueue, OpenQueue>();
   #timer: Timer | undefined;
 
-  /** @param wake called with each queue that has a message whose time is over */
+  /** `wake` is called with each queue that has a message whose time is over. */
   constructor(clock: Clock, queues: PopQueues, wake: (queue: PopQueue) => void) {
     this.#clock = clock;
     this.#queues = queues;
@@ -59,7 +60,7 @@ export class UnstoredPops {
     return true;
   }
 
-  /** The first messages of a queue whose time is over and whose offsets follow each other. */
+  /** Returns the first messages of a queue whose time is over and whose offsets follow each other. */
   due(queue: PopQueue): { offset: number; count: number } | undefined {
     const open = this.#of(queue);
     if (open === undefined) return undefined;
@@ -83,12 +84,12 @@ export class UnstoredPops {
     return message === undefined ? 0 : ++message.retries;
   }
 
-  /** Changes when a message comes back. Returns false if it is none of these. */
+  /** Changes when a message comes back. Returns false if the message is not kept here. */
   change(topic: string, group: string, queueId: number, offset: number, visibleMs: number): boolean {
     return this.#hide(this.#queues.find(topic, group, queueId), offset, visibleMs) !== undefined;
   }
 
-  /** Returns false if the messages are none of these. */
+  /** Applies acknowledgements. Returns false if their messages are not kept here. */
   ack({ group, queueId, topic }: Pick<AckMsg, 'group' | 'queueId' | 'topic'>, offsets: readonly number[]): boolean {
     if (this.#open.size === 0) return false;
     const queue = this.#queues.find(topic, group, queueId);

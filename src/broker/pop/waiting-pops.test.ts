@@ -38,7 +38,7 @@ async function world(broker: Partial<BrokerConfig> = {}, queues = 1) {
       await w.turns(1);
     }
   };
-  /** How many reads of pops find nothing during `work`. */
+  /** Says how many reads of pops find nothing during `work`. */
   const looks = async (work: () => Promise<void>): Promise<number> => {
     const { stats } = w.context;
     const before = stats.getMissed;

@@ -1,5 +1,6 @@
-// The id that a controller has given this store, in the file brokerIdentity (docs/formats/broker-identity.md). The wish
-// for an id is saved before it is sent, so that a crash in between neither loses an id nor takes a second one.
+// Keeps the id that a controller has given this store, in the file brokerIdentity (docs/formats/broker-identity.md).
+// The request for an id is saved before it is sent, so that a crash in between neither loses an id nor takes a second
+// one.
 
 import { dirname } from 'node:path';
 import { GantryError } from '../../common/index.ts';
@@ -32,7 +33,7 @@ export class BrokerIdentityFile {
     if (this.#id === undefined) this.#wish = this.#read(this.#wishPath);
   }
 
-  /** The saved id, or a new one. @throws GantryError if the controller gives none now; try again then. */
+  /** Returns the saved id, or a new one. @throws GantryError if the controller gives none now; try again then. */
   async obtain(controller: Pick<ControllerClient, 'ask' | 'invoke'>): Promise<number> {
     if (this.#id !== undefined) return this.#id;
     const { brokerAddress, peerClock } = this.#parts;

@@ -1,9 +1,10 @@
 // Tells another Gantry broker what has changed in this broker's progress since it last asked
-// (docs/formats/replica-requests.md). Unlike RocketMQ, which sends whole tables, the cost follows what has changed. So a
-// slave can ask five times a second, however large the tables are.
+// (docs/formats/replica-requests.md). Unlike RocketMQ, which sends whole tables, the cost follows what has changed. So
+// a slave can ask five times a second, however large the tables are.
 //
-// For each connection that asks, the feed keeps the keys that have changed and were not sent yet. At first these are all
-// keys. An answer carries the present values of the oldest of them, so an entry that changes often is sent only once.
+// For each connection that asks, the feed keeps the keys that have changed and were not sent yet. At first these are
+// all keys. An answer carries the present values of the oldest of them, so an entry that changes often is sent only
+// once.
 
 import { toJson } from '../../common/index.ts';
 import { type Channel, type Request, ResponseCode } from '../../remoting/index.ts';
@@ -20,7 +21,10 @@ type Dependencies = Pick<
 
 /** An answer takes no more entries of a table once it has this many characters of them. */
 const MAX_TABLE_CHARS = 256 * 1024;
-/** Connections whose changes are kept. Beyond that, the one that has not asked for longest must begin again. */
+/**
+ * Changes are kept for this many connections. Beyond that, the one that has not asked for the longest time must begin
+ * again.
+ */
 const MAX_READERS = 32;
 const TAIL_BYTES = 1024;
 
@@ -34,7 +38,7 @@ interface Reader {
 
 export class ChangeFeed {
   readonly #parts: Dependencies;
-  /** In the order of their last requests. */
+  /** The readers are in the order of their last requests. */
   readonly #readers = new Map<Channel, Reader>();
   readonly #watched = new WeakSet<Channel>();
 
@@ -90,7 +94,9 @@ export class ChangeFeed {
     return reader;
   }
 
-  /** Other work runs between the pieces. The end of the log comes last, so that it covers all that the answer describes. */
+  /**
+   * Other work runs between the pieces. The end of the log comes last, so that it covers all that the answer describes.
+   */
   *#pieces(reader: Reader, page: number, withMetrics: boolean): Generator<string> {
     const { groups, offsets, orders, role, schedule, store, timer } = this.#parts;
     const committed = ({ group, key, topic }: GroupOffsets): Entry => [key, offsets.find(group, topic)?.committed];
@@ -119,7 +125,7 @@ export class ChangeFeed {
   }
 }
 
-/** The bytes of the log before `end`, by which two brokers see whether their logs are the same up to there. */
+/** Returns the bytes of the log before `end`, by which two brokers see whether their logs are the same up to there. */
 export function logTail(store: Dependencies['store'], end: number): Promise<Buffer> {
   const start = Math.max(end - TAIL_BYTES, end - 1 - ((end - 1) % store.config.mappedFileSizeCommitLog), 0);
   const bytes = Buffer.alloc(end - start);

@@ -1,4 +1,4 @@
-// A broker's requests to its controllers. Heartbeats go to all of them, everything else to their leader.
+// Sends a broker's requests to its controllers. Heartbeats go to all of them, everything else to their leader.
 
 import { lookup } from 'node:dns/promises';
 import { errorText, GantryError } from '../../common/index.ts';
@@ -50,7 +50,7 @@ export class ControllerClient {
     }
   }
 
-  /** As `invoke`, and throws if the answer is a refusal. */
+  /** Works like `invoke`, but throws if the answer is a refusal. */
   async ask(code: number, ext: ExtFields = {}): Promise<RemotingResponse> {
     const response = await this.invoke(code, ext);
     if (response.code !== ResponseCode.SUCCESS) throw refused(response, `request ${code} is refused: `);

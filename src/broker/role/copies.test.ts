@@ -11,7 +11,7 @@ import { CopyStatus } from './copy-status.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './group.test.support.ts';
 import { GET_PROGRESS_CHANGES, PeerBroker, TOPICS } from './peer-broker.ts';
 
-/** Names so long that the offsets of these groups take more than the 16 MiB of a frame. */
+/** The names so long that the offsets of these groups take more than the 16 MiB of a frame. */
 const MANY = Array.from({ length: 2200 }, (_, i) => `${'g'.repeat(8000)}${i}`);
 
 async function pair(t: TestContext, slaveConfig = {}) {

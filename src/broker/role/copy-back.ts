@@ -1,6 +1,6 @@
 // A master with a fixed role may start with less than its slaves have: on a new disk, on a backup, or after a power
-// cut. It then copies the rest back from the slave with the longest log, before it registers or takes a message. Unlike
-// RocketMQ, whose master writes other messages in those places.
+// cut. It then copies the rest back from the slave with the longest log, before it registers or takes a message. By
+// contrast, a RocketMQ master writes other messages in those places.
 
 import { clearFinding, errorText, GantryError, raiseFinding } from '../../common/index.ts';
 import type { DefaultHAService } from '../../ha/index.ts';
@@ -50,9 +50,9 @@ export class CopyBack {
   readonly #registration: NameServerRegistration;
   readonly #invoke: Invoke;
   #rounds: Rounds | undefined;
-  /** Makes this broker the master that its settings name. Set while it is held back. */
+  /** Makes this broker the master that its settings name. It is set while the broker is held back. */
   #lead: (() => Promise<void>) | undefined;
-  /** Where this log ended at the start. */
+  /** Says where this log ended at the start. */
   readonly #ownEnd: number;
   /** The end of the longest log that a slave has been seen with. */
   #goal = 0;
@@ -136,14 +136,19 @@ export class CopyBack {
     return true;
   }
 
-  /** How many slaves this master still waits for. Only a copy of a store shows that there has been a group before. */
+  /**
+   * Tells how many slaves this master still waits for. Only a copy of a store shows that there has been a group before.
+   */
   #absent(slaves: readonly Slave[]): number {
     const { config, store } = this.#parts;
     const promised = Math.max(config.totalReplicas, store.config.inSyncReplicas) - 1;
     return store.replication.standing.isCopy ? Math.max(0, promised - slaves.length) : 0;
   }
 
-  /** The slaves that answer, the longest log first. A Java slave doesn't tell its log's end, and counts as empty. */
+  /**
+   * Returns the slaves that answer, the longest log first. A Java slave doesn't tell its log's end, and counts as
+   * empty.
+   */
   async #slaves(): Promise<Slave[]> {
     const { brokerAddress, config } = this.#parts;
     const nameServers = (): string[] => this.#registration.states().map(({ address }) => address);

@@ -1,5 +1,5 @@
 // The services that write messages by themselves: delay levels, timer, transaction checks and the return of popped
-// messages. Only one broker of a group may run them. RocketMQ: changeSpecialServiceStatus.
+// messages. Only one broker of a group may run them. RocketMQ calls this changeSpecialServiceStatus.
 
 import { errorText } from '../../common/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
@@ -10,7 +10,10 @@ import { type EscapeDependencies, EscapeSender } from './escape-sender.ts';
 import { escapeServices } from './escape-services.ts';
 import type { Rounds } from './rounds.ts';
 
-/** `acting`: a master's duties, with their messages sent to other brokers. `slave`: only the timer, which follows. */
+/**
+ * The set `acting` has a master's duties, with their messages sent to other brokers. The set `slave` has only the
+ * timer, which follows the master's.
+ */
 export type DutySet = 'master' | 'acting' | 'slave';
 
 export type DutyDependencies = EscapeDependencies &
@@ -39,7 +42,9 @@ export class Duties {
     revive.start();
   }
 
-  /** Runs another set of duties. `between` is called when the old ones have stopped, right before the new ones start. */
+  /**
+   * Runs another set of duties. `between` is called when the old ones have stopped, right before the new ones start.
+   */
   async change(set: DutySet, between?: () => void): Promise<void> {
     if (set === this.#set) return between?.();
     await this.stop();
@@ -73,8 +78,8 @@ export class Duties {
   }
 
   /**
-   * Makes the services go on from the new end of a log that was cut. If the timer must be loaded again, it is paused, and
-   * the result does that.
+   * Makes the services go on from the new end of a log that was cut. If the timer must be loaded again, it is paused,
+   * and the returned function loads it.
    */
   logCut(logEnd: number): (() => Promise<void>) | undefined {
     const { offsets, revive, schedule, store, timer, transactions } = this.#parts;

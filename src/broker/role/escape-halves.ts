@@ -18,10 +18,10 @@ const RUN_MESSAGES = 32;
 const RUN_BYTES = 1024 * 1024;
 const RETRY_MS = 3000;
 
-/** Works until all are handed over, or the result is stopped. */
+/** Works until all half messages are handed over, or the returned object is stopped. */
 export function escapeHalves(parts: Dependencies, sender: EscapeSender): Rounds {
   const { logger, offsets, peerClock: clock } = parts;
-  /** Queue offsets of the half messages that are ended or handed over. */
+  /** The queue offsets of the half messages that are ended or handed over. */
   const ended = new Set<number>();
   const work = async (): Promise<void> => {
     let failed: unknown;

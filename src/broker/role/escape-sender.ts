@@ -1,4 +1,4 @@
-// Sends a message of a slave that acts as master to the master of another group. RocketMQ: EscapeBridge.
+// Sends a message of a slave that acts as master to the master of another group. RocketMQ calls this EscapeBridge.
 
 import { GantryError, type JsonObject, javaStringHash } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, propertiesTextInJavaOrder, reviveTopic, SysFlag } from '../../message/index.ts';
@@ -85,7 +85,10 @@ export class EscapeSender {
     if (!STORED.includes(response.code)) throw refused(response, `${brokerName} refuses a message of ${topic}: `);
   }
 
-  /** The masters that can take a message of a topic. @throws GantryError RESPONSE if there is none, REMOTING_... */
+  /**
+   * Returns the masters that can take a message of a topic.
+   * @throws GantryError RESPONSE if there is none, REMOTING_...
+   */
   async targetsOf(topic: string, group?: string): Promise<Target[]> {
     let targets = await this.#route(topic);
     // A broker creates a retry topic with the first send. So the retries of a pop can go wherever their own topic is.

@@ -9,7 +9,10 @@ import type { EscapeDependencies, EscapeSender } from './escape-sender.ts';
 
 type Dependencies = EscapeDependencies & Pick<BrokerContext, 'logger' | 'schedule' | 'timer' | 'pop'>;
 
-/** Each service gets an Escape of its own, so that a message that no master takes holds back only that service's progress. */
+/**
+ * Each service gets an Escape of its own, so that a message that no master takes holds back only that service's
+ * progress.
+ */
 export function escapeServices(parts: Dependencies, sender: EscapeSender): Escape[] {
   const { config, logger, peerClock: clock, pop, schedule, timer } = parts;
   const connect = (log: OwnLog, options: Pick<EscapeOptions, 'name' | 'pops'>): Escape => {

@@ -1,14 +1,14 @@
-// Takes the place of the store for the services of a slave that acts as master. Their messages go to other masters. They are
-// numbered, and the numbers serve as positions in a log:
+// Takes the place of the store for the services of a slave that acts as master. Their messages go to other masters.
+// They are numbered, and the numbers serve as positions in a log:
 //
 //   flushed                           committed                         wrote
 //      │ some of these are set aside     │ these have not been tried yet  │
 //
-// A message that no master takes is set aside and tried again, and its service goes on. The service saves its progress only up
-// to `flushed`, so the returning master delivers that message. It also repeats those that passed it.
+// A message that no master takes is set aside and tried again, and its service goes on. The service saves its progress
+// only up to `flushed`, so the returning master delivers that message. It also repeats those that passed it.
 //
-// The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken, it
-// is dropped with all that follows it, as in a cut of the log.
+// The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken,
+// it is dropped with all that follows it, as in a cut of the log.
 
 import { type Clock, clearFinding, errorText, type Logger, raiseFinding } from '../../common/index.ts';
 import { parsePropertyBytes } from '../../message/index.ts';
@@ -17,7 +17,7 @@ import type { MessageSink } from '../own-log.ts';
 import type { EscapedMessage } from './escape-sender.ts';
 import { Rounds } from './rounds.ts';
 
-/** Above every real position, so that no number is mistaken for a synced part of the store's log. */
+/** Positions begin above every real one, so that none is mistaken for a synced part of the store's log. */
 const FIRST_POSITION = 2 ** 52;
 /** These limit the messages that wait for their first try, and also those that are set aside. */
 const MAX_MESSAGES = 4096;
@@ -32,7 +32,7 @@ const FINDING = 'message-not-taken';
 export interface EscapeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** What the messages are, such as "timed messages". */
+  /** Says what the messages are, such as "timed messages". */
   readonly name: string;
   readonly send: (message: EscapedMessage) => Promise<void>;
   /** Only the log of pops has this. */
@@ -40,7 +40,7 @@ export interface EscapeOptions {
     readonly isRecord: (topic: string) => boolean;
     /** Rejects if there is no other master that could take the records. */
     readonly findMaster: () => Promise<unknown>;
-    /** Called when the messages behind `end` are dropped. */
+    /** This is called when the messages behind `end` are dropped. */
     readonly cut: (end: number) => void;
   };
 }
@@ -51,14 +51,14 @@ interface Entry {
 }
 
 export class Escape implements MessageSink {
-  /** Why the records of pops are refused at the moment. */
+  /** Says why the records of pops are refused at the moment. */
   popRefusal: string | undefined;
   readonly #options: EscapeOptions;
   readonly #firstTries: Rounds;
   readonly #laterTries: Rounds;
   readonly #untried = new Entries();
   readonly #aside = new Entries();
-  /** Why the last message was not taken, for each topic that has messages set aside. */
+  /** Says why the last message was not taken, for each topic that has messages set aside. */
   readonly #failures = new Map<string, string>();
   /** The first message that was not taken and is not kept here. Only the master can deliver it. */
   #firstDropped = Number.POSITIVE_INFINITY;
@@ -96,7 +96,7 @@ export class Escape implements MessageSink {
     if (this.#untried.list.length === 1) this.#options.clock.soon(() => void this.#firstTries.run());
   }
 
-  /** `target` is told once all messages before `position` are taken or set aside. */
+  /** Calls `target` once all messages before `position` are taken or set aside. */
   park(position: number, _wait: boolean, target: AckTarget): void {
     if (position <= this.#tried) target.settle(PutMessageStatus.PUT_OK, '');
     else if (position <= this.watermarks.wrote) this.#waiters.push({ position, target });

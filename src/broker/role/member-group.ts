@@ -1,6 +1,6 @@
 // Watches which brokers of the group are registered. With enableSlaveActingMaster, the slave with the lowest id stands
 // in while the master is away. A broker that starts first talks to the others, and only then registers: a master takes
-// back the progress of its stand-in. RocketMQ: syncBrokerMemberGroup, BrokerPreOnlineService.
+// back the progress of its stand-in. RocketMQ calls this syncBrokerMemberGroup and BrokerPreOnlineService.
 
 import { GantryError, type Timer } from '../../common/index.ts';
 import { type AutoSwitchHAService, DefaultHAService } from '../../ha/index.ts';
@@ -20,7 +20,7 @@ type Dependencies = Pick<
   'config' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'offsets' | 'schedule' | 'timer' | 'brokerAddress'
 >;
 
-/** The copying of the log; implemented by Replication. */
+/** Copies the log. Replication implements it. */
 interface Streams {
   readonly ha: DefaultHAService | AutoSwitchHAService;
   readonly haAddress: string | undefined;
@@ -28,10 +28,10 @@ interface Streams {
 }
 
 const TIMEOUT_MS = 3000;
-/** Most ms to wait for a stream to connect, and ms between two looks. */
+/** These say how long to wait at most for a stream to connect, and how often to look. */
 const CONNECT_MS = 10_000;
 const LOOK_MS = 50;
-/** Ms that a slave waits for a master that has said it is back, before it stands in again. */
+/** A slave waits this long for a master that has said it is back, before it stands in again. */
 const RETURN_MS = 20_000;
 
 export class MemberGroup {

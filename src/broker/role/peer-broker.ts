@@ -1,4 +1,4 @@
-// Requests to another broker of the same group, be it Gantry or RocketMQ.
+// Sends requests to another broker of the same group, be it Gantry or RocketMQ.
 
 import { GantryError, type JsonObject } from '../../common/index.ts';
 import { type ExtFields, parseJson, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -30,17 +30,17 @@ export const GROUPS: PagedTable = {
   maps: ['subscriptionGroupTable', 'forbiddenTable'],
 };
 
-/** Gantry's own requests, which ChangeFeed answers. */
+/** These are Gantry's own requests, which ChangeFeed answers. */
 export const GET_PROGRESS_CHANGES = 32_200;
 export const GET_LOG_TAIL = 32_201;
 
-/** How far consumers and the broker's own services have come. */
+/** Says how far consumers and the broker's own services have come. */
 export interface Progress {
   readonly offsets: JsonObject;
-  /** Only Gantry tells them. */
+  /** Only a Gantry broker reports the following. */
   readonly orderedPops?: JsonObject;
   readonly delays: JsonObject;
-  /** Undefined if the broker's timer is off. */
+  /** This is undefined if the broker's timer is off. */
   readonly timer: { readonly checkpoint: Uint8Array; readonly metrics: JsonObject | undefined } | undefined;
 }
 
@@ -82,7 +82,10 @@ export class PeerBroker {
     return parseJson((await this.ask(code, ext, timeoutMs)).body) as JsonObject;
   }
 
-  /** The body of an answer; undefined if the broker lacks the feature, which RocketMQ may report as a system error. */
+  /**
+   * Returns the body of an answer, or undefined if the broker lacks the feature, which RocketMQ may report as a system
+   * error.
+   */
   async optional(code: number): Promise<Uint8Array | undefined> {
     const response = await this.#invoke(this.#address, code, {}, null, TIMEOUT_MS);
     const isLacking =
@@ -115,14 +118,14 @@ export class PeerBroker {
     }
   }
 
-  /** What has changed since the page before this one; undefined if the broker can only send whole tables. */
+  /** Returns what has changed since the page before this one, or undefined if the broker can only send whole tables. */
   async changes(page: number, timerMetrics: boolean): Promise<Changes | undefined> {
     const response = await this.#invoke(this.#address, GET_PROGRESS_CHANGES, { page, timerMetrics }, null, TIMEOUT_MS);
     if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return undefined;
     return readChanges(parseJson(this.#accepted(GET_PROGRESS_CHANGES, response).body) as JsonObject);
   }
 
-  /** All progress at once. */
+  /** Fetches all progress at once. */
   async progress(): Promise<Progress> {
     const offsetTable: JsonObject = Object.create(null);
     const orderedPops: JsonObject = Object.create(null);
@@ -152,7 +155,9 @@ export class PeerBroker {
     return checkpoint && { checkpoint, metrics: metrics && (parseJson(metrics) as JsonObject) };
   }
 
-  /** The end of the master's log. A DLedger broker has no HA status, and tells it only among its other figures. */
+  /**
+   * Returns the end of the master's log. A DLedger broker has no HA status, and tells it only among its other figures.
+   */
   async logEnd(): Promise<number> {
     const body = await this.optional(RequestCode.GET_BROKER_HA_STATUS);
     const status = body && (parseJson(body) as JsonObject);
@@ -167,13 +172,13 @@ export class PeerBroker {
     return end;
   }
 
-  /** Where a Gantry broker's log ends, and its last bytes. */
+  /** Tells where a Gantry broker's log ends, and its last bytes. */
   async logTail(): Promise<{ logEnd: number; bytes: Uint8Array }> {
     const { body, ext } = await this.ask(GET_LOG_TAIL);
     return { logEnd: readInteger(ext, 'logEnd') ?? 0, bytes: body };
   }
 
-  /** Where the master serves its log; undefined if this broker is no master. */
+  /** Tells where the master serves its log; undefined if this broker is no master. */
   async haAddress(): Promise<string | undefined> {
     return (await this.ask(RequestCode.EXCHANGE_BROKER_HA_INFO)).ext['masterHaAddress'];
   }

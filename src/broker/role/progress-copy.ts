@@ -22,14 +22,14 @@ export type ProgressDependencies = Pick<
   'config' | 'peerClock' | 'logger' | 'store' | 'offsets' | 'orders' | 'schedule' | 'timer'
 >;
 
-/** Progress that was fetched, and waits for the log. */
+/** The progress that was fetched, and waits for the log. */
 interface Waiting {
-  /** When it was asked for, on the monotonic clock. */
+  /** Says when it was asked for, on the monotonic clock. */
   readonly askedAtMs: number;
   readonly logEnd: number;
-  /** Only a Gantry master tells it. */
+  /** Only a Gantry master reports it. */
   readonly groupsVersion?: string;
-  /** What takes each table. */
+  /** Each table has a function that adopts its copy. */
   readonly steps: ReadonlyMap<CopiedTable, () => Promise<void> | void>;
 }
 
@@ -42,11 +42,11 @@ interface KeyedTable {
 
 const PROGRESS: readonly CopiedTable[] = ['consumer offsets', 'delay offsets', 'timer'];
 const POLL_MS = 200;
-/** A failure is followed by a copy of everything, so that is not tried as often. */
+/** A failure is followed by a copy of everything, so the next try comes later than usual. */
 const RETRY_MS = 1000;
-/** Ms between two looks whether the log has reached the progress that waits. */
+/** This many ms lie between two looks whether the log has reached the progress that waits. */
 const LOOK_MS = 20;
-/** Answers that wait for the log together. This bounds their memory. */
+/** At most this many answers wait for the log together, which bounds their memory. */
 const MAX_PAGES = 16;
 
 export class ProgressCopy {
@@ -58,14 +58,16 @@ export class ProgressCopy {
   readonly #rounds: Rounds;
   readonly #tables: Readonly<Record<keyof Changes['entries'], KeyedTable>>;
   #waiting: Waiting | undefined;
-  /** The answer to ask for next; 0 asks for everything. Undefined if the master knows only whole tables. */
+  /** The answer to ask for next; 0 asks for everything. It is undefined if the master knows only whole tables. */
   #page: number | undefined = 0;
   #hasMore = false;
   #hasFailed = false;
   #groupsVersion = '';
-  /** While everything is being copied: the keys of this slave that the master has not named so far. */
+  /** While everything is being copied, this holds the keys of this slave that the master has not named so far. */
   #unnamed: Map<KeyedTable, Set<string>> | undefined;
-  /** When the timer's metrics were last asked for. They are only shown, so they need not be as fresh as the rest. */
+  /**
+   * Says when the timer's metrics were last asked for. They are only shown, so they need not be as fresh as the rest.
+   */
   #metricsAtMs = Number.NEGATIVE_INFINITY;
 
   /** `copyGroups` brings the table of groups up to date, and never rejects. */
@@ -184,7 +186,7 @@ export class ProgressCopy {
         (content) => steps.set(table, () => adopt(content)),
         (error: unknown) => this.#status.failed([table], error),
       );
-    // One after the other, since an answer that is too large ends the connection.
+    // The tables are fetched one after the other, since an answer that is too large ends the connection.
     await fetch('consumer offsets', master.offsets(), (json) => offsets.adopt(json, store, 'all'));
     await fetch('delay offsets', master.delays(), (json) => schedule.offsets.adopt(json, 'all'));
     await fetch('timer', master.timer(), (found) => found && timer.adopt(found.checkpoint, found.metrics, 'all'));

@@ -2,7 +2,7 @@ import { RequestCode } from '../../remoting/index.ts';
 import { readObject, readStringMap } from '../json-fields.ts';
 import { askNameServers, type NameServers } from '../name-servers.ts';
 
-/** The addresses of a group's registered brokers, by their ids. @throws GantryError as `askNameServers` */
+/** Returns the addresses of a group's registered brokers, by their ids. @throws GantryError as `askNameServers` */
 export async function registeredMembers(
   servers: NameServers,
   { brokerName, brokerClusterName: clusterName }: { brokerName: string; brokerClusterName: string },

@@ -1,6 +1,6 @@
-// A broker under a controller: it gets an id, registers, sends heartbeats, and takes the role that the controller gives
-// it. The controller announces each election; the broker also asks regularly, in case that news was lost. Only an
-// election with a higher number (epoch) changes anything. RocketMQ: ReplicasManager.
+// Runs a broker under a controller: it gets an id, registers, sends heartbeats, and takes the role that the controller
+// gives it. The controller announces each election; the broker also asks regularly, in case that news was lost. Only an
+// election with a higher number (epoch) changes anything. RocketMQ calls this ReplicasManager.
 
 import { clearFinding, GantryError, type JsonObject, raiseFinding, type Timer } from '../../common/index.ts';
 import { AutoSwitchHAService, type HANetwork, type SyncStateSet } from '../../ha/index.ts';
@@ -36,10 +36,10 @@ interface Election {
   readonly set: SyncStateSet;
 }
 
-/** Ms between two questions while the broker has no role, or a slave no master. */
+/** This many ms lie between two questions while the broker has no role, or a slave no master. */
 const UNSETTLED_MS = 250;
 const BODY_LIMIT = 64 * 1024;
-/** Answers after which the set is certainly unchanged. After any other failure, the change may still be made. */
+/** After these answers the set is certainly unchanged. After any other failure, the change may still be made. */
 const SET_REFUSALS: readonly number[] = [
   ResponseCode.CONTROLLER_FENCED_MASTER_EPOCH,
   ResponseCode.CONTROLLER_INVALID_MASTER,
@@ -210,7 +210,10 @@ export class ReplicasManager {
     if (!isMine && !this.#polls.stopped) this.#findLog();
   }
 
-  /** RocketMQ: learns the address from a name server, up to 30 s later. */
+  /**
+   * Asks the master where it serves its log. This is unlike RocketMQ, which learns the address from a name server, up
+   * to 30 s later.
+   */
   #findLog(): void {
     const { logger, peerClock: clock, reach, role } = this.#parts;
     const work = async (): Promise<void> => {
@@ -261,7 +264,7 @@ export class ReplicasManager {
   }
 }
 
-/** Undefined if the group has no master. @throws GantryError JSON or CONFIG_FILE for invalid fields. */
+/** Returns undefined if the group has no master. @throws GantryError JSON or CONFIG_FILE for invalid fields. */
 function electionOf(answer: Answer): Election | undefined {
   const masterId = readInteger(answer.ext, 'masterBrokerId');
   const masterAddr = readText(answer.ext, 'masterAddress');

@@ -1,5 +1,6 @@
 // Sets up replication between a master and its slaves: serves the log to slaves, copies it from the master and, in
-// controller mode, takes this broker's role from the controller. Loaded only if the broker has a replication port.
+// controller mode, takes this broker's role from the controller. This file is loaded only if the broker has a
+// replication port.
 
 import type { ReplicaAccess } from '../../auth/index.ts';
 import { errorText } from '../../common/index.ts';
@@ -26,9 +27,9 @@ import { watchRoute } from './route-watch.ts';
 
 export type ReplicationDependencies = CopyBackDependencies & Pick<BrokerContext, 'fs'>;
 
-/** Pause between registrations with the name servers while a slave has no master. Each topic adds 1 ms. */
+/** While a slave has no master, it registers with the name servers this often. Each topic adds 1 ms. */
 const FIND_MASTER_MS = 1000;
-/** How long a stopping master waits at most for its slaves to catch up, and how often it checks. */
+/** Says how long a stopping master waits at most for its slaves to catch up, and how often it checks. */
 const DRAIN_MS = 2000;
 const DRAIN_LOOK_MS = 20;
 
@@ -40,7 +41,7 @@ export class Replication {
   readonly #registration: NameServerRegistration;
   readonly #replicas: ReplicasManager | undefined;
   readonly #group: MemberGroup | undefined;
-  /** Only for a master with a fixed role. */
+  /** Only a master with a fixed role has this. */
   readonly #copyBack: CopyBack | undefined;
   readonly #search: Rounds;
   #endRouteWatch: (() => void) | undefined;
@@ -138,7 +139,7 @@ export class Replication {
     this.#registration.onMaster = () => {};
   }
 
-  /** Called when nothing is appended any more, before the store closes. */
+  /** Is called when nothing is appended any more, before the store closes. */
   async close(): Promise<void> {
     const { peerClock, store } = this.#parts;
     this.stop();

@@ -1,5 +1,5 @@
-// What a broker is in its group, master or slave, and what it runs because of that. The settings, a controller or a
-// DLedger election decide; every change goes through this class, one at a time.
+// Keeps what a broker is in its group, master or slave, and what it runs because of that. The settings, a controller or
+// a DLedger election decide; every change goes through this class, one at a time.
 //
 //   refuse sends ─► stop the duties ─► the caller's step in the store ─► start the new duties ─► tell the name servers
 
@@ -13,9 +13,9 @@ export const MASTER_ID = 0;
 export interface RoleChange {
   readonly brokerRole: BrokerRole;
   readonly brokerId: number;
-  /** For a slave: where its master serves clients, if that is known. */
+  /** Tells a slave where its master serves clients, if that is known. */
   readonly masterAddr?: string | undefined;
-  /** Number of the election. Of two brokers that claim to be master, name servers believe the higher one. */
+  /** The number of the election. Of two brokers that claim to be master, name servers believe the higher one. */
   readonly epoch?: number;
 }
 
@@ -26,14 +26,14 @@ export interface RoleDependencies extends DutyDependencies, SynchronizeDependenc
 }
 
 export class Role {
-  /** The group's other brokers by id. Known only with enableSlaveActingMaster or lockInStrictMode. */
+  /** Holds the group's other brokers by id. They are known only with enableSlaveActingMaster or lockInStrictMode. */
   members: ReadonlyMap<number, string> = new Map();
 
   readonly #parts: RoleDependencies;
   readonly #duties: Duties;
   readonly #beforeLeading: Array<() => Promise<void>> = [];
   #synchronize: SlaveSynchronize | undefined;
-  /** The last one that has copied topics. It knows which topics its master never reported. */
+  /** This is the last SlaveSynchronize that has copied topics. It knows which topics its master never reported. */
   #lastCopy: SlaveSynchronize | undefined;
   #changes: Promise<unknown> = Promise.resolve();
   #isOnline = true;
@@ -50,17 +50,17 @@ export class Role {
     return this.#parts.store.config.brokerRole === 'SLAVE';
   }
 
-  /** False while the broker waits for its first role, or for the checks before it registers. */
+  /** Returns false while the broker waits for its first role, or for the checks before it registers. */
   get isOnline(): boolean {
     return this.#isOnline;
   }
 
-  /** Whether this slave stands in for a master that is away. */
+  /** Tells whether this slave stands in for a master that is away. */
   get isActing(): boolean {
     return this.#isActing;
   }
 
-  /** Whether this broker does a master's work. RocketMQ: isSpecialServiceRunning. */
+  /** Tells whether this broker does a master's work. RocketMQ calls this isSpecialServiceRunning. */
   get isActive(): boolean {
     return this.#isOnline && (!this.isSlave || this.#isActing);
   }
@@ -69,12 +69,12 @@ export class Role {
     return this.#synchronize?.masterAddr;
   }
 
-  /** Whether this slave has a master that consumers can be sent to. */
+  /** Tells whether this slave has a master that consumers can be sent to. */
   get hasMaster(): boolean {
     return this.#synchronize?.isReachable === true && this.isFollowing();
   }
 
-  /** Whether this slave's log is known to be a copy of its master's. */
+  /** Tells whether this slave's log is known to be a copy of its master's. */
   isFollowing(): boolean {
     return this.#parts.isFollowing();
   }
@@ -94,8 +94,8 @@ export class Role {
   }
 
   /**
-   * Takes a role and goes online. `step` prepares the store: a slave's puts are already refused, a new master's still.
-   * If it throws, the broker does not become master, and the promise rejects.
+   * Takes a role and goes online. `step` prepares the store, which refuses puts while it runs. If it throws, the broker
+   * does not become master, and the promise rejects.
    */
   become(change: RoleChange, step?: () => Promise<void>): Promise<void> {
     return this.#inTurn(async () => {
@@ -138,7 +138,7 @@ export class Role {
     });
   }
 
-  /** Copies tables and progress from this master from now on; undefined: from none. */
+  /** Copies tables and progress from this master from now on. With undefined, copying stops. */
   follow(masterAddr: string | undefined): void {
     if (masterAddr === this.masterAddr) return;
     this.#synchronize?.stop();
@@ -161,7 +161,7 @@ export class Role {
     await this.#duties.stop();
   }
 
-  /** Saves the progress of the duties. Called after the store has closed. */
+  /** Saves the progress of the duties. It is called after the store has closed. */
   close(): Promise<void> {
     return this.#duties.close();
   }

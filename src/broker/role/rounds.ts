@@ -5,10 +5,10 @@ import { type Clock, errorText, type Logger, type Timer } from '../../common/ind
 export interface RoundsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Begins the warning about a failed round. */
+  /** The warning about a failed round begins with this text. */
   readonly failure: string;
   readonly work: () => Promise<void>;
-  /** Ms between the end of a round and the next one. */
+  /** This many ms lie between the end of a round and the next one. */
   readonly pauseMs: () => number;
 }
 

@@ -1,6 +1,6 @@
 // Lets a master notice within a second that a name server doesn't name it. A deposed master can take its place there:
-// Java's name servers know no terms, and any name server that has just started believes the first who calls. Unlike
-// RocketMQ, where clients then find no master until its next periodic registration.
+// Java's name servers know no terms, and any name server that has just started believes the first who calls. By
+// contrast, RocketMQ's clients then find no master until its next periodic registration.
 
 import { clearFinding, raiseFinding } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -19,7 +19,9 @@ const TIMEOUT_MS = 3000;
 const LASTING_LOOKS = 10;
 const FINDING = 'master-not-routed';
 
-/** Returns the function that ends the watch. `isElected`: this master has a better claim than any other broker. */
+/**
+ * Returns the function that ends the watch. `isElected` says that this master has a better claim than any other broker.
+ */
 export function watchRoute(
   parts: RouteWatchDependencies,
   registration: NameServerRegistration,

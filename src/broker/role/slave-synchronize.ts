@@ -17,7 +17,7 @@ export type SynchronizeDependencies = ProgressDependencies &
 
 export class SlaveSynchronize {
   readonly masterAddr: string;
-  /** Whether the master has answered in the last round. */
+  /** Says whether the master has answered in the last round. */
   isReachable = false;
   readonly #parts: SynchronizeDependencies;
   readonly #master: PeerBroker;
@@ -28,7 +28,10 @@ export class SlaveSynchronize {
   readonly #versions = new Map<PagedTable, string>();
   #requestModes = '';
   #copyingGroups: Promise<unknown> = Promise.resolve();
-  /** Topics with messages here that the master's table has left out; true until the master was asked about them. */
+  /**
+   * These topics have messages here, but the master's table has left them out. A value is true until the master was
+   * asked about the topic.
+   */
   #strays = new Map<string, boolean>();
 
   constructor(parts: SynchronizeDependencies, masterAddr: string, isFollowing: () => boolean) {
@@ -66,7 +69,7 @@ export class SlaveSynchronize {
     this.#status.stop();
   }
 
-  /** For a new master: creates the topics whose messages have arrived since the table was last copied. */
+  /** Creates, on a new master, the topics whose messages have arrived since the table was last copied. */
   restoreTopics(): void {
     const { config, logger, store, topics } = this.#parts;
     for (const [name, queueId] of this.#storedTopics()) {
@@ -177,7 +180,7 @@ export class SlaveSynchronize {
     for (const topic of this.#strays.keys()) this.#strays.set(topic, false);
   }
 
-  /** The users' topics that have messages here, each with the highest id of such a queue. */
+  /** Returns the users' topics that have messages here, each with the highest id of such a queue. */
   #storedTopics(): Map<string, number> {
     const { store, topics } = this.#parts;
     const found = new Map<string, number>();

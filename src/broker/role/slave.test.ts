@@ -15,7 +15,9 @@ function promote(slave: Broker): Promise<void> {
   );
 }
 
-/** Sends a delayed and a timed message to another topic and lets them become due. Whatever was due earlier is out then. */
+/**
+ * Sends a delayed and a timed message to another topic and lets them become due. Whatever was due earlier is out then.
+ */
 async function deliverAll(group: Group, master: Broker): Promise<void> {
   for (const wait of [{ DELAY: '1' }, { TIMER_DELAY_SEC: '3600' }]) await group.send(master, wait, 'Later');
   group.aheadMs += 2 * HOUR_MS;

@@ -19,7 +19,9 @@ type Dependencies = Pick<
 /** The start waits no longer than this for each answer. */
 const MAX_WAIT_MS = 2000;
 
-/** To be called before the services start. It never rejects: without a slave's progress, more is repeated. */
+/**
+ * Call this before the services start. It never rejects: without a slave's progress, more messages are merely repeated.
+ */
 export async function takeBackProgress(parts: Dependencies, registration: NameServerRegistration): Promise<void> {
   const { brokerAddress, config, logger, reach, role, store } = parts;
   if (store.recovery.clean || role.isSlave || !role.isOnline || config.skipPreOnline) return;

@@ -1,5 +1,5 @@
-// The delivery progress of each delay level (config/delayOffset.json). The file contains only offsets whose deliveries are synced
-// (I5). So a power failure repeats deliveries of the last seconds and loses none.
+// The delivery progress of each delay level (config/delayOffset.json). The file contains only offsets whose deliveries
+// are synced (I5). So a power failure repeats deliveries of the last seconds and loses none.
 
 import type { JsonObject, PrettyDocument } from '../../common/index.ts';
 import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
@@ -13,14 +13,14 @@ export class DelayOffsets extends ConfigManager {
   readonly dataVersion: DataVersion;
   readonly #config: BrokerConfig;
   readonly #store: MessageStore;
-  /** Next offset, by level. */
+  /** The next offset, by level. */
   readonly #offsets = new Map<number, number>();
   /** The offsets that may be saved, because their deliveries are synced. */
   #safe = new Map<number, number>();
-  /** Offsets that may be saved once the log is flushed up to `end`. */
+  /** These offsets may be saved once the log is flushed up to `end`. */
   #pending: { offsets: Map<number, number>; end: number } | undefined;
   #updates = 0;
-  /** When adopted offsets were last saved, on the monotonic clock. */
+  /** Says when adopted offsets were last saved, on the monotonic clock. */
   #adoptedSaveMs = Number.NEGATIVE_INFINITY;
 
   constructor(environment: ConfigDependencies, { config, store }: { config: BrokerConfig; store: MessageStore }) {
@@ -34,12 +34,12 @@ export class DelayOffsets extends ConfigManager {
     return this.#offsets.get(level) ?? 0;
   }
 
-  /** Next offset of a level, as far as deliveries are synced. */
+  /** Returns the next offset of a level, as far as deliveries are synced. */
   safeOf(level: number): number {
     return this.#safe.get(level) ?? 0;
   }
 
-  /** Next offsets of all levels that have delivered something. */
+  /** Returns the next offsets of all levels that have delivered something. */
   entries(): Iterable<[number, number]> {
     return this.#offsets;
   }
@@ -115,7 +115,7 @@ export class DelayOffsets extends ConfigManager {
     if (!sameOffsets(this.#safe, this.#offsets)) this.markChanged();
   }
 
-  /** The last save. Called after the store has closed. */
+  /** Saves for the last time, after the store has closed. */
   async close(): Promise<void> {
     const { flushed, wrote } = this.#store.watermarks;
     // If the last sync has failed, only the earlier offsets may be saved.

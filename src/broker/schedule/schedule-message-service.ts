@@ -1,20 +1,20 @@
-// Delivers delayed messages. A producer chooses a delay level, by default from 18 levels between 1 s and 2 h. The message waits
-// in SCHEDULE_TOPIC_XXXX, in queue `level - 1`, and is stored again in its own topic when it is due. Every queue is ordered by
-// due time, so the progress of a level is one offset (delay-offsets.ts).
+// Delivers delayed messages. A producer chooses a delay level, by default from 18 levels between 1 s and 2 h. The
+// message waits in SCHEDULE_TOPIC_XXXX, in queue `level - 1`, and is stored again in its own topic when it is due.
+// Every queue is ordered by due time, so the progress of a level is one offset (delay-offsets.ts).
 //
-// A level sleeps until its next message is due. Twice a second, idle levels are checked for new messages. Due messages are stored
-// in runs. An offset moves only when the deliveries before it are as durable as the flush mode promises.
+// A level sleeps until its next message is due. Twice a second, idle levels are checked for new messages. Due messages
+// are stored in runs. An offset moves only when the deliveries before it are as durable as the flush mode promises.
 //
-// The due time stands in the message's queue unit, computed when the message was stored. Changing `messageDelayLevel` affects
-// waiting messages only if they would otherwise wait longer than the level now says. Messages of a removed level stay where they
-// are; each start logs them.
+// The due time stands in the message's queue unit, computed when the message was stored. Changing `messageDelayLevel`
+// affects waiting messages only if they would otherwise wait longer than the level now says. Messages of a removed
+// level stay where they are; each start logs them.
 //
 // About a thousand deliveries of a level may wait for the disk (`scheduleAsyncDeliverMaxPendingLimit` with
 // `enableScheduleAsyncDeliver`). They are completed in order.
 //
-// RocketMQ: ScheduleMessageService polls each level ten times a second. It repeats deliveries whose flush timed out, lets
-// messages overtake a refused one (asynchronous mode), and retries undeliverable messages for ever. Here those are set aside,
-// logged and counted.
+// RocketMQ's ScheduleMessageService differs. It polls each level ten times a second, repeats deliveries whose flush
+// timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
+// Here those are set aside, logged and counted.
 
 import { errorText, type GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
@@ -50,21 +50,21 @@ import { OwnLog } from '../own-log.ts';
 import type { TrafficStats } from '../traffic-stats.ts';
 import { DelayOffsets } from './delay-offsets.ts';
 
-/** Ms until a failed step is repeated. */
+/** This many ms pass until a failed step is repeated. */
 const RETRY_MS = 100;
-/** Longest interval between two tries of an asynchronous delivery. */
+/** Two tries of an asynchronous delivery are at most this far apart. */
 const MAX_RETRY_MS = 60_000;
 /** Damaged messages are logged one by one up to this number. */
 const MAX_TOLD = 1000;
-/** Most messages delivered in one event-loop turn. */
+/** At most this many messages are delivered in one event-loop turn. */
 const TURN_MESSAGES = 256;
-/** Most deliveries of a level that may wait for the disk, unless they are asynchronous. */
+/** At most this many deliveries of a level may wait for the disk, unless they are asynchronous. */
 const MAX_PENDING = 1024;
-/** Ms between two checks for new messages in idle levels. */
+/** This many ms lie between two checks for new messages in idle levels. */
 const LOOK_MS = 500;
-/** Longest timer; the runtime's timers are limited to 31 bits. */
+/** No timer is set for longer than this, because the runtime's timers are limited to 31 bits. */
 const MAX_WAIT_MS = 86_400_000;
-/** Limits for one run. */
+/** These two limit one run. */
 const RUN_MESSAGES = 32;
 const RUN_BYTES = 1024 * 1024;
 
@@ -72,7 +72,7 @@ const RUN_BYTES = 1024 * 1024;
 export interface ScheduleDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
-  /** Address of this broker, as records store it. */
+  /** The address of this broker, as records store it. */
   readonly storeHost: Uint8Array;
   readonly stats: BrokerStats;
   readonly traffic: TrafficStats;
@@ -83,9 +83,9 @@ interface Flight {
   /** The level's next offset once they are durable. */
   next: number;
   readonly count: number;
-  /** End of the last one in the log. */
+  /** This is where the last of the deliveries ends in the log. */
   readonly end: number;
-  /** Whether it no longer holds up its level. The offset still waits until the log keeps it. */
+  /** Says whether it no longer holds up its level. The offset still waits until the log keeps it. */
   done: boolean;
 }
 
@@ -96,17 +96,17 @@ interface Level {
   /** The next queue offset to read. */
   offset: number;
   timer: Timer | undefined;
-  /** Ms since 1970 at which `timer` is due. */
+  /** This is the wall-clock time in ms at which `timer` is due. */
   wakeMs: number;
   busy: boolean;
   /** The runs that the offset has not passed, oldest first, and the number of messages in those that are not done. */
   flights: Flight[];
   pending: number;
-  /** When to continue after enough of `pending` is done; undefined while the level doesn't wait for that. */
+  /** Says when to continue after enough of `pending` is done; undefined while the level doesn't wait for that. */
   held: number | undefined;
-  /** How often the message at `offset` was refused. */
+  /** Says how often the message at `offset` was refused. */
   tries: number;
-  /** Number of messages to read in the next run: many while the level is behind, one while it is on time. */
+  /** The number of messages to read in the next run: many while the level is behind, one while it is on time. */
   ask: number;
   readonly result: GetResult;
 }
@@ -144,7 +144,7 @@ export class ScheduleMessageService implements RetentionFloor {
     return this.#setAside;
   }
 
-  /** Whether all due messages have been delivered. */
+  /** Tells whether all due messages have been delivered. */
   get isDone(): boolean {
     const now = this.#environment.clock.now();
     return this.#levels.every(({ busy, level, offset, pending, timer, wakeMs }) => {
@@ -159,19 +159,22 @@ export class ScheduleMessageService implements RetentionFloor {
     return this.#delays.length;
   }
 
-  /** Delay of a level in ms; 0 if the level doesn't exist. */
+  /** Returns the delay of a level in ms, or 0 if the level doesn't exist. */
   delayOf(level: number): number {
     return this.#delays[level - 1] ?? 0;
   }
 
-  /** Next offset and end of the queue, for each level that has delivered something. For the runtime information. */
+  /**
+   * Reports, for the runtime information, the next offset and the end of the queue of each level that has delivered
+   * something.
+   */
   *progress(): Generator<{ level: number; offset: number; max: number }> {
     for (const [level, offset] of this.offsets.entries()) {
       yield { level, offset, max: this.#parts.store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1) };
     }
   }
 
-  /** How many messages a removal would take whose delivery is not on disk yet. */
+  /** Tells how many messages a removal would take whose delivery is not on disk yet. */
   needed(removal: Removal): number {
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {
@@ -233,7 +236,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.start();
   }
 
-  /** Saves the exact offsets. Called after the store has closed, when all deliveries are on disk. */
+  /** Saves the exact offsets. It is called after the store has closed, when all deliveries are on disk. */
   close(): void {
     const { flushed } = this.log.watermarks;
     for (const level of this.#levels) {
@@ -243,7 +246,10 @@ export class ScheduleMessageService implements RetentionFloor {
     this.offsets.close();
   }
 
-  /** Logs messages in levels that `messageDelayLevel` no longer has. RocketMQ: says nothing. */
+  /**
+   * Logs messages in levels that `messageDelayLevel` no longer has. This is unlike RocketMQ, which says nothing of
+   * them.
+   */
   #tellLostLevels(): void {
     const { store } = this.#parts;
     for (const { topic, queueId } of store.queues()) {
@@ -377,7 +383,10 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#rest(level, this.#environment.clock.now());
   }
 
-  /** Delivers the due messages among the records of `level.result`, whose data is in `bytes`. `next`: queue offset after them. */
+  /**
+   * Delivers the due messages among the records of `level.result`, whose data is in `bytes`. `next` is the queue offset
+   * after them.
+   */
   #deliver(level: Level, bytes: Uint8Array, next: number): void {
     const { result, offset: first } = level;
     const units = this.#units;
@@ -434,7 +443,10 @@ export class ScheduleMessageService implements RetentionFloor {
     else this.#rest(level, now + RETRY_MS);
   }
 
-  /** Continues reading at `next`. The saved offset follows when these `count` deliveries, and all earlier ones, are durable. */
+  /**
+   * Continues reading at `next`. The saved offset follows when these `count` deliveries, and all earlier ones, are
+   * durable.
+   */
   #advance(level: Level, next: number, count: number, end: number): Flight | undefined {
     this.#turnLeft -= Math.max(1, count);
     level.offset = next;
@@ -451,8 +463,8 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /**
-   * Ms since 1970 at which a message is due. NaN: the unit holds an ext address instead; then it is computed as RocketMQ does for
-   * a lost ext unit.
+   * Returns when a message is due, in ms since 1970. If `tag` is NaN, the unit holds an ext address instead, and the
+   * time is computed as RocketMQ does for a lost ext unit.
    */
   #dueTime(level: Level, tag: number | undefined, storeTimestamp: number): number {
     return tag === undefined || Number.isNaN(tag) ? storeTimestamp + level.delayMs : tag;
@@ -465,7 +477,7 @@ export class ScheduleMessageService implements RetentionFloor {
     );
   }
 
-  /** Ms until a refused message is tried again. RocketMQ: PutResultProcess#doResend, for asynchronous delivery. */
+  /** Returns the ms until a refused message is tried again. Asynchronous delivery waits as RocketMQ's doResend does. */
   #retryMs(level: Level): number {
     const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxResendNum2Blocked } = this.#parts.config;
     level.tries++;
@@ -544,7 +556,9 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#rest(level, this.#environment.clock.now() + RETRY_MS);
   }
 
-  /** Delivers one message. Returns the end of its record in the log; 0 if it is set aside, -1 if it must be tried again. */
+  /**
+   * Delivers one message. Returns the end of its record in the log; 0 if it is set aside, -1 if it must be tried again.
+   */
   #deliverOne(level: Level, message: StoredMessage, offset: number): number {
     const topic = message.properties.get(PropertyName.REAL_TOPIC) ?? '';
     const queueId = parseJavaInt(message.properties.get(PropertyName.REAL_QID) ?? '') ?? -1;
@@ -579,7 +593,7 @@ export class ScheduleMessageService implements RetentionFloor {
     }
   }
 
-  /** RocketMQ: PutResultProcess#onSuccess. */
+  /** Counts a delivery, as RocketMQ's PutResultProcess#onSuccess does. */
   #count(level: Level, topic: string, result: PutResult): void {
     const { stats, traffic } = this.#parts;
     traffic.delivered(topic, level.level - 1, result.wroteBytes);

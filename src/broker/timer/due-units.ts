@@ -65,8 +65,9 @@ export class DueUnits {
 }
 
 /**
- * Reads the units of the slot at `timeMs`, by following their chain through the timer log. If the chain is broken, calls `broken`
- * with the position, and searches the log from the slot's first unit on. @throws GantryError IO.
+ * Reads the units of the slot at `timeMs`, by following their chain through the timer log. If the chain is broken,
+ * calls `broken` with the position, and searches the log from the slot's first unit on.
+ * @throws GantryError IO.
  */
 export function dueUnits(
   wheel: TimerWheel,

@@ -1,4 +1,5 @@
-// Recounts from the timer log how many messages wait for each topic. RocketMQ: TimerMessageStore#checkAndReviseMetrics.
+// Recounts from the timer log how many messages wait for each topic. RocketMQ calls this
+// TimerMessageStore#checkAndReviseMetrics.
 
 import { errorText, javaStringHash } from '../../common/index.ts';
 import { TimerMagic, type TimerUnit } from '../../store/index.ts';
@@ -26,7 +27,10 @@ export class MetricsRevision {
     });
   }
 
-  /** Recounts topics with fewer messages than `timerMetricSmallThreshold`, between other work. @throws GantryError IO. */
+  /**
+   * Recounts topics with fewer messages than `timerMetricSmallThreshold`, between other work.
+   * @throws GantryError IO.
+   */
   async revise(): Promise<void> {
     const { log, readMs, metrics, config, timeline } = this.#state;
     const { end } = log;

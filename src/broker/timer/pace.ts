@@ -15,7 +15,7 @@ export class Pace {
     this.#stepMs = 1000 / Math.max(1, perSecond);
   }
 
-  /** How many messages may be handled at once. */
+  /** Tells how many messages may be handled at once. */
   get burst(): number {
     return Math.ceil(BURST_MS / this.#stepMs);
   }

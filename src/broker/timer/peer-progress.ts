@@ -22,7 +22,7 @@ export function encodeProgress(state: TimerState): Uint8Array {
   return bytes;
 }
 
-/** The progress of this moment. It holds only for a slave that has the log up to its present end. */
+/** Returns the progress of this moment. It holds only for a slave that has the log up to its present end. */
 export function encodeLiveProgress(state: TimerState, isHolding: boolean): Uint8Array {
   const bytes = encodeProgress(state);
   if (state.follows || isHolding) return bytes;

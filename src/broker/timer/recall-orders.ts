@@ -1,5 +1,5 @@
-// Recalled messages: timed messages that a client has deleted before they were due. A recall is known by its handle at once; the
-// stored delete orders in a slot preserve it across restarts.
+// Recalled messages: timed messages that a client has deleted before they were due. A recall is known by its handle at
+// once; the stored delete orders in a slot preserve it across restarts.
 
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TimerMagic, TimerUnit } from '../../store/index.ts';
@@ -13,7 +13,7 @@ const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
 export class RecallOrders {
   readonly #state: TimerState;
   readonly #fetch: RecordFetch;
-  /** Keys of recalled messages that are not due yet, by slot. */
+  /** The keys of recalled messages that are not due yet, by slot. */
   readonly #cancelled = new Map<number, Set<string>>();
 
   constructor(state: TimerState, fetch: RecordFetch) {
@@ -33,7 +33,7 @@ export class RecallOrders {
     this.#cancelled.get(slotMs)?.delete(key);
   }
 
-  /** Keys in a slot that were recalled by handle. */
+  /** Returns the keys in a slot that were recalled by handle. */
   cancelledIn(slotMs: number): ReadonlySet<string> | undefined {
     return this.#cancelled.get(slotMs);
   }
@@ -71,7 +71,7 @@ export class RecallOrders {
   }
 }
 
-/** Whether a unit is a delete order, not a message. */
+/** Tells whether a unit is a delete order, not a message. */
 export function isOrder(magic: number): boolean {
   return (magic & TimerMagic.DELETE) !== 0 && (magic & TimerMagic.ROLL) === 0;
 }

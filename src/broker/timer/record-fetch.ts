@@ -6,19 +6,22 @@ import { copyLater } from '../store-reads.ts';
 import type { DueUnits } from './due-units.ts';
 import type { TimerRecord } from './timer-record.ts';
 
-/** Limits for one read. */
+/** These two limit one read. */
 const MOST = 128;
 const MAX_BYTES = 1024 * 1024;
 const KEPT_BYTES = 4 * MAX_BYTES;
 const NO_BYTES = new Uint8Array(0);
 
-/** Why a unit has no message. `isLater`: the disk can't be read now; otherwise the message will never be found there. */
+/**
+ * Says why a unit has no message. If `isLater` is true, the disk can't be read now; otherwise the message will never be
+ * found there.
+ */
 export interface Missing {
   readonly isLater: boolean;
   readonly reason: string;
 }
 
-/** The result of one read, in the order of the units. Valid until the next read. */
+/** Holds the result of one read, in the order of the units. It is valid until the next read. */
 export class Fetched {
   readonly #due: DueUnits;
   readonly #from: number;

@@ -1,5 +1,5 @@
 // Stores messages with a long delay again, so that retention can remove the files that they lay in. The reader of the
-// queue then points each row at the copy. RocketMQ: TimelineRollService.
+// queue then points each row at the copy. RocketMQ calls this TimelineRollService.
 
 import { DueUnits } from './due-units.ts';
 import { Pace } from './pace.ts';
@@ -15,7 +15,7 @@ const PAGE_ROWS = 1024;
 export class RowRolling {
   readonly #state: TimerState;
   readonly #delivery: TimerDelivery;
-  /** End of the last round; Infinity during one. */
+  /** This is when the last round ended, or Infinity during one. */
   #lastMs: number;
 
   constructor(state: TimerState, delivery: TimerDelivery) {
@@ -56,7 +56,9 @@ export class RowRolling {
   }
 }
 
-/** The readable messages of the rows from a time on, if they lie before `offset`. Each is valid until the next. */
+/**
+ * Returns the readable messages of the rows from a time on, if they lie before `offset`. Each is valid until the next.
+ */
 export async function* messagesOfRows(
   state: TimerState,
   { rows }: Timeline,

@@ -1,8 +1,9 @@
-// Which slots have rows in RocksDB, and how many. It lets the timer sleep until the next one without asking the database.
+// Knows which slots have rows in RocksDB, and how many. It lets the timer sleep until the next one without asking the
+// database.
 
 export interface RowSlot {
   count: number;
-  /** Ids of recalled messages. A copy that was made before the recall must not bring them back. */
+  /** The ids of recalled messages. A copy that was made before the recall must not bring them back. */
   recalled: Set<string> | undefined;
 }
 
@@ -26,7 +27,7 @@ export class RowSlots {
     return slot;
   }
 
-  /** The first slot from `fromMs` on, or Infinity. */
+  /** Returns the first slot from `fromMs` on, or Infinity. */
   next(fromMs: number): number {
     return this.#times[firstFrom(this.#times, fromMs)] ?? Number.POSITIVE_INFINITY;
   }
@@ -42,7 +43,7 @@ export class RowSlots {
   }
 }
 
-/** Index of the first of the rising numbers that is at least `value`. */
+/** Returns the index of the first of the rising numbers that is at least `value`. */
 export function firstFrom(numbers: readonly number[], value: number): number {
   let low = 0;
   for (let high = numbers.length; low < high; ) {

@@ -14,7 +14,7 @@ import { TimerRecord } from './timer-record.ts';
 import type { TimerSlots } from './timer-slots.ts';
 import { RETRY_MS, type TimerState } from './timer-state.ts';
 
-/** Ms that a stop waits for the slot in progress. */
+/** A stop waits this long for the slot in progress. */
 const STOP_MS = 1500;
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const REAL_QID = nameBytes(PropertyName.REAL_QID);
@@ -43,7 +43,8 @@ export class SlotDelivery {
   }
 
   /**
-   * Returns true when the whole slot is delivered, false if a stop interrupted it. @throws GantryError IO; try the slot again.
+   * Returns true when the whole slot is delivered, false if a stop interrupted it.
+   * @throws GantryError IO; try the slot again.
    */
   async deliver(slotMs: number): Promise<boolean> {
     const { state, delivery, orders, fetch } = this.#parts;
@@ -95,7 +96,10 @@ export class SlotDelivery {
     }
   }
 
-  /** Handles unit `i`, whose record is open. Returns where the delivered message ends in the CommitLog, DROPPED, or RETRY. */
+  /**
+   * Handles unit `i`, whose record is open. Returns where the delivered message ends in the CommitLog, DROPPED, or
+   * RETRY.
+   */
   #handleUnit(
     due: DueUnits,
     i: number,
@@ -139,7 +143,7 @@ export class SlotDelivery {
     return end;
   }
 
-  /** Whether a row has delivered the open message. After a loss of files, rows and wheel can both have it. */
+  /** Tells whether a row has delivered the open message. After a loss of files, rows and wheel can both have it. */
   #isRepeat(isRow: boolean): boolean {
     const { properties, realTopic, record } = this.#record;
     const place = `${realTopic.name} ${properties.get(REAL_QID)}`;
@@ -149,8 +153,8 @@ export class SlotDelivery {
   }
 
   /**
-   * Remembers where a stop has interrupted the slot. A slot with delete orders starts again from the beginning, since they apply
-   * to all of it.
+   * Remembers where a stop has interrupted the slot. A slot with delete orders starts again from the beginning, since
+   * they apply to all of it.
    */
   #leaveRest(deletes: ReadonlySet<string> | undefined, slotMs: number, due: DueUnits, count: number): boolean {
     if (count > 0 && deletes === undefined) this.#partial = { slotMs, due, done: count };

@@ -1,7 +1,8 @@
-// The second place where timed messages wait: rows in RocksDB. Wheel and timeline share the reader of the queue, the
-// time and the delivery. So each message goes to one of them, whenever the engine is switched.
+// The timeline is the second place where timed messages wait: rows in RocksDB. Wheel and timeline share the reader of
+// the queue, the time and the delivery. So each message goes to one of them, whenever the engine is switched.
 //
-// RocketMQ: TimerMessageRocksDBStore and Timeline are a second timer, which delivers early and also runs on slaves.
+// By contrast, RocketMQ's TimerMessageRocksDBStore and Timeline are a second timer, which delivers early and also runs
+// on slaves.
 
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
@@ -21,7 +22,7 @@ const MAX_UNWRITTEN = 8192;
 export class Timeline {
   readonly rows: MessageRows;
   readonly slots: RowSlots = new RowSlots();
-  /** Whether a delivery waits for the database. */
+  /** Says whether a delivery waits for the database. */
   isReading = false;
   readonly #state: TimerState;
   readonly #wheel: TimerSlots;
@@ -31,7 +32,7 @@ export class Timeline {
   readonly #knownOffset: number;
   readonly #inWheel: number[] = [];
 
-  /** Undefined if no message can wait in RocksDB. `isCut`: the log was cut while the timer ran. */
+  /** Returns undefined if no message can wait in RocksDB. `isCut` says that the log was cut while the timer ran. */
   static async open(
     state: TimerState,
     wheel: TimerSlots,
@@ -82,7 +83,7 @@ export class Timeline {
     this.#inWheel.sort((a, b) => a - b);
   }
 
-  /** Whether new messages go here, and not into the wheel. */
+  /** Tells whether new messages go here, and not into the wheel. */
   get isChosen(): boolean {
     const { timerRocksDBEnable, timerRocksDBStopScan } = this.#state.store.config;
     return timerRocksDBEnable && !timerRocksDBStopScan;
@@ -92,7 +93,7 @@ export class Timeline {
     return this.rows.timer.unwritten >= MAX_UNWRITTEN;
   }
 
-  /** The first slot with rows that wait, or Infinity. It may lie before the timer's time. */
+  /** Returns the first slot with rows that wait, or Infinity. It may lie before the timer's time. */
   get nextMs(): number {
     return this.slots.next(this.#state.tick(this.#fromMs));
   }

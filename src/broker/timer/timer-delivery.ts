@@ -1,5 +1,5 @@
-// Stores a due message in its real topic. A message that is due beyond the wheel's range is stored in the timer's topic again,
-// for another round ("roll"). RocketMQ: TimerMessageStore#convert, #doPut.
+// Stores a due message in its real topic. A message that is due beyond the wheel's range is stored in the timer's topic
+// again, for another round ("roll"). RocketMQ calls this TimerMessageStore#convert and doPut.
 
 import { copyBytes } from '../../common/index.ts';
 import { type NameBytes, nameBytes, PropertyName } from '../../message/index.ts';
@@ -8,10 +8,10 @@ import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../st
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** Results in place of the record's end: the message is left out, or it must be tried again. */
+/** These results stand in place of the record's end: the message is left out, or it must be tried again. */
 export const DROPPED = 0;
 export const RETRY = -1;
-/** Most digits of a queue id, and of a time. */
+/** A queue id and a time have at most this many digits. */
 const QUEUE_DIGITS = 9;
 const TIME_DIGITS = 20;
 const CRC32 = nameBytes(PropertyName.CRC32);
@@ -57,8 +57,8 @@ export class TimerDelivery {
   }
 
   /**
-   * Delivers a message. Returns where its record ends in the CommitLog, DROPPED, or RETRY. Changes the properties of `message`.
-   * `enqueueMs` is undefined for a message that has waited in RocksDB.
+   * Delivers a message. Returns where its record ends in the CommitLog, DROPPED, or RETRY. Changes the properties of
+   * `message`. `enqueueMs` is undefined for a message that has waited in RocksDB.
    */
   deliver(message: TimerRecord, enqueueMs: string | undefined, roll: boolean): number {
     const state = this.#state;
@@ -141,7 +141,10 @@ export class TimerDelivery {
     properties.putPair(dequeued.name, dequeued.pair, dequeued.set(String(this.#state.clock.now())));
   }
 
-  /** Waits until deliveries are written, given their ends in the CommitLog. Returns the index of the first lost one, or -1. */
+  /**
+   * Waits until deliveries are written, given their ends in the CommitLog. Returns the index of the first lost one, or
+   * -1.
+   */
   async firstLost(ends: readonly number[]): Promise<number> {
     const { sink, seldom } = this.#state;
     const end = ends.reduce((a, b) => Math.max(a, b), 0);
@@ -161,7 +164,7 @@ function drop({ properties }: TimerRecord, name: NameBytes): void {
   if (index >= 0) properties.remove(index);
 }
 
-/** Whether REAL_QID is a valid queue id. RocketMQ: Integer#parseInt, which also accepts a sign. */
+/** Whether REAL_QID is a valid queue id. As RocketMQ does, it accepts a sign. */
 function hasQueue({ properties }: TimerRecord): boolean {
   const index = properties.find(REAL_QID);
   if (index < 0) return false;

@@ -1,6 +1,6 @@
-// Delivers timed messages: those with an arbitrary delay or delivery time. When such a message is stored, it is redirected to the
-// timer's own topic (timer-put.ts). This service reads that topic, sorts the messages into the slots of a timer wheel, and stores
-// each in its real topic when it is due.
+// Delivers timed messages: those with an arbitrary delay or delivery time. When such a message is stored, it is
+// redirected to the timer's own topic (timer-put.ts). This service reads that topic, sorts the messages into the slots
+// of a timer wheel, and stores each in its real topic when it is due.
 //
 //   timer-queue    timer's topic ─► message ─► unit in the timer log, linked to a slot of the wheel   (already late: delivered at
 // once)
@@ -9,11 +9,11 @@
 //
 // With RocksDB, a message can wait in a row instead of the wheel (timeline.ts).
 //
-// A slot is one tick long and is delivered when its tick is over. So messages are never early, and at most one tick late. The
-// service sleeps until the next slot that has messages.
+// A slot is one tick long and is delivered when its tick is over. So messages are never early, and at most one tick
+// late. The service sleeps until the next slot that has messages.
 //
-// RocketMQ: TimerMessageStore uses six polling threads. It drops a message after three failed puts; here the message waits. There
-// a damaged message stops all others; here it is set aside, logged and counted.
+// RocketMQ's TimerMessageStore differs. It uses six polling threads. It drops a message after three failed puts,
+// whereas here the message waits. There a damaged message stops all others; here it is set aside, logged and counted.
 
 import { errorText, GantryError, type JsonObject, SeldomWarning, type Timer } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
@@ -38,7 +38,7 @@ import { TimerSaving } from './timer-saving.ts';
 import { TimerSlots } from './timer-slots.ts';
 import { RETRY_MS, type TimerDependencies, TimerState } from './timer-state.ts';
 
-/** Number of ticks searched for the next slot with messages. */
+/** This many ticks are searched for the next slot with messages. */
 const HORIZON_TICKS = 4096;
 
 /** The parts of a running timer. */
@@ -49,7 +49,7 @@ interface Work extends SlotDependencies {
   readonly rolling: RowRolling;
 }
 
-/** Where the CommitLog and the timer's queue ended right after a cut. */
+/** Says where the CommitLog and the timer's queue ended right after a cut. */
 interface Cut {
   readonly logEnd: number;
   readonly queueMax: number;
@@ -59,7 +59,7 @@ interface Cut {
 export interface TimerPosition {
   /** All messages before this queue offset are in the wheel, or were late and are delivered. */
   readonly queueOffset: number;
-  /** All slots before this time are delivered; ms since 1970. */
+  /** All slots before this time, in ms since 1970, are delivered. */
   readonly readMs: number;
   /** The slot that is being delivered, or -1. New messages for it go into the next slot. */
   readonly slotMs: number;
@@ -80,12 +80,12 @@ export class TimerMessageService implements RetentionFloor {
   /** Before the slot `#drainFor` is delivered, the queue must be read up to `#drainTo`. */
   #drainFor = -1;
   #drainTo = 0;
-  /** Nothing is delivered before this time; ms since 1970. */
+  /** Nothing is delivered before this time, in ms since 1970. */
   #startAt = 0;
   #wakeTimer: Timer | undefined;
   #wakeMs = Number.POSITIVE_INFINITY;
   #beatTimer: Timer | undefined;
-  /** Time of the last progress line in the log. */
+  /** The time of the last progress line in the log. */
   #toldMs = 0;
 
   constructor(environment: ConfigDependencies, parts: TimerDependencies) {
@@ -96,12 +96,12 @@ export class TimerMessageService implements RetentionFloor {
     this.metrics = new TimerMetrics(environment);
   }
 
-  /** Whether the timer is switched on and loaded. */
+  /** Tells whether the timer is switched on and loaded. */
   get enabled(): boolean {
     return this.#work !== undefined;
   }
 
-  /** Undefined if the timer is off. */
+  /** Returns undefined if the timer is off. */
   get position(): TimerPosition | undefined {
     if (this.#work === undefined) return undefined;
     const { state } = this.#work;
@@ -110,17 +110,17 @@ export class TimerMessageService implements RetentionFloor {
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
 
-  /** Whether a delivery waits for RocksDB. */
+  /** Tells whether a delivery waits for RocksDB. */
   get readsRows(): boolean {
     return this.#work?.state.timeline?.isReading === true;
   }
 
-  /** Number of messages that are due in the tick starting at `timeMs`. */
+  /** Returns the number of messages that are due in the tick starting at `timeMs`. */
   pendingAt(timeMs: number): number {
     return this.#work?.slots.pendingAt(timeMs) ?? 0;
   }
 
-  /** For each of the rising times: how many messages are due before it, but not before the previous one. */
+  /** Counts for each of the rising times how many messages are due before it, but not before the previous one. */
   dueBefore(timesMs: readonly number[]): number[] {
     if (this.#work === undefined) return [];
     const { state } = this.#work;
@@ -136,12 +136,15 @@ export class TimerMessageService implements RetentionFloor {
     });
   }
 
-  /** The checkpoint file's content, for a slave; undefined if the timer is off. */
+  /** Returns the checkpoint file's content, for a slave, or undefined if the timer is off. */
   get checkpoint(): Uint8Array | undefined {
     return this.#work && encodeProgress(this.#work.state);
   }
 
-  /** As `checkpoint`, but it waits for no save. A slave may take it once it has the log up to its present end. */
+  /**
+   * Works like `checkpoint`, but waits for no save. A slave may take the result once it has the log up to its present
+   * end.
+   */
   liveProgress(): Uint8Array | undefined {
     return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isHolding);
   }
@@ -150,7 +153,7 @@ export class TimerMessageService implements RetentionFloor {
     return this.#work?.state.checkpoint;
   }
 
-  /** Figures for the runtime information, under RocketMQ's names. */
+  /** Returns the figures for the runtime information, under RocketMQ's names. */
   runtime(): Record<string, string> {
     const rates = this.figures.rates();
     if (this.#work === undefined) {
@@ -171,7 +174,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Opens and repairs the timer's files. With `timerWheelEnable` off, they are only read, to find out what retention must keep.
+   * Opens and repairs the timer's files. With `timerWheelEnable` off, they are only read, to find out what retention
+   * must keep.
    * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, IO, DISK_FULL.
    */
   async load(cut?: Cut): Promise<void> {
@@ -226,7 +230,10 @@ export class TimerMessageService implements RetentionFloor {
     this.figures.sample(clock.now());
   }
 
-  /** Progress of a timer that is switched off. If its files are unreadable, retention doesn't wait for the messages in them. */
+  /**
+   * Returns the progress of a timer that is switched off. If its files are unreadable, retention doesn't wait for the
+   * messages in them.
+   */
   #retentionOfIdle(): TimerRetention | undefined {
     const { clock, fs, logger } = this.#environment;
     const { config, store } = this.#parts;
@@ -315,8 +322,9 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Called after `stop`, when another broker goes on. If that broker may lack some deliveries, the timer goes back to its last
-   * save. Otherwise it would skip those messages if it became master again. @throws GantryError as `load`.
+   * Is called after `stop`, when another broker goes on. If that broker may lack some deliveries, the timer goes back
+   * to its last save. Otherwise it would skip those messages if it became master again.
+   * @throws GantryError as `load` does.
    */
   async forget(): Promise<void> {
     if (this.#work === undefined) return;
@@ -353,7 +361,7 @@ export class TimerMessageService implements RetentionFloor {
     await this.#slotDone;
   }
 
-  /** Saves the exact progress. Called after the store has closed, when all deliveries are on disk. */
+  /** Saves the exact progress. It is called after the store has closed, when all deliveries are on disk. */
   async close(): Promise<void> {
     if (this.#work === undefined) return;
     const { state, saving, slotDelivery } = this.#work;
@@ -371,14 +379,14 @@ export class TimerMessageService implements RetentionFloor {
     this.#work = undefined;
   }
 
-  /** To be called after a message was stored in the timer's topic. */
+  /** Call this after a message was stored in the timer's topic. */
   noted(): void {
     this.#work?.queue.noted();
   }
 
   /**
-   * Recalls a message by the slot and key in its handle, effective at once. The caller stores the delete order that makes it
-   * permanent. Returns false if the slot is being delivered or already done.
+   * Recalls a message by the slot and key in its handle, effective at once. The caller stores the delete order that
+   * makes it permanent. Returns false if the slot is being delivered or already done.
    */
   cancel(slotMs: number, key: string): boolean {
     return this.#work?.orders.cancel(slotMs, key) ?? false;
@@ -394,7 +402,7 @@ export class TimerMessageService implements RetentionFloor {
     await this.#retention?.prepare(file);
   }
 
-  /** How many messages a removal would take that are still in the wheel or not read yet. */
+  /** Tells how many messages a removal would take that are still in the wheel or not read yet. */
   needed(removal: Removal): number {
     return this.#retention?.needed(removal) ?? 0;
   }
@@ -439,8 +447,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Whether the queue has been read up to its end at the time when the slot was over. It may contain messages and delete orders
-   * for this slot.
+   * Tells whether the queue has been read up to its end at the time when the slot was over. It may contain messages and
+   * delete orders for this slot.
    */
   #drained({ state, queue }: Work): boolean {
     if (this.#drainFor !== state.readMs) {
@@ -488,7 +496,7 @@ export class TimerMessageService implements RetentionFloor {
     this.#tellProgress(state);
   }
 
-  /** RocketMQ: "Timer progress-check", at level info. */
+  /** Logs the progress. RocketMQ calls this line "Timer progress-check", and logs it at level info. */
   #tellProgress(state: TimerState): void {
     const now = state.clock.now();
     if (now - this.#toldMs < state.config.timerProgressLogIntervalMs) return;

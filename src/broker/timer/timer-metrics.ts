@@ -1,5 +1,5 @@
-// How many timed messages wait for each topic (config/timermetrics, in Java's JSON format). These are statistics; delivery
-// doesn't depend on them. RocketMQ: TimerMetrics.
+// How many timed messages wait for each topic (config/timermetrics, in Java's JSON format). These are statistics;
+// delivery doesn't depend on them. RocketMQ calls this TimerMetrics.
 
 import { type JsonObject, javaStringHash, type PrettyDocument, toJson } from '../../common/index.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
@@ -11,7 +11,7 @@ interface Metric {
   timeStamp: number;
 }
 
-/** Number of buckets in the Java map whose order the file has. */
+/** The number of buckets in the Java map whose order the file has. */
 const JAVA_TABLE = 2048;
 
 export class TimerMetrics extends ConfigManager {
@@ -35,7 +35,7 @@ export class TimerMetrics extends ConfigManager {
     this.markChanged();
   }
 
-  /** Number of messages that wait for a topic. */
+  /** Returns the number of messages that wait for a topic. */
   count(topic: string): number {
     return this.#counts.get(topic)?.count ?? 0;
   }

@@ -5,7 +5,7 @@ import type { Removal } from '../../store/index.ts';
 import { numbered } from '../clock-world.test.support.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
-/** The removal of the whole log. */
+/** Returns the removal of the whole log. */
 function everything(w: TimerWorld): Removal {
   const { store } = w.broker.context;
   const to = store.maxOffsetInQueue(TIMER_TOPIC, 0);

@@ -1,5 +1,5 @@
-// Redirects a message with a timer property to the timer's topic when it is stored, or refuses it. RocketMQ:
-// HookUtils#checkIfTimerMessage, #transformTimerMessage.
+// Redirects a message with a timer property to the timer's topic when it is stored, or refuses it. RocketMQ calls this
+// HookUtils#checkIfTimerMessage and transformTimerMessage.
 
 import type { Clock, Random } from '../../common/index.ts';
 import { isCounted, PropertyName } from '../../message/index.ts';
@@ -20,20 +20,20 @@ export interface TimerPutDependencies {
   readonly timer: { pendingAt(timeMs: number): number };
 }
 
-/** Why a message is refused. */
+/** Says why a message is refused. */
 export interface TimerRefusal {
   readonly status: PutMessageStatus;
   readonly reason: string;
 }
 
-/** Length of a tick in ms. RocketMQ: setTimerPrecisionMs rounds down to 100, 200, 500 or 1000. */
+/** Returns the length of a tick in ms. As in RocketMQ, the setting is rounded down to 100, 200, 500 or 1000. */
 export function timerPrecision(config: BrokerConfig): number {
   return PRECISIONS.find((precision) => config.timerPrecisionMs >= precision) ?? MIN_PRECISION;
 }
 
 /**
- * Redirects a message with a timer property. Leaves other messages unchanged, as well as those that are already due. A delay
- * level takes precedence (`applyDelayLevel`). After the put, `TimerMessageService.noted` must be called.
+ * Redirects a message with a timer property. Leaves other messages unchanged, as well as those that are already due. A
+ * delay level takes precedence (`applyDelayLevel`). After the put, `TimerMessageService.noted` must be called.
  */
 export function applyTimer(parts: TimerPutDependencies, message: Destination): TimerRefusal | undefined {
   const { properties } = message;
@@ -57,7 +57,9 @@ export function applyTimer(parts: TimerPutDependencies, message: Destination): T
   return undefined;
 }
 
-/** Returns the slot for a message that is due at `deliver`, which must be later than `now`, or the reason for a refusal. */
+/**
+ * Returns the slot for a message that is due at `deliver`, which must be later than `now`, or the reason for a refusal.
+ */
 export function timerSlotOf(parts: TimerPutDependencies, deliver: number, now: number): number | TimerRefusal {
   const { config, timer } = parts;
   if (!config.timerWheelEnable) return notEnabled(TIMER_DELIVER_MS);
@@ -79,14 +81,14 @@ export function toTimerTopic(message: Destination, out: number): void {
   message.queueId = 0;
 }
 
-/** The key by which a delete order names a message. RocketMQ: buildDeleteKey. */
+/** Returns the key by which a delete order names a message. RocketMQ calls this buildDeleteKey. */
 export function deleteKey(config: BrokerConfig, topic: string, uniqKey: string): string {
   return config.appendTopicForTimerDeleteKey ? `${topic}+${uniqKey}` : uniqKey;
 }
 
 /**
- * Refuses some messages when a slot has more than the limit, and all from twice the limit on. RocketMQ: isReject, whose formula
- * refuses fewer as the slot fills.
+ * Refuses some messages when a slot has more than the limit, and all from twice the limit on. By contrast, the formula
+ * of RocketMQ's isReject refuses fewer as the slot fills.
  */
 function congested({ config, random }: TimerPutDependencies, pending: number): TimerRefusal | undefined {
   const limit = config.timerCongestNumEachSlot;
@@ -107,7 +109,7 @@ function illegal(reason: string): TimerRefusal {
   return { status: PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL, reason };
 }
 
-/** RocketMQ's text for a refusal. */
+/** Returns RocketMQ's text for a refusal. */
 export function timerRemark(config: BrokerConfig, status: PutMessageStatus): string {
   const limit = config.timerCongestNumEachSlot;
   switch (status) {

@@ -10,12 +10,12 @@ import { NO_TOPIC, type SlotMessage, TimerRecord } from './timer-record.ts';
 import type { TimerSlots } from './timer-slots.ts';
 import { RETRY_MS, type TimerState } from './timer-state.ts';
 
-/** Ms between a put and the next read. */
+/** This many ms lie between a put and the next read. */
 const LOOK_MS = 5;
-/** Limits for one read. */
+/** These two limit one read. */
 const LOOK_MESSAGES = 256;
 const LOOK_BYTES = 1024 * 1024;
-/** RocketMQ: value of TIMER_ENQUEUE_MS for a message that was never in the wheel. */
+/** As in RocketMQ, TIMER_ENQUEUE_MS has this value for a message that was never in the wheel. */
 const NEVER_ENQUEUED = '9223372036854775807';
 /** Larger read buffers are not kept for the next read. */
 const KEPT_BYTES = 256 * 1024;
@@ -34,25 +34,28 @@ export class TimerQueue {
   readonly #delivery: TimerDelivery;
   readonly #wake: () => void;
   readonly #result = new GetResult();
-  /** Messages before this offset were read before the last restart or by the master, and delivered if their slot is before `#handledMs`. */
+  /**
+   * Messages before this offset were read before the last restart or by the master, and delivered if their slot is
+   * before `#handledMs`.
+   */
   #knownOffset: number;
   #handledMs: number;
   /**
-   * After a loss of timer files: messages due beyond the wheel's range, by UNIQ_KEY. They wait here until it is known whether
-   * they were already stored for another round.
+   * After a loss of timer files, this holds the messages that are due beyond the wheel's range, by UNIQ_KEY. They wait
+   * here until it is known whether they were already stored for another round.
    */
   #held: Map<string, Held> | undefined;
   #looking = false;
   #blocked = false;
   #timer: Timer | undefined;
   readonly #record = new TimerRecord();
-  /** Read buffer, reused. */
+  /** This buffer is reused for every read. */
   #bytes: Buffer = NO_BYTES;
   /** Messages of the current read that were already late, and where their deliveries end in the CommitLog. */
   #late: Uint8Array[] = [];
   #lateEnds: number[] = [];
 
-  /** @param wake called when slots may be delivered */
+  /** `wake` is called when slots may be delivered. */
   constructor(
     state: TimerState,
     slots: TimerSlots,
@@ -69,12 +72,15 @@ export class TimerQueue {
     if (state.catchingUp) this.#held = new Map();
   }
 
-  /** True while the next message waits: for a slot that an earlier round still occupies, or for a store that accepts nothing. */
+  /**
+   * Returns true while the next message waits: for a slot that an earlier round still occupies, or for a store that
+   * accepts nothing.
+   */
   get blocked(): boolean {
     return this.#blocked;
   }
 
-  /** Whether messages are held back that are not in the wheel yet. */
+  /** Tells whether messages are held back that are not in the wheel yet. */
   get isHolding(): boolean {
     return this.#held !== undefined;
   }
@@ -84,7 +90,9 @@ export class TimerQueue {
     if (this.#state.running && this.#timer === undefined && !this.#looking) this.#lookSoon(ms);
   }
 
-  /** Takes another broker's progress: it has read the messages before `offset`, and delivered those due before `readMs`. */
+  /**
+   * Takes another broker's progress: it has read the messages before `offset`, and delivered those due before `readMs`.
+   */
   adopt(offset: number, readMs: number): void {
     this.#knownOffset = offset;
     this.#handledMs = readMs;
@@ -170,7 +178,10 @@ export class TimerQueue {
     }
   }
 
-  /** Ends a read that has handled all messages before `offset`. If it is not `whole`, the next message must be tried again. */
+  /**
+   * Ends a read that has handled all messages before `offset`. If it is not `whole`, the next message must be tried
+   * again.
+   */
   #taken(offset: number, whole: boolean): void {
     const state = this.#state;
     state.queueOffset = offset;
@@ -186,7 +197,8 @@ export class TimerQueue {
   }
 
   /**
-   * Everything that was in the queue at startup has been read. Messages still held back have no copy, so they go into the wheel.
+   * Everything that was in the queue at startup has been read. Messages still held back have no copy, so they go into
+   * the wheel.
    */
   #caughtUp(): void {
     this.#state.catchUpTo = 0;
@@ -197,8 +209,8 @@ export class TimerQueue {
   }
 
   /**
-   * Handles the messages of a read in order. Returns the next offset, or that of a message that must be tried again. Invalid
-   * messages don't stop the others.
+   * Handles the messages of a read in order. Returns the next offset, or that of a message that must be tried again.
+   * Invalid messages don't stop the others.
    */
   #take(bytes: Uint8Array, next: number): number {
     const { count, sizes, positions } = this.#result;
@@ -260,8 +272,8 @@ export class TimerQueue {
   }
 
   /**
-   * Waits until late messages are written, and repeats lost ones, before the queue's next messages are read. Returns false if a
-   * stop interrupted it.
+   * Waits until late messages are written, and repeats lost ones, before the queue's next messages are read. Returns
+   * false if a stop interrupted it.
    */
   async #settleLate(): Promise<boolean> {
     while (this.#late.length > 0) {
@@ -284,8 +296,8 @@ export class TimerQueue {
   }
 
   /**
-   * After a loss of timer files: returns false if the message must be held back, until it is known whether it was already stored
-   * for another round.
+   * Is used after a loss of timer files. Returns false if the message must be held back until it is known whether it
+   * was already stored for another round.
    */
   #holds(held: Map<string, Held>, message: TimerRecord, dueMs: number): boolean {
     const { catchUpTo, precisionMs } = this.#state;

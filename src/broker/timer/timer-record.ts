@@ -1,5 +1,5 @@
-// Reads one message of the timer's topic directly from the read buffer. To be fast, it creates no object for the message and
-// decodes only the real topic, which is reused if the next message has the same.
+// Reads one message of the timer's topic directly from the read buffer. To be fast, it creates no object for the
+// message and decodes only the real topic, which is reused if the next message has the same.
 
 import { copyBytes, javaStringHash, sameBytes, viewOf } from '../../common/index.ts';
 import {
@@ -15,7 +15,7 @@ import {
 } from '../../message/index.ts';
 import { isNotAllowedSendTopic, TIMER_TOPIC, topicNameFault } from '../../protocol/index.ts';
 
-/** Most digits of a time. */
+/** A time has at most this many digits. */
 const MAX_DIGITS = 15;
 const MINUS = 0x2d;
 const ZERO = 0x30;
@@ -30,14 +30,14 @@ export interface RealTopic {
   readonly bytes: Uint8Array;
   /** Java's hash of the name. */
   readonly hash: number;
-  /** Whether messages may be delivered to this topic. */
+  /** Says whether messages may be delivered to this topic. */
   readonly isGood: boolean;
 }
 
 /** The part of a message that the wheel needs. */
 export interface SlotMessage {
   readonly realTopic: RealTopic;
-  /** Whether it is a delete order for another message. */
+  /** Says whether it is a delete order for another message. */
   readonly isOrder: boolean;
   readonly physicalOffset: number;
   readonly storeSize: number;
@@ -48,7 +48,7 @@ export const NO_TOPIC: RealTopic = { name: '', bytes: NO_BYTES, hash: 0, isGood:
 
 export class TimerRecord implements SlotMessage {
   readonly record: RecordView = new RecordView();
-  /** In the order of the record. A delivery changes them. */
+  /** The properties are in the order of the record. A delivery changes them. */
   readonly properties: PropertyTable = new PropertyTable();
   realTopic: RealTopic = NO_TOPIC;
   isOrder = false;
@@ -58,7 +58,8 @@ export class TimerRecord implements SlotMessage {
   #lastTopic: RealTopic = NO_TOPIC;
 
   /**
-   * Reads the record at `bytes[start, end)`, which must not change while it is used. Returns false if there is no valid record.
+   * Reads the record at `bytes[start, end)`, which must not change while it is used. Returns false if there is no valid
+   * record.
    */
   open(bytes: Uint8Array, start: number, end: number): boolean {
     if (bytes !== this.bytes) {
@@ -90,7 +91,7 @@ export class TimerRecord implements SlotMessage {
     return this.record.storeTimestamp;
   }
 
-  /** The message id, for log lines. */
+  /** Returns the message id, for log lines. */
   get messageId(): string {
     return toMessage(this.bytes, this.record).messageId;
   }
@@ -133,7 +134,7 @@ export class TimerRecord implements SlotMessage {
     if (last.bytes.length === length && sameBytes(source, start, last.bytes, 0, length)) return last;
     const name = this.properties.valueText(index);
     const isGood = name !== TIMER_TOPIC && !isNotAllowedSendTopic(name) && topicNameFault(name) === undefined;
-    // Encoded again, since the bytes in the record may be invalid UTF-8.
+    // The name is encoded again, since the bytes in the record may be invalid UTF-8.
     const bytes = Buffer.from(name, 'utf8');
     const topic = { name, bytes, hash: javaStringHash(name), isGood };
     this.#lastTopic = topic;

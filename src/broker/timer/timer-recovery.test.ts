@@ -121,8 +121,8 @@ test('a damaged unit far behind the end: what it held is taken from the queue ag
     await w.start();
     await w.pass(12_000);
     const seen = counts(await w.bodies());
-    // A wheel that fits the checkpoint is trusted. The broken chain is noticed later, and all messages arrive except that of the
-    // damaged unit.
+    // A wheel that fits the checkpoint is trusted. The broken chain is noticed later, and all messages arrive except
+    // that of the damaged unit.
     assert.equal(seen.size, wheelGone ? 60 : 59);
     for (const [body, count] of seen) assert.equal(count, 1, body);
     await w.stop();

@@ -1,19 +1,22 @@
-// Tells retention which messages the timer still needs: those in the wheel, and those not read yet. They are kept even while the
-// timer is switched off, since a later start may switch it on again.
+// Tells retention which messages the timer still needs: those in the wheel, and those not read yet. They are kept even
+// while the timer is switched off, since a later start may switch it on again.
 
 import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type TimerLog, TimerUnit } from '../../store/index.ts';
 
-/** Ms for which a count of the same file stays valid. */
+/** A count of the same file stays valid for this time. */
 const COUNT_MS = 60_000;
 
-/** Progress of a timer that is running or switched off. */
+/** The progress of a timer that is running or switched off. */
 export interface TimerProgress {
   readonly log: TimerLog;
   /** Messages of the queue before this offset are in the timer log. */
   readonly queueOffset: number;
-  /** Ms since 1970. Slots before this time are done, with their deliveries on disk. Later ones may have to be delivered again. */
+  /**
+   * Slots before this time, in ms since 1970, are done, with their deliveries on disk. Later ones may have to be
+   * delivered again.
+   */
   readonly doneMs: number;
 }
 
@@ -55,7 +58,7 @@ export class TimerRetention {
     this.#last = count;
   }
 
-  /** How many messages of a removal are still needed. */
+  /** Tells how many messages of a removal are still needed. */
   needed(removal: Removal): number {
     if (removal.soon !== undefined) return 0;
     let queued = 0;
@@ -104,7 +107,7 @@ export class TimerRetention {
     count.position = -1;
   }
 
-  /** Start of the timer log file with the first units for CommitLog records from `offset` on. */
+  /** Returns the start of the timer log file with the first units for CommitLog records from `offset` on. */
   #fileBefore(offset: number): number {
     const { log } = this.#progress;
     const unit = new TimerUnit();

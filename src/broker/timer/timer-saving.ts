@@ -1,5 +1,5 @@
-// Saves the timer's progress: first the timer log, then the wheel, then the checkpoint. Each is on disk before the next one
-// refers to it, and none is ahead of the CommitLog (I5).
+// Saves the timer's progress: first the timer log, then the wheel, then the checkpoint. Each is on disk before the next
+// one refers to it, and none is ahead of the CommitLog (I5).
 
 import { errorText } from '../../common/index.ts';
 import { type RecoveredTimer, type TimerLog, TimerUnit } from '../../store/index.ts';
@@ -7,12 +7,12 @@ import type { TimerQueue } from './timer-queue.ts';
 import type { TimerProgress } from './timer-retention.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** Positions of the same moment. They may be saved when the CommitLog is flushed up to `end`. */
+/** The positions of the same moment. They may be saved when the CommitLog is flushed up to `end`. */
 interface Mark {
   readonly readMs: number;
   readonly queueOffset: number;
   readonly end: number;
-  /** End of the timer log. */
+  /** The end of the timer log. */
   readonly logEnd: number;
   /** The rows in RocksDB before this time are delivered. */
   readonly rowsMs: number;
@@ -24,17 +24,17 @@ export class TimerSaving implements TimerProgress {
   readonly #saved: () => void;
   readonly #unit = new TimerUnit();
   #flushing: Promise<void> | undefined;
-  /** Time of the last snapshot of the wheel, and the end of the timer log at that time. */
+  /** The time of the last snapshot of the wheel, and the end of the timer log at that time. */
   #snapshotMs: number;
   #snapshotEnd: number;
   /** The checkpoint could not be written at startup and must be written first. */
   #checkpointWaits: boolean;
-  /** True until the wheel was first written in place. */
+  /** This is true until the wheel was first written in place. */
   #isFirst = true;
   #safe: Mark;
   #pending: Mark | undefined;
 
-  /** @param saved called after each save */
+  /** `saved` is called after each save. */
   constructor(state: TimerState, queue: TimerQueue, recovered: RecoveredTimer, saved: () => void) {
     this.#state = state;
     this.#queue = queue;
@@ -171,7 +171,10 @@ export class TimerSaving implements TimerProgress {
     this.#isFirst = false;
   }
 
-  /** RocketMQ: TimerFlushService#flush. The last save also writes the wheel itself, for a start without the setting. */
+  /**
+   * Saves a snapshot of the wheel, as RocketMQ's TimerFlushService does. The last save also writes the wheel itself,
+   * for a start without the setting.
+   */
   async #writeSnapshot(isLast: boolean): Promise<void> {
     const { wheel, log, clock } = this.#state;
     if (isLast) await this.#writeInPlace();
@@ -185,7 +188,8 @@ export class TimerSaving implements TimerProgress {
   }
 
   /**
-   * Whether there are changes and the last snapshot is old enough. `Math.abs` keeps a clock that was set back from delaying it.
+   * Tells whether there are changes and the last snapshot is old enough. `Math.abs` keeps a clock that was set back
+   * from delaying it.
    */
   get #isSnapshotDue(): boolean {
     const { log, clock, config } = this.#state;

@@ -1,5 +1,5 @@
-// Chooses the slot of the timer wheel for a message, and links the message to it through a unit in the timer log. RocketMQ:
-// TimerMessageStore#doEnqueue.
+// Chooses the slot of the timer wheel for a message, and links the message to it through a unit in the timer log.
+// RocketMQ calls this TimerMessageStore#doEnqueue.
 
 import { rollSlot, rollWindow, TimerMagic, TimerSlot, TimerUnit } from '../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
@@ -8,7 +8,7 @@ import type { TimerState } from './timer-state.ts';
 
 /** Messages that are later than this share one slot. */
 const MAX_LATE_MS = 604_800_000;
-/** Number of ticks until an unreadable message is tried again. */
+/** An unreadable message is tried again after this many ticks. */
 const POSTPONE_TICKS = 10;
 
 export class TimerSlots {
@@ -18,29 +18,29 @@ export class TimerSlots {
   readonly #unit = new TimerUnit();
   #rolls = false;
 
-  /** @param wakeBy called for each new message with the time at which its slot is over */
+  /** `wakeBy` is called for each new message, with the time at which its slot is over. */
   constructor(state: TimerState, wakeBy: (timeMs: number) => void) {
     this.#state = state;
     this.#wakeBy = wakeBy;
   }
 
-  /** Number of messages that are due in the tick starting at `timeMs`. */
+  /** Returns the number of messages that are due in the tick starting at `timeMs`. */
   pendingAt(timeMs: number): number {
     const { wheel, timeline } = this.#state;
     return (wheel.read(timeMs, this.#slot) ? this.#slot.num : 0) + (timeline?.slots.find(timeMs)?.count ?? 0);
   }
 
-  /** Whether the wheel has units in a slot. */
+  /** Tells whether the wheel has units in a slot. */
   has(slotMs: number): boolean {
     return this.#state.wheel.read(slotMs, this.#slot);
   }
 
-  /** Range of the wheel in ms. Messages due later need another round. */
+  /** Returns the range of the wheel in ms. Messages due later need another round. */
   get windowMs(): number {
     return rollWindow(this.#state.config.timerRollWindowSlot, this.#state.precisionMs);
   }
 
-  /** The slot for a due time. Beyond the wheel's range it is an intermediate slot, and `#rolls` is true. */
+  /** Returns the slot for a due time. Beyond the wheel's range it is an intermediate slot, and `#rolls` is true. */
   #slotOf(dueMs: number): number {
     const { writeMs, precisionMs } = this.#state;
     const onTheWay = rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
@@ -51,7 +51,7 @@ export class TimerSlots {
     return this.#rolls ? onTheWay : Math.max(dueMs, writeMs - MAX_LATE_MS);
   }
 
-  /** Whether the slot for a due time still holds undelivered messages of an earlier round. */
+  /** Tells whether the slot for a due time still holds undelivered messages of an earlier round. */
   isOccupied(dueMs: number): boolean {
     const { wheel, readMs, writeMs } = this.#state;
     const slotMs = this.#slotOf(dueMs);

@@ -10,7 +10,7 @@ import type { Timeline } from './timeline.ts';
 import type { TimerFigures } from './timer-figures.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
 
-/** Ms until a failed step is repeated. */
+/** This many ms pass until a failed step is repeated. */
 export const RETRY_MS = 500;
 
 export interface TimerDependencies {
@@ -31,20 +31,20 @@ export class TimerState {
   readonly wheel: TimerWheel;
   readonly log: TimerLog;
   readonly checkpoint: RecoveredTimer['checkpoint'];
-  /** Where due messages are stored. */
+  /** Says where due messages are stored. */
   readonly sink: OwnLog;
-  /** Undefined unless messages can wait in RocksDB. */
+  /** This is undefined unless messages can wait in RocksDB. */
   timeline: Timeline | undefined;
-  /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
+  /** This is true on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
-  /** For each slot that has got messages of earlier slots, the earliest of those slots. */
+  /** Maps each slot that has got messages of earlier slots to the earliest of those slots. */
   readonly #moves = new Map<number, number>();
   readonly #startMs: number;
-  /** Where the last delivery ends in `sink`. */
+  /** Says where the last delivery ends in `sink`. */
   deliveredEnd = 0;
-  /** Whether messages are read and delivered. */
+  /** Says whether messages are read and delivered. */
   running = false;
-  /** Whether there is something to save. */
+  /** Says whether there is something to save. */
   changed = false;
   /** The next message of the queue to read. */
   queueOffset: number;
@@ -54,7 +54,7 @@ export class TimerState {
   readMs: number;
   /** The slot that is being delivered, or -1. */
   slotMs = -1;
-  /** Start of the current tick. Never goes back, even if the clock does. */
+  /** This is the start of the current tick. It never goes back, even if the clock does. */
   writeMs: number;
 
   constructor(
@@ -87,22 +87,22 @@ export class TimerState {
     return this.wheel.precisionMs;
   }
 
-  /** Whether the messages that were in the queue at startup are still being read. */
+  /** Tells whether the messages that were in the queue at startup are still being read. */
   get catchingUp(): boolean {
     return this.queueOffset < this.catchUpTo;
   }
 
-  /** The first slot that still accepts messages. */
+  /** Returns the first slot that still accepts messages. */
   get openFrom(): number {
     return this.slotMs >= 0 ? this.slotMs + this.precisionMs : this.readMs;
   }
 
-  /** Whether the queue is not read. `timerStopEnqueue` concerns only the wheel. */
+  /** Tells whether the queue is not read. `timerStopEnqueue` concerns only the wheel. */
   get takesNothing(): boolean {
     return this.config.timerStopEnqueue && this.timeline?.isChosen !== true;
   }
 
-  /** The first slot in [fromMs, toMs) that has messages, or -1. Overdue rows count for the slot `readMs`. */
+  /** Returns the first slot in [fromMs, toMs) that has messages, or -1. Overdue rows count for the slot `readMs`. */
   next(fromMs: number, toMs: number): number {
     const { timeline } = this;
     if (timeline === undefined) return this.wheel.next(fromMs, toMs);
@@ -122,7 +122,9 @@ export class TimerState {
     for (const slotMs of this.#moves.keys()) if (slotMs < this.checkpoint.lastReadTimeMs) this.#moves.delete(slotMs);
   }
 
-  /** A slave knows only due times, and nothing of moves. So its time must stay before a moved message that still waits. */
+  /**
+   * A slave knows only due times, and nothing of moves. So its time must stay before a moved message that still waits.
+   */
   #beforeMoves(readMs: number): number {
     let timeMs = readMs;
     for (const [toMs, fromMs] of this.#moves) if (toMs >= readMs) timeMs = Math.min(timeMs, fromMs);

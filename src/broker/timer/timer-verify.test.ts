@@ -23,8 +23,8 @@ function look(w: TimerWorld): Promise<StoreReport> {
 }
 
 /**
- * A timer that has delivered some messages and still has others: in slots with one and with many, for another round, and with
- * delete orders.
+ * A timer that has delivered some messages and still has others: in slots with one and with many, for another round,
+ * and with delete orders.
  */
 async function waiting(config: ConstructorParameters<typeof TimerWorld>[0] = {}): Promise<TimerWorld> {
   const w = await new TimerWorld(config).start();
@@ -158,7 +158,7 @@ for (const name of ['timerlog', 'timerwheel']) {
   });
 }
 
-/** Position of a slot with waiting messages. */
+/** Returns the position of a slot with waiting messages. */
 function slotAt(w: TimerWorld): number {
   const wheel = Buffer.from(readWhole(w.fs, `${ROOT}/timerwheel`)!);
   const readMs = Buffer.from(readWhole(w.fs, `${ROOT}/config/timercheck`)!).readBigInt64BE(0);

@@ -1,11 +1,11 @@
-// The message that a transaction check sends to a producer: the half message, encoded as a record of its real topic. RocketMQ:
-// MessageDecoder#encode.
+// Builds the message that a transaction check sends to a producer: the half message, encoded as a record of its real
+// topic.
 
 import { viewOf } from '../../common/index.ts';
 import { PropertyName, propertiesBytes, recordBytes, sysFlagWithHosts, writeRecord } from '../../message/index.ts';
 import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 
-/** The body of CHECK_TRANSACTION_STATE. `place`: where the half message is stored. */
+/** Returns the body of CHECK_TRANSACTION_STATE. `place` says where the half message is stored. */
 export function checkBody(
   half: InternalMessage,
   storeHost: Uint8Array,

@@ -1,4 +1,4 @@
-// The response to a commit whose message could not be stored. RocketMQ: EndTransactionProcessor#sendFinalMessage.
+// Chooses the response to a commit whose message could not be stored. RocketMQ does this in sendFinalMessage.
 
 import { ResponseCode } from '../../remoting/index.ts';
 import { PutMessageStatus } from '../../store/index.ts';

@@ -1,5 +1,5 @@
-// Handles END_TRANSACTION (37): a producer commits or rolls back a half message. Most of these requests are one-way. RocketMQ:
-// EndTransactionProcessor.
+// Handles END_TRANSACTION (37): a producer commits or rolls back a half message. Most of these requests are one-way.
+// RocketMQ calls this EndTransactionProcessor.
 //
 //   half message still in the log's memory ─► store its bytes again, without two properties ─► response waits     (fast: this
 // file)
@@ -57,7 +57,7 @@ const SLOW = [
 ];
 const LETTER_F = 0x66;
 const ZERO = 0x30;
-/** Most digits of a queue id. */
+/** A queue id has at most this many digits. */
 const MAX_DIGITS = 9;
 
 export class EndTransactionProcessor {
@@ -159,7 +159,10 @@ export class EndTransactionProcessor {
     );
   }
 
-  /** Whether the request names the same producer group as the half message, whose group is entry `index` of the table. */
+  /**
+   * Tells whether the request names the same producer group as the half message, whose group is entry `index` of the
+   * table.
+   */
   #isGroup({ header }: Request, table: PropertyTable, index: number): boolean {
     const start = table.valueStart(index);
     const length = table.valueEnd(index) - start;
@@ -171,7 +174,7 @@ export class EndTransactionProcessor {
     );
   }
 
-  /** The queue that the message is meant for; -1 if it is missing or invalid. */
+  /** Returns the queue that the message is meant for, or -1 if it is missing or invalid. */
   #queueId(table: PropertyTable): number {
     const index = table.find(this.#queue);
     if (index < 0) return -1;
@@ -225,7 +228,7 @@ export class EndTransactionProcessor {
     return true;
   }
 
-  /** Called at the end of each event-loop turn. */
+  /** Is called at the end of each event-loop turn. */
   endTurn(): void {
     this.#context.transactions.pending.endTurn();
     this.#acks.endTurn();

@@ -1,15 +1,15 @@
-// The set of half messages that have ended, by queue offset. Between two checks there may be a million of them. A Map of that
-// size blocks the event loop whenever it grows, so this uses one byte per offset, in blocks.
+// The set of half messages that have ended, by queue offset. Between two checks there may be a million of them. A Map
+// of that size blocks the event loop whenever it grows, so this uses one byte per offset, in blocks.
 
 const BLOCK = 8192;
 
 interface Block {
   readonly bytes: Uint8Array;
-  /** Number of bytes that are not 0. */
+  /** The number of bytes that are not 0. */
   count: number;
 }
 
-/** Values of the bytes: the end was read from a stored record, or it has happened since startup. */
+/** A byte has one of these values: the end was read from a stored record, or it has happened since startup. */
 const RECORD = 1;
 const HERE = 2;
 
@@ -24,7 +24,7 @@ export class EndedOffsets {
     return this.#at(offset) !== 0;
   }
 
-  /** Whether the transaction has ended since startup. */
+  /** Tells whether the transaction has ended since startup. */
   endedHere(offset: number): boolean {
     return this.#at(offset) === HERE;
   }
@@ -60,7 +60,7 @@ export class EndedOffsets {
     return true;
   }
 
-  /** All offsets. Deleting during the iteration is allowed. */
+  /** Yields all offsets. Deleting during the iteration is allowed. */
   *keys(): Generator<number> {
     for (const [number, { bytes }] of this.#blocks) {
       for (let at = 0; at < BLOCK; at++) if (bytes[at] !== 0) yield number * BLOCK + at;

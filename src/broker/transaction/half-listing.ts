@@ -6,7 +6,7 @@ import { type MessageStore, QueueUnits } from '../../store/index.ts';
 import { repeated } from '../store-reads.ts';
 
 interface Place {
-  /** Default: RMQ_SYS_TRANS_HALF_TOPIC. */
+  /** The default is RMQ_SYS_TRANS_HALF_TOPIC. */
   readonly topic?: string;
   readonly queueId: number;
   readonly queueOffset: number;
@@ -16,13 +16,16 @@ interface Place {
 const units = new QueueUnits();
 const ignore = (): void => {};
 
-/** Undefined if the queue must be read from disk first; `ready` runs after that. */
+/**
+ * Tells whether a half message is listed. Returns undefined if the queue must be read from disk first; `ready` runs
+ * after that.
+ */
 export function isListed(store: MessageStore, half: Place, ready: () => void = ignore): boolean | undefined {
   if (!store.unitsOf(half.topic ?? TRANS_HALF_TOPIC, half.queueId, half.queueOffset, 1, units, ready)) return undefined;
   return units.count === 1 && units.positions[0] === half.physicalOffset;
 }
 
-/** As `isListed`, but it waits until the record is dispatched and its queue is read. */
+/** Works like `isListed`, but waits until the record is dispatched and its queue is read. */
 export async function isListedLater(store: MessageStore, half: Place): Promise<boolean> {
   await store.whenDispatched(half.physicalOffset + 1);
   let listed: boolean | undefined;

@@ -1,7 +1,7 @@
-// Converts between the forms of a transactional message: the half message, which waits invisibly in RMQ_SYS_TRANS_HALF_TOPIC
-// until the producer commits; its copy after a check; the committed message; and the parked message, if the producer never
-// answered.
-// RocketMQ: TransactionalMessageBridge, EndTransactionProcessor#endMessageTransaction, DefaultTransactionalMessageCheckListener.
+// Converts between the forms of a transactional message: the half message, which waits invisibly in
+// RMQ_SYS_TRANS_HALF_TOPIC until the producer commits; its copy after a check; the committed message; and the parked
+// message, if the producer never answered. RocketMQ calls this TransactionalMessageBridge,
+// EndTransactionProcessor#endMessageTransaction and DefaultTransactionalMessageCheckListener.
 
 import { PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
 import { isHalfTopic, TRANS_CHECK_MAX_TIME_TOPIC } from '../../protocol/index.ts';
@@ -25,7 +25,7 @@ export function originOf(message: StoredMessage): HalfOrigin | undefined {
   return { topic, queueId: Number(queueId), group };
 }
 
-/** The message that a commit stores. As in RocketMQ, it keeps TRAN_MSG, PGROUP and __transactionId__. */
+/** Returns the message that a commit stores. As in RocketMQ, it keeps TRAN_MSG, PGROUP and __transactionId__. */
 export function committed(half: StoredMessage, origin: HalfOrigin, maxDelayLevel: number): InternalMessage {
   const message = copyOf(half);
   message.topic = origin.topic;
@@ -40,7 +40,10 @@ export function committed(half: StoredMessage, origin: HalfOrigin, maxDelayLevel
   return message;
 }
 
-/** A copy of a half message for the end of its queue. RocketMQ: renewHalfMessageInner, which loses the flag. */
+/**
+ * Returns a copy of a half message for the end of its queue. Unlike in RocketMQ's renewHalfMessageInner, the flag is
+ * kept.
+ */
 export function renewed(half: StoredMessage, properties: Record<string, string>): InternalMessage {
   const message = copyOf(half);
   message.preparedTransactionOffset = 0;
@@ -49,7 +52,7 @@ export function renewed(half: StoredMessage, properties: Record<string, string>)
   return message;
 }
 
-/** The form in which a half message is kept after the last check. */
+/** Returns the form in which a half message is kept after the last check. */
 export function parked(half: StoredMessage): InternalMessage {
   const message = renewed(half, {});
   message.topic = TRANS_CHECK_MAX_TIME_TOPIC;
@@ -57,14 +60,15 @@ export function parked(half: StoredMessage): InternalMessage {
   return message;
 }
 
-/** How often the producer was asked about a half message. */
+/** Tells how often the producer was asked about a half message. */
 export function checkTimesOf(half: StoredMessage): number {
   const text = half.properties.get(PropertyName.TRANSACTION_CHECK_TIMES) ?? '';
   return /^\d{1,9}$/.test(text) ? Number(text) : 0;
 }
 
 /**
- * Ms during which a half message must not be checked; undefined if not set. RocketMQ: an invalid number counts as the timeout.
+ * Returns the ms during which a half message must not be checked, or undefined if that is not set. As in RocketMQ, an
+ * invalid number counts as the timeout.
  */
 export function immunityOf(half: StoredMessage, timeOutMs: number): number | undefined {
   const text = half.properties.get(PropertyName.CHECK_IMMUNITY_TIME);
@@ -72,7 +76,7 @@ export function immunityOf(half: StoredMessage, timeOutMs: number): number | und
   return /^\d{1,12}$/.test(text) ? Number(text) * 1000 : timeOutMs;
 }
 
-/** Names a half message in a log line. */
+/** Returns the names a half message in a log line. */
 export function nameOf(half: StoredMessage): string {
   const group = half.properties.get(PropertyName.PGROUP);
   const topic = half.properties.get(PropertyName.REAL_TOPIC);

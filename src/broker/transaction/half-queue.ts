@@ -1,26 +1,28 @@
-// The state of one half queue: which half messages have ended, which are postponed, and where to continue after a restart. All of
-// it can be restored from the two saved positions and the records after them.
+// The state of one half queue: which half messages have ended, which are postponed, and where to continue after a
+// restart. All of it can be restored from the two saved positions and the records after them.
 //
 //   half queue   0 . . . . . position . . k . . . scanned . . . . . end      k: kept, was checked and is postponed
 //   op queue     0 . . . . . opPosition . . . . . opRead                     a record is needed while it names a half message
 // from `position` on
 //
-// The op queue contains records of ended transactions (op-batches.ts). Each half message before `scanned` has ended, is parked,
-// was renewed (a newer copy follows) or is kept.
+// The op queue contains records of ended transactions (op-batches.ts). Each half message before `scanned` has ended, is
+// parked, was renewed (a newer copy follows) or is kept.
 
 import { EndedOffsets } from './ended-offsets.ts';
 
 /** An open half message that is postponed: it asked for more time, or no producer of its group is connected. */
 export interface Kept {
   readonly offset: number;
-  /** Next check; ms since 1970. */
+  /** This is the time of the next check, in ms since 1970. */
   dueMs: number;
-  /** From this time on it is too old to be checked; ms since 1970. */
+  /** From this time on, in ms since 1970, it is too old to be checked. */
   readonly endMs: number;
   readonly group: string;
 }
 
-/** How many ended messages with several copies are remembered, so that a second commit doesn't store the message twice. */
+/**
+ * This many ended messages with several copies are remembered, so that a second commit doesn't store the message twice.
+ */
 const MAX_SETTLED = 20_000;
 
 export class HalfQueue {
@@ -45,13 +47,13 @@ export class HalfQueue {
     this.opRead = opPosition;
   }
 
-  /** Where to continue after a restart. */
+  /** Tells where to continue after a restart. */
   get position(): number {
     for (const offset of this.kept.keys()) return Math.min(offset, this.scanned);
     return this.scanned;
   }
 
-  /** The first record of ended transactions that is still needed. */
+  /** Returns the first record of ended transactions that is still needed. */
   get opPosition(): number {
     const { position } = this;
     for (const [offset, last] of this.#records) {
@@ -65,7 +67,7 @@ export class HalfQueue {
     return this.kept.size > 0 || this.ended.size > 0 || this.#records.size > 0;
   }
 
-  /** The newest copy of a half message. */
+  /** Returns the newest copy of a half message. */
   newest(offset: number): number {
     let at = offset;
     if (this.#newer.size === 0) return at;
@@ -73,12 +75,12 @@ export class HalfQueue {
     return at;
   }
 
-  /** Whether the transaction has ended since startup, through any of its copies. */
+  /** Tells whether the transaction has ended since startup, through any of its copies. */
   hasEnded(offset: number): boolean {
     return (this.#settled.size > 0 && this.#settled.has(offset)) || this.ended.endedHere(this.newest(offset));
   }
 
-  /** Whether a half message is still open. `offset` must be that of the newest copy. */
+  /** Tells whether a half message is still open. `offset` must be that of the newest copy. */
   isOpen(offset: number): boolean {
     return this.kept.has(offset) || (offset >= this.scanned && !this.ended.has(offset));
   }
@@ -148,7 +150,7 @@ export class HalfQueue {
     }
   }
 
-  /** Removes ends that are no longer needed. Called after the queue was scanned to its end. */
+  /** Removes ends that are no longer needed. It is called after the queue was scanned to its end. */
   tidy(): void {
     for (const offset of this.ended.keys()) {
       if (offset < this.scanned && !this.kept.has(offset)) this.ended.delete(offset);
@@ -160,7 +162,7 @@ export class HalfQueue {
     this.#settled.add(offset);
   }
 
-  /** Number of open half messages in [from, to). */
+  /** Returns the number of open half messages in [from, to). */
   openIn(from: number, to: number): number {
     let count = 0;
     for (const offset of this.kept.keys()) if (offset >= from && offset < to) count++;

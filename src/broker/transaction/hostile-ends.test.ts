@@ -1,5 +1,5 @@
-// END_TRANSACTION with missing, invalid, too large or contradictory fields. The expected codes and remarks were recorded from a
-// RocketMQ 5.5.0 broker; remarks are compared only where they say more than an exception's name.
+// END_TRANSACTION with missing, invalid, too large or contradictory fields. The expected codes and remarks were
+// recorded from a RocketMQ 5.5.0 broker; remarks are compared only where they say more than an exception's name.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

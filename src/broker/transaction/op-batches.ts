@@ -1,9 +1,9 @@
-// Writes the records of ended transactions ("op messages"). Each record lists half messages, by queue offset, that need no more
-// checks. Ends are collected for each half queue until a record is full or the oldest has waited long enough.
+// Writes the records of ended transactions ("op messages"). Each record lists half messages, by queue offset, that need
+// no more checks. Ends are collected for each half queue until a record is full or the oldest has waited long enough.
 //
 //   topic RMQ_SYS_TRANS_OP_HALF_TOPIC, same queue id as the half queue, TAGS d, WAIT true, body "12,14,13,"
 //
-// RocketMQ: TransactionalOpBatchService, MessageQueueOpContext. After the first end, its thread never waits again.
+// RocketMQ calls this TransactionalOpBatchService. Unlike this class, its thread never waits again after the first end.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import { PropertyName, propertiesTextInJavaOrder } from '../../message/index.ts';
@@ -14,9 +14,9 @@ import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 
 export const REMOVE_TAG = 'd';
 const SEPARATOR = ',';
-/** Most ends collected while the store accepts nothing. */
+/** At most this many ends are collected while the store accepts nothing. */
 const MAX_GATHERED = 20_000;
-/** Ms until a failed write is repeated. */
+/** This many ms pass until a failed write is repeated. */
 const RETRY_MS = 1000;
 
 /** Ends of one half queue that are not written yet. */
@@ -43,9 +43,9 @@ export class OpBatches {
   #timer: Timer | undefined;
   #complained = false;
   #stopped = false;
-  /** Number of records written since startup. */
+  /** The number of records written since startup. */
   written = 0;
-  /** Queue offset after the last written record, by queue id. */
+  /** The queue offset after the last written record, by queue id. */
   readonly ends: Map<number, number> = new Map();
 
   constructor(parts: OpDependencies) {
@@ -57,7 +57,7 @@ export class OpBatches {
     this.#properties = Buffer.from(propertiesTextInJavaOrder(properties, 16));
   }
 
-  /** Whether there are ends that are not written yet. */
+  /** Tells whether there are ends that are not written yet. */
   get waiting(): boolean {
     for (const { offsets } of this.#queues.values()) if (offsets.length > 0) return true;
     return false;
@@ -184,7 +184,10 @@ const COMMA = 0x2c;
 const ZERO = 0x30;
 const MAX_DIGITS = 15;
 
-/** The half offsets in the body of a record. Invalid numbers are left out; undefined if there is no valid one. */
+/**
+ * Returns the half offsets in the body of a record. Invalid numbers are left out, or undefined if there is no valid
+ * one.
+ */
 export function offsetsIn(body: Uint8Array): number[] | undefined {
   const offsets: number[] = [];
   let value = 0;

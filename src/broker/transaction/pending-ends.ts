@@ -1,16 +1,16 @@
-// Commits whose messages are appended but not written to the log file yet. Those of one event-loop turn wait together. Once a
-// message can no longer be lost, its transaction is recorded as ended. If the write fails, the transaction is open again, and the
-// producer will be asked.
+// Commits whose messages are appended but not written to the log file yet. Those of one event-loop turn wait together.
+// Once a message can no longer be lost, its transaction is recorded as ended. If the write fails, the transaction is
+// open again, and the producer will be asked.
 //
-// RocketMQ: has no such state, since its appends go directly into the mapped file.
+// RocketMQ has no such state, since its appends go directly into the mapped file.
 
 import type { Clock, Logger } from '../../common/index.ts';
 import { type AckTarget, isStored, type MessageStore, PutMessageStatus, putStatusName } from '../../store/index.ts';
 
-/** Most group objects kept for reuse. */
+/** At most this many Group objects are kept for reuse. */
 const KEPT_GROUPS = 16;
 
-/** Where ends are recorded; `TransactionService` implements it. */
+/** Says where ends are recorded; `TransactionService` implements it. */
 export interface EndedTransactions {
   /** Marks a half message as ended. Returns the queue offset of its newest copy. */
   ending(queueId: number, queueOffset: number): number;
@@ -29,7 +29,7 @@ export interface PendingDependencies {
 
 /** The commits of one turn. */
 class Group implements AckTarget {
-  /** Three numbers for each commit: queue id, offset, and offset of the newest copy. */
+  /** Each commit has three numbers here: queue id, offset, and offset of the newest copy. */
   readonly places: number[] = [];
   /** The topics of the messages. */
   readonly topics: string[] = [];
@@ -66,7 +66,7 @@ export class PendingEnds {
     this.#end = logEnd;
   }
 
-  /** Same as `add`, but the commit waits by itself. */
+  /** Works like `add`, but the commit waits by itself. */
   addAlone(queueId: number, queueOffset: number, topic: string, logEnd: number): void {
     const group = new Group((...settled) => this.#settled(...settled));
     group.places.push(queueId, queueOffset, this.#parts.transactions.ending(queueId, queueOffset));

@@ -1,5 +1,5 @@
-// Handles RESUME_CHECK_HALF_MESSAGE (323): an operator asks for new checks of a half message, or of a parked one. RocketMQ:
-// AdminBrokerProcessor#resumeCheckHalfMessage.
+// Handles RESUME_CHECK_HALF_MESSAGE (323): an operator asks for new checks of a half message, or of a parked one.
+// RocketMQ calls this AdminBrokerProcessor#resumeCheckHalfMessage.
 
 import { decodeOffsetMessageId } from '../../message/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';

@@ -1,6 +1,6 @@
-// Transactions whose half messages lie in RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC. The store's rows say which are open. Each end
-// is a record of its own. A check raises the count in the row, and stores no copy of the message.
-// RocketMQ: TransactionalMessageRocksDBService.
+// Transactions whose half messages lie in RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC. The store's rows say which are open. Each
+// end is a record of its own. A check raises the count in the row, and stores no copy of the message. RocketMQ calls
+// this TransactionalMessageRocksDBService.
 
 import { errorText, SeldomWarning } from '../../common/index.ts';
 import { PropertyName, type StoredMessage, UniqueIds } from '../../message/index.ts';
@@ -23,9 +23,12 @@ export class RowTransactions {
   readonly #rows: TransRows;
   readonly #check: TransactionCheck;
   readonly #ids: UniqueIds;
-  /** Ends that the rows don't know yet: from the half message's offset to the end of the log behind their records. */
+  /**
+   * Holds the ends that the rows don't know yet. It maps the half message's offset to the end of the log after the
+   * record of its end.
+   */
   readonly #ended = new Map<number, number>();
-  /** Those of them whose record the store has refused. The next round stores it. */
+  /** The store has refused the records of these ends. The next round stores them. */
   readonly #unnoted = new Set<number>();
   readonly #seldom: SeldomWarning;
   /** The end of the log when this broker became master. Ends before it are known only through the rows. */
@@ -50,12 +53,12 @@ export class RowTransactions {
     this.position = 0;
   }
 
-  /** Whether a round has something to do, now or later. */
+  /** Tells whether a round has something to do, now or later. */
   get hasWork(): boolean {
     return this.position < this.#parts.store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0, false);
   }
 
-  /** The number of open transactions, and the oldest half messages with their counts of checks. */
+  /** Returns the number of open transactions, and the oldest half messages with their counts of checks. */
   async open(most: number): Promise<{ count: number; halves: StoredMessage[] }> {
     const { store } = this.#parts;
     const open = [...this.#rows.open].filter(([offset]) => !this.#ended.has(offset));
@@ -70,7 +73,7 @@ export class RowTransactions {
     return { count: open.length, halves };
   }
 
-  /** Whether `hasEnded` can be trusted for a half message. It can't while the rows are built from the log. */
+  /** Tells whether `hasEnded` can be trusted for a half message. It can't while the rows are built from the log. */
   async knows(offset: number): Promise<boolean> {
     const { follower } = this.#rows;
     if (offset >= this.#since) return true;

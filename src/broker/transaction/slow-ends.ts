@@ -1,5 +1,5 @@
-// The slow way to end a transaction, for everything that end-transaction.ts can't handle: reads the half message from disk if
-// needed, decodes it, and reports problems. RocketMQ: EndTransactionProcessor.
+// The slow way to end a transaction, for everything that end-transaction.ts can't handle: reads the half message from
+// disk if needed, decodes it, and reports problems. RocketMQ calls this EndTransactionProcessor.
 
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
@@ -19,9 +19,9 @@ type Context = Pick<
   'clock' | 'config' | 'logger' | 'schedule' | 'stats' | 'store' | 'storeHost' | 'traffic' | 'transactions'
 >;
 
-/** Most commits remembered in `#known`. */
+/** At most this many commits are remembered in `#known`. */
 const MAX_KNOWN = 20_000;
-/** Most records compared when looking for a message that may already be stored. */
+/** At most this many records are compared when looking for a message that may already be stored. */
 const MAX_CANDIDATES = 32;
 const NOT_FOUND = 'Find prepared transaction message failed';
 
@@ -49,7 +49,7 @@ export class SlowEnds {
       request.respond(ResponseCode.SYSTEM_ERROR, `commitOrRollback field wrong: ${outcome} is none of 0, 8 and 12`);
       return;
     }
-    // RocketMQ: sends no response. The producer will be asked later.
+    // As RocketMQ does, we send no response. The producer will be asked later.
     request.takeOver();
     request.channel.drop(1);
   }
@@ -72,18 +72,21 @@ export class SlowEnds {
     });
   }
 
-  /** Undefined unless the transaction is kept in RocksDB. */
+  /** Returns undefined unless the transaction is kept in RocksDB. */
   #rowsOf(half: StoredMessage): RowTransactions | undefined {
     return half.topic === ROCKSDB_TRANS_HALF_TOPIC ? this.#context.transactions.rows : undefined;
   }
 
-  /** Whether an unknown earlier commit may have stored the message: before a restart or failover, or of an earlier copy. */
+  /**
+   * Tells whether an unknown earlier commit may have stored the message: before a restart or failover, or of an earlier
+   * copy.
+   */
   #isDoubtful(half: StoredMessage): boolean {
     const { masterSince } = this.#context.transactions;
     return half.physicalOffset < masterSince || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES);
   }
 
-  /** Whether the index contains a message that an earlier commit of this transaction has stored. */
+  /** Tells whether the index contains a message that an earlier commit of this transaction has stored. */
   async #isInIndex(half: StoredMessage): Promise<boolean> {
     const { store } = this.#context;
     const topic = half.properties.get(PropertyName.REAL_TOPIC);
@@ -125,7 +128,8 @@ export class SlowEnds {
   #settle(responder: Responder, half: StoredMessage, end: End, doubtful: boolean, isInIndex: boolean): void {
     const { transactions } = this.#context;
     const rows = this.#rowsOf(half);
-    // RocketMQ: stores the message again for every commit, for example the producer's late one and its answer to a check.
+    // The message is stored only once. This is unlike RocketMQ, which stores it for every commit, for example for the
+    // producer's late one and for its answer to a check.
     if (rows?.hasEnded(half.physicalOffset) ?? transactions.queue(half.queueId).hasEnded(half.queueOffset)) {
       responder.respond(ResponseCode.SUCCESS, end.commit ? null : NO_REMARK_SET);
       return;
@@ -197,7 +201,7 @@ export class SlowEnds {
   }
 }
 
-/** What all copies of a half message, and the committed message, have in common. */
+/** Tells what all copies of a half message, and the committed message, have in common. */
 function identityOf(message: StoredMessage): string {
   return `${message.messageId} ${message.bornTimestamp} ${message.bornHost} ${message.bodyCrc}`;
 }
@@ -206,7 +210,7 @@ function isCommitted({ sysFlag }: StoredMessage): boolean {
   return (sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_COMMIT;
 }
 
-/** RocketMQ: checkPrepareMessage. */
+/** RocketMQ calls this checkPrepareMessage. */
 function faultOf(half: StoredMessage, end: End): string | undefined {
   if (half.properties.get(PropertyName.PGROUP) !== end.group) return 'The producer group wrong';
   if (half.queueOffset !== end.queueOffset) return 'The transaction state table offset wrong';

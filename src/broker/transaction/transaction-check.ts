@@ -7,11 +7,11 @@
 // - too young: end the round
 // - otherwise: store a copy with a higher count at the end of the queue, then ask a connected producer of the group
 //
-// If no producer of the group is connected, or the message asked for more time, it stays where it is ("kept"). It is copied to
-// the end only when the scan is far ahead, so that the positions can move on.
+// If no producer of the group is connected, or the message asked for more time, it stays where it is ("kept"). It is
+// copied to the end only when the scan is far ahead, so that the positions can move on.
 //
-// Even a round that ends early moves the positions. They are committed when everything before them is on disk.
-// RocketMQ: TransactionalMessageServiceImpl#check.
+// Even a round that ends early moves the positions. They are committed when everything before them is on disk. RocketMQ
+// calls this TransactionalMessageServiceImpl#check.
 
 import { assert, errorText } from '../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -29,7 +29,7 @@ import type { TransactionMetrics } from './transaction-metrics.ts';
 
 const RUN_MESSAGES = 32;
 const RUN_BYTES = 1024 * 1024;
-/** Most ended half messages skipped in one event-loop turn. */
+/** At most this many ended half messages are skipped in one event-loop turn. */
 const RUN_PASSED = 4096;
 /** A kept half message is copied to the end of the queue when the scan is this many messages ahead. */
 const KEPT_SPAN = 10_000;
@@ -46,7 +46,7 @@ export interface CheckDependencies extends OpDependencies {
   readonly stopped: () => boolean;
 }
 
-/** Counters since startup. */
+/** The counters since startup. */
 export interface CheckCounts {
   rounds: number;
   checks: number;
@@ -56,7 +56,10 @@ export interface CheckCounts {
   setAside: number;
 }
 
-/** What to do with an open half message. `wait`: it is too young. `keep`: it is immune, or no producer is there. */
+/**
+ * Says what to do with an open half message. `wait` means that it is too young, and `keep` that it is immune or that no
+ * producer is there.
+ */
 export type Verdict =
   | { action: 'park'; why: string }
   | { action: 'wait' }
@@ -74,7 +77,7 @@ export class TransactionCheck {
     this.#parts = parts;
   }
 
-  /** One round over one half queue. */
+  /** Runs one round over one half queue. */
   async round(queue: HalfQueue): Promise<void> {
     const { store, logger } = this.#parts;
     this.counts.rounds++;
@@ -204,7 +207,7 @@ export class TransactionCheck {
     return { action: 'keep', group, immune, dueMs: immune ? since + immunity + 1 : now, endMs };
   }
 
-  /** Whether the transaction was already ended, under the offset by which the producer knows it. */
+  /** Tells whether the transaction was already ended, under the offset by which the producer knows it. */
   #endedBefore(queue: HalfQueue, half: StoredMessage): boolean {
     const text = half.properties.get(PropertyName.TRAN_PREPARED_QUEUE_OFFSET) ?? '';
     const prepared = /^\d{1,15}$/.test(text) ? Number(text) : half.queueOffset;
@@ -321,7 +324,10 @@ export class TransactionCheck {
   }
 }
 
-/** The queue offset by which the producer knows a half message. RocketMQ: renewImmunityHalfMessageInner. */
+/**
+ * Returns the queue offset by which the producer knows a half message. RocketMQ calls this
+ * renewImmunityHalfMessageInner.
+ */
 function preparedOffset(half: StoredMessage): Record<string, string> {
   const name = PropertyName.TRAN_PREPARED_QUEUE_OFFSET;
   return { [name]: half.properties.get(name) ?? String(half.queueOffset) };

@@ -1,6 +1,6 @@
-// How many half messages of each topic are open (config/transactionMetrics), for monitoring. The numbers are counted, not
-// derived, so a crash may leave them slightly wrong. If the file is unreadable, they restart at 0. RocketMQ: TransactionMetrics,
-// TransactionMetricsFlushService.
+// How many half messages of each topic are open (config/transactionMetrics), for monitoring. The numbers are counted,
+// not derived, so a crash may leave them slightly wrong. If the file is unreadable, they restart at 0. RocketMQ calls
+// this TransactionMetrics and TransactionMetricsFlushService.
 
 import { errorText, type JsonObject, type PrettyDocument, type Timer, toJson } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -10,7 +10,7 @@ import { readDataVersion, readInteger, readObject } from '../json-fields.ts';
 
 interface Count {
   count: number;
-  /** Time of the last change; ms since 1970. */
+  /** This is the time of the last change, in ms since 1970. */
   timeStamp: number;
 }
 
@@ -36,7 +36,7 @@ export class TransactionMetrics extends ConfigManager {
     }
   }
 
-  /** Number of open half messages of a topic. */
+  /** Returns the number of open half messages of a topic. */
   count(topic: string): number {
     return this.#counts.get(topic)?.count ?? 0;
   }

@@ -1,9 +1,9 @@
-// Transactional messages: a producer first sends a "half message", which consumers can't see. After its own local transaction it
-// commits or rolls back. If it does neither, the broker asks it ("check"). This service knows the open transactions, starts the
-// checks, saves their progress, and tells retention what to keep.
+// With transactional messages, a producer first sends a "half message", which consumers can't see. After its own local
+// transaction it commits or rolls back. If it does neither, the broker asks it ("check"). This service knows the open
+// transactions, starts the checks, saves their progress, and tells retention what to keep.
 //
-// Without open transactions there is no timer: a half message or an end starts one, and after the last round none is left.
-// RocketMQ: TransactionalMessageServiceImpl, TransactionalMessageCheckService.
+// Without open transactions there is no timer: a half message or an end starts one, and after the last round none is
+// left. RocketMQ calls this TransactionalMessageServiceImpl and TransactionalMessageCheckService.
 
 import { errorText, type Timer } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -31,9 +31,9 @@ import { RowTransactions } from './row-transactions.ts';
 import { type CheckCounts, TransactionCheck } from './transaction-check.ts';
 import { TransactionMetrics } from './transaction-metrics.ts';
 
-/** Ms between two checks whether the records of a round are on disk. */
+/** This many ms lie between two checks whether the records of a round are on disk. */
 const SAVE_LOOK_MS = 500;
-/** Most event-loop turns that a round waits for its records to be dispatched. */
+/** A round waits at most this many event-loop turns for its records to be dispatched. */
 const MAX_TURNS = 1000;
 
 export interface TransactionDependencies {
@@ -57,9 +57,11 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   readonly metrics: TransactionMetrics;
   readonly ops: OpBatches;
   readonly pending: PendingEnds;
-  /** Undefined unless the store keeps rows in RocksDB. */
+  /** This is undefined unless the store keeps rows in RocksDB. */
   readonly rows: RowTransactions | undefined;
-  /** Where the log ended when this broker became master. Half messages before it may have ends that nobody noted. */
+  /**
+   * Says where the log ended when this broker became master. Half messages before it may have ends that nobody noted.
+   */
   masterSince: number;
   readonly #environment: ConfigDependencies;
   readonly #parts: TransactionDependencies;
@@ -70,7 +72,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   #saveTimer: Timer | undefined;
   #round: Promise<void> | undefined;
   #running = false;
-  /** Positions to commit when the log is flushed up to `end`. */
+  /** These positions are committed when the log is flushed up to `end`. */
   #pending: { positions: readonly Positions[]; end: number } | undefined;
 
   constructor(environment: ConfigDependencies, parts: TransactionDependencies) {
@@ -94,7 +96,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
       ops: this.ops,
       createParkTopic: () => {
         topics.createInSendBack(TRANS_CHECK_MAX_TIME_TOPIC, 1, Perm.READ | Perm.WRITE, false, 0);
-        // This happens only once in the life of a store.
+        // This happens only once for each store.
         if (topics.isUnsaved(TRANS_CHECK_MAX_TIME_TOPIC)) topics.persistIfChanged();
         return !topics.isUnsaved(TRANS_CHECK_MAX_TIME_TOPIC);
       },
@@ -108,7 +110,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     return this.#check.counts;
   }
 
-  /** Whether a round has something to do, now or later. */
+  /** Tells whether a round has something to do, now or later. */
   get open(): boolean {
     const { store } = this.#parts;
     for (const queue of this.#queues.values()) {
@@ -140,7 +142,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.wake();
   }
 
-  /** Ends the checks and writes the collected ends. Called before the store closes. */
+  /** Ends the checks and writes the collected ends. It is called before the store closes. */
   async stop(): Promise<void> {
     this.#running = false;
     this.#timer?.cancel();
@@ -161,7 +163,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.ops.forget();
   }
 
-  /** Goes on from the new end of the log, after records were cut that may have been read. The offsets must be lowered first. */
+  /**
+   * Goes on from the new end of the log, after records were cut that may have been read. The offsets must be lowered
+   * first.
+   */
   logCut(logEnd: number): void {
     const queueIds = [...this.#queues.keys()];
     this.forget();
@@ -171,7 +176,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.wake();
   }
 
-  /** Commits the exact positions, if everything is on disk. Called after the store has closed: its last sync may have failed. */
+  /**
+   * Commits the exact positions, if everything is on disk. It is called after the store has closed: its last sync may
+   * have failed.
+   */
   async close(): Promise<void> {
     if (this.#log.isSafe) this.#commit(this.#positions());
     else this.#saveIfFlushed();
@@ -179,7 +187,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     await this.metrics.persistLast();
   }
 
-  /** The state of a half queue. A new one starts at the saved offsets, or at the queue's minimum. */
+  /** Returns the state of a half queue. A new one starts at the saved offsets, or at the queue's minimum. */
   queue(queueId: number): HalfQueue {
     let queue = this.#queues.get(queueId);
     if (queue === undefined) {
@@ -194,7 +202,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     return queue;
   }
 
-  /** Schedules a round. To be called after a half message was stored or has ended. */
+  /** Schedules a round. Call it after a half message was stored or has ended. */
   wake(): void {
     if (this.#timer !== undefined || !this.#running) return;
     this.#timer = this.#environment.clock.after(this.#parts.config.transactionCheckInterval, () => {
@@ -243,8 +251,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   }
 
   /**
-   * Marks a transaction as ended; a second end then has no effect. Returns the queue offset of the newest copy. The caller must
-   * then call `noteEnd`, once the end can't be lost any more, or `reopen`.
+   * Marks a transaction as ended; a second end then has no effect. Returns the queue offset of the newest copy. The
+   * caller must then call `noteEnd`, once the end can't be lost any more, or `reopen`.
    */
   ending(queueId: number, queueOffset: number): number {
     const queue = this.queue(queueId);
@@ -277,7 +285,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.wake();
   }
 
-  /** How many half messages and records of ended transactions a removal would take that are still needed. */
+  /** Tells how many half messages and records of ended transactions a removal would take that are still needed. */
   needed(removal: Removal): number {
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {
@@ -289,7 +297,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     return count;
   }
 
-  /** Positions in each half queue, and the number of open half messages after them. For the runtime information. */
+  /**
+   * Reports, for the runtime information, the positions in each half queue and the number of open half messages after
+   * them.
+   */
   *progress(): Generator<{ queueId: number; half: number; op: number; open: number }> {
     const { store } = this.#parts;
     for (const queue of this.#queues.values()) {
@@ -340,8 +351,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   }
 
   /**
-   * Stores a half message or a parked one in the half queue again, with its number of checks reset to 0. `done` gets the result.
-   * Returns false if it isn't a half message or has already ended.
+   * Stores a half message or a parked one in the half queue again, with its number of checks reset to 0. `done` gets
+   * the result. Returns false if it isn't a half message or has already ended.
    */
   resume(half: StoredMessage, done: (status: PutMessageStatus, reason: string) => void): boolean {
     if (half.topic === ROCKSDB_TRANS_HALF_TOPIC && this.rows?.hasEnded(half.physicalOffset) === false) {

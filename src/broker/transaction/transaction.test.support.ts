@@ -33,13 +33,13 @@ class CountingClock extends FakeClock {
   }
 }
 
-/** Position of a half message. */
+/** The position of a half message. */
 export interface Half {
   offset: number;
   queueOffset: number;
 }
 
-/** The fields with which a producer ends a transaction. */
+/** Returns the fields with which a producer ends a transaction. */
 export function endFields(half: Half, outcome: number = COMMIT): Record<string, string> {
   return {
     producerGroup: 'PG',
@@ -185,7 +185,7 @@ export class World {
     return this.ask(RequestCode.END_TRANSACTION, { ...endFields(half, outcome), ...fields });
   }
 
-  /** The checks that the producer has received. */
+  /** Returns the checks that the producer has received. */
   get checks(): ExtFields[] {
     return this.producer.sent.filter(({ code }) => code === RequestCode.CHECK_TRANSACTION_STATE).map(({ ext }) => ext);
   }
@@ -224,7 +224,7 @@ export class World {
     return (await this.all(TRANS_OP_HALF_TOPIC)).map((message) => Buffer.from(message.body).toString());
   }
 
-  /** The saved positions in the half queue and in the op queue. */
+  /** Returns the saved positions in the half queue and in the op queue. */
   get positions(): [number, number] {
     const { offsets } = this.broker.context;
     return [offsets.query(TRANS_GROUP, TRANS_HALF_TOPIC, 0), offsets.query(TRANS_GROUP, TRANS_OP_HALF_TOPIC, 0)];

@@ -1,5 +1,5 @@
 // The body of BATCH_ACK_MESSAGE. For each check point, the acknowledged offsets are a Java BitSet in base64 (bit i is
-// bit i % 8 of byte i / 8). RocketMQ: BatchAckMessageRequestBody, BatchAck.
+// bit i % 8 of byte i / 8). RocketMQ calls this BatchAckMessageRequestBody and BatchAck.
 
 import { wholeNumber } from './java-numbers.ts';
 
@@ -14,7 +14,7 @@ export interface BatchAck {
   reviveQueueId: number;
   popTime: number;
   invisibleTimeMs: number;
-  /** Offsets less `startOffset`, ascending. */
+  /** These are the offsets minus `startOffset`, ascending. */
   bits: number[];
 }
 
@@ -23,7 +23,7 @@ export interface BatchAckBody {
   acks: BatchAck[];
 }
 
-/** Limit for the bits of one set and the messages of one body. Real clients stay far below it. */
+/** This limits the bits of one set and the messages of one body. Real clients stay far below it. */
 const MAX_BITS = 65_536;
 
 export function encodeBatchAcks({ brokerName, acks }: BatchAckBody): string {
@@ -90,7 +90,7 @@ function readAck(fields: Record<string, unknown> | null): BatchAck | string {
   return { group, topic, retryFlag, startOffset, queueId, reviveQueueId, popTime, invisibleTimeMs, bits };
 }
 
-/** A bit set in base64; `bits` are not negative. */
+/** Encodes a bit set in base64. `bits` must not be negative. */
 export function encodeBits(bits: readonly number[]): string {
   const bytes = new Uint8Array(bits.length === 0 ? 0 : Math.floor(Math.max(...bits) / 8) + 1);
   for (const bit of bits) bytes[bit >> 3]! |= 1 << (bit & 7);

@@ -1,8 +1,8 @@
-// Whether a text is a number as Java reads one. RocketMQ: Long#valueOf, Integer#parseInt.
+// Reads numbers as Java's Long#valueOf and Integer#parseInt do.
 
 const DIGITS = /^[+-]?\d{1,30}$/;
 
-/** The value of a long that JavaScript holds exactly; undefined for any other text. */
+/** Returns the value of a long that JavaScript holds exactly, or undefined for any other text. */
 export function safeLong(text: string): number | undefined {
   // Plain digits are the usual case, and `Number` is slow for long ones.
   let value = text === '' || text.length > 15 ? -1 : 0;

@@ -1,4 +1,5 @@
-// The three strings in a pop response that describe its messages, with one item per queue. RocketMQ: ExtraInfoUtil.
+// The three strings in a pop response that describe its messages, with one item per queue. RocketMQ calls this
+// ExtraInfoUtil.
 //
 //   startOffsetInfo   retryFlag queueId startOffset                 joined by ";"
 //   msgOffsetInfo     retryFlag queueId offset,offset,...           in the order of the messages
@@ -7,7 +8,7 @@
 import { isSafeLong } from './java-numbers.ts';
 import { retryFlagOf } from './pop-names.ts';
 
-/** `info` and one more item. */
+/** Returns `info` with one more item. */
 export function addItem(info: string, item: string): string {
   return info === '' ? item : `${info};${item}`;
 }
@@ -16,7 +17,7 @@ export function startOffsetItem(topic: string, queueId: number, startOffset: num
   return `${retryFlagOf(topic)} ${queueId} ${startOffset}`;
 }
 
-/** `offsets`: the first `count` of them. */
+/** Only the first `count` of `offsets` are used. */
 export function messageOffsetsItem(topic: string, queueId: number, offsets: ArrayLike<number>, count: number): string {
   let item = `${retryFlagOf(topic)} ${queueId} `;
   for (let i = 0; i < count; i++) item += i === 0 ? offsets[i]! : `,${offsets[i]}`;
@@ -69,7 +70,7 @@ export function parseMessageOffsets(info: string | undefined): Map<string, numbe
   return offsets;
 }
 
-/** The key of a queue's item. */
+/** Returns the key of a queue's item. */
 export function infoKey(topic: string, queueId: number): string {
   return `${retryFlagOf(topic)}@${queueId}`;
 }

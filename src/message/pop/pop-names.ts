@@ -1,5 +1,5 @@
-// Names used by pops: the revive topic, the tags of its records, and retry topics. RocketMQ: PopAckConstants,
-// KeyBuilder.
+// Names used by pops: the revive topic, the tags of its records, and retry topics. RocketMQ calls this PopAckConstants
+// and KeyBuilder.
 
 import {
   isRetryTopic,
@@ -10,22 +10,24 @@ import {
   withoutRetryPrefix,
 } from '../../protocol/index.ts';
 
-/** Tags of the records of the revive topic: a check point, an acknowledgement, several of them. */
+/** The tags of the records of the revive topic: a check point, an acknowledgement, several of them. */
 export const CK_TAG = 'ck';
 export const ACK_TAG = 'ack';
 export const BATCH_ACK_TAG = 'bAck';
-/** Ms by which a check point is due before the acknowledgements of its messages. */
+/** A check point is due this many ms before the acknowledgements of its messages. */
 export const ACK_TIME_INTERVAL_MS = 1000;
-/** In the place of a revive queue: the messages were popped in order, and no check point was stored. */
+/** In the place of a revive queue, this says that the messages were popped in order, and no check point was stored. */
 export const POP_ORDER_REVIVE_QUEUE = 999;
-/** Most messages of one pop: a check point has a bit for each. */
+/** One pop has at most this many messages, because a check point has a bit for each. */
 export const MAX_POP_MESSAGES = 32;
 
-/** Where the messages of a pop come from, as it stands in handles and answers. RocketMQ: ExtraInfoUtil. */
+/**
+ * Says where the messages of a pop come from, as it stands in handles and answers. RocketMQ calls this ExtraInfoUtil.
+ */
 export const RetryFlag = { NORMAL: '0', V1: '1', V2: '2' } as const;
 export type RetryFlag = (typeof RetryFlag)[keyof typeof RetryFlag];
 
-/** The revive topic of a cluster. */
+/** Returns the revive topic of a cluster. */
 export function reviveTopic(clusterName: string): string {
   return REVIVE_TOPIC_PREFIX + clusterName;
 }
@@ -39,13 +41,13 @@ export function isPopRetryTopicV2(topic: string): boolean {
   return isRetryTopic(topic) && topic.includes('+');
 }
 
-/** Returns the retry flag for a topic name. RocketMQ: ExtraInfoUtil#getRetry. */
+/** Returns the retry flag for a topic name. RocketMQ calls this ExtraInfoUtil#getRetry. */
 export function retryFlagOf(topic: string): RetryFlag {
   if (!isRetryTopic(topic)) return RetryFlag.NORMAL;
   return topic.includes('+') ? RetryFlag.V2 : RetryFlag.V1;
 }
 
-/** The topic that holds a popped message, given its retry flag. Undefined for an unknown flag. */
+/** Returns the topic that holds a popped message, given its retry flag. Undefined for an unknown flag. */
 export function realTopicOf(topic: string, group: string, retryFlag: string): string | undefined {
   switch (retryFlag) {
     case RetryFlag.NORMAL:
@@ -60,8 +62,8 @@ export function realTopicOf(topic: string, group: string, retryFlag: string): st
 }
 
 /**
- * Returns the original topic of a retry topic of `group`. Other topics are returned unchanged. RocketMQ:
- * parseNormalTopic(topic, cid).
+ * Returns the original topic of a retry topic of `group`. Other topics are returned unchanged. RocketMQ calls this
+ * parseNormalTopic.
  */
 export function normalTopicOf(topic: string, group: string): string {
   const prefix = retryTopic(group);
@@ -76,7 +78,10 @@ export function splitRetryTopicV2(name: string): { topic: string; group: string 
   return { topic: parts[1]!, group: withoutRetryPrefix(parts[0]!) };
 }
 
-/** `topic@group@queueId`, by which pops wait for each other and for messages. RocketMQ: buildPollingKey. */
+/**
+ * Returns `topic@group@queueId`, by which pops wait for each other and for messages. RocketMQ calls this
+ * buildPollingKey.
+ */
 export function popQueueKey(topic: string, group: string, queueId: number): string {
   return `${topic}@${group}@${queueId}`;
 }

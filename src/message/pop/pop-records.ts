@@ -1,28 +1,29 @@
 // The records of the revive topic (docs/formats/pop.md): check points, which list what a pop handed out, and
-// acknowledgements. Both are JSON with sorted names and no nulls. RocketMQ: PopCheckPoint, AckMsg, BatchAckMsg.
+// acknowledgements. Both are JSON with sorted names and no nulls. RocketMQ calls this PopCheckPoint, AckMsg and
+// BatchAckMsg.
 
 import { wholeNumber, wholeNumbers } from './java-numbers.ts';
 
-/** What one pop has taken from one queue. */
+/** Says what one pop has taken from one queue. */
 export interface PopCheckPoint {
-  /** Where the pop began to read. */
+  /** Says where the pop began to read. */
   startOffset: number;
   popTime: number;
   invisibleTimeMs: number;
-  /** RocketMQ: never set in what is stored. */
+  /** As in RocketMQ, no bit is set in what is stored. */
   bitMap: number;
-  /** Messages, 32 at most. */
+  /** This is the number of messages, which is at most 32. */
   num: number;
   queueId: number;
   /** The topic that they lie in, which may be a retry topic. */
   topic: string;
   group: string;
-  /** RocketMQ: 0 in what is stored; the reader sets it. */
+  /** As in RocketMQ, this is 0 in what is stored, and the reader sets it. */
   reviveOffset: number;
   /** Each message's offset minus `startOffset`. Empty if the offsets are consecutive. */
   offsetDiffs: number[];
   brokerName: string | undefined;
-  /** How often the check point was stored again. */
+  /** Says how often the check point was stored again. */
   rePutTimes: string | undefined;
   /** If true, redelivery doesn't increase the messages' retry count. */
   suspend: boolean;
@@ -30,7 +31,7 @@ export interface PopCheckPoint {
 
 /** One acknowledged message. */
 export interface AckMsg {
-  /** -1 in the batches that clients send. */
+  /** This is -1 in the batches that clients send. */
   ackOffset: number;
   /** Identifies the check point, together with the fields below. */
   startOffset: number;
@@ -41,17 +42,20 @@ export interface AckMsg {
   brokerName: string | undefined;
 }
 
-/** Several of one check point. */
+/** Acknowledges several messages of one check point. */
 export interface BatchAckMsg extends AckMsg {
   ackOffsets: number[];
 }
 
-/** When the messages come back, ms since the epoch. */
+/** Returns when the messages come back, in ms since 1970. */
 export function reviveTimeOf(ck: PopCheckPoint): number {
   return ck.popTime + ck.invisibleTimeMs;
 }
 
-/** Place of an offset among the messages of a check point; -1 if it is none of them. RocketMQ: indexOfAck. */
+/**
+ * Returns the place of an offset among the messages of a check point, or -1 if it is none of them. RocketMQ calls this
+ * indexOfAck.
+ */
 export function indexOfAck(ck: PopCheckPoint, ackOffset: number): number {
   const diff = ackOffset - ck.startOffset;
   if (diff < 0) return -1;
@@ -59,12 +63,12 @@ export function indexOfAck(ck: PopCheckPoint, ackOffset: number): number {
   return ck.offsetDiffs.indexOf(diff);
 }
 
-/** Queue offset of the message at `index`. RocketMQ: ackOffsetByIndex. */
+/** Returns the queue offset of the message at `index`. RocketMQ calls this ackOffsetByIndex. */
 export function offsetByIndex(ck: PopCheckPoint, index: number): number {
   return ck.startOffset + (ck.offsetDiffs.length === 0 ? index : ck.offsetDiffs[index]!);
 }
 
-/** RocketMQ: parseRePutTimes. */
+/** RocketMQ calls this parseRePutTimes. */
 export function rePutTimesOf(ck: PopCheckPoint): number {
   if (ck.rePutTimes === undefined) return 0;
   return /^[+-]?\d{1,9}$/.test(ck.rePutTimes) ? Number(ck.rePutTimes) : 127;
@@ -76,18 +80,19 @@ export function ckUniqueId(ck: PopCheckPoint): string {
   return `${ck.topic}@${ck.queueId}@${ck.startOffset}@${ck.group}@${ck.popTime}@${ck.brokerName}@ck`;
 }
 
-/** The unique id of a single acknowledgement, or of a client's batch. */
+/** Returns the unique id of a single acknowledgement, or of a client's batch. */
 export function ackUniqueId(ack: AckMsg): string {
   return `${ack.topic}@${ack.queueId}@${ack.ackOffset}@${ack.group}@${ack.popTime}@${ack.brokerName}@ack`;
 }
 
-/** Of a batch from the merge buffer. */
+/** Returns the unique id of a batch from the merge buffer. */
 export function batchAckUniqueId(ack: BatchAckMsg): string {
   return `${ack.topic}@${ack.queueId}@[${ack.ackOffsets.join(', ')}]@${ack.group}@${ack.popTime}@bAck`;
 }
 
 /**
- * The key that matches acknowledgements to their check point. RocketMQ: has no separators, so keys can collide.
+ * The key that matches acknowledgements to their check point. Unlike RocketMQ's, it has separators, so keys can't
+ * collide.
  */
 export function mergeKey(of: PopCheckPoint | AckMsg): string {
   return `${of.topic}@${of.group}@${of.queueId}@${of.startOffset}@${of.popTime}@${of.brokerName}`;
@@ -95,7 +100,7 @@ export function mergeKey(of: PopCheckPoint | AckMsg): string {
 
 // --- JSON
 
-/** Most topic, group and broker names need no JSON escaping. */
+/** Most topic, group and broker names need no JSON escaping, and match this. */
 const PLAIN = /^[\w%|+.-]*$/;
 const text = (value: string): string => (PLAIN.test(value) ? `"${value}"` : JSON.stringify(value));
 const nameField = (brokerName: string | undefined): string =>
@@ -137,7 +142,7 @@ function parseObject(json: string): Record<string, unknown> | undefined {
 const isText = (value: unknown): value is string => typeof value === 'string';
 const optionalText = (value: unknown): string | undefined => (isText(value) ? value : undefined);
 
-/** undefined: it is none. */
+/** Returns undefined if the JSON is not a batch of acknowledgements. */
 export function decodeCheckPoint(json: string): PopCheckPoint | undefined {
   const fields = parseObject(json);
   if (fields === undefined) return undefined;
@@ -169,7 +174,7 @@ export function decodeAckMsg(json: string): AckMsg | undefined {
   return fields === undefined ? undefined : ackOf(fields);
 }
 
-/** undefined: it is none. */
+/** Returns undefined if the JSON is not a batch of acknowledgements. */
 export function decodeBatchAckMsg(json: string): BatchAckMsg | undefined {
   const fields = parseObject(json);
   const ack = fields === undefined ? undefined : ackOf(fields);

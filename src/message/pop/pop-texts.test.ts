@@ -1,4 +1,5 @@
-// The texts of pop consumption against what a Java 5.5.0 broker and client wrote (golden store 550-plain-clean, golden frames `pop`).
+// The texts of pop consumption against what a Java 5.5.0 broker and client wrote (golden store 550-plain-clean, golden
+// frames `pop`).
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -4,7 +4,7 @@
 import { type Database, type Family, isDamage } from '../../../rocksdb/index.ts';
 import { timeKey } from './pop-row.ts';
 
-/** The first deadline after `damagedMs` at which a scan can begin; `toMs` if there is none before that. */
+/** Returns the first deadline after `damagedMs` at which a scan can begin, or `toMs` if there is none before that. */
 export async function readableAfter(
   database: Database,
   family: Family,
@@ -20,7 +20,7 @@ export async function readableAfter(
       throw error;
     }
   };
-  // Growing steps first, so that sound rows between two damaged blocks are seldom passed over.
+  // The steps grow at first, so that sound rows between two damaged blocks are seldom passed over.
   let [low, step] = [damagedMs, 1];
   for (; low + step < toMs && !(await isReadable(low + step)); step *= 2) low += step;
   let high = Math.min(low + step, toMs);

@@ -1,7 +1,8 @@
 // With popConsumerKVServiceEnable, a pop stores a row for each message in kvStore, and an acknowledgement deletes it.
 //
-// A receipt handle doesn't tell where its pop was stored. So after a switch, an acknowledgement goes to every place that
-// may have it. RocketMQ: follows only the current setting, and so delivers the messages of earlier pops again.
+// A receipt handle doesn't tell where its pop was stored. So after a switch, an acknowledgement goes to every place
+// that may have it. This is unlike RocketMQ, which follows only the current setting, and so delivers the messages of
+// earlier pops again.
 
 import { errorText } from '../../../common/index.ts';
 import {
@@ -21,9 +22,9 @@ import { type PopOrigin, RevivePut } from '../revive-put.ts';
 import { keysOf, rowOf } from './pop-row.ts';
 import { PopRows } from './pop-rows.ts';
 
-/** As `logEnd`: the answer waits only for rows. No record ends here. */
+/** As a value of `logEnd`, this says that the answer waits only for rows. No record can end at this offset. */
 const ONLY_ROWS = 1;
-/** Longest group and attempt id. Clients choose them, and each row repeats them. */
+/** This limits the length of a group and of an attempt id. Clients choose them, and each row repeats them. */
 const MAX_TEXT_LENGTH = 1024;
 
 /** Returns undefined unless a setting asks for kvStore. */
@@ -76,7 +77,10 @@ export class KvPut extends RevivePut {
     this.#parts = parts;
   }
 
-  /** False on a slave that acts as master. It sends its records to other brokers, and leaves its rows alone. */
+  /**
+   * This is false on a slave that acts as master. Such a slave sends its records to other brokers, and leaves its rows
+   * alone.
+   */
   get isMaster(): boolean {
     return this.log.sink === this.#parts.store;
   }
@@ -116,7 +120,9 @@ export class KvPut extends RevivePut {
     return true;
   }
 
-  /** Log and rows are synced apart. If the sync fails, the old pop stays, and its message comes back early. */
+  /**
+   * The log and the rows are synced separately. If the sync fails, the old pop stays, and its message comes back early.
+   */
   override replace(old: ReceiptHandle, end: () => void): Promise<void> | undefined {
     const mayLieElsewhere = this.#usesRows
       ? old.popTime <= Math.max(this.#loggedMs, this.exportedMs)
@@ -162,7 +168,7 @@ export class KvPut extends RevivePut {
     return this.#ack(ack, ack.ackOffsets, dueMs, () => super.bufferedAck(ack, reviveQueueId, dueMs));
   }
 
-  /** The revive queue for the check point that replaces a row. */
+  /** Returns the revive queue for the check point that replaces a row. */
   exportQueueOf(offset: number): number {
     return offset % this.#parts.config.reviveQueueNum;
   }
@@ -186,7 +192,9 @@ export class KvPut extends RevivePut {
     );
   }
 
-  /** Takes the result of an acknowledgement in the log. A deadline beyond the timer's reach can only be that of a row. */
+  /**
+   * Takes the result of an acknowledgement in the log. A deadline beyond the timer's reach can only be that of a row.
+   */
   #noted(isStored: boolean): boolean {
     if (isStored) this.#recordEnd = this.recordEnd;
     return isStored || this.result.status === PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL;

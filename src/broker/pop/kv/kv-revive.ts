@@ -1,5 +1,6 @@
-// Moves rows of kvStore into the log: as a copy of the message when its time is up, or as a check point on request.
-// A row is deleted only when that record is synced. RocketMQ: PopConsumerService, which doesn't wait for the sync.
+// Moves rows of kvStore into the log: as a copy of the message when its time is up, or as a check point on request. A
+// row is deleted only when that record is synced. This is unlike RocketMQ's PopConsumerService, which doesn't wait for
+// the sync.
 
 import { errorText, type Timer } from '../../../common/index.ts';
 import { DONE, GONE, MessageReviver, nameOf } from '../revive/message-reviver.ts';
@@ -10,11 +11,13 @@ import type { KvPut } from './kv-put.ts';
 import { checkPointOf, dueOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
 import type { FoundRow } from './pop-rows.ts';
 
-/** RocketMQ: the pause between two rounds, how late a row must be, and the waits after failed tries. */
+/**
+ * The pause between two rounds, how late a row must be, and the waits after failed tries are the same as in RocketMQ.
+ */
 const ROUND_MS = 500;
 const GRACE_MS = 50;
 const BACK_OFF_S = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
-/** Number of rows after which other work of the event loop gets a turn. */
+/** After this many rows, other work of the event loop gets a turn. */
 const TURN_ROWS = 128;
 
 export class KvRevive {
@@ -22,7 +25,7 @@ export class KvRevive {
   readonly #put: KvPut;
   readonly #retries: RetryPut;
   readonly #reviver: MessageReviver;
-  /** Rows to delete once the log is synced up to `end`. */
+  /** These rows are deleted once the log is synced up to `end`. */
   #moved: Array<{ key: Buffer; end: number }> = [];
   #timer: Timer | undefined;
   /** Rounds and exports take turns. */

@@ -1,4 +1,5 @@
-// One popped message that is not acknowledged yet, as a row of kvStore (docs/formats/pop.md). RocketMQ: PopConsumerRecord.
+// One popped message that is not acknowledged yet, as a row of kvStore (docs/formats/pop.md). RocketMQ calls this
+// PopConsumerRecord.
 
 import { viewOf, writeI64 } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
@@ -12,13 +13,13 @@ export interface PopRow {
   retryFlag: number;
   invisibleTime: number;
   offset: number;
-  /** How often reviving has failed. */
+  /** Says how often reviving has failed. */
   attemptTimes: number;
   attemptId: string | undefined;
   suspend: boolean;
 }
 
-/** The smallest key with this deadline. A negative one would sort last, and never be due. */
+/** Returns the smallest key with this deadline. A negative one would sort last, and never be due. */
 export function timeKey(dueMs: number): Buffer {
   const key = Buffer.allocUnsafe(8);
   writeI64(viewOf(key), 0, Math.min(Math.max(0, dueMs), Number.MAX_SAFE_INTEGER));
@@ -57,7 +58,7 @@ export function decodeRow(value: Buffer): PopRow | undefined {
   }
 }
 
-/** The row of a check point's first offset. */
+/** Returns the row of a check point's first offset. */
 export function rowOf(ck: PopCheckPoint, retryFlag: number, attemptId: string | undefined): PopRow {
   return {
     popTime: ck.popTime,

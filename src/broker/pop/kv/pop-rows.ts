@@ -1,5 +1,5 @@
-// The database kvStore. Changes are collected, and written with one sync for all. RocketMQ: PopConsumerRocksdbStore,
-// which syncs for each request.
+// Reads and writes the database kvStore. Changes are collected, and written with one sync for all. This is unlike
+// RocketMQ's PopConsumerRocksdbStore, which syncs for each request.
 
 import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
@@ -25,7 +25,7 @@ export interface FoundRow {
 
 class Changes {
   readonly batch = new WriteBatch();
-  /** Hear how the first try ended. */
+  /** These callbacks learn how the first try to write the changes ended. */
   readonly onTried: Array<(failure: string | undefined) => void> = [];
   readonly onSynced: Array<() => void> = [];
 }
@@ -59,7 +59,7 @@ export class PopRows {
     this.#family = this.#database.family('popState');
   }
 
-  /** Why no change should be made now; undefined if all is well. */
+  /** Tells why no change should be made now; undefined if all is well. */
   get refusal(): string | undefined {
     if ((this.#collected?.batch.byteLength ?? 0) > MAX_WAITING_BYTES) return 'too many changes wait for kvStore';
     return this.#failure;
@@ -94,7 +94,10 @@ export class PopRows {
     if (stale.count > 0) this.#database.writeSync(stale, 'synced');
   }
 
-  /** The first rows that are due in [fromMs, toMs). Those in a damaged block are passed over, and the log names them. */
+  /**
+   * Returns the first rows that are due in [fromMs, toMs). Those in a damaged block are passed over, and the log names
+   * them.
+   */
   async findDue(fromMs: number, toMs: number, most: number): Promise<FoundRow[]> {
     const found: FoundRow[] = [];
     for (let atMs = fromMs; atMs < toMs; ) {

@@ -7,13 +7,13 @@ import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';
 
-/** Messages read from the end of a retry queue. */
+/** This many messages are read from the end of a retry queue. */
 const MAX_MESSAGES = 20_000;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
 /** Once this many copies are cached in total, no new queue is searched, so its messages may be revived twice. */
 const MAX_KEPT = 400_000;
-/** How long after startup to look for earlier copies. */
+/** Earlier copies are looked for during this time after the start. */
 const KEPT_MS = 600_000;
 
 export class EarlierCopies {
@@ -21,7 +21,7 @@ export class EarlierCopies {
   readonly #startMs: number;
   readonly #most: number;
   #kept = 0;
-  /** By retry topic and queue: when the newest copy of a message was stored. */
+  /** Tells for each retry topic and queue when the newest copy of a message was stored. */
   #queues = new Map<string, Promise<Map<string, number>>>();
 
   constructor(parts: ReviveDependencies, most: number = MAX_KEPT) {
@@ -31,7 +31,8 @@ export class EarlierCopies {
   }
 
   /**
-   * Whether a copy with `tries` deliveries was stored between `reviveMs` (the acknowledgement deadline) and startup.
+   * Tells whether a copy with `tries` deliveries was stored between `reviveMs` (the acknowledgement deadline) and
+   * startup.
    * @throws GantryError IO.
    */
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {

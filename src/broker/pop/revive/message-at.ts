@@ -1,5 +1,5 @@
-// Reads the message at exactly one offset of a queue. If it no longer exists, the next one must not take its place. RocketMQ:
-// EscapeBridge#getMessageAsync, which returns the next one.
+// Reads the message at exactly one offset of a queue. If it no longer exists, the next one must not take its place.
+// This is unlike RocketMQ's EscapeBridge, which returns the next one.
 
 import { MATCH_ALL } from '../../../filter/index.ts';
 import { decodeMessages, type StoredMessage } from '../../../message/index.ts';
@@ -17,8 +17,8 @@ export class MessageAt {
   }
 
   /**
-   * Returns undefined if there is no message. Must not be called again before it resolves. @throws GantryError IO if the disk
-   * can't be read now.
+   * Returns undefined if there is no message. It must not be called again before it resolves.
+   * @throws GantryError IO if the disk can't be read now.
    */
   async read(topic: string, queueId: number, offset: number): Promise<StoredMessage | undefined> {
     const result = this.#result;

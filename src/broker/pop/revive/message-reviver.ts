@@ -1,4 +1,5 @@
-// Decides whether a message that was not acknowledged in time comes back, and stores its copy. One message at a time.
+// Decides whether a message that was not acknowledged in time comes back, and stores its copy. It handles one message
+// at a time.
 
 import { errorText } from '../../../common/index.ts';
 import { normalTopicOf, type PopCheckPoint } from '../../../message/index.ts';
@@ -7,7 +8,7 @@ import { remoteMessage } from './remote-message.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
-/** Results in place of the record's end: the message no longer exists, or it was already stored. */
+/** These results stand in place of the record's end: the message no longer exists, or it was already stored. */
 export const GONE = 0;
 export const DONE = -3;
 
@@ -24,7 +25,7 @@ export class MessageReviver {
     this.#at = new MessageAt(state.parts.store);
   }
 
-  /** Returns why a check point is no longer valid, or undefined. `physicalOffset`: its place, if it is in the log. */
+  /** Returns why a check point is no longer valid, or undefined. `physicalOffset` is its place, if it is in the log. */
   whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
     const { config, offsets, store, topics } = this.#state.parts;
     if (this.#isForeign(ck)) return undefined;
@@ -53,7 +54,8 @@ export class MessageReviver {
     if (message === undefined) return GONE;
     const topic = this.#put.retryTopicOf(ck, message);
     if (!isDone && !this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;
-    // If a topic is deleted and created again, its offsets restart at 0. A message stored after the pop is a different one.
+    // If a topic is deleted and created again, its offsets restart at 0. A message stored after the pop is a different
+    // one.
     if (parts.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
     if (isDone) {
       this.#state.counts.done++;
@@ -64,7 +66,9 @@ export class MessageReviver {
     return end;
   }
 
-  /** With configManagerVersion=v2, RocketMQ doesn't save a group that a client has created. Only its offsets tell of it. */
+  /**
+   * With configManagerVersion=v2, RocketMQ doesn't save a group that a client has created. Only its offsets tell of it.
+   */
   #hasGroup({ group, popTime, queueId, topic }: PopCheckPoint): boolean {
     const { config, groups, offsets } = this.#state.parts;
     if (groups.has(group)) return true;

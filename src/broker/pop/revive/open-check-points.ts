@@ -1,24 +1,24 @@
-// The unfinished pops of one revive queue: their check points, and which messages are acknowledged. Most pops are acknowledged
-// and removed quickly. What remains when a pop's time is up is revived. An acknowledgement can come before its check point, and
-// then waits here for it.
+// The unfinished pops of one revive queue: their check points, and which messages are acknowledged. Most pops are
+// acknowledged and removed quickly. What remains when a pop's time is up is revived. An acknowledgement can come before
+// its check point, and then waits here for it.
 //
 //   revive queue   . . ck1 . ack2 . . ack1 . ck2 . . scanned        ack2 came before ck2: the position stays before ack2 until
 // ck2 is done
 //                  ^ position + 1: the first record that is still needed
 //
-// The size is limited. When the table is full, new check points are skipped. Reading continues, because acknowledgements make
-// room, and later returns to the first skipped record (`resumeAt`).
+// The size is limited. When the table is full, new check points are skipped. Reading continues, because
+// acknowledgements make room, and later returns to the first skipped record (`resumeAt`).
 
 import { offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
 
 /** One check point with unfinished messages. */
 export interface OpenPoint {
   readonly ck: PopCheckPoint;
-  /** Ms since 1970 at which the pop's time is up. */
+  /** This is the wall-clock time in ms at which the pop's time is up. */
   readonly reviveMs: number;
-  /** Position of its record in the CommitLog. */
+  /** The position of its record in the CommitLog. */
   readonly physicalOffset: number;
-  /** Queue offsets of messages that are neither acknowledged nor revived. */
+  /** The queue offsets of messages that are neither acknowledged nor revived. */
   readonly pending: number[];
 }
 
@@ -27,22 +27,22 @@ export interface OpenEntry {
   readonly key: string;
   /** The first record of the revive queue that belongs to this entry. */
   readonly from: number;
-  /** More than one only if different check points have the same key. */
+  /** There is more than one only if different check points have the same key. */
   readonly points: OpenPoint[];
   /** Acknowledged offsets that wait for their check point. */
   early: number[] | undefined;
-  /** Ms since 1970 at which such an acknowledgement was due. */
+  /** This is the wall-clock time in ms at which such an acknowledgement was due. */
   earlyMs: number;
 }
 
-/** Most entries of one queue: about ten seconds of heavy traffic. */
+/** One queue has at most this many entries, which is about ten seconds of heavy traffic. */
 const MAX_OPEN = 100_000;
-/** Most acknowledged offsets that wait for one check point. It is more than a check point can have. */
+/** At most this many acknowledged offsets wait for one check point. It is more than a check point can have. */
 const MAX_EARLY = 256;
 
 export class OpenCheckPoints {
   readonly #most: number;
-  /** Ordered by `from`. */
+  /** The entries are ordered by `from`. */
   readonly #entries = new Map<string, OpenEntry>();
   /** The first record that was skipped. */
   resumeAt: number | undefined;
@@ -63,7 +63,7 @@ export class OpenCheckPoints {
     return this.#entries.values();
   }
 
-  /** The first record that is still needed; `scanned` if there is none. */
+  /** Returns the first record that is still needed, or `scanned` if there is none. */
   neededFrom(scanned: number): number {
     for (const entry of this.#entries.values()) return entry.from;
     return this.resumeAt ?? scanned;
@@ -88,7 +88,10 @@ export class OpenCheckPoints {
     this.settle(entry);
   }
 
-  /** Marks messages as acknowledged. Without a check point they wait for it. `dueMs`: when the record was due. */
+  /**
+   * Marks messages as acknowledged. Without a check point they wait for it. `dueMs` is the time when the record was
+   * due.
+   */
   ack(key: string, messages: readonly number[], offset: number, dueMs: number): void {
     const entry = this.#entries.get(key);
     if (entry === undefined) {
@@ -125,7 +128,7 @@ export class OpenCheckPoints {
     this.#entries.delete(entry.key);
   }
 
-  /** Whether the table has become half empty. */
+  /** Tells whether the table has become half empty. */
   get hasRoom(): boolean {
     return this.#entries.size < this.#most / 2;
   }
@@ -137,7 +140,9 @@ export class OpenCheckPoints {
   }
 }
 
-/** Queue offsets of the messages whose bit is not set. RocketMQ: PopCheckPoint#ackOffsetByIndex. */
+/**
+ * Returns the queue offsets of the messages whose bit is not set. RocketMQ calls this PopCheckPoint#ackOffsetByIndex.
+ */
 export function messagesOf(ck: PopCheckPoint): number[] {
   const { bitMap, num, offsetDiffs } = ck;
   const messages: number[] = [];

@@ -1,17 +1,17 @@
-// Makes messages available again that were popped but not acknowledged in time ("revive"). Each pop stores a check point, and
-// each acknowledgement a record. The timer delivers both into the revive topic when the pop's time is up. Every `reviveInterval`
-// ms, each queue of that topic is read from the offset of the group CID_RMQ_SYS_REVIVE_GROUP.
+// Makes messages available again that were popped but not acknowledged in time ("revive"). Each pop stores a check
+// point, and each acknowledgement a record. The timer delivers both into the revive topic when the pop's time is up.
+// Every `reviveInterval` ms, each queue of that topic is read from the offset of the group CID_RMQ_SYS_REVIVE_GROUP.
 //
 //   pop ─► check point ─┐                                    ┌─ acknowledged: nothing to do
 //   ack ─► ack record ──┴► timer ─► revive topic ─► round ───┼─ not acknowledged: copy the message into the group's retry topic
 //                                                            └─ message or topic no longer exists: log it
 //
-// The saved position is the last record that is no longer needed, as in RocketMQ. It is committed only when everything before it,
-// and every message stored for it, is on disk. After a crash, messages revived since the last save of consumerOffset.json may
-// come twice.
+// The saved position is the last record that is no longer needed, as in RocketMQ. It is committed only when everything
+// before it, and every message stored for it, is on disk. After a crash, messages revived since the last save of
+// consumerOffset.json may come twice.
 //
-// RocketMQ: PopReviveService has one thread for each queue. Its position moves only with check points, it reads everything behind
-// that again every second, and a record that can't be parsed or read stops all that follow.
+// RocketMQ's PopReviveService differs. It has one thread for each queue, its position moves only with check points, it
+// reads everything behind that again every second, and a record that can't be parsed or read stops all that follow.
 
 import { errorText, type Timer } from '../../../common/index.ts';
 import { reviveTopic } from '../../../message/index.ts';
@@ -29,7 +29,7 @@ import { ReviveState } from './revive-state.ts';
 
 export class PopReviveService implements RetentionFloor {
   readonly name = 'pops under way';
-  /** Present if kvStore is open. */
+  /** This exists if kvStore is open. */
   readonly kv: KvRevive | undefined;
   readonly #state: ReviveState;
   readonly #put: RetryPut;
@@ -38,11 +38,11 @@ export class PopReviveService implements RetentionFloor {
   #mostOpen: number | undefined;
   #timer: Timer | undefined;
   #round: Promise<void> = Promise.resolve();
-  /** Nothing is revived before this time; ms since 1970. */
+  /** Nothing is revived before this time, in ms since 1970. */
   #startAt = 0;
   /** Consecutive rounds with nothing to do. */
   #quiet = 0;
-  /** Positions to commit when the log is flushed up to `end`. */
+  /** These positions are committed when the log is flushed up to `end`. */
   #pending: { readonly positions: readonly number[]; readonly end: number } | undefined;
 
   constructor(parts: ReviveDependencies) {
@@ -64,7 +64,7 @@ export class PopReviveService implements RetentionFloor {
     return this.#state.counts;
   }
 
-  /** Starts at the saved positions. `mostOpen`: most unfinished pops of one queue. */
+  /** Starts at the saved positions. `maxOpen` limits the unfinished pops of one queue. */
   start(mostOpen?: number): void {
     const { parts } = this.#state;
     if (!parts.config.timerWheelEnable) return;
@@ -108,7 +108,8 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /**
-   * If the saved position lies beyond the queue's end, those records are lost. The records that take their offsets must be read.
+   * If the saved position lies beyond the queue's end, those records are lost. The records that take their offsets must
+   * be read.
    */
   #savedPosition(queueId: number): number {
     const { parts, topic } = this.#state;
@@ -124,7 +125,8 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /**
-   * Commits the last positions, if everything is on disk. Called after the store has closed, since its last sync may have failed.
+   * Commits the last positions, if everything is on disk. It is called after the store has closed, since its last sync
+   * may have failed.
    */
   close(): void {
     this.#commitPending();
@@ -149,7 +151,10 @@ export class PopReviveService implements RetentionFloor {
     return count;
   }
 
-  /** Progress of each queue with work to do, and how many ms the oldest expired pop is late. For the runtime information. */
+  /**
+   * Reports, for the runtime information, the progress of each queue with work to do, and how many ms the oldest
+   * expired pop is late.
+   */
   *progress(): Generator<{ queueId: number; position: number; behind: number; behindMs: number }> {
     const now = this.#state.parts.clock.now();
     for (const queue of this.#queues) {

@@ -1,5 +1,5 @@
 // A slave that acts as master sends the check points of its pops to other brokers. The messages stay where they are, so
-// those brokers fetch them from there. RocketMQ: EscapeBridge#getMessageFromRemoteAsync.
+// those brokers fetch them from there. RocketMQ calls this EscapeBridge#getMessageFromRemoteAsync.
 
 import { GantryError } from '../../../common/index.ts';
 import { decodeMessages, type PopCheckPoint, type StoredMessage } from '../../../message/index.ts';

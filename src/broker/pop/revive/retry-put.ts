@@ -1,7 +1,6 @@
-// Stores a message that was not acknowledged in the retry topic of its topic and group, with the number of deliveries increased
-// by one.
-// RocketMQ: PopReviveService#reviveRetry, #rePutCK. There a message with a delay level is delayed again; here it is available at
-// once.
+// Stores a message that was not acknowledged in the retry topic of its topic and group, with the number of deliveries
+// increased by one. RocketMQ calls this reviveRetry and rePutCK. Unlike there, a message with a delay level is not
+// delayed again.
 
 import { errorText } from '../../../common/index.ts';
 import {
@@ -26,12 +25,15 @@ import { copyOf, type InternalMessage, toPutRequest } from '../../internal-put.t
 import { TopicConfig } from '../../topic/topic-config.ts';
 import type { ReviveState } from './revive-state.ts';
 
-/** Results in place of the record's end: the store accepts nothing at the moment, or it will never accept this record. */
+/**
+ * These results stand in place of the record's end: the store accepts nothing at the moment, or it will never accept
+ * this record.
+ */
 export const LATER = -1;
 export const NEVER = -2;
-/** RocketMQ: ckRewriteIntervalsInSeconds. */
+/** These are the waits after failed tries. RocketMQ calls them ckRewriteIntervalsInSeconds. */
 const INTERVALS_S = [10, 20, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
-/** Capacity of the Java map in which RocketMQ puts the properties. It determines their order. */
+/** The capacity of the Java map in which RocketMQ puts the properties. It determines their order. */
 const MAP_CAPACITY = 16;
 const FIRST_POP_TIME = '1ST_POP_TIME';
 
@@ -57,7 +59,10 @@ export class RetryPut {
     return end;
   }
 
-  /** The members of a batch are stored one by one. RocketMQ: stores the whole batch record, which a retry topic refuses. */
+  /**
+   * The members of a batch are stored one by one. This is unlike RocketMQ, which stores the whole batch record, which a
+   * retry topic refuses.
+   */
   #membersOf(message: StoredMessage): StoredMessage[] {
     if (!isInnerBatch(message) || (message.sysFlag & SysFlag.COMPRESSED) !== 0) return [message];
     try {
@@ -77,13 +82,17 @@ export class RetryPut {
     copy.bornHost = storeHost;
     copy.preparedTransactionOffset = 0;
     if (!ck.suspend) copy.reconsumeTimes++;
-    // Properties that are too long are stored without those that this pop adds. RocketMQ can never store such a message.
+    // Properties that are too long are stored without those that this pop adds. RocketMQ can never store such a
+    // message.
     const text =
       this.#markedProperties(ck, message) ?? propertiesTextInJavaOrder(inJavaOrder(copy.properties), MAP_CAPACITY);
     return this.#put(copy, text);
   }
 
-  /** The properties of the copy, with the time of the first pop and the group. Undefined if they don't fit into a record. */
+  /**
+   * Returns the properties of the copy, with the time of the first pop and the group. Returns undefined if they don't
+   * fit into a record.
+   */
   #markedProperties(ck: PopCheckPoint, message: StoredMessage): string | undefined {
     const properties = new Map(message.properties);
     properties.delete(PropertyName.CRC32);
@@ -94,14 +103,14 @@ export class RetryPut {
     return this.#fits(text) ? text : undefined;
   }
 
-  /** Whether the properties fit into a record. */
+  /** Tells whether the properties fit into a record. */
   #fits(text: string): boolean {
     const { enabledAppendPropCRC } = this.#state.parts.store.config;
     const most = MAX_PROPERTIES_BYTES - (enabledAppendPropCRC ? CRC_PROPERTY_BYTES : 0);
     return 3 * text.length <= most || Buffer.byteLength(text) <= most;
   }
 
-  /** Whether this copy was already stored before the last restart. @throws GantryError IO. */
+  /** Tells whether this copy was already stored before the last restart. @throws GantryError IO. */
   async isDone(ck: PopCheckPoint, message: StoredMessage): Promise<boolean> {
     const { earlier, parts } = this.#state;
     const topic = this.retryTopicOf(ck, message);
@@ -116,8 +125,8 @@ export class RetryPut {
   }
 
   /**
-   * As RocketMQ, a message from a retry topic stays in that topic. A copy that has no room for its group's name goes to the V2
-   * topic, because several groups may share the V1 topic.
+   * As in RocketMQ, a message from a retry topic stays in that topic. A copy that has no room for its group's name goes
+   * to the V2 topic, because several groups may share the V1 topic.
    */
   retryTopicOf(ck: PopCheckPoint, message?: StoredMessage): string {
     if (isRetryTopic(ck.topic)) return ck.topic;
@@ -127,9 +136,9 @@ export class RetryPut {
   }
 
   /**
-   * Stores the check point again for some of its messages, so that the queue can continue without it. Returns where it ends in
-   * the log, or LATER or NEVER.
-   * @param failed true if reviving failed; the next try comes after the next of RocketMQ's intervals
+   * Stores the check point again for some of its messages, so that the queue can continue without it. Returns where it
+   * ends in the log, or LATER or NEVER. `failed` is true if reviving failed; the next try then comes after the next of
+   * RocketMQ's intervals.
    */
   putAgain(ck: PopCheckPoint, messages: readonly number[], reviveQueueId: number, failed: boolean): number {
     const now = this.#state.parts.clock.now();
@@ -137,7 +146,8 @@ export class RetryPut {
     const startOffset = messages.reduce((a, b) => Math.min(a, b), Number.MAX_SAFE_INTEGER);
     const mostMs = (this.#state.parts.config.timerMaxDelaySec - 1) * 1000;
     const waitMs = Math.min(INTERVALS_S[Math.min(times, INTERVALS_S.length - 1)]! * 1000, mostMs);
-    // RocketMQ: adds the interval to the old time. If that is long past, it tries several times in a row.
+    // The interval counts from now. This is unlike RocketMQ, which adds it to the old time, and tries several times in
+    // a row if that is long past.
     const invisibleTimeMs = failed ? Math.max(ck.invisibleTimeMs, now - ck.popTime) + waitMs : ck.invisibleTimeMs;
     const again: PopCheckPoint = {
       ...ck,
@@ -158,7 +168,7 @@ export class RetryPut {
     return isLater ? LATER : NEVER;
   }
 
-  /** Whether all of RocketMQ's tries are used up, so that the rest must be dropped. */
+  /** Tells whether all of RocketMQ's tries are used up, so that the rest must be dropped. */
   isExhausted(ck: PopCheckPoint): boolean {
     return this.#state.parts.config.skipWhenCKRePutReachMaxTimes && rePutTimesOf(ck) >= INTERVALS_S.length;
   }
@@ -183,12 +193,14 @@ export class RetryPut {
     }
   }
 
-  /** Whether the retry topic exists, is on disk and has the required number of queues. */
+  /** Tells whether the retry topic exists, is on disk and has the required number of queues. */
   isReady(topic: string, group: string): boolean {
     return !this.#state.parts.topics.isUnsaved(topic) && this.#missing(topic, group) === 0;
   }
 
-  /** Creates or changes the retry topic accordingly, and gives the group offsets in it. Returns false if that fails now. */
+  /**
+   * Creates or changes the retry topic accordingly, and gives the group offsets in it. Returns false if that fails now.
+   */
   async makeReady(topic: string, group: string): Promise<boolean> {
     const { offsets, topics } = this.#state.parts;
     const wanted = this.#missing(topic, group);
@@ -208,7 +220,7 @@ export class RetryPut {
     return true;
   }
 
-  /** The number of queues that the retry topic must get; 0 if it is already right. */
+  /** Returns the number of queues that the retry topic must get, or 0 if it is already right. */
   #missing(topic: string, group: string): number {
     const { config, topics } = this.#state.parts;
     const queues = topics.select(topic)?.writeQueueNums ?? 0;
@@ -218,7 +230,10 @@ export class RetryPut {
   }
 }
 
-/** The order of properties in RocketMQ's map before it writes them: the tag first, then the order of a decoded message. */
+/**
+ * Returns the order of properties in RocketMQ's map before it writes them: the tag first, then the order of a decoded
+ * message.
+ */
 function inJavaOrder(properties: ReadonlyMap<string, string>): Map<string, string> {
   const ordered = new Map<string, string>();
   const tag = properties.get(PropertyName.TAGS);

@@ -1,5 +1,5 @@
-// The parts of the broker that reviving needs, and the counters of what it did. Reviving makes messages available again that were
-// popped but not acknowledged in time.
+// The parts of the broker that reviving needs, and the counters of what it did. Reviving makes messages available again
+// that were popped but not acknowledged in time.
 
 import type { Clock, Logger } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
@@ -27,7 +27,7 @@ export interface ReviveDependencies {
   readonly reach: NameServers;
 }
 
-/** RocketMQ: the counters of PopMetricsManager. */
+/** RocketMQ keeps these counters in PopMetricsManager. */
 export class ReviveCounts {
   checkPoints = 0;
   acks = 0;

@@ -1,19 +1,19 @@
-// Tells up to which time all acknowledgements are known, so that pops can be judged. Acknowledgements go through the timer and
-// are due when the pop's time is up. So all of them are known once the timer has delivered everything that was due by then and
-// was stored before.
+// Tells up to which time all acknowledgements are known, so that pops can be judged. Acknowledgements go through the
+// timer and are due when the pop's time is up. So all of them are known once the timer has delivered everything that
+// was due by then and was stored before.
 //
 //   mark at t:  end of the timer's queue ──► the timer has read up to it ──► the timer has delivered its slots up to t ──►
 // `storedMs` = t
 //
-// RocketMQ: PopReviveService estimates this from due times with a margin of 2 s, or from a queue that stays empty for 3 s. A
-// broker that was down for a while then revives messages that had been acknowledged.
+// This is unlike RocketMQ's PopReviveService, which estimates the time from due times with a margin of 2 s, or from a
+// queue that stays empty for 3 s. A broker that was down for a while then revives messages that had been acknowledged.
 
 import type { TimerPosition } from '../../timer/timer-message-service.ts';
 
 export interface FrontierDependencies {
   readonly clock: { now(): number };
   readonly timer: { readonly position: TimerPosition | undefined };
-  /** Next offset of the timer's topic, including messages that are not dispatched yet. */
+  /** Returns the next offset of the timer's topic, including messages that are not dispatched yet. */
   timerEnd(): number;
 }
 

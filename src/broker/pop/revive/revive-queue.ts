@@ -1,6 +1,6 @@
-// Processes one queue of the revive topic. Each round reads the new records, revives expired messages that were not acknowledged,
-// and determines how far the position may move. One bad record doesn't stop the others: invalid ones are set aside and logged,
-// and what can't be done now is stored again for later.
+// Processes one queue of the revive topic. Each round reads the new records, revives expired messages that were not
+// acknowledged, and determines how far the position may move. One bad record doesn't stop the others: invalid ones are
+// set aside and logged, and what can't be done now is stored again for later.
 
 import { assert, viewOf } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
@@ -29,16 +29,16 @@ import { OpenCheckPoints, type OpenEntry, type OpenPoint } from './open-check-po
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
-/** Limits for one read. */
+/** These two limit one read. */
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
 /** Check points arrive one second early. One that is due later than this goes back into the timer. */
 const FAR_MS = 5000;
-/** Most bytes in the body of a check point or acknowledgement. RocketMQ's have at most a few hundred. */
+/** The body of a check point or acknowledgement has at most this many bytes. RocketMQ's have at most a few hundred. */
 const MAX_BODY = 64 * 1024;
-/** Most messages of a check point. RocketMQ: a Java byte. */
+/** A check point has at most this many messages, because RocketMQ counts them in a Java byte. */
 const MAX_MESSAGES = 127;
-/** Number of pops after which other work of the event loop gets a turn. */
+/** After this many pops, other work of the event loop gets a turn. */
 const TURN_POPS = 64;
 /** Larger read buffers are not kept for the next read. */
 const MAX_KEPT = 256 * 1024;
@@ -54,21 +54,18 @@ export class ReviveQueue {
   readonly #state: ReviveState;
   readonly #put: RetryPut;
   readonly #reviver: MessageReviver;
-  /** All acknowledgements that were due by this time are read; ms since 1970. */
+  /** All acknowledgements that were due by this time, in ms since 1970, are read. */
   #knownMs = 0;
   /** The value that `#knownMs` gets when `end` is reached. */
   #target: { readonly timeMs: number; readonly end: number } | undefined;
   readonly #result = new GetResult();
-  /** Read buffer, reused. */
+  /** This buffer is reused for every read. */
   #bytes: Buffer = NO_BYTES;
   readonly #record = new RecordView();
   readonly #properties = new PropertyTable();
   #pops = 0;
 
-  /**
-   * @param position the last finished record, -1 if there is none
-   * @param mostOpen most unfinished pops at a time
-   */
+  /** `position` is the last finished record, or -1 if there is none. `maxOpen` limits the unfinished pops. */
   constructor(state: ReviveState, put: RetryPut, queueId: number, position: number, mostOpen?: number) {
     this.#state = state;
     this.#put = put;
@@ -78,17 +75,17 @@ export class ReviveQueue {
     this.open = new OpenCheckPoints(mostOpen);
   }
 
-  /** The last record that is no longer needed, as RocketMQ saves it; -1 if there is none. */
+  /** Returns the last record that is no longer needed, as RocketMQ saves it, or -1 if there is none. */
   get position(): number {
     return this.open.neededFrom(this.scanned) - 1;
   }
 
-  /** Next offset of the queue, including records that are not dispatched yet. */
+  /** Returns the next offset of the queue, including records that are not dispatched yet. */
   get end(): number {
     return this.#state.parts.store.maxOffsetInQueue(this.#state.topic, this.queueId, false);
   }
 
-  /** Ms since 1970 at which the oldest expired pop was due; `now` if there is none. */
+  /** Returns the wall-clock time in ms at which the oldest expired pop was due, or `now` if there is none. */
   oldestMs(now: number): number {
     let oldest = now;
     for (const { points } of this.open.entries()) {
@@ -97,12 +94,12 @@ export class ReviveQueue {
     return oldest;
   }
 
-  /** Whether there is nothing to do until a new record arrives. */
+  /** Tells whether there is nothing to do until a new record arrives. */
   get isIdle(): boolean {
     return this.open.size === 0 && this.open.resumeAt === undefined && this.scanned >= this.end;
   }
 
-  /** One round. `storedMs`: everything due by then is in the revive topic. Returns whether there was anything to do. */
+  /** Runs one round. Everything due by `storedMs` is in the revive topic. Returns whether there was anything to do. */
   async round(storedMs: number): Promise<boolean> {
     const end = this.end;
     if (this.#target === undefined && storedMs > this.#knownMs) this.#target = { timeMs: storedMs, end };
@@ -213,7 +210,7 @@ export class ReviveQueue {
     } else this.#setAside(offset, `its tag is ${tag}`);
   }
 
-  /** RocketMQ: if an acknowledgement names no broker, this one is meant. */
+  /** As in RocketMQ, an acknowledgement that names no broker means this one. */
   #keyOf(of: PopCheckPoint | AckMsg): string {
     if (of.brokerName === undefined || of.brokerName === '') of.brokerName = this.#state.parts.config.brokerName;
     return mergeKey(of);
@@ -227,8 +224,8 @@ export class ReviveQueue {
   // --- Revive
 
   /**
-   * Works in the order of the queue and stops at the first unfinished pop. So everything behind the position is done only once,
-   * even after a restart.
+   * Works in the order of the queue and stops at the first unfinished pop. So everything behind the position is done
+   * only once, even after a restart.
    */
   async #revive(): Promise<void> {
     const puts: Put[] = [];
@@ -250,8 +247,8 @@ export class ReviveQueue {
   }
 
   /**
-   * Drops an acknowledgement whose check point didn't come in time: the pop was already finished, or never existed. Returns false
-   * if it may still come.
+   * Drops an acknowledgement whose check point didn't come in time: the pop was already finished, or never existed.
+   * Returns false if it may still come.
    */
   #forgetStray(entry: OpenEntry): boolean {
     if (entry.earlyMs > this.#knownMs) return false;
@@ -288,7 +285,10 @@ export class ReviveQueue {
     point.pending.length = 0;
   }
 
-  /** RocketMQ: such messages count as delivered for ever, until the limit blocks their queue. */
+  /**
+   * Unlike in RocketMQ, messages that are given up stop counting as in flight. There they count for ever, until the
+   * limit blocks their queue.
+   */
   #landed(ck: PopCheckPoint, count: number): void {
     for (let i = 0; i < count; i++) this.#state.landed(ck);
   }
@@ -319,7 +319,9 @@ export class ReviveQueue {
     return taken;
   }
 
-  /** Stores a check point again for its unfinished messages. Returns false if the store accepts nothing at the moment. */
+  /**
+   * Stores a check point again for its unfinished messages. Returns false if the store accepts nothing at the moment.
+   */
   #putLater(point: OpenPoint, messages: number[], failed: boolean, puts: Put[]): boolean {
     const { counts } = this.#state;
     const isExhausted = failed && this.#put.isExhausted(point.ck);

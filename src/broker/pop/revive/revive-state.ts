@@ -1,5 +1,5 @@
-// What all parts of reviving share: the running state, counters and warnings. Reviving makes messages available again that were
-// popped but not acknowledged in time.
+// What all parts of reviving share: the running state, counters and warnings. Reviving makes messages available again
+// that were popped but not acknowledged in time.
 
 import { SeldomWarning } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';

@@ -1,4 +1,5 @@
-// A broker with pops, and a clock that is moved by hand: messages, and the records that pops and acknowledgements store.
+// A broker with pops, and a clock that is moved by hand: messages, and the records that pops and acknowledgements
+// store.
 
 import {
   ACK_TAG,
@@ -81,7 +82,7 @@ export class ReviveWorld extends ClockWorld {
     await this.settle(this.broker.dispatched());
   }
 
-  /** The check point of a pop from queue 0 at the present time. */
+  /** Returns the check point of a pop from queue 0 at the present time. */
   popOf(offsets: readonly number[], fields: Partial<PopCheckPoint> = {}): PopCheckPoint {
     const startOffset = fields.startOffset ?? offsets[0]!;
     return {
@@ -149,7 +150,7 @@ export class ReviveWorld extends ClockWorld {
     return (await this.revived(topic, group)).map((message) => Buffer.from(message.body).toString());
   }
 
-  /** The saved position (the last finished record), and the last record of the revive queue. */
+  /** Returns the saved position (the last finished record), and the last record of the revive queue. */
   position(queueId = 0): [saved: number, end: number] {
     const { offsets, store } = this.broker.context;
     return [offsets.query(REVIVE_GROUP, this.topic, queueId), store.maxOffsetInQueue(this.topic, queueId)];
