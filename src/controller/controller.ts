@@ -48,9 +48,9 @@ export interface ControllerOptions {
   readonly deps: { readonly fs: FileSystem; readonly clock: Clock; readonly logger: Logger; readonly random: Random };
 }
 
-const BODY_LIMIT = 1 << 20;
+const MAX_BODY_BYTES = 1 << 20;
 /** With more than this unsent, messages to a peer are dropped. Raft sends them again. */
-const UNSENT_LIMIT = 1 << 20;
+const MAX_UNSENT_BYTES = 1 << 20;
 const STOP_GRACE_MS = 1_000;
 
 export class Controller {
@@ -215,7 +215,7 @@ export class Controller {
         (error) => responder.respond(ResponseCode.SYSTEM_ERROR, errorText(error)),
       );
     };
-    this.#server.register(requestCode, withBodyLimit(handle, BODY_LIMIT));
+    this.#server.register(requestCode, withBodyLimit(handle, MAX_BODY_BYTES));
   }
 
   #disconnected(channel: Channel): void {
@@ -243,7 +243,7 @@ export class Controller {
 
   #sendToPeer({ from, to, message }: Envelope): void {
     const address = this.#addressOf(to);
-    if (address === undefined || (this.#client.channel(address)?.unsentBytes ?? 0) > UNSENT_LIMIT) return;
+    if (address === undefined || (this.#client.channel(address)?.unsentBytes ?? 0) > MAX_UNSENT_BYTES) return;
     this.#client
       .invokeOneway(address, CONTROLLER_RAFT_MESSAGE, { group: this.#plan.group, from, to }, toJsonBytes(message))
       .catch((error) => this.#options.deps.logger.debug(`controller ${to}: ${errorText(error)}`));

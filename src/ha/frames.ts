@@ -151,7 +151,7 @@ function expectState(view: DataView, state: number): void {
   throw new GantryError('FRAME', `a frame has the state ${view.getInt32(0)} instead of ${state}; ${hint}`);
 }
 
-function inRange(what: string, value: number, least: number, most = Number.MAX_SAFE_INTEGER): number {
-  if (value >= least && value <= most) return value;
-  throw new GantryError('FRAME', `the ${what} is ${value}, and must be from ${least} to ${most}`);
+function inRange(what: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): number {
+  if (value >= min && value <= max) return value;
+  throw new GantryError('FRAME', `the ${what} is ${value}, and must be from ${min} to ${max}`);
 }

@@ -24,7 +24,7 @@ import type { HAReceiver, HASocket } from './network.ts';
 const WRITE_BYTES = 1024 * 1024;
 const WRITE_FRAMES = 32;
 /** `#credit` grows no further than this. */
-const MAX_CREDIT = 64 * 1024 * 1024;
+const MAX_CREDIT_BYTES = 64 * 1024 * 1024;
 
 export interface FeedOptions {
   store: MessageStore;
@@ -57,7 +57,7 @@ export class SlaveFeed implements HAReceiver {
   #isClosed = false;
   #readAt: number;
   #wroteAt = Number.NEGATIVE_INFINITY;
-  #toldConfirm = 0;
+  #sentConfirmOffset = 0;
   /** Bytes that may be read without the rate limit of old messages. It grows with the log, so a slave catches up. */
   #credit = 0;
   #creditedTo: number;
@@ -105,7 +105,7 @@ export class SlaveFeed implements HAReceiver {
     }
     this.send();
     if (this.#isBusy || this.next < 0) return;
-    const hasNews = this.#elected && store.watermarks.confirmed > this.#toldConfirm;
+    const hasNews = this.#elected && store.watermarks.confirmed > this.#sentConfirmOffset;
     if (hasNews || now - this.#wroteAt >= haSendHeartbeatInterval) this.#heartbeat(this.next, this.#written);
   }
 
@@ -141,8 +141,8 @@ export class SlaveFeed implements HAReceiver {
     // A Java slave that has everything would not report again before its next heartbeat. Its epochs show that its log
     // is this master's.
     if (this.#elected && offset === committed) this.acked = offset;
-    const most = Math.min(WRITE_BYTES, WRITE_FRAMES * config.haTransferBatchSize);
-    this.#buffer = new Uint8Array(this.#headroom + most);
+    const maxBytes = Math.min(WRITE_BYTES, WRITE_FRAMES * config.haTransferBatchSize);
+    this.#buffer = new Uint8Array(this.#headroom + maxBytes);
     this.#view = viewOf(this.#buffer);
     this.#options.onReport(this, true);
     this.tick();
@@ -168,9 +168,9 @@ export class SlaveFeed implements HAReceiver {
     if (epochs !== undefined) length = Math.min(length, epochs.nextStart(this.next) - this.next);
     if (haFlowControlEnable) length = Math.min(length, maxHaTransferByteInSecond - this.flow.thisSecond);
     if (length <= 0) return;
-    this.#credit = Math.min(MAX_CREDIT, this.#credit + committed - this.#creditedTo);
+    this.#credit = Math.min(MAX_CREDIT_BYTES, this.#credit + committed - this.#creditedTo);
     this.#creditedTo = committed;
-    const isPaced = this.#credit < length && committed - this.next > MAX_CREDIT;
+    const isPaced = this.#credit < length && committed - this.next > MAX_CREDIT_BYTES;
     if (this.#credit >= length) this.#credit -= length;
     this.#isBusy = true;
     const target = this.#buffer.subarray(this.#headroom, this.#headroom + length);
@@ -191,15 +191,15 @@ export class SlaveFeed implements HAReceiver {
   /** Splits the bytes in the buffer into frames. The last one stays where it is, and the others move to the front. */
   #writeFrames(length: number): void {
     const { store, epochs } = this.#options;
-    const { haTransferBatchSize: most, mappedFileSizeCommitLog: fileSize } = store.config;
+    const { haTransferBatchSize: maxBytes, mappedFileSizeCommitLog: fileSize } = store.config;
     // A Java slave cannot take a frame that runs over the end of a file.
     const total = Math.min(length, fileSize - (this.next % fileSize));
     const header = headerBytes(this.#elected);
     const epoch = epochs?.at(this.next);
     const confirmOffset = store.watermarks.confirmed;
-    const start = this.#headroom - Math.ceil(total / most) * header;
-    for (let done = 0, at = start; done < total; done += most, at += header + most) {
-      const size = Math.min(most, total - done);
+    const start = this.#headroom - Math.ceil(total / maxBytes) * header;
+    for (let done = 0, at = start; done < total; done += maxBytes, at += header + maxBytes) {
+      const size = Math.min(maxBytes, total - done);
       const from = this.#headroom + done;
       writeHeader(this.#view, at, { offset: this.next + done, size, epoch, confirmOffset });
       if (from > at + header) this.#buffer.copyWithin(at + header, from, from + size);
@@ -220,7 +220,7 @@ export class SlaveFeed implements HAReceiver {
 
   #write(bytes: Uint8Array, confirmOffset: number, done: () => void): void {
     this.#isBusy = true;
-    this.#toldConfirm = confirmOffset;
+    this.#sentConfirmOffset = confirmOffset;
     this.#wroteAt = this.#options.clock.monotonic();
     this.#socket.write(bytes, done);
   }

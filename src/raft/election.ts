@@ -43,7 +43,7 @@ export class Election {
   }
 
   /**
-   * Returns the term and the vote in it. Each change makes a new object, so the owner can tell that it must be saved.
+   * This is the term and the vote in it. Each change makes a new object, so the owner can tell that it must be saved.
    */
   get ballot(): Ballot {
     return this.#ballot;
@@ -123,9 +123,9 @@ export class Election {
   vote(from: string, request: VoteRequest): VoteReply {
     const { pre, term } = request;
     if (pre) {
-      const leaderLives =
+      const isLeaderAlive =
         this.role === 'leader' || (this.leader !== undefined && this.#elapsed < this.#host.electionTicks());
-      const granted = term > this.term && !leaderLives && this.isUpToDate(request);
+      const granted = term > this.term && !isLeaderAlive && this.isUpToDate(request);
       return { type: 'voted', term: granted ? term : this.term, pre, granted };
     }
     this.observe(term);

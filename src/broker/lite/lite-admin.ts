@@ -15,7 +15,7 @@ import { bindTopicOf, boundGroups, isLiteTopic, isWildcardGroup, liteExpiration,
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'store' | 'topics'>;
 
 /** One response lists at most this many lite topics. */
-const MAX_NAMED = 10_000;
+const MAX_LISTED_TOPICS = 10_000;
 const DEFAULT_NAMED = 1000;
 
 export function registerLiteAdmin(registry: HandlerRegistry, context: Context): void {
@@ -156,7 +156,7 @@ function getLiteClientInfo(context: Context, request: Request): void {
     lastAccessTime: lite.events.lastAccess(clientId),
     lastConsumeTime: 0,
     liteTopicCount: queues?.size ?? -1,
-    liteTopicSet: queues === undefined ? undefined : [...queues].slice(0, Math.min(maxCount, MAX_NAMED)),
+    liteTopicSet: queues === undefined ? undefined : [...queues].slice(0, Math.min(maxCount, MAX_LISTED_TOPICS)),
     parentTopic: parent.topicName,
   });
 }

@@ -39,7 +39,7 @@ const SLICE = 2048;
 interface ClientEvents {
   readonly group: string;
   readonly queues: Set<string>;
-  readonly most: number;
+  readonly maxSize: number;
   /** This is the wall-clock time in ms of the last pop. */
   accessedAt: number;
 }
@@ -177,7 +177,7 @@ export class LiteEvents implements SubscriptionListener {
       this.#fullForClientIn(clientId, group, config.liteEventFullDispatchDelayTime + this.#upTo(spreadMs));
     const active = this.#options.clock.now() - events.accessedAt < ACTIVE_MS;
     if (this.#isBlocked(events)) return again(15_000);
-    if (events.queues.size / events.most >= LOW_WATER) return again(active ? 0 : 10_000);
+    if (events.queues.size / events.maxSize >= LOW_WATER) return again(active ? 0 : 10_000);
     for (const queue of subscription.queues) {
       const end = endOf(queue);
       if (end <= 0 || offsets.query(group, queue, 0) >= end) continue;
@@ -268,8 +268,8 @@ export class LiteEvents implements SubscriptionListener {
     let events = this.#clients.get(clientId);
     if (events === undefined) {
       const { clock, config, groups } = this.#options;
-      const most = maxEvents(groups.find(group), config.maxClientEventCount);
-      events = { group, queues: new Set(), most, accessedAt: clock.now() };
+      const maxSize = maxEvents(groups.find(group), config.maxClientEventCount);
+      events = { group, queues: new Set(), maxSize, accessedAt: clock.now() };
       this.#clients.set(clientId, events);
     }
     return events;
@@ -312,9 +312,9 @@ export class LiteEvents implements SubscriptionListener {
 }
 
 /** Returns false if the client has no room for more events. */
-function add({ queues, most }: ClientEvents, queue: string): boolean {
+function add({ queues, maxSize }: ClientEvents, queue: string): boolean {
   if (queues.has(queue)) return true;
-  if (queues.size >= most) return false;
+  if (queues.size >= maxSize) return false;
   queues.add(queue);
   return true;
 }

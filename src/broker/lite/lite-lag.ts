@@ -50,7 +50,7 @@ export class LiteLags {
   }
 
   /** Returns the lite topics of a group with the most unread messages, and the sum over all of them. */
-  async byCount(group: string, most: number): Promise<{ lags: LiteLag[]; total: number }> {
+  async byCount(group: string, maxCount: number): Promise<{ lags: LiteLag[]; total: number }> {
     const { endOf, offsets, storeTimeOf } = this.#options;
     const behind: Array<{ queue: string; offset: number; lagCount: number }> = [];
     let total = 0;
@@ -63,7 +63,7 @@ export class LiteLags {
     }
     behind.sort((a, b) => b.lagCount - a.lagCount);
     const lags: LiteLag[] = [];
-    for (const { queue, offset, lagCount } of behind.slice(0, Math.max(0, most))) {
+    for (const { queue, offset, lagCount } of behind.slice(0, Math.max(0, maxCount))) {
       const earliestUnconsumedTimestamp = await storeTimeOf(queue, offset);
       lags.push({ liteTopic: liteParts(queue)?.lite ?? queue, lagCount, earliestUnconsumedTimestamp });
     }
@@ -73,10 +73,10 @@ export class LiteLags {
   /**
    * Returns the lite topics of a group with the oldest unread messages, and the oldest store time, or -1 if unknown.
    */
-  byTime(group: string, parent: string, most: number): { lags: LiteLag[]; oldest: number } {
+  byTime(group: string, parent: string, maxCount: number): { lags: LiteLag[]; oldest: number } {
     const { endOf, offsets } = this.#options;
     const times = [...(this.#times.get(`${parent}@${group}`) ?? [])].sort((a, b) => a[1] - b[1]);
-    const lags = times.slice(0, Math.max(0, most)).map(([queue, earliestUnconsumedTimestamp]) => {
+    const lags = times.slice(0, Math.max(0, maxCount)).map(([queue, earliestUnconsumedTimestamp]) => {
       const offset = offsets.query(group, queue, 0);
       const lagCount = offset < 0 ? 0 : Math.max(0, endOf(queue) - offset);
       return { liteTopic: liteParts(queue)?.lite ?? queue, lagCount, earliestUnconsumedTimestamp };

@@ -157,10 +157,10 @@ export class LiteLifecycle {
     return this.#options.store.maxOffsetInQueue(queue, 0, false) === 0;
   }
 
-  async #delete(wanted: readonly string[], isDoomed: (queue: string) => boolean = () => true): Promise<void> {
+  async #delete(wanted: readonly string[], mayDelete: (queue: string) => boolean = () => true): Promise<void> {
     const { groups, lags, offsets, order, store, subscriptions } = this.#options;
     const queues: string[] = [];
-    await store.deleteTopics(wanted, (queue) => isDoomed(queue) && queues.push(queue) > 0);
+    await store.deleteTopics(wanted, (queue) => mayDelete(queue) && queues.push(queue) > 0);
     const bound = boundGroups(groups);
     for (const queue of queues) {
       const parent = liteParts(queue)?.parent ?? '';

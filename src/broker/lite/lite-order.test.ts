@@ -77,10 +77,10 @@ test('one message may come back at another time, or the whole queue, which does 
 test('after a restart an acknowledgement counts for the first message that is not acknowledged alone', () => {
   const { clock, order } = setup();
   const before = clock.now() - 500;
-  // RocketMQ: each of them moves the offset behind itself.
+  // Unlike in RocketMQ, none of them moves the offset behind itself.
   assert.equal(order.ack('q', 'g', 7, before, 5), Acked.ILLEGAL);
   assert.equal(order.ack('q', 'g', 5, before, 5), 6);
-  assert.equal(order.ack('q', 'g', 6, clock.now(), 6), Acked.ILLEGAL, 'a pop of this life that nobody knows is forged');
+  assert.equal(order.ack('q', 'g', 6, clock.now(), 6), Acked.ILLEGAL, 'a pop of this run that nobody knows is forged');
 });
 
 test('an invisible time that no timer takes is waited for, and what is out for a day is forgotten', () => {

@@ -16,7 +16,7 @@ export const Acked = { ILLEGAL: -1, STALE: -2 } as const;
 /** After this time, old state is removed. The messages became visible again long before. */
 const FORGOTTEN_MS = 24 * 3600 * 1000;
 /** No timer is set for longer than this, although clients may request longer times. */
-const MAX_MS = 3600 * 1000;
+const MAX_TIMER_MS = 3600 * 1000;
 
 interface Popped {
   readonly attemptId: string | undefined;
@@ -32,7 +32,7 @@ interface Popped {
   counts: ReadonlyMap<number, number>;
   readonly at: number;
   /** This timer fires when the queue is free again. */
-  bell: Timer | undefined;
+  timer: Timer | undefined;
 }
 
 const NO_COUNTS: ReadonlyMap<number, number> = new Map();
@@ -83,7 +83,7 @@ export class LiteOrder {
     const before = this.#table.get(key);
     let counts = NO_COUNTS;
     if (before !== undefined) {
-      before.bell?.cancel();
+      before.timer?.cancel();
       if (before.attemptId !== undefined && before.attemptId === attemptId) counts = before.counts;
       else {
         const known = new Set(before.offsets);
@@ -101,10 +101,10 @@ export class LiteOrder {
       visibleAt: undefined,
       counts,
       at: this.#clock.now(),
-      bell: undefined,
+      timer: undefined,
     };
     this.#table.set(key, popped);
-    this.#ring(popped, queue, group);
+    this.#setTimer(popped, queue, group);
     return offsets.map((offset) => counts.get(offset) ?? 0);
   }
 
@@ -121,7 +121,7 @@ export class LiteOrder {
     popped.acked.add(offset);
     const next = popped.offsets.find((other) => !popped.acked.has(other));
     if (next === undefined) this.remove(queue, group);
-    else this.#ring(popped, queue, group);
+    else this.#setTimer(popped, queue, group);
     return next ?? popped.offsets.at(-1)! + 1;
   }
 
@@ -131,7 +131,7 @@ export class LiteOrder {
     if (popped === undefined || popped.popTime !== popTime || !popped.offsets.includes(offset)) return;
     popped.visibleAt ??= new Map();
     popped.visibleAt.set(offset, visibleAt);
-    this.#ring(popped, queue, group);
+    this.#setTimer(popped, queue, group);
   }
 
   /** Changes when all outstanding messages become visible again. This pop is not counted as a delivery. */
@@ -141,13 +141,13 @@ export class LiteOrder {
     popped.counts = new Map([...popped.counts].map(([offset, count]) => [offset, Math.max(0, count - 1)]));
     popped.visibleAt = undefined;
     popped.invisibleTime = visibleAt - popTime;
-    this.#ring(popped, queue, group);
+    this.#setTimer(popped, queue, group);
   }
 
   /** Forgets the outstanding messages of a queue. */
   remove(queue: string, group: string): void {
     const key = keyOf(queue, group);
-    this.#table.get(key)?.bell?.cancel();
+    this.#table.get(key)?.timer?.cancel();
     this.#table.delete(key);
   }
 
@@ -156,13 +156,13 @@ export class LiteOrder {
     const oldest = this.#clock.now() - FORGOTTEN_MS;
     for (const [key, popped] of this.#table) {
       if (popped.at >= oldest) continue;
-      popped.bell?.cancel();
+      popped.timer?.cancel();
       this.#table.delete(key);
     }
   }
 
   stop(): void {
-    for (const popped of this.#table.values()) popped.bell?.cancel();
+    for (const popped of this.#table.values()) popped.timer?.cancel();
     this.#table.clear();
   }
 
@@ -183,14 +183,14 @@ export class LiteOrder {
    * Sets the timer for the end of the block; otherwise nobody would pop the messages again. Unlike in RocketMQ, this
    * does not depend on enableNotifyAfterPopOrderLockRelease.
    */
-  #ring(popped: Popped, queue: string, group: string): void {
-    popped.bell?.cancel();
-    popped.bell = undefined;
+  #setTimer(popped: Popped, queue: string, group: string): void {
+    popped.timer?.cancel();
+    popped.timer = undefined;
     const delay = this.#freeAt(popped) - this.#clock.now();
     if (delay <= 0) return;
-    popped.bell = this.#clock.after(Math.min(delay, MAX_MS), () => {
-      if (this.#freeAt(popped) > this.#clock.now()) return this.#ring(popped, queue, group);
-      popped.bell = undefined;
+    popped.timer = this.#clock.after(Math.min(delay, MAX_TIMER_MS), () => {
+      if (this.#freeAt(popped) > this.#clock.now()) return this.#setTimer(popped, queue, group);
+      popped.timer = undefined;
       this.#onFree(queue, group);
     });
   }

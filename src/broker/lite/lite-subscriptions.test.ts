@@ -65,7 +65,7 @@ test('a lite topic for one client alone goes to the newest, and the former one i
   assert.equal((await world.ctl('PARTIAL_ADD', 'c1', ['a', 'b'], {}, channel)).code, 0);
   await world.sends('a', 'a0', 'a1');
   for (const got of (await world.pop('c1')).got) await world.ack(got);
-  // RocketMQ: also notifies c1, which then drops its new subscription.
+  // Unlike in RocketMQ, c1 is not notified, or it would drop its new subscription.
   assert.equal((await world.ctl('PARTIAL_ADD', 'c1', ['a'], {}, channel)).code, 0);
   assert.deepEqual(channel.sent, []);
   await world.subscribe('c2', ['a']);

@@ -130,9 +130,9 @@ export class LiteSubscriptions {
     if (this.#count - before + after > config.maxLiteSubscriptionCount) {
       return `lite subscription quota exceeded ${config.maxLiteSubscriptionCount} (maxLiteSubscriptionCount)`;
     }
-    const most = clientQuota(groups.find(group));
-    if (after <= most) return undefined;
-    return `lite subscription quota exceeded ${most} (lite.sub.client.quota of the group ${group}, for the client ${clientId})`;
+    const quota = clientQuota(groups.find(group));
+    if (after <= quota) return undefined;
+    return `lite subscription quota exceeded ${quota} (lite.sub.client.quota of the group ${group}, for the client ${clientId})`;
   }
 
   /** Adds subscriptions of a client. Lite topics of other brokers are ignored. */

@@ -191,7 +191,7 @@ test('offsets are saved, and after a restart all that was not acknowledged comes
   clock.advance(1000);
   const world = await LiteWorld.open({ fs, clock });
   assert.equal(world.offsetOf('a@b.org'), 1);
-  // RocketMQ: acknowledging the last message would also skip the one before.
+  // Unlike in RocketMQ, acknowledging the last message does not skip the one before.
   assert.equal((await world.ack(got[2]!)).code, 13);
   assert.equal((await world.ack(got[1]!)).code, 0);
   await world.subscribe('c2', ['a@b.org']);

@@ -1,8 +1,8 @@
 // Handles POP_LITE_MESSAGE (200070): returns the next messages from those lite topics of a parent that have news for
 // the client. RocketMQ calls this PopLiteMessageProcessor.
 //
-//   checks ─► events of the client ─► for each queue: blocked? ─► offset ─► read ─► record as delivered (LiteOrder) ─► response
-//                │ no messages, and the client may wait ─► wait for an event or the deadline (LiteHold)
+//   checks ─► events of the client ─► read each queue that is not blocked ─► record as delivered ─► response
+//               │ no messages, and the client may wait ─► wait for an event or the deadline (LiteHold)
 //
 // Only acknowledgements move the group's offset, so unacknowledged messages are never lost.
 
@@ -36,7 +36,7 @@ interface Wants {
   readonly clientId: string;
   readonly group: string;
   readonly topic: string;
-  readonly most: number;
+  readonly maxMessages: number;
   readonly invisibleTime: number;
   readonly pollTime: number;
   readonly bornTime: number;
@@ -72,7 +72,7 @@ export class PopLiteProcessor {
       clientId: header.required('clientId'),
       group: header.required('consumerGroup'),
       topic: header.required('topic'),
-      most: header.int('maxMsgNum'),
+      maxMessages: header.int('maxMsgNum'),
       invisibleTime: header.long('invisibleTime'),
       pollTime: header.long('pollTime'),
       bornTime: sentAt(header.longOr('bornTime', 0), now),
@@ -116,7 +116,7 @@ export class PopLiteProcessor {
   }
 
   /** Checks a pop in the same order as RocketMQ's preCheck. */
-  #refusalOf({ bornTime, group, most, pollTime, topic }: Wants): { code: number; remark: string } | undefined {
+  #refusalOf({ bornTime, group, maxMessages, pollTime, topic }: Wants): { code: number; remark: string } | undefined {
     const { config, groups, peerClock, topics } = this.#context;
     const broker = `the broker[${config.brokerIP1}]`;
     if (peerClock.now() - bornTime - pollTime > TOO_LATE_MS) {
@@ -128,7 +128,7 @@ export class PopLiteProcessor {
         remark: byBrokerPermission(`${broker} pop message is forbidden`, config),
       };
     }
-    if (most > MAX_MESSAGES) {
+    if (maxMessages > MAX_MESSAGES) {
       return { code: ResponseCode.INVALID_PARAMETER, remark: `${broker} pop message's num is greater than 32` };
     }
     const parent = topics.select(topic);
@@ -161,11 +161,11 @@ export class PopLiteProcessor {
 
   /** Reads messages from the queues that have news for the client. RocketMQ calls this popByClientId. */
   async #take(wants: Wants, popTime: number, pop: Pop): Promise<Taken[]> {
-    const { clientId, group, most } = wants;
+    const { clientId, group, maxMessages } = wants;
     const taken: Taken[] = [];
-    if (most <= 0) return taken;
+    if (maxMessages <= 0) return taken;
     const done = new Set<string>();
-    let left = most;
+    let left = maxMessages;
     let room = MAX_POP_BYTES;
     this.#context.lite.events.asked(clientId);
     for (const queue of this.#newsOf(clientId)) {
@@ -217,7 +217,7 @@ export class PopLiteProcessor {
     queue: string,
     { attemptId, group, invisibleTime, topic }: Wants,
     popTime: number,
-    most: number,
+    maxMessages: number,
     room: number,
     pop: Pop,
   ): Promise<Taken | undefined> {
@@ -225,10 +225,10 @@ export class PopLiteProcessor {
     // The queue may have been deleted since the event.
     if (lite.endOf(queue) <= 0 || lite.order.isBlocked(attemptId, queue, group, invisibleTime)) return undefined;
     const offset = await this.#offsetOf(queue, group);
-    let result = await selectLater(store, queue, 0, offset, most, room);
+    let result = await selectLater(store, queue, 0, offset, maxMessages, room);
     if (isElsewhere(result.status)) {
       this.#move(queue, group, offset, result.nextBeginOffset);
-      result = await selectLater(store, queue, 0, result.nextBeginOffset, most, room);
+      result = await selectLater(store, queue, 0, result.nextBeginOffset, maxMessages, room);
     }
     if (result.status !== GetMessageStatus.FOUND) return undefined;
     const bytes = new Uint8Array(result.totalBytes);
@@ -255,7 +255,7 @@ export class PopLiteProcessor {
     traffics.messages += got.length;
     traffics.bytes += body.length;
     traffics.requests++;
-    await this.#noteLag(queue, group, topic, result, got.length === most);
+    await this.#noteLag(queue, group, topic, result, got.length === maxMessages);
     return { bytes: body, counts };
   }
 

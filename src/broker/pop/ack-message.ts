@@ -1,8 +1,8 @@
 // ACK_MESSAGE (200051) and BATCH_ACK_MESSAGE (200151) acknowledge popped messages. RocketMQ calls this
 // AckMessageProcessor.
 //
-//   ACK        ─► checks ─► with the others of this turn and check point ─► at its end one record for all of them ─► answers parked
-//   BATCH_ACK  ─► a record for each check point ─► answer parked
+//   ACK        ─► checks ─► is collected until the turn ends ─► one record for each check point ─► answers wait for it
+//   BATCH_ACK  ─► one record for each check point ─► the answer waits for them
 //
 // An acknowledgement that can't be stored is refused. This is unlike RocketMQ, which answers SUCCESS and delivers the
 // message again.

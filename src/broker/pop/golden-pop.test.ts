@@ -90,7 +90,7 @@ test('recorded pops, acknowledgements and changes are answered as a Java broker 
       messages: essence(Buffer.from(answer.body ?? '', 'base64')),
     };
     const own = { code: ours.code, ext: sorted(ours.ext), messages: essence(ours.body) };
-    // RocketMQ: the remark also contains the exception's name and position.
+    // Unlike ours, RocketMQ's remark also contains the exception's name and position.
     const isSaid = answer.code === 1 ? answer.remark!.includes(ours.remark!) : answer.remark === ours.remark;
     if (JSON.stringify(java) !== JSON.stringify(own) || !isSaid) {
       differences.push(JSON.stringify({ code, ext, java, remark: answer.remark, own, ownRemark: ours.remark }));

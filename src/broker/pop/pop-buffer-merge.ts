@@ -52,15 +52,15 @@ interface Entry {
 }
 
 export class PopBufferMerge {
-  readonly #parts: PopBufferMergeDependencies;
+  readonly #deps: PopBufferMergeDependencies;
   readonly #entries = new Map<string, Entry>();
   /** Entries by the tick in which they must be stored, if they are still here. */
   readonly #ticks = new Map<number, Entry[]>();
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(parts: PopBufferMergeDependencies) {
-    this.#parts = parts;
+  constructor(deps: PopBufferMergeDependencies) {
+    this.#deps = deps;
   }
 
   /** Returns the number of pops in memory. */
@@ -72,7 +72,7 @@ export class PopBufferMerge {
    * Keeps a pop in memory; its messages may then be delivered. Returns false if its check point must be stored instead.
    */
   add(ck: PopCheckPoint, reviveQueueId: number, queue: PopQueue, next: number): boolean {
-    const { clock, config, queues } = this.#parts;
+    const { clock, config, queues } = this.#deps;
     if (!config.enablePopBufferMerge || this.#stopped) return false;
     const now = clock.now();
     if (reviveTimeOf(ck) - now < config.popCkStayBufferTimeOut + MARGIN_MS) return false;
@@ -91,7 +91,7 @@ export class PopBufferMerge {
 
   /** Applies acknowledgements of one check point. Returns false if they must be stored instead. */
   ack(ack: AckMsg, offsets: readonly number[]): boolean {
-    const { clock, config, logger } = this.#parts;
+    const { clock, config, logger } = this.#deps;
     if (!config.enablePopBufferMerge || this.#stopped) return false;
     const key = mergeKey(ack);
     const entry = this.#entries.get(key);
@@ -122,19 +122,19 @@ export class PopBufferMerge {
     this.#ticks.clear();
     for (const entry of this.#entries.values()) {
       if (this.#leave(entry)) continue;
-      this.#parts.logger.warn(`${entry.key} could not be stored; its messages are popped again`);
+      this.#deps.logger.warn(`${entry.key} could not be stored; its messages are popped again`);
     }
     this.#entries.clear();
   }
 
   #log(key: string, what: string): void {
-    this.#parts.logger.info(`pop ${key}: ${what}`);
+    this.#deps.logger.info(`pop ${key}: ${what}`);
   }
 
   #done(entry: Entry): void {
-    if (this.#parts.config.enablePopLog) this.#log(entry.key, 'over, and never stored');
+    if (this.#deps.config.enablePopLog) this.#log(entry.key, 'over, and never stored');
     this.#entries.delete(entry.key);
-    this.#parts.revive.commit(entry.queue, entry.range, 0);
+    this.#deps.revive.commit(entry.queue, entry.range, 0);
   }
 
   #leaveAt(timeMs: number, entry: Entry): void {
@@ -142,11 +142,11 @@ export class PopBufferMerge {
     const entries = this.#ticks.get(tick);
     if (entries === undefined) this.#ticks.set(tick, [entry]);
     else entries.push(entry);
-    this.#timer ??= this.#parts.clock.every(TICK_MS, () => this.#tick());
+    this.#timer ??= this.#deps.clock.every(TICK_MS, () => this.#tick());
   }
 
   #tick(): void {
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     const tick = Math.floor(now / TICK_MS);
     for (const [due, entries] of this.#ticks) {
       if (due > tick) continue;
@@ -156,7 +156,7 @@ export class PopBufferMerge {
         if (isHere && !this.#leave(entry)) this.#leaveAt(now + TICK_MS, entry);
       }
     }
-    this.#parts.revive.events?.popBufferScanned(this.#parts.clock.now() - now);
+    this.#deps.revive.events?.popBufferScanned(this.#deps.clock.now() - now);
     if (this.#ticks.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -164,9 +164,9 @@ export class PopBufferMerge {
 
   /** Stores an entry. Returns false if some of it could not be stored. */
   #leave(entry: Entry): boolean {
-    const { config, logger, revive } = this.#parts;
+    const { config, logger, revive } = this.#deps;
     const { ck, queue, range, reviveQueueId } = entry;
-    if (!this.#parts.hasGroup(ck.group)) {
+    if (!this.#deps.hasGroup(ck.group)) {
       logger.warn(`${entry.key} is dropped, since the group is not there`);
       this.#done(entry);
       return true;
@@ -184,7 +184,7 @@ export class PopBufferMerge {
   }
 
   #storeAcks(entry: Entry): boolean {
-    const { config, revive } = this.#parts;
+    const { config, revive } = this.#deps;
     const { ck, reviveQueueId } = entry;
     const { brokerName, group, popTime, queueId, startOffset, topic } = ck;
     const ack: AckMsg = { ackOffset: 0, startOffset, group, topic, queueId, popTime, brokerName };

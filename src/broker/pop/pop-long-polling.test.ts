@@ -205,7 +205,7 @@ test('so many may wait for a queue, for so many queues, and so many altogether',
   const tryHold = (queueId: number): Polling => poll(new Pop(queueId, clock.now()));
   hold(0);
   hold(0);
-  // RocketMQ: allows one more than the setting says.
+  // As in RocketMQ, one more may wait than the setting says.
   assert.equal(tryHold(0), Polling.FULL);
   hold(1);
   assert.equal(tryHold(2), Polling.FULL);

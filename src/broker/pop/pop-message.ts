@@ -1,8 +1,9 @@
 // POP_MESSAGE (200050) delivers a group's next messages, which must be acknowledged in time. RocketMQ calls this
 // PopMessageProcessor.
 //
-//   checks ─► stages: [retry topic] queues [retry topic] ─► a visit a queue (pop/queue-visit.ts) ─► answer, when its check points are safe
-//                                                              └ nothing anywhere, and the client may wait ─► held (pop/pop-long-polling.ts)
+//   checks ─► visit each queue (queue-visit.ts) ─► answer, when the check points are safe
+//             │ retry topics come first or last
+//             └ nothing is found, and the client may wait ─► the pop is held (pop-long-polling.ts)
 //
 // Allocates one object for each pop and each queue visit, and none for a message.
 
@@ -48,11 +49,11 @@ const SPARE_BODIES = 8;
 const MAX_SPARE_BYTES = 1024 * 1024;
 const HUNDRED = 100;
 /**
- * A queue gives way to another if it is ahead in the log by at least this many bytes, and at most MAX_LEAD. Queues that
- * are further apart share no reads anyway.
+ * A queue gives way to another if it is ahead in the log by at least this many bytes, and at most MAX_LEAD_BYTES.
+ * Queues that are further apart share no reads anyway.
  */
-const MIN_LEAD = 256 * 1024;
-const MAX_LEAD = 64 * 1024 * 1024;
+const MIN_LEAD_BYTES = 256 * 1024;
+const MAX_LEAD_BYTES = 64 * 1024 * 1024;
 /** Describes the outcome of a pop that found nothing, indexed by Polling. */
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
 /** A pop that waited for the disk and found nothing retries this often before it waits for a message. */
@@ -159,7 +160,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       queues.of(pop.topic, pop.group, this.#queueAt(0, turn, topic.readQueueNums)).lastPosition;
     const other = this.#pops % HUNDRED;
     const lead = positionOf(chance) - positionOf(other);
-    return lead > MIN_LEAD && lead < MAX_LEAD ? other : chance;
+    return lead > MIN_LEAD_BYTES && lead < MAX_LEAD_BYTES ? other : chance;
   }
 
   /**

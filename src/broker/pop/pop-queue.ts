@@ -51,7 +51,7 @@ export class PopQueue {
    * This number rises when earlier knowledge about the queue becomes invalid: its topic or group was deleted, or its
    * offset was reset.
    */
-  #life = 0;
+  #generation = 0;
   #isLocked = false;
   #waiting: Array<() => void> = [];
   readonly #positions: PopOffsets;
@@ -97,9 +97,9 @@ export class PopQueue {
   // --- Positions
 
   /** A pop that waited must take nothing if this value has changed meanwhile. */
-  get life(): number {
+  get generation(): number {
     if (this.#offsets?.removed === true) this.clear();
-    return this.#life;
+    return this.#generation;
   }
 
   get #groupOffsets(): GroupOffsets {
@@ -219,6 +219,6 @@ export class PopQueue {
     this.#offsets = undefined;
     this.#ranges = [];
     this.#committed = 0;
-    this.#life++;
+    this.#generation++;
   }
 }

@@ -59,19 +59,19 @@ export class PopState {
   readonly notifications: PopLongPolling;
   readonly order: QueueLevelConsumerManager;
 
-  readonly #parts: PopStateDependencies;
+  readonly #deps: PopStateDependencies;
   readonly #kv: KvPut | undefined;
 
-  constructor(parts: PopStateDependencies) {
-    this.#parts = parts;
-    const { arrivals, clock, config, groups, logger, offsets, orders, peerClock, store, topics } = parts;
+  constructor(deps: PopStateDependencies) {
+    this.#deps = deps;
+    const { arrivals, clock, config, groups, logger, offsets, orders, peerClock, store, topics } = deps;
     const queuesOf = (topic: string): number => topics.select(topic)?.readQueueNums ?? 0;
     this.waiting = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf });
     this.notifications = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf, notifications: true });
     this.order = orders;
     orders.whenFree((topic, group, queueId) => this.wakeIfAny(topic, group, queueId));
-    this.#kv = openKvStore(parts);
-    this.revive = this.#kv ?? new RevivePut(parts);
+    this.#kv = openKvStore(deps);
+    this.revive = this.#kv ?? new RevivePut(deps);
     this.queues = new PopQueues({
       clock,
       logger,
@@ -102,7 +102,7 @@ export class PopState {
    * earlier.
    */
   isReviveQueue(queueId: number): boolean {
-    const { config, topics } = this.#parts;
+    const { config, topics } = this.#deps;
     const queues = Math.max(config.reviveQueueNum, topics.select(this.revive.topic)?.writeQueueNums ?? 0);
     return queueId >= 0 && queueId < queues;
   }
@@ -112,7 +112,7 @@ export class PopState {
    * has no offset.
    */
   nextOffset(topic: string, group: string, queueId: number): number {
-    const { offsets } = this.#parts;
+    const { offsets } = this.#deps;
     const latest = offsets.hasReset(group, topic, queueId) ? -1 : this.queues.latestOffset(topic, group, queueId);
     return Math.max(offsets.query(group, topic, queueId), latest);
   }
@@ -122,7 +122,7 @@ export class PopState {
    * notifyLongPollingRequestIfNeed.
    */
   wakeIfAny(topic: string, group: string, queueId: number): void {
-    if (this.#parts.store.maxOffsetInQueue(topic, queueId) <= this.nextOffset(topic, group, queueId)) return;
+    if (this.#deps.store.maxOffsetInQueue(topic, queueId) <= this.nextOffset(topic, group, queueId)) return;
     this.waiting.notifyAnyOr(topic, group, queueId);
     this.notifications.notifyGroups(topic, queueId);
   }

@@ -188,7 +188,7 @@ export class PopWorld extends ClockWorld {
     await this.start();
   }
 
-  /** Returns the process is killed; data passed to the operating system is kept. */
+  /** Kills the process; data passed to the operating system is kept. */
   async kill(): Promise<void> {
     this.die((fs) => fs.kill(this.random));
     await this.start();

@@ -54,8 +54,8 @@ export class QueueLevelConsumerManager extends ConfigManager {
   readonly #changeListeners: Array<(key: string) => void> = [];
   #running = false;
 
-  constructor(environment: ConfigDependencies, tables: OrderTables) {
-    super(environment, 'consumerOrderInfo.json');
+  constructor(deps: ConfigDependencies, tables: OrderTables) {
+    super(deps, 'consumerOrderInfo.json');
     this.#tables = tables;
   }
 
@@ -249,9 +249,9 @@ export class QueueLevelConsumerManager extends ConfigManager {
     return this.#table.get(keyOf(topic, group))?.queues.get(queueId);
   }
 
-  #removeIf(doomed: (order: GroupOrder) => boolean): void {
+  #removeIf(isRemoved: (order: GroupOrder) => boolean): void {
     for (const [key, order] of this.#table) {
-      if (doomed(order)) this.#remove(key);
+      if (isRemoved(order)) this.#remove(key);
     }
   }
 
@@ -265,16 +265,16 @@ export class QueueLevelConsumerManager extends ConfigManager {
     this.#reportChange(key);
   }
 
-  #changed(topic: string, group: string, queueId: number, order: QueueOrder, isTold = false): void {
+  #changed(topic: string, group: string, queueId: number, order: QueueOrder, callerWakes = false): void {
     this.#changedEntry(keyOf(topic, group));
-    this.#retime(topic, group, queueId, order, isTold);
+    this.#retime(topic, group, queueId, order, callerWakes);
   }
 
   /**
    * Sets the timer for the end of a block. `callerWakes` is true if the caller itself wakes pops when the queue is
    * already free.
    */
-  #retime(topic: string, group: string, queueId: number, order: QueueOrder, isTold = false): void {
+  #retime(topic: string, group: string, queueId: number, order: QueueOrder, callerWakes = false): void {
     if (!this.#running || !this.#tables.enableNotifyAfterPopOrderLockRelease()) return;
     const { clock } = this.environment;
     const now = clock.now();
@@ -282,7 +282,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     if (freeAt === undefined) return;
     order.timer?.cancel();
     order.timer = undefined;
-    if (isTold && freeAt <= now) return;
+    if (callerWakes && freeAt <= now) return;
     order.timer = clock.after(freeAt - now, () => {
       order.timer = undefined;
       for (const free of this.#freeListeners) free(topic, group, queueId);

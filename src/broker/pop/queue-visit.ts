@@ -1,7 +1,7 @@
 // Takes messages for one pop from one queue. RocketMQ calls this popMsgFromQueue.
 //
-//   lock ─► offset (a reset, the group's, or that of a new group) ─► select ─► copy ─► store check point ─► move offset ─► unlock
-//                                                                                       │ failed: take nothing
+//   lock ─► find the start offset ─► select ─► copy ─► store the check point ─► move the offset ─► unlock
+//           (a reset, the group's, or a new group's)   └ if that fails, take nothing
 //
 // A visit waits only for data from disk. Then the pop continues later, and the queue stays locked until then.
 
@@ -46,7 +46,7 @@ export interface VisitDependencies {
 }
 
 export class QueueVisit {
-  readonly #parts: VisitDependencies;
+  readonly #deps: VisitDependencies;
   readonly #pop: Pop;
   readonly #stage: PopStage;
   readonly #queue: PopQueue;
@@ -59,10 +59,10 @@ export class QueueVisit {
   /** Says where a group without an offset begins, unless the queue is young. */
   #first = 0;
   /** This is the `queue.generation` at which the visit started to read. */
-  #life: number | undefined;
+  #generation: number | undefined;
 
-  constructor(parts: VisitDependencies, pop: Pop, stage: PopStage, queue: PopQueue) {
-    this.#parts = parts;
+  constructor(deps: VisitDependencies, pop: Pop, stage: PopStage, queue: PopQueue) {
+    this.#deps = deps;
     this.#pop = pop;
     this.#stage = stage;
     this.#queue = queue;
@@ -78,7 +78,7 @@ export class QueueVisit {
   run(): boolean {
     try {
       // The topic was deleted or the offset reset during the wait: the data would be out of date.
-      const isOver = this.#life !== undefined && this.#life !== this.#queue.life;
+      const isOver = this.#generation !== undefined && this.#generation !== this.#queue.generation;
       if (!isOver && !this.#step()) return false;
     } catch (error) {
       this.#failed(errorText(error));
@@ -93,18 +93,18 @@ export class QueueVisit {
       if (error.code !== 'REMOVED') this.#failed(error.message);
       this.#end();
     } else if (!this.run()) return;
-    this.#parts.goOn(this.#pop);
+    this.#deps.goOn(this.#pop);
   };
 
   #failed(reason: string): void {
     const { topic, group, queueId } = this.#queue;
     // Prevents an immediate new run.
     this.#pop.emptyRuns = Number.POSITIVE_INFINITY;
-    this.#parts.context.logger.error(`a pop of ${group} from ${topic} queue ${queueId} failed: ${reason}`);
+    this.#deps.context.logger.error(`a pop of ${group} from ${topic} queue ${queueId} failed: ${reason}`);
   }
 
   #end(): void {
-    if (this.#result !== undefined) this.#parts.giveResult(this.#result);
+    if (this.#result !== undefined) this.#deps.giveResult(this.#result);
     this.#result = undefined;
     this.#queue.unlock();
   }
@@ -112,7 +112,7 @@ export class QueueVisit {
   // --- Find the start offset
 
   #begin(): boolean {
-    const { context } = this.#parts;
+    const { context } = this.#deps;
     const queue = this.#queue;
     const { group, topic, queueId } = queue;
     const reset = context.offsets.takeReset(group, topic, queueId);
@@ -130,7 +130,7 @@ export class QueueVisit {
 
   /** The group has no offset in this queue. It need not be a new group, because the queue may be the new one. */
   #findBeginning(): boolean {
-    const { beginnings, offsets, store } = this.#parts.context;
+    const { beginnings, offsets, store } = this.#deps.context;
     const queue = this.#queue;
     const { group, topic, queueId } = queue;
     const min = store.minOffsetInQueue(topic, queueId);
@@ -140,7 +140,7 @@ export class QueueVisit {
       beginnings.noteReading(group, topic);
       return this.#beginNew(min);
     }
-    this.#life = queue.life;
+    this.#generation = queue.generation;
     const last = this.#last();
     beginnings.firstOffset(group, topic, queueId, true).then((first = last) => {
       this.#first = Math.max(min, isRetry ? first : Math.min(first, last));
@@ -157,12 +157,12 @@ export class QueueVisit {
   /** As in RocketMQ, a new group starts at the last message, not behind it, so that it gets an offset. */
   #last(): number {
     const { topic, queueId } = this.#queue;
-    return Math.max(0, this.#parts.context.store.maxOffsetInQueue(topic, queueId) - 1);
+    return Math.max(0, this.#deps.context.store.maxOffsetInQueue(topic, queueId) - 1);
   }
 
   /** A new group starts at the first message if that is so recent that it is still in memory. */
   #lookAtOldest(): boolean {
-    const { config, store } = this.#parts.context;
+    const { config, store } = this.#deps.context;
     const { topic, queueId } = this.#queue;
     if (!config.initPopOffsetByCheckMsgInMem || store.minOffsetInQueue(topic, queueId) > 0) return this.#beginAtFirst();
     const request = this.#request;
@@ -181,7 +181,7 @@ export class QueueVisit {
   }
 
   #beginAt(offset: number): boolean {
-    const { context } = this.#parts;
+    const { context } = this.#deps;
     const pop = this.#pop;
     const queue = this.#queue;
     const { group, topic, queueId } = queue;
@@ -203,7 +203,7 @@ export class QueueVisit {
     request.offset = due?.offset ?? offset;
     request.maxMessages = Math.min(room, due?.count ?? room);
     request.filter = this.#isAgain ? MATCH_ALL : ownRetries(context, topic, group, pop.wants.filter);
-    this.#life = queue.life;
+    this.#generation = queue.generation;
     this.#step = this.#select;
     return this.#select();
   }
@@ -211,12 +211,12 @@ export class QueueVisit {
   // --- Read
 
   #resultOf(): GetResult {
-    this.#result ??= this.#parts.takeResult();
+    this.#result ??= this.#deps.takeResult();
     return this.#result;
   }
 
   #select(): boolean {
-    const { context } = this.#parts;
+    const { context } = this.#deps;
     const queue = this.#queue;
     const request = this.#request;
     const result = this.#resultOf();
@@ -235,7 +235,7 @@ export class QueueVisit {
       } else {
         queue.clear();
         queue.commit(nextBeginOffset);
-        this.#life = queue.life;
+        this.#generation = queue.generation;
       }
       request.offset = nextBeginOffset;
       return this.#select();
@@ -249,7 +249,7 @@ export class QueueVisit {
   #copy(): boolean {
     const pop = this.#pop;
     const result = this.#result!;
-    if (!this.#parts.context.store.copyRecords(result, pop.body, pop.bodyBytes, this.#ready)) return false;
+    if (!this.#deps.context.store.copyRecords(result, pop.body, pop.bodyBytes, this.#ready)) return false;
     // All records were damaged.
     if (result.count === 0) return this.#nothing(result);
     // The client is gone; the messages would be invisible for nothing.
@@ -261,7 +261,7 @@ export class QueueVisit {
   #nothing(result: GetResult): boolean {
     if (this.#isAgain) {
       // The message no longer exists, so nobody can acknowledge it.
-      this.#parts.context.pop.unstored.ack(this.#queue, [this.#request.offset]);
+      this.#deps.context.pop.unstored.ack(this.#queue, [this.#request.offset]);
       return true;
     }
     const { status, nextBeginOffset, maxOffset } = result;
@@ -271,7 +271,7 @@ export class QueueVisit {
       status === GetMessageStatus.MESSAGE_WAS_REMOVING;
     if (isPassed && nextBeginOffset > this.#request.offset) {
       if (this.#pop.wants.isOrder) this.#queue.commit(nextBeginOffset);
-      else this.#parts.context.pop.queues.add(this.#queue, this.#request.offset, nextBeginOffset, 0);
+      else this.#deps.context.pop.queues.add(this.#queue, this.#request.offset, nextBeginOffset, 0);
     }
     this.#pop.rest += maxOffset - nextBeginOffset;
     if (isPassed && maxOffset > nextBeginOffset) this.#pop.hasMore = true;
@@ -281,7 +281,7 @@ export class QueueVisit {
   // --- Take the messages
 
   #take(result: GetResult): boolean {
-    const { context, retries } = this.#parts;
+    const { context, retries } = this.#deps;
     const pop = this.#pop;
     const { isRetry } = this.#stage;
     const { group, topic, queueId } = this.#queue;
@@ -329,7 +329,7 @@ export class QueueVisit {
     const view = viewOf(body);
     const record = new RecordView();
     for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
-      const retries = this.#parts.context.pop.unstored.poppedAgain(
+      const retries = this.#deps.context.pop.unstored.poppedAgain(
         this.#queue,
         queueOffsets[i]!,
         popTime + wants.invisibleTimeMs,
@@ -344,7 +344,7 @@ export class QueueVisit {
     const queue = this.#queue;
     const { attemptId, invisibleTimeMs } = pop.wants;
     const { group, topic, queueId } = queue;
-    const counts = this.#parts.context.pop.order.popped(
+    const counts = this.#deps.context.pop.order.popped(
       attemptId,
       this.#stage.isRetry,
       topic,
@@ -361,7 +361,7 @@ export class QueueVisit {
 
   /** Returns false if the check point could not be stored. */
   #takeWithCheckPoint(result: GetResult): boolean {
-    const { config, pop: pops, store } = this.#parts.context;
+    const { config, pop: pops, store } = this.#deps.context;
     const pop = this.#pop;
     const queue = this.#queue;
     const { offset } = this.#request;
@@ -406,7 +406,7 @@ export class QueueVisit {
     }
     queue.lastStart = offset;
     queue.lastPopTime = pop.popTime;
-    this.#parts.context.traffic.checkPointed(pop.topic, queue.group, 1);
+    this.#deps.context.traffic.checkPointed(pop.topic, queue.group, 1);
     return true;
   }
 }

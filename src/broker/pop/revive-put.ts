@@ -59,21 +59,21 @@ export class RevivePut {
   readonly log: OwnLog;
   /** The result of the last put. */
   readonly result: PutResult = new PutResult();
-  readonly #parts: RevivePutDependencies;
+  readonly #deps: RevivePutDependencies;
   readonly #request = new PutRequest();
   readonly #topicBytes: Uint8Array;
   readonly #timerTopicBytes: Uint8Array = Buffer.from(TIMER_TOPIC);
   #scratch: Buffer = Buffer.alloc(16 * 1024);
 
-  constructor(parts: RevivePutDependencies, log: OwnLog = new OwnLog(parts.store)) {
-    this.#parts = parts;
+  constructor(deps: RevivePutDependencies, log: OwnLog = new OwnLog(deps.store)) {
+    this.#deps = deps;
     this.log = log;
-    this.topic = reviveTopic(parts.config.brokerClusterName);
+    this.topic = reviveTopic(deps.config.brokerClusterName);
     this.#topicBytes = Buffer.from(this.topic, 'utf8');
     const request = this.#request;
     // As RocketMQ does, we name the broker's own address as the sender.
-    request.bornHost = parts.storeHost;
-    request.storeHost = parts.storeHost;
+    request.bornHost = deps.storeHost;
+    request.storeHost = deps.storeHost;
     request.plain = true;
     request.isOwn = true;
   }
@@ -147,7 +147,7 @@ export class RevivePut {
   }
 
   #put(body: string, uniqKey: string, tag: string, reviveQueueId: number, due: number): boolean {
-    const { clock, timer } = this.#parts;
+    const { clock, timer } = this.#deps;
     const { result } = this;
     // Group and broker name come from the client's receipt handle. A separator in them would add properties, such as
     // another REAL_TOPIC. Unlike RocketMQ, we refuse such names.
@@ -160,7 +160,7 @@ export class RevivePut {
     let properties = `TIMER_DELIVER_MS\u0001${due}\u0002UNIQ_KEY\u0001${uniqKey}\u0002TAGS\u0001${tag}\u0002`;
     const isLater = due > now;
     if (isLater) {
-      const out = timerSlotOf(this.#parts, due, now);
+      const out = timerSlotOf(this.#deps, due, now);
       if (typeof out !== 'number') {
         result.status = out.status;
         result.reason = out.reason;

@@ -26,7 +26,7 @@ interface Open {
 
 interface OpenQueue {
   /** This is the queue's `generation` at the first of these pops. */
-  readonly life: number;
+  readonly generation: number;
   /** The keys are queue offsets, the lowest first. */
   readonly messages: Map<number, Open>;
   /** No message is due before this time. */
@@ -50,7 +50,7 @@ export class UnstoredPops {
   /** Keeps a pop. Returns false if its queue has too many unacknowledged messages. */
   add(ck: PopCheckPoint, queue: PopQueue, next: number): boolean {
     const visibleMs = reviveTimeOf(ck);
-    const open = this.#of(queue) ?? { life: queue.life, messages: new Map(), dueMs: visibleMs };
+    const open = this.#of(queue) ?? { generation: queue.generation, messages: new Map(), dueMs: visibleMs };
     if (open.messages.size >= MAX_UNACKNOWLEDGED) return false;
     this.#open.set(queue, open);
     const pop = { range: this.#queues.add(queue, ck.startOffset, next, -1), left: ck.num };
@@ -123,7 +123,7 @@ export class UnstoredPops {
   /** A reset, or the deletion of the topic or group, ends the pops of a queue. */
   #of(queue: PopQueue | undefined): OpenQueue | undefined {
     const open = queue && this.#open.get(queue);
-    if (queue === undefined || open === undefined || open.life === queue.life) return open;
+    if (queue === undefined || open === undefined || open.generation === queue.generation) return open;
     this.#open.delete(queue);
     return undefined;
   }

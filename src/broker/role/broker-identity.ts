@@ -18,16 +18,16 @@ interface Claim {
 }
 
 export class BrokerIdentityFile {
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   readonly #path: string;
   readonly #wishPath: string;
   #id: number | undefined;
   #wish: Claim | undefined;
 
   /** @throws GantryError CONFIG_FILE if a file is damaged or names another group. */
-  constructor(parts: Dependencies) {
-    this.#parts = parts;
-    this.#path = parts.config.storePathBrokerIdentity || `${parts.store.config.storePathRootDir}/brokerIdentity`;
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#path = deps.config.storePathBrokerIdentity || `${deps.store.config.storePathRootDir}/brokerIdentity`;
     this.#wishPath = `${this.#path}-temp`;
     this.#id = this.#read(this.#path)?.id;
     if (this.#id === undefined) this.#wish = this.#read(this.#wishPath);
@@ -36,7 +36,7 @@ export class BrokerIdentityFile {
   /** Returns the saved id, or a new one. @throws GantryError if the controller gives none now; try again then. */
   async obtain(controller: Pick<ControllerClient, 'ask' | 'invoke'>): Promise<number> {
     if (this.#id !== undefined) return this.#id;
-    const { brokerAddress, peerClock } = this.#parts;
+    const { brokerAddress, peerClock } = this.#deps;
     if (this.#wish === undefined) {
       const id = Number((await controller.ask(RequestCode.CONTROLLER_GET_NEXT_BROKER_ID)).ext['nextBrokerId']);
       if (!Number.isSafeInteger(id) || id < 1) throw new GantryError('RESPONSE', 'it names no valid nextBrokerId');
@@ -56,11 +56,11 @@ export class BrokerIdentityFile {
   }
 
   get #group(): string {
-    return `${this.#parts.config.brokerClusterName}#${this.#parts.config.brokerName}`;
+    return `${this.#deps.config.brokerClusterName}#${this.#deps.config.brokerName}`;
   }
 
   #read(path: string): Claim | undefined {
-    const text = Buffer.from(readWhole(this.#parts.fs, path) ?? [])
+    const text = Buffer.from(readWhole(this.#deps.fs, path) ?? [])
       .toString()
       .trim();
     if (text === '') return undefined;
@@ -74,12 +74,12 @@ export class BrokerIdentityFile {
   }
 
   #write(path: string, rest: string): void {
-    makeDirectoryDurably(this.#parts.fs, dirname(path));
-    saveDurably(this.#parts.fs, path, `${this.#group}#${rest}`);
+    makeDirectoryDurably(this.#deps.fs, dirname(path));
+    saveDurably(this.#deps.fs, path, `${this.#group}#${rest}`);
   }
 
   #dropWish(): void {
     this.#wish = undefined;
-    if (this.#parts.fs.stat(this.#wishPath) !== undefined) this.#parts.fs.remove(this.#wishPath);
+    if (this.#deps.fs.stat(this.#wishPath) !== undefined) this.#deps.fs.remove(this.#wishPath);
   }
 }

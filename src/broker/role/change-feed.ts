@@ -37,15 +37,15 @@ interface Reader {
 }
 
 export class ChangeFeed {
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   /** The readers are in the order of their last requests. */
   readonly #readers = new Map<Channel, Reader>();
   readonly #watched = new WeakSet<Channel>();
 
-  constructor(parts: Dependencies) {
-    const { offsets, orders } = parts;
+  constructor(deps: Dependencies) {
+    const { offsets, orders } = deps;
     const readers = this.#readers;
-    this.#parts = parts;
+    this.#deps = deps;
     offsets.onChange = (entry) => {
       if (readers.size > 0) for (const reader of readers.values()) reader.offsets.add(entry);
     };
@@ -61,7 +61,7 @@ export class ChangeFeed {
     registry.register(GET_PROGRESS_CHANGES, (request) => this.#answer(request));
     registry.register(GET_LOG_TAIL, (request) =>
       answerLater(request, async (responder) => {
-        const { store } = this.#parts;
+        const { store } = this.#deps;
         const logEnd = store.watermarks.wrote;
         responder.respond(ResponseCode.SUCCESS, null, { logEnd }, await logTail(store, logEnd));
       }),
@@ -73,13 +73,13 @@ export class ChangeFeed {
     const reader = this.#readerOf(channel, header.intOr('page', 0));
     const pieces = this.#pieces(reader, reader.page++, header.bool('timerMetrics', false));
     answerLater(request, async (responder) => {
-      responder.respond(ResponseCode.SUCCESS, null, null, await bytesInTurns(this.#parts.clock, pieces));
+      responder.respond(ResponseCode.SUCCESS, null, null, await bytesInTurns(this.#deps.clock, pieces));
     });
   }
 
   /** A peer that asks for another page than the next has missed an answer, and gets everything again. */
   #readerOf(channel: Channel, page: number): Reader {
-    const { offsets, orders } = this.#parts;
+    const { offsets, orders } = this.#deps;
     const readers = this.#readers;
     let reader = readers.get(channel);
     if (reader?.page !== page) {
@@ -98,7 +98,7 @@ export class ChangeFeed {
    * Other work runs between the pieces. The end of the log comes last, so that it covers all that the answer describes.
    */
   *#pieces(reader: Reader, page: number, withMetrics: boolean): Generator<string> {
-    const { groups, offsets, orders, role, schedule, store, timer } = this.#parts;
+    const { groups, offsets, orders, role, schedule, store, timer } = this.#deps;
     const committed = ({ group, key, topic }: GroupOffsets): Entry => [key, offsets.find(group, topic)?.committed];
     yield '{"offsets":';
     const moreOffsets = yield* oldestOf(reader.offsets, committed);

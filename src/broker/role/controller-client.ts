@@ -18,21 +18,21 @@ type Dependencies = Pick<BrokerContext, 'config' | 'peerClock'>;
 const TIMEOUT_MS = 3000;
 
 export class ControllerClient {
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   readonly #client: RemotingClient;
   #addresses: readonly string[] = [];
   #leader: string | undefined;
   #leaderUntil = 0;
   #closed = false;
 
-  constructor(parts: Dependencies, client: RemotingClient) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, client: RemotingClient) {
+    this.#deps = deps;
     this.#client = client;
   }
 
   /** Returns the leader's answer, whatever its code. @throws GantryError if no leader answers. */
   async invoke(code: number, ext: ExtFields, body: Uint8Array | null = null): Promise<RemotingResponse> {
-    const { config, peerClock } = this.#parts;
+    const { config, peerClock } = this.#deps;
     try {
       const leader = (peerClock.monotonic() < this.#leaderUntil && this.#leader) || (await this.#findLeader());
       const header = {
@@ -76,7 +76,7 @@ export class ControllerClient {
   }
 
   async #findLeader(): Promise<string> {
-    const { config, peerClock } = this.#parts;
+    const { config, peerClock } = this.#deps;
     this.#addresses = await this.#configured();
     const questions = this.#addresses.map(async (address) => {
       const { ext } = await this.#send(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, null);
@@ -92,7 +92,7 @@ export class ControllerClient {
   }
 
   async #configured(): Promise<string[]> {
-    const { controllerAddr, fetchControllerAddrByDnsLookup } = this.#parts.config;
+    const { controllerAddr, fetchControllerAddrByDnsLookup } = this.#deps.config;
     if (!fetchControllerAddrByDnsLookup)
       return controllerAddr
         .split(';')

@@ -45,7 +45,7 @@ const RETRY_MS = 1000;
 const FINDING = 'master-behind-slave';
 
 export class CopyBack {
-  readonly #parts: CopyBackDependencies;
+  readonly #deps: CopyBackDependencies;
   readonly #ha: DefaultHAService;
   readonly #registration: NameServerRegistration;
   readonly #invoke: Invoke;
@@ -57,17 +57,17 @@ export class CopyBack {
   /** The end of the longest log that a slave has been seen with. */
   #goal = 0;
 
-  constructor(parts: CopyBackDependencies, ha: DefaultHAService, registration: NameServerRegistration) {
-    this.#parts = parts;
+  constructor(deps: CopyBackDependencies, ha: DefaultHAService, registration: NameServerRegistration) {
+    this.#deps = deps;
     this.#ha = ha;
-    this.#ownEnd = parts.store.watermarks.wrote;
+    this.#ownEnd = deps.store.watermarks.wrote;
     this.#registration = registration;
-    this.#invoke = (address, code, ext, body) => parts.reach.invoke(address, code, ext, body, MAX_WAIT_MS);
+    this.#invoke = (address, code, ext, body) => deps.reach.invoke(address, code, ext, body, MAX_WAIT_MS);
   }
 
   /** Call this before the broker serves. It holds the broker back if a slave has more, or may have. */
   async check(): Promise<void> {
-    const { config, role, store } = this.#parts;
+    const { config, role, store } = this.#deps;
     const slaves = store.config.gantryUncleanElections ? undefined : await this.#slaves();
     if (slaves === undefined || (this.#goal <= this.#ownEnd && this.#absent(slaves) === 0)) {
       return this.#ha.beginToLead();
@@ -90,7 +90,7 @@ export class CopyBack {
 
   /** Calls `then` at once if the broker is not held back, and otherwise in the background when it has become master. */
   async start(then: () => Promise<void>): Promise<void> {
-    const { logger, peerClock: clock } = this.#parts;
+    const { logger, peerClock: clock } = this.#deps;
     const lead = this.#lead;
     if (lead === undefined) return await then();
     const work = async (): Promise<void> => {
@@ -112,7 +112,7 @@ export class CopyBack {
 
   /** Returns whether this broker may lead now. @throws GantryError if a copy has failed and must be tried again. */
   async #catchUp(): Promise<boolean> {
-    const { logger, store } = this.#parts;
+    const { logger, store } = this.#deps;
     const { standing } = store.replication;
     if (store.config.gantryUncleanElections) return true;
     const slaves = await this.#slaves();
@@ -140,7 +140,7 @@ export class CopyBack {
    * Tells how many slaves this master still waits for. Only a copy of a store shows that there has been a group before.
    */
   #absent(slaves: readonly Slave[]): number {
-    const { config, store } = this.#parts;
+    const { config, store } = this.#deps;
     const promised = Math.max(config.totalReplicas, store.config.inSyncReplicas) - 1;
     return store.replication.standing.isCopy ? Math.max(0, promised - slaves.length) : 0;
   }
@@ -150,7 +150,7 @@ export class CopyBack {
    * empty.
    */
   async #slaves(): Promise<Slave[]> {
-    const { brokerAddress, config } = this.#parts;
+    const { brokerAddress, config } = this.#deps;
     const nameServers = (): string[] => this.#registration.states().map(({ address }) => address);
     // The registration that follows reports name servers that don't answer.
     const members = await registeredMembers({ invoke: this.#invoke, nameServers }, config, MAX_WAIT_MS).catch(() => []);
@@ -166,7 +166,7 @@ export class CopyBack {
   }
 
   async #copyFrom({ address, logEnd }: Slave): Promise<void> {
-    const { logger, offsets, reach, schedule, store, timer } = this.#parts;
+    const { logger, offsets, reach, schedule, store, timer } = this.#deps;
     const { wrote } = store.watermarks;
     const slave = new PeerBroker(reach.invoke, address);
     if (wrote < logEnd) {
@@ -189,7 +189,7 @@ export class CopyBack {
   }
 
   async #copyLog(slave: PeerBroker, logEnd: number): Promise<void> {
-    const { peerClock, store } = this.#parts;
+    const { peerClock, store } = this.#deps;
     const { ext } = await slave.ask(RequestCode.EXCHANGE_BROKER_HA_INFO, { gantryLend: true });
     this.#ha.setMaster(readText(ext, 'gantryHaAddress'));
     let [reached, reachedAt] = [-1, 0];
@@ -206,7 +206,7 @@ export class CopyBack {
 
   /** Unless this store is empty, a table is taken only if the slave's is newer. */
   async #copyTables(slave: PeerBroker, isEmpty: boolean): Promise<void> {
-    const { groups, mappings, store, topics } = this.#parts;
+    const { groups, mappings, store, topics } = this.#deps;
     const [theirTopics, theirGroups] = [await slave.whole(TOPICS), await slave.whole(GROUPS)];
     if (this.#rounds!.stopped) return;
     if (isEmpty || (readDataVersion(theirTopics)?.counter ?? 0) > topics.dataVersion.counter) {

@@ -16,18 +16,18 @@ const MAX_LATE_MS = 15_000;
 const CHECK_MS = 1000;
 
 export class CopyStatus {
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   readonly #masterAddr: string;
   readonly #tables: ReadonlyMap<CopiedTable, { currentAtMs: number; failure: string | undefined }>;
   readonly #timer: Timer;
   #stopped = false;
 
-  constructor(parts: Dependencies, masterAddr: string) {
-    const currentAtMs = parts.peerClock.monotonic();
-    this.#parts = parts;
+  constructor(deps: Dependencies, masterAddr: string) {
+    const currentAtMs = deps.peerClock.monotonic();
+    this.#deps = deps;
     this.#masterAddr = masterAddr;
     this.#tables = new Map(TABLES.map((table) => [table, { currentAtMs, failure: undefined }]));
-    this.#timer = parts.peerClock.every(CHECK_MS, () => this.#check());
+    this.#timer = deps.peerClock.every(CHECK_MS, () => this.#check());
   }
 
   /** Notes that the copy equals the table as it was at a time of the monotonic clock. */
@@ -41,7 +41,7 @@ export class CopyStatus {
     const news = tables.filter((table) => this.#tables.get(table)!.failure !== failure);
     for (const table of news) this.#tables.get(table)!.failure = failure;
     if (news.length === 0 || this.#stopped) return;
-    this.#parts.logger.warn(
+    this.#deps.logger.warn(
       `cannot copy the ${news.join(', ')} of the master ${this.#masterAddr}: ${failure}; trying again`,
     );
   }
@@ -49,11 +49,11 @@ export class CopyStatus {
   stop(): void {
     this.#stopped = true;
     this.#timer.cancel();
-    clearFinding(this.#parts.logger, FINDING);
+    clearFinding(this.#deps.logger, FINDING);
   }
 
   #check(): void {
-    const { config, logger, peerClock } = this.#parts;
+    const { config, logger, peerClock } = this.#deps;
     const now = peerClock.monotonic();
     const late = [...this.#tables].filter(
       ([, { currentAtMs }]) => now - currentAtMs > config.gantrySlaveSyncInterval + MAX_LATE_MS,

@@ -20,17 +20,17 @@ export type DutyDependencies = EscapeDependencies &
   Pick<BrokerContext, 'logger' | 'store' | 'offsets' | 'schedule' | 'transactions' | 'timer' | 'pop' | 'revive'>;
 
 export class Duties {
-  readonly #parts: DutyDependencies;
+  readonly #deps: DutyDependencies;
   #set: DutySet | undefined;
   #escapes: Escape[] = [];
   #halves: Rounds | undefined;
 
-  constructor(parts: DutyDependencies) {
-    this.#parts = parts;
+  constructor(deps: DutyDependencies) {
+    this.#deps = deps;
   }
 
   start(set: DutySet): void {
-    const { offsets, pop, revive, schedule, timer, transactions } = this.#parts;
+    const { offsets, pop, revive, schedule, timer, transactions } = this.#deps;
     this.#set = set;
     if (set === 'slave') return timer.follow();
     if (set === 'acting') this.#escape();
@@ -54,7 +54,7 @@ export class Duties {
   }
 
   async stop(): Promise<void> {
-    const { pop, revive, schedule, timer, transactions } = this.#parts;
+    const { pop, revive, schedule, timer, transactions } = this.#deps;
     this.#halves?.stop();
     await Promise.all(this.#escapes.map((one) => one.stop()));
     await revive.stop();
@@ -65,13 +65,13 @@ export class Duties {
   }
 
   async close(): Promise<void> {
-    const { pop, revive, schedule, timer, transactions } = this.#parts;
+    const { pop, revive, schedule, timer, transactions } = this.#deps;
     for (const service of [schedule, transactions, timer, revive, pop]) await service.close();
   }
 
   /** A master that comes back takes a slave's progress only if its version is newer than the master's own. */
   markProgressNewer(): void {
-    const { offsets, schedule, timer } = this.#parts;
+    const { offsets, schedule, timer } = this.#deps;
     for (const version of [offsets.dataVersion, schedule.offsets.dataVersion, timer.dataVersion]) {
       if (version !== undefined) version.stateVersion++;
     }
@@ -82,7 +82,7 @@ export class Duties {
    * and the returned function loads it.
    */
   logCut(logEnd: number): (() => Promise<void>) | undefined {
-    const { offsets, revive, schedule, store, timer, transactions } = this.#parts;
+    const { offsets, revive, schedule, store, timer, transactions } = this.#deps;
     // A master's failed write takes only records that nobody has read, and their writers repeat them.
     if (this.#set === 'master' && logEnd >= store.watermarks.dispatched) return undefined;
     offsets.clampTo(store);
@@ -94,14 +94,14 @@ export class Duties {
   }
 
   #escape(): void {
-    const sender = new EscapeSender(this.#parts);
-    this.#escapes = escapeServices(this.#parts, sender);
-    this.#halves = escapeHalves(this.#parts, sender);
+    const sender = new EscapeSender(this.#deps);
+    this.#escapes = escapeServices(this.#deps, sender);
+    this.#halves = escapeHalves(this.#deps, sender);
   }
 
   /** Drops what the services hold in memory. Another broker continues their work, so it would be out of date. */
   async #forget(): Promise<void> {
-    const { logger, pop, revive, schedule, store, timer, transactions } = this.#parts;
+    const { logger, pop, revive, schedule, store, timer, transactions } = this.#deps;
     for (const service of [schedule, transactions, pop.queues, revive]) service.forget();
     await timer.forget().catch((error: unknown) => {
       logger.error(`the timer cannot be loaded again (${errorText(error)}); start this broker again`);

@@ -19,16 +19,16 @@ const RUN_BYTES = 1024 * 1024;
 const RETRY_MS = 3000;
 
 /** Works until all half messages are handed over, or the returned object is stopped. */
-export function escapeHalves(parts: Dependencies, sender: EscapeSender): Rounds {
-  const { logger, offsets, peerClock: clock } = parts;
+export function escapeHalves(deps: Dependencies, sender: EscapeSender): Rounds {
+  const { logger, offsets, peerClock: clock } = deps;
   /** The queue offsets of the half messages that are ended or handed over. */
   const ended = new Set<number>();
   const work = async (): Promise<void> => {
     let failed: unknown;
-    for await (const record of unread(parts, TRANS_OP_HALF_TOPIC)) {
+    for await (const record of unread(deps, TRANS_OP_HALF_TOPIC)) {
       for (const offset of offsetsIn(record.body) ?? []) ended.add(offset);
     }
-    for await (const half of unread(parts, TRANS_HALF_TOPIC)) {
+    for await (const half of unread(deps, TRANS_HALF_TOPIC)) {
       if (rounds.stopped) return;
       try {
         if (originOf(half) === undefined && !ended.has(half.queueOffset)) {

@@ -34,18 +34,18 @@ const STORED: readonly number[] = [
 ];
 
 export class EscapeSender {
-  readonly #parts: EscapeDependencies;
+  readonly #deps: EscapeDependencies;
   readonly #routes = new Map<string, Promise<Target[]>>();
   #routesUntil = 0;
   #turn = 0;
 
-  constructor(parts: EscapeDependencies) {
-    this.#parts = parts;
+  constructor(deps: EscapeDependencies) {
+    this.#deps = deps;
   }
 
   /** Resolves when another broker has stored the message. @throws GantryError RESPONSE, REMOTING_... */
   async send(stored: EscapedMessage): Promise<void> {
-    const { config } = this.#parts;
+    const { config } = this.#deps;
     const message = this.#asSent(stored);
     const targets = await this.targetsOf(message.topic, message.properties.get(PropertyName.ORIGIN_GROUP));
     // A check point and its acknowledgements must meet in one queue. Any other message may go to the next master.
@@ -63,7 +63,7 @@ export class EscapeSender {
   }
 
   async #sendTo({ address, brokerName, queues }: Target, queueId: number, message: EscapedMessage): Promise<void> {
-    const { config, reach } = this.#parts;
+    const { config, reach } = this.#deps;
     const { topic, flag, sysFlag, bornTimestamp, reconsumeTimes, body, properties } = message;
     const header = {
       producerGroup:
@@ -104,7 +104,7 @@ export class EscapeSender {
     const properties = new Map(message.properties);
     let { topic, sysFlag } = message;
     if (topic === TIMER_TOPIC) {
-      const slotEnd = Number(properties.get(PropertyName.TIMER_OUT_MS)) + timerPrecision(this.#parts.config);
+      const slotEnd = Number(properties.get(PropertyName.TIMER_OUT_MS)) + timerPrecision(this.#deps.config);
       properties.set(PropertyName.TIMER_DELIVER_MS, String(slotEnd));
       properties.delete(PropertyName.TIMER_OUT_MS);
       properties.delete(PropertyName.TIMER_DELAY_MS);
@@ -124,7 +124,7 @@ export class EscapeSender {
   }
 
   #route(topic: string): Promise<Target[]> {
-    const { config, peerClock, reach } = this.#parts;
+    const { config, peerClock, reach } = this.#deps;
     if (peerClock.monotonic() >= this.#routesUntil) {
       this.#routes.clear();
       this.#routesUntil = peerClock.monotonic() + ROUTE_KEPT_MS;

@@ -13,8 +13,8 @@ type Dependencies = EscapeDependencies & Pick<BrokerContext, 'logger' | 'schedul
  * Each service gets an Escape of its own, so that a message that no master takes holds back only that service's
  * progress.
  */
-export function escapeServices(parts: Dependencies, sender: EscapeSender): Escape[] {
-  const { config, logger, peerClock: clock, pop, schedule, timer } = parts;
+export function escapeServices(deps: Dependencies, sender: EscapeSender): Escape[] {
+  const { config, logger, peerClock: clock, pop, schedule, timer } = deps;
   const connect = (log: OwnLog, options: Pick<EscapeOptions, 'name' | 'pops'>): Escape => {
     const sink = new Escape({ clock, logger, send: (message) => sender.send(message), ...options });
     log.sink = sink;

@@ -35,16 +35,16 @@ const LOOK_MS = 50;
 const RETURN_MS = 20_000;
 
 export class MemberGroup {
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   readonly #registration: NameServerRegistration;
   readonly #streams: Streams;
   readonly #rounds: Rounds;
   #heartbeats: Timer | undefined;
   #expectedUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: Dependencies, registration: NameServerRegistration, streams: Streams) {
-    const { config, logger, peerClock: clock, role } = parts;
-    this.#parts = parts;
+  constructor(deps: Dependencies, registration: NameServerRegistration, streams: Streams) {
+    const { config, logger, peerClock: clock, role } = deps;
+    this.#deps = deps;
     this.#registration = registration;
     this.#streams = streams;
     this.#rounds = new Rounds({
@@ -58,7 +58,7 @@ export class MemberGroup {
   }
 
   start(): Promise<void> {
-    const { config, peerClock } = this.#parts;
+    const { config, peerClock } = this.#deps;
     this.#heartbeats = peerClock.every(config.brokerHeartbeatInterval, () => {
       this.#registration.heartbeat(config.compatibleWithOldNameSrv);
     });
@@ -79,12 +79,12 @@ export class MemberGroup {
 
   /** The master is about to fetch this slave's progress, so that must not move any more. */
   expectMaster(): Promise<void> {
-    this.#expectedUntil = this.#parts.peerClock.monotonic() + RETURN_MS;
-    return this.#parts.role.act(false);
+    this.#expectedUntil = this.#deps.peerClock.monotonic() + RETURN_MS;
+    return this.#deps.role.act(false);
   }
 
   async #look(): Promise<void> {
-    const { brokerAddress, config, peerClock, role, store } = this.#parts;
+    const { brokerAddress, config, peerClock, role, store } = this.#deps;
     const registered = await this.#members();
     if (this.#rounds.stopped) return;
     const others = new Map([...registered].filter(([id, at]) => id !== config.brokerId && at !== brokerAddress));
@@ -101,7 +101,7 @@ export class MemberGroup {
   }
 
   async #goOnline(others: ReadonlyMap<number, string>): Promise<void> {
-    const { config, reach, role, store } = this.#parts;
+    const { config, reach, role, store } = this.#deps;
     const master = others.get(MASTER_ID);
     if (!role.isSlave) await this.#takeBack([...others.values()]);
     else if (master !== undefined) {
@@ -115,7 +115,7 @@ export class MemberGroup {
   }
 
   async #takeBack(slaves: readonly string[]): Promise<void> {
-    const { brokerAddress: masterAddress, offsets, reach, schedule, store, timer } = this.#parts;
+    const { brokerAddress: masterAddress, offsets, reach, schedule, store, timer } = this.#deps;
     const { ha, haAddress: masterHaAddress } = this.#streams;
     const peers = slaves.map((address) => new PeerBroker(reach.invoke, address));
     const own = { masterAddress, masterHaAddress, masterFlushOffset: store.watermarks.flushed };
@@ -136,12 +136,12 @@ export class MemberGroup {
       if (ms >= CONNECT_MS || this.#rounds.stopped) {
         throw new GantryError('REMOTING_TIMEOUT', `${failure} (skipPreOnline=true starts without this check)`);
       }
-      await pause(this.#parts.peerClock, LOOK_MS);
+      await pause(this.#deps.peerClock, LOOK_MS);
     }
   }
 
   async #members(): Promise<Map<number, string>> {
-    const { config, reach, role } = this.#parts;
+    const { config, reach, role } = this.#deps;
     const { brokerName } = config;
     const all = (): string[] => this.#registration.states().map(({ address }) => address);
     const servers: NameServers = role.isOnline ? reach : { invoke: reach.invoke, nameServers: all };

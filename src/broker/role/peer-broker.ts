@@ -9,7 +9,7 @@ import { type Invoke, refused } from '../name-servers.ts';
 export interface PagedTable {
   readonly code: number;
   readonly sequence: string;
-  readonly most: string;
+  readonly maxCount: string;
   readonly total: string;
   readonly maps: readonly [string, string];
 }
@@ -17,7 +17,7 @@ export interface PagedTable {
 export const TOPICS: PagedTable = {
   code: RequestCode.GET_ALL_TOPIC_CONFIG,
   sequence: 'topicSeq',
-  most: 'maxTopicNum',
+  maxCount: 'maxTopicNum',
   total: 'totalTopicNum',
   maps: ['topicConfigTable', 'topicQueueMappingDetailMap'],
 };
@@ -25,7 +25,7 @@ export const TOPICS: PagedTable = {
 export const GROUPS: PagedTable = {
   code: RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
   sequence: 'groupSeq',
-  most: 'maxGroupNum',
+  maxCount: 'maxGroupNum',
   total: 'totalGroupNum',
   maps: ['subscriptionGroupTable', 'forbiddenTable'],
 };
@@ -95,7 +95,7 @@ export class PeerBroker {
 
   /** A text that changes whenever the table does. */
   async versionOf(table: PagedTable): Promise<string> {
-    const page = await this.json(table.code, { [table.sequence]: 0, [table.most]: 1, dataVersion: '' });
+    const page = await this.json(table.code, { [table.sequence]: 0, [table.maxCount]: 1, dataVersion: '' });
     const mappings = readInteger(readObject(page, 'mappingDataVersion') ?? {}, 'counter');
     return `${JSON.stringify(readDataVersion(page))}/${mappings}`;
   }
@@ -104,7 +104,11 @@ export class PeerBroker {
     const maps = Object.fromEntries(table.maps.map((name) => [name, Object.create(null) as JsonObject]));
     let dataVersion = '';
     for (let count = 0; ; ) {
-      const response = await this.ask(table.code, { [table.sequence]: count, [table.most]: PAGE_ENTRIES, dataVersion });
+      const response = await this.ask(table.code, {
+        [table.sequence]: count,
+        [table.maxCount]: PAGE_ENTRIES,
+        dataVersion,
+      });
       const page = parseJson(response.body) as JsonObject;
       const version = JSON.stringify(readDataVersion(page));
       const entries = Object.keys(readObject(page, table.maps[0]) ?? {}).length;

@@ -50,7 +50,7 @@ const LOOK_MS = 20;
 const MAX_PAGES = 16;
 
 export class ProgressCopy {
-  readonly #parts: ProgressDependencies;
+  readonly #deps: ProgressDependencies;
   readonly #master: PeerBroker;
   readonly #status: CopyStatus;
   readonly #isFollowing: () => boolean;
@@ -72,21 +72,21 @@ export class ProgressCopy {
 
   /** `copyGroups` brings the table of groups up to date, and never rejects. */
   constructor(
-    parts: ProgressDependencies,
+    deps: ProgressDependencies,
     master: PeerBroker,
     status: CopyStatus,
     isFollowing: () => boolean,
     copyGroups: () => Promise<void>,
   ) {
-    this.#parts = parts;
+    this.#deps = deps;
     this.#master = master;
     this.#status = status;
     this.#isFollowing = isFollowing;
     this.#copyGroups = copyGroups;
-    this.#tables = keyedTables(parts);
+    this.#tables = keyedTables(deps);
     this.#rounds = new Rounds({
-      clock: parts.peerClock,
-      logger: parts.logger,
+      clock: deps.peerClock,
+      logger: deps.logger,
       failure: 'cannot take the progress of the master',
       work: () => this.#round(),
       pauseMs: () => this.#pauseMs(),
@@ -114,7 +114,7 @@ export class ProgressCopy {
   }
 
   #pauseMs(): number {
-    const { gantrySlaveSyncInterval } = this.#parts.config;
+    const { gantrySlaveSyncInterval } = this.#deps.config;
     if (this.#waiting !== undefined) return LOOK_MS;
     if (this.#hasMore) return 0;
     const pollMs = this.#hasFailed ? RETRY_MS : POLL_MS;
@@ -142,7 +142,7 @@ export class ProgressCopy {
   }
 
   async #fetch(): Promise<Waiting> {
-    const { peerClock, store } = this.#parts;
+    const { peerClock, store } = this.#deps;
     const { dispatched } = store.watermarks;
     const askedAtMs = peerClock.monotonic();
     const fetched = (await this.#fetchChanges(askedAtMs)) ?? (await this.#fetchWhole());
@@ -153,7 +153,7 @@ export class ProgressCopy {
   }
 
   async #fetchChanges(nowMs: number): Promise<Omit<Waiting, 'askedAtMs'> | undefined> {
-    const { config, schedule, timer } = this.#parts;
+    const { config, schedule, timer } = this.#deps;
     const withMetrics = nowMs - this.#metricsAtMs >= config.gantrySlaveSyncInterval;
     if (withMetrics) this.#metricsAtMs = nowMs;
     const pages: Changes[] = [];
@@ -178,7 +178,7 @@ export class ProgressCopy {
   }
 
   async #fetchWhole(): Promise<Omit<Waiting, 'askedAtMs'>> {
-    const { offsets, schedule, store, timer } = this.#parts;
+    const { offsets, schedule, store, timer } = this.#deps;
     const master = this.#master;
     const steps = new Map<CopiedTable, () => void>();
     const fetch = <T>(table: CopiedTable, asked: Promise<T>, adopt: (content: T) => void): Promise<unknown> =>
@@ -194,7 +194,7 @@ export class ProgressCopy {
   }
 
   async #take(waiting: Waiting): Promise<void> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const { askedAtMs, logEnd, steps } = waiting;
     const isHere = (): boolean => this.#isFollowing() && store.watermarks.dispatched >= logEnd;
     if (!isHere()) return;
@@ -214,7 +214,7 @@ export class ProgressCopy {
   }
 
   async #takeEntries({ entries, hasMore, page, version }: Changes): Promise<void> {
-    const { offsets, peerClock } = this.#parts;
+    const { offsets, peerClock } = this.#deps;
     const tables = Object.entries(this.#tables) as Array<[keyof Changes['entries'], KeyedTable]>;
     const adopt = (table: KeyedTable, keys: Iterable<string>, from: JsonObject): Promise<void> =>
       forEachInTurns(peerClock, keys, (key) => {

@@ -38,7 +38,7 @@ interface Election {
 
 /** This many ms lie between two questions while the broker has no role, or a slave no master. */
 const UNSETTLED_MS = 250;
-const BODY_LIMIT = 64 * 1024;
+const MAX_BODY_BYTES = 64 * 1024;
 /** After these answers the set is certainly unchanged. After any other failure, the change may still be made. */
 const SET_REFUSALS: readonly number[] = [
   ResponseCode.CONTROLLER_FENCED_MASTER_EPOCH,
@@ -55,7 +55,7 @@ const CONTROLLER_FORGOT = {
 
 export class ReplicasManager {
   readonly ha: AutoSwitchHAService;
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   readonly #controller: ControllerClient;
   readonly #identity: BrokerIdentityFile;
   readonly #polls: Rounds;
@@ -67,11 +67,11 @@ export class ReplicasManager {
   #election: Election | undefined;
   #changes: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: Dependencies, client: RemotingClient, network: HANetwork) {
-    const { config, fs, logger, peerClock: clock, role, store } = parts;
-    this.#parts = parts;
-    this.#controller = new ControllerClient(parts, client);
-    this.#identity = new BrokerIdentityFile(parts);
+  constructor(deps: Dependencies, client: RemotingClient, network: HANetwork) {
+    const { config, fs, logger, peerClock: clock, role, store } = deps;
+    this.#deps = deps;
+    this.#controller = new ControllerClient(deps, client);
+    this.#identity = new BrokerIdentityFile(deps);
     store.config.brokerRole = 'SLAVE';
     role.isolate();
     this.ha = new AutoSwitchHAService({
@@ -93,7 +93,7 @@ export class ReplicasManager {
   }
 
   start(): Promise<void> {
-    const { config, peerClock } = this.#parts;
+    const { config, peerClock } = this.#deps;
     this.#heartbeats = peerClock.every(config.brokerHeartbeatInterval, () => this.#heartbeat());
     return this.#polls.run();
   }
@@ -109,7 +109,7 @@ export class ReplicasManager {
   }
 
   register(registry: HandlerRegistry): void {
-    const { config, store } = this.#parts;
+    const { config, store } = this.#deps;
     registry.register(
       RequestCode.NOTIFY_BROKER_ROLE_CHANGED,
       withBodyLimit((request) => {
@@ -118,7 +118,7 @@ export class ReplicasManager {
           if (election !== undefined && this.#id >= 0) await this.#obey(election);
           responder.respond(ResponseCode.SUCCESS);
         });
-      }, BODY_LIMIT),
+      }, MAX_BODY_BYTES),
     );
     registry.register(RequestCode.GET_BROKER_EPOCH_CACHE, (request) => {
       const { brokerId, brokerName, brokerClusterName: clusterName } = config;
@@ -140,12 +140,12 @@ export class ReplicasManager {
     const answer = this.#id < 0 ? await this.#join() : await this.#replicaInfo();
     if (this.#polls.stopped) return;
     const election = electionOf(answer) ?? (await this.#elect());
-    this.#parts.store.replication.standing.endWaiting();
+    this.#deps.store.replication.standing.endWaiting();
     await this.#obey(election);
   }
 
   async #replicaInfo(): Promise<Answer> {
-    const { logger } = this.#parts;
+    const { logger } = this.#deps;
     const known = this.#election?.epoch ?? 0;
     const response = await this.#controller.invoke(RequestCode.CONTROLLER_GET_REPLICA_INFO, {});
     const epoch = readInteger(response.ext, 'masterEpoch') ?? Number.POSITIVE_INFINITY;
@@ -158,7 +158,7 @@ export class ReplicasManager {
 
   async #join(): Promise<Answer> {
     const brokerId = await this.#identity.obtain(this.#controller);
-    const header = { brokerId, brokerAddress: this.#parts.brokerAddress };
+    const header = { brokerId, brokerAddress: this.#deps.brokerAddress };
     const answer = await this.#controller.ask(RequestCode.CONTROLLER_REGISTER_BROKER, header);
     this.#id = brokerId;
     if (!this.#polls.stopped) this.#heartbeat();
@@ -166,14 +166,14 @@ export class ReplicasManager {
   }
 
   async #elect(): Promise<Election> {
-    if (this.#parts.store.config.asyncLearner) throw new GantryError('RESPONSE', 'the group has no master');
+    if (this.#deps.store.config.asyncLearner) throw new GantryError('RESPONSE', 'the group has no master');
     const header = { brokerId: this.#id, designateElect: false };
     const response = await this.#controller.invoke(RequestCode.CONTROLLER_ELECT_MASTER, header);
     const isElected =
       response.code === ResponseCode.SUCCESS || response.code === ResponseCode.CONTROLLER_MASTER_STILL_EXIST;
     const election = isElected ? electionOf(response) : undefined;
     if (election !== undefined) return election;
-    const { standing } = this.#parts.store.replication;
+    const { standing } = this.#deps.store.replication;
     if (standing.trust === 'waiting') standing.sayWaiting('the other replicas of its group');
     throw refused(response, 'the group has no master, and none can be elected: ');
   }
@@ -190,7 +190,7 @@ export class ReplicasManager {
       const isMine = election.masterId === this.#id;
       if (election.epoch !== known?.epoch) await this.#change(election, isMine);
       else if (isMine) this.ha.setSyncStateSet(election.set);
-      else this.#parts.role.follow(election.masterAddr);
+      else this.#deps.role.follow(election.masterAddr);
       this.#election = election;
     });
     this.#changes = done.catch(() => {});
@@ -203,7 +203,7 @@ export class ReplicasManager {
       ? ({ brokerRole: 'SYNC_MASTER', brokerId: MASTER_ID, epoch } as const)
       : ({ brokerRole: 'SLAVE', brokerId: this.#id, epoch, masterAddr } as const);
     this.#search?.stop();
-    await this.#parts.role.become(change, async () => {
+    await this.#deps.role.become(change, async () => {
       if (await (isMine ? ha.changeToMaster(epoch, this.#id, set) : ha.changeToSlave(epoch, this.#id))) return;
       throw new GantryError('RESPONSE', `its epoch ${epoch} cannot follow the epoch ${ha.lastEpoch} of this log`);
     });
@@ -215,7 +215,7 @@ export class ReplicasManager {
    * to 30 s later.
    */
   #findLog(): void {
-    const { logger, peerClock: clock, reach, role } = this.#parts;
+    const { logger, peerClock: clock, reach, role } = this.#deps;
     const work = async (): Promise<void> => {
       if (this.ha.isFollowing || role.masterAddr === undefined) return;
       const haAddress = await new PeerBroker(reach.invoke, role.masterAddr).haAddress();
@@ -231,7 +231,7 @@ export class ReplicasManager {
 
   #heartbeat(): void {
     if (this.#id < 0) return;
-    const { brokerAddress, config, store } = this.#parts;
+    const { brokerAddress, config, store } = this.#deps;
     const { committed, confirmed } = store.watermarks;
     const { standing } = store.replication;
     const set = this.ha.syncStateSet;

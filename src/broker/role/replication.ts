@@ -37,7 +37,7 @@ export class Replication {
   readonly ha: DefaultHAService | AutoSwitchHAService;
   /** `ip:port` that slaves connect to; undefined if the port could not be opened. */
   haAddress: string | undefined;
-  readonly #parts: ReplicationDependencies;
+  readonly #deps: ReplicationDependencies;
   readonly #registration: NameServerRegistration;
   readonly #replicas: ReplicasManager | undefined;
   readonly #group: MemberGroup | undefined;
@@ -48,22 +48,22 @@ export class Replication {
 
   /** @throws GantryError CONFIG_FILE if the store belongs to another group. */
   constructor(
-    parts: ReplicationDependencies,
+    deps: ReplicationDependencies,
     registration: NameServerRegistration,
     client: RemotingClient,
     access: ReplicaAccess,
   ) {
     const network = guardedNetwork(access);
-    const { config, logger, peerClock: clock, role, store } = parts;
+    const { config, logger, peerClock: clock, role, store } = deps;
     const { enableSlaveActingMaster } = config;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#registration = registration;
-    this.#replicas = store.config.enableControllerMode ? new ReplicasManager(parts, client, network) : undefined;
+    this.#replicas = store.config.enableControllerMode ? new ReplicasManager(deps, client, network) : undefined;
     const fixed = { store, network, clock, logger, enableSlaveActingMaster, masterForks: () => this.#masterForks() };
     this.ha = this.#replicas?.ha ?? new DefaultHAService({ ...fixed, leadsLater: true });
     if (this.ha instanceof DefaultHAService && !role.isSlave)
-      this.#copyBack = new CopyBack(parts, this.ha, registration);
-    if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(parts, registration, this);
+      this.#copyBack = new CopyBack(deps, this.ha, registration);
+    if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(deps, registration, this);
     registration.onMaster = (masterAddr, haAddress) => void this.follow(masterAddr, haAddress);
     this.#search = new Rounds({
       clock,
@@ -71,7 +71,7 @@ export class Replication {
       failure: 'cannot find the master',
       // The answer to a slave's registration names its master.
       work: async () => (role.isOnline && !role.hasMaster ? registration.registerAll() : undefined),
-      pauseMs: () => FIND_MASTER_MS + parts.topics.size,
+      pauseMs: () => FIND_MASTER_MS + deps.topics.size,
     });
   }
 
@@ -80,7 +80,7 @@ export class Replication {
    * @throws GantryError if that fails in controller mode or on a SYNC_MASTER with inSyncReplicas > 1. Others only warn.
    */
   async listen(host: string, port: number): Promise<void> {
-    const { config, logger, store } = this.#parts;
+    const { config, logger, store } = this.#deps;
     try {
       this.haAddress = addressText(config.brokerIP2 || config.brokerIP1, await this.ha.listen(host, port));
     } catch (error) {
@@ -96,8 +96,8 @@ export class Replication {
 
   /** Resolves after the first try to join the group. If that fails, further tries follow in the background. */
   async start(): Promise<void> {
-    const { role, store } = this.#parts;
-    this.#endRouteWatch = watchRoute(this.#parts, this.#registration, this.#replicas !== undefined);
+    const { role, store } = this.#deps;
+    this.#endRouteWatch = watchRoute(this.#deps, this.#registration, this.#replicas !== undefined);
     if (this.#copyBack !== undefined) return await this.#copyBack.start(async () => this.#group?.start());
     if (this.#replicas !== undefined) await this.#replicas.start();
     else if (role.isSlave) {
@@ -109,7 +109,7 @@ export class Replication {
 
   /** If this broker is a slave, starts copying from the given master. Does nothing in controller mode. */
   async follow(masterAddr: string, haAddress: string): Promise<void> {
-    const { brokerAddress, role, store } = this.#parts;
+    const { brokerAddress, role, store } = this.#deps;
     if (this.#replicas !== undefined || !role.isSlave || masterAddr === brokerAddress || this.#search.stopped) return;
     if (role.masterAddr !== masterAddr) {
       role.follow(masterAddr);
@@ -141,7 +141,7 @@ export class Replication {
 
   /** Is called when nothing is appended any more, before the store closes. */
   async close(): Promise<void> {
-    const { peerClock, store } = this.#parts;
+    const { peerClock, store } = this.#deps;
     this.stop();
     const isBehind = (): boolean =>
       this.ha.runtimeInfo().haConnectionInfo.some((slave) => slave.slaveAckOffset < store.watermarks.wrote);
@@ -154,11 +154,11 @@ export class Replication {
   #offerLog({ header }: Request): ExtFields | null {
     if (!(this.ha instanceof DefaultHAService) || this.haAddress === undefined) return null;
     if (header.bool('gantryLend', false)) this.ha.lend();
-    return { gantryLogEnd: this.#parts.store.watermarks.committed, gantryHaAddress: this.haAddress };
+    return { gantryLogEnd: this.#deps.store.watermarks.committed, gantryHaAddress: this.haAddress };
   }
 
   async #masterForks(): Promise<number[]> {
-    const { reach, role } = this.#parts;
+    const { reach, role } = this.#deps;
     if (role.masterAddr === undefined) return [];
     const status = await new PeerBroker(reach.invoke, role.masterAddr).json(RequestCode.GET_BROKER_HA_STATUS);
     return (readList(status, 'gantryForks') ?? []).map((fork) => toInteger(fork, 'gantryForks'));
@@ -166,7 +166,7 @@ export class Replication {
 
   /** A request with `masterHaAddress` announces that the master is back. One without it asks for that address. */
   #exchange(request: Request): void {
-    const { brokerAddress, role, store } = this.#parts;
+    const { brokerAddress, role, store } = this.#deps;
     const haAddress = request.header.get('masterHaAddress');
     if (haAddress === undefined) {
       const own = {

@@ -7,7 +7,7 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import type { Refusal } from '../send/send-outcome.ts';
 
 type Dependencies = Pick<BrokerContext, 'config' | 'role' | 'store'>;
-type Rule = (parts: Dependencies) => Refusal | undefined;
+type Rule = (deps: Dependencies) => Refusal | undefined;
 
 const BUSY = '[REJECTREQUEST]system busy, start flow control for a while';
 
@@ -16,28 +16,28 @@ function why({ role }: Dependencies): string {
   return `this broker is a slave${role.masterAddr === undefined ? '' : ` of ${role.masterAddr}`}`;
 }
 
-const send: Rule = (parts) =>
-  parts.config.enableSlaveActingMaster || !parts.role.isOnline
-    ? { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: `service not available now (${why(parts)})` }
-    : { code: ResponseCode.SYSTEM_BUSY, remark: `${BUSY} (${why(parts)})` };
+const send: Rule = (deps) =>
+  deps.config.enableSlaveActingMaster || !deps.role.isOnline
+    ? { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: `service not available now (${why(deps)})` }
+    : { code: ResponseCode.SYSTEM_BUSY, remark: `${BUSY} (${why(deps)})` };
 
-const pull: Rule = (parts) => {
-  if (!parts.role.isOnline) return { code: ResponseCode.SYSTEM_BUSY, remark: `${BUSY} (${why(parts)})` };
-  if (parts.config.slaveReadEnable) return undefined;
-  return { code: ResponseCode.SYSTEM_BUSY, remark: `${BUSY} (${why(parts)}, and slaveReadEnable is false)` };
+const pull: Rule = (deps) => {
+  if (!deps.role.isOnline) return { code: ResponseCode.SYSTEM_BUSY, remark: `${BUSY} (${why(deps)})` };
+  if (deps.config.slaveReadEnable) return undefined;
+  return { code: ResponseCode.SYSTEM_BUSY, remark: `${BUSY} (${why(deps)}, and slaveReadEnable is false)` };
 };
 
-const pop: Rule = (parts) => {
-  const { config, role } = parts;
+const pop: Rule = (deps) => {
+  const { config, role } = deps;
   if (role.isActing) return undefined;
   // A slave of a fixed master that is away could serve pops with this setting.
   const mayAct =
-    role.isOnline && !role.hasMaster && !parts.store.config.enableControllerMode && parts.store.ledger === undefined;
+    role.isOnline && !role.hasMaster && !deps.store.config.enableControllerMode && deps.store.ledger === undefined;
   const hint = mayAct && !config.enableSlaveActingMaster ? ', and enableSlaveActingMaster is false' : '';
-  return { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: `${why(parts)}${hint}` };
+  return { code: ResponseCode.SERVICE_NOT_AVAILABLE, remark: `${why(deps)}${hint}` };
 };
 
-const masterOnly: Rule = (parts) => ({ code: ResponseCode.SLAVE_NOT_AVAILABLE, remark: why(parts) });
+const masterOnly: Rule = (deps) => ({ code: ResponseCode.SLAVE_NOT_AVAILABLE, remark: why(deps) });
 
 const reset: Rule = ({ config }) =>
   config.useServerSideResetOffset
@@ -63,15 +63,15 @@ const RULES: ReadonlyMap<number, Rule> = new Map([
 ]);
 
 /** A broker that starts as an online master stays one, so its handlers need no guard. */
-export function withRoleGuard(registry: HandlerRegistry, parts: Dependencies): HandlerRegistry {
-  const { role } = parts;
+export function withRoleGuard(registry: HandlerRegistry, deps: Dependencies): HandlerRegistry {
+  const { role } = deps;
   if (role.isOnline && !role.isSlave) return registry;
   return {
     register(code, handler) {
       const rule = RULES.get(code);
       if (rule === undefined) return registry.register(code, handler);
       registry.register(code, (request) => {
-        const refusal = role.isOnline && !role.isSlave ? undefined : rule(parts);
+        const refusal = role.isOnline && !role.isSlave ? undefined : rule(deps);
         if (refusal === undefined) handler(request);
         else request.respond(refusal.code, refusal.remark);
       });

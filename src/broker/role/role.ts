@@ -29,7 +29,7 @@ export class Role {
   /** Holds the group's other brokers by id. They are known only with enableSlaveActingMaster or lockInStrictMode. */
   members: ReadonlyMap<number, string> = new Map();
 
-  readonly #parts: RoleDependencies;
+  readonly #deps: RoleDependencies;
   readonly #duties: Duties;
   readonly #beforeLeading: Array<() => Promise<void>> = [];
   #synchronize: SlaveSynchronize | undefined;
@@ -40,14 +40,14 @@ export class Role {
   #isActing = false;
   #stopped = false;
 
-  constructor(parts: RoleDependencies) {
-    this.#parts = parts;
-    this.#duties = new Duties(parts);
-    parts.store.watchLog({ cut: (offset) => this.#logCut(offset) });
+  constructor(deps: RoleDependencies) {
+    this.#deps = deps;
+    this.#duties = new Duties(deps);
+    deps.store.watchLog({ cut: (offset) => this.#logCut(offset) });
   }
 
   get isSlave(): boolean {
-    return this.#parts.store.config.brokerRole === 'SLAVE';
+    return this.#deps.store.config.brokerRole === 'SLAVE';
   }
 
   /** Returns false while the broker waits for its first role, or for the checks before it registers. */
@@ -76,7 +76,7 @@ export class Role {
 
   /** Tells whether this slave's log is known to be a copy of its master's. */
   isFollowing(): boolean {
-    return this.#parts.isFollowing();
+    return this.#deps.isFollowing();
   }
 
   /** Keeps the broker from registering and from a master's work until `become` is called. Call it before `start`. */
@@ -99,7 +99,7 @@ export class Role {
    */
   become(change: RoleChange, step?: () => Promise<void>): Promise<void> {
     return this.#inTurn(async () => {
-      const { config, logger, store, topics } = this.#parts;
+      const { config, logger, store, topics } = this.#deps;
       const toSlave = change.brokerRole === 'SLAVE';
       if (toSlave) store.config.brokerRole = 'SLAVE';
       else this.follow(undefined);
@@ -119,7 +119,7 @@ export class Role {
       this.follow(change.masterAddr);
       if (change.epoch !== undefined) topics.dataVersion.stateVersion = change.epoch;
       logger.info(`this broker is now ${toSlave ? `slave ${change.brokerId}` : 'the master'} of ${config.brokerName}`);
-      void this.#parts.announce();
+      void this.#deps.announce();
     });
   }
 
@@ -129,12 +129,12 @@ export class Role {
       if (!this.isSlave || this.#isActing === isActing) return;
       if (isActing) this.follow(undefined);
       else this.#isActing = false;
-      const escapes = isActing && this.#parts.config.enableRemoteEscape;
+      const escapes = isActing && this.#deps.config.enableRemoteEscape;
       await this.#duties.change(escapes ? 'acting' : 'slave', () => {
         this.#isActing = isActing;
       });
       if (isActing) this.#duties.markProgressNewer();
-      this.#parts.logger.info(`this slave ${isActing ? 'now acts' : 'no longer acts'} as master`);
+      this.#deps.logger.info(`this slave ${isActing ? 'now acts' : 'no longer acts'} as master`);
     });
   }
 
@@ -145,7 +145,7 @@ export class Role {
     if (this.#synchronize?.hasTopics) this.#lastCopy = this.#synchronize;
     this.#synchronize = undefined;
     if (masterAddr === undefined || !this.isSlave || this.#isActing || this.#stopped) return;
-    this.#synchronize = new SlaveSynchronize(this.#parts, masterAddr, () => this.isFollowing());
+    this.#synchronize = new SlaveSynchronize(this.#deps, masterAddr, () => this.isFollowing());
     void this.#synchronize.run();
   }
 
@@ -178,7 +178,7 @@ export class Role {
 
   /** No progress may describe what a cut of the log has taken. */
   #logCut(logEnd: number): void {
-    const { logger } = this.#parts;
+    const { logger } = this.#deps;
     const reloadTimer = this.#duties.logCut(logEnd);
     if (reloadTimer === undefined) return;
     this.#inTurn(reloadTimer).catch((error: unknown) =>

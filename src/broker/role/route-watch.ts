@@ -23,11 +23,11 @@ const FINDING = 'master-not-routed';
  * Returns the function that ends the watch. `isElected` says that this master has a better claim than any other broker.
  */
 export function watchRoute(
-  parts: RouteWatchDependencies,
+  deps: RouteWatchDependencies,
   registration: NameServerRegistration,
   isElected: boolean,
 ): () => void {
-  const { brokerAddress, config, logger, peerClock, reach, role } = parts;
+  const { brokerAddress, config, logger, peerClock, reach, role } = deps;
   const busy = new Set<string>();
   const misses = new Map<string, number>();
   const isMaster = (): boolean => role.isOnline && !role.isSlave && config.brokerId === MASTER_ID;

@@ -19,7 +19,7 @@ export class SlaveSynchronize {
   readonly masterAddr: string;
   /** Says whether the master has answered in the last round. */
   isReachable = false;
-  readonly #parts: SynchronizeDependencies;
+  readonly #deps: SynchronizeDependencies;
   readonly #master: PeerBroker;
   readonly #isFollowing: () => boolean;
   readonly #fetching: Rounds;
@@ -32,12 +32,12 @@ export class SlaveSynchronize {
    * These topics have messages here, but the master's table has left them out. A value is true until the master was
    * asked about the topic.
    */
-  #strays = new Map<string, boolean>();
+  #unlisted = new Map<string, boolean>();
 
-  constructor(parts: SynchronizeDependencies, masterAddr: string, isFollowing: () => boolean) {
-    const { config, logger, peerClock: clock, reach } = parts;
+  constructor(deps: SynchronizeDependencies, masterAddr: string, isFollowing: () => boolean) {
+    const { config, logger, peerClock: clock, reach } = deps;
     this.masterAddr = masterAddr;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#master = new PeerBroker(reach.invoke, masterAddr);
     this.#isFollowing = isFollowing;
     this.#fetching = new Rounds({
@@ -47,8 +47,8 @@ export class SlaveSynchronize {
       work: () => this.#fetch(),
       pauseMs: () => config.gantrySlaveSyncInterval,
     });
-    this.#status = new CopyStatus(parts, masterAddr);
-    this.#progress = new ProgressCopy(parts, this.#master, this.#status, isFollowing, () =>
+    this.#status = new CopyStatus(deps, masterAddr);
+    this.#progress = new ProgressCopy(deps, this.#master, this.#status, isFollowing, () =>
       this.#copy('groups', () => this.#copyGroups()),
     );
   }
@@ -71,9 +71,9 @@ export class SlaveSynchronize {
 
   /** Creates, on a new master, the topics whose messages have arrived since the table was last copied. */
   restoreTopics(): void {
-    const { config, logger, store, topics } = this.#parts;
+    const { config, logger, store, topics } = this.#deps;
     for (const [name, queueId] of this.#storedTopics()) {
-      if (topics.has(name) || this.#strays.has(name)) continue;
+      if (topics.has(name) || this.#unlisted.has(name)) continue;
       logger.warn(
         `topic ${name} has messages, but its settings were not copied in time: check them on ${config.brokerName}`,
       );
@@ -84,7 +84,7 @@ export class SlaveSynchronize {
   }
 
   async #fetch(): Promise<void> {
-    const { groups, mappings, requestModes, store, topics } = this.#parts;
+    const { groups, mappings, requestModes, store, topics } = this.#deps;
     const copies = new Map<CopiedTable, () => Promise<void>>([
       ['topics', () => this.#copyTopics()],
       ['groups', () => this.#copyGroups()],
@@ -95,11 +95,11 @@ export class SlaveSynchronize {
     this.#progress.limitTo(masterEnd);
     for (const [table, copy] of copies) await this.#copy(table, copy);
     await saveInTurn([topics, mappings, groups, requestModes]);
-    if (this.#isFollowing() && store.watermarks.dispatched >= masterEnd) await this.#deleteStrays();
+    if (this.#isFollowing() && store.watermarks.dispatched >= masterEnd) await this.#deleteUnlisted();
   }
 
   #copy(table: CopiedTable, copy: () => Promise<void>): Promise<void> {
-    const askedAtMs = this.#parts.peerClock.monotonic();
+    const askedAtMs = this.#deps.peerClock.monotonic();
     return copy().then(
       () => this.#status.copied(table, askedAtMs),
       (error: unknown) => this.#status.failed([table], error),
@@ -107,7 +107,7 @@ export class SlaveSynchronize {
   }
 
   async #masterEnd(): Promise<number> {
-    const { replication, watermarks } = this.#parts.store;
+    const { replication, watermarks } = this.#deps.store;
     const { dispatched } = watermarks;
     const masterEnd = await this.#master.logEnd().catch((error: unknown) => {
       this.isReachable = false;
@@ -121,7 +121,7 @@ export class SlaveSynchronize {
   }
 
   async #copyTopics(): Promise<void> {
-    const { mappings, store, topics } = this.#parts;
+    const { mappings, store, topics } = this.#deps;
     const version = await this.#master.versionOf(TOPICS);
     if (version === this.#versions.get(TOPICS)) return;
     const stored = [...this.#storedTopics().keys()];
@@ -136,7 +136,7 @@ export class SlaveSynchronize {
       dataVersion: table['mappingDataVersion'] ?? null,
       topicQueueMappingInfoMap: table['topicQueueMappingDetailMap'] ?? null,
     });
-    this.#strays = new Map(stored.filter((topic) => !topics.has(topic)).map((topic) => [topic, true]));
+    this.#unlisted = new Map(stored.filter((topic) => !topics.has(topic)).map((topic) => [topic, true]));
     this.#versions.set(TOPICS, version);
   }
 
@@ -152,7 +152,7 @@ export class SlaveSynchronize {
     if (version === this.#versions.get(GROUPS)) return;
     const table = await this.#master.whole(GROUPS);
     if (this.#fetching.stopped) return;
-    this.#parts.groups.replace(table);
+    this.#deps.groups.replace(table);
     this.#versions.set(GROUPS, version);
   }
 
@@ -160,29 +160,29 @@ export class SlaveSynchronize {
     const body = await this.#master.optional(RequestCode.GET_ALL_MESSAGE_REQUEST_MODE);
     const text = body && Buffer.from(body).toString();
     if (text === undefined || text === this.#requestModes || this.#fetching.stopped) return;
-    this.#parts.requestModes.replace(parseJson(text) as JsonObject);
+    this.#deps.requestModes.replace(parseJson(text) as JsonObject);
     this.#requestModes = text;
   }
 
   /** Deletes the queues that the master has deleted. If their topic is created again, its offsets begin at 0. */
-  async #deleteStrays(): Promise<void> {
-    const { offsets, store } = this.#parts;
-    if (![...this.#strays.values()].includes(true)) return;
+  async #deleteUnlisted(): Promise<void> {
+    const { offsets, store } = this.#deps;
+    if (![...this.#unlisted.values()].includes(true)) return;
     for (const [topic, queueId] of this.#storedTopics()) {
-      if (this.#strays.get(topic) !== true) continue;
+      if (this.#unlisted.get(topic) !== true) continue;
       const { ext } = await this.#master.ask(RequestCode.GET_MAX_OFFSET, { topic, queueId });
       if (this.#fetching.stopped) return;
       if (ext['offset'] !== '0') continue;
       await store.deleteTopics([topic]);
       offsets.removeTopic(topic);
-      this.#strays.delete(topic);
+      this.#unlisted.delete(topic);
     }
-    for (const topic of this.#strays.keys()) this.#strays.set(topic, false);
+    for (const topic of this.#unlisted.keys()) this.#unlisted.set(topic, false);
   }
 
   /** Returns the users' topics that have messages here, each with the highest id of such a queue. */
   #storedTopics(): Map<string, number> {
-    const { store, topics } = this.#parts;
+    const { store, topics } = this.#deps;
     const found = new Map<string, number>();
     for (const { topic, queueId } of store.queues()) {
       if (isLightQueue(topic) || topics.systemTopics.isSystem(topic)) continue;

@@ -22,8 +22,8 @@ const MAX_WAIT_MS = 2000;
 /**
  * Call this before the services start. It never rejects: without a slave's progress, more messages are merely repeated.
  */
-export async function takeBackProgress(parts: Dependencies, registration: NameServerRegistration): Promise<void> {
-  const { brokerAddress, config, logger, reach, role, store } = parts;
+export async function takeBackProgress(deps: Dependencies, registration: NameServerRegistration): Promise<void> {
+  const { brokerAddress, config, logger, reach, role, store } = deps;
   if (store.recovery.clean || role.isSlave || !role.isOnline || config.skipPreOnline) return;
   const invoke: Invoke = (address, code, ext, body) => reach.invoke(address, code, ext, body, MAX_WAIT_MS);
   const nameServers = (): string[] => registration.states().map(({ address }) => address);
@@ -31,7 +31,7 @@ export async function takeBackProgress(parts: Dependencies, registration: NameSe
   const members = await registeredMembers({ invoke, nameServers }, config, MAX_WAIT_MS).catch(() => []);
   for (const [, address] of members) {
     if (address === brokerAddress) continue;
-    await takeFrom(parts, new PeerBroker(invoke, address)).then(
+    await takeFrom(deps, new PeerBroker(invoke, address)).then(
       () => logger.info(`after the crash, this master goes on from the progress that its slave ${address} has copied`),
       (error: unknown) =>
         logger.info(`the progress of the slave ${address} is not taken, so more may be repeated: ${errorText(error)}`),

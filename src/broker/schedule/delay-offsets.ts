@@ -23,11 +23,11 @@ export class DelayOffsets extends ConfigManager {
   /** Says when adopted offsets were last saved, on the monotonic clock. */
   #adoptedSaveMs = Number.NEGATIVE_INFINITY;
 
-  constructor(environment: ConfigDependencies, { config, store }: { config: BrokerConfig; store: MessageStore }) {
-    super(environment, 'delayOffset.json');
+  constructor(deps: ConfigDependencies, { config, store }: { config: BrokerConfig; store: MessageStore }) {
+    super(deps, 'delayOffset.json');
     this.#config = config;
     this.#store = store;
-    this.dataVersion = new DataVersion(environment.clock.now());
+    this.dataVersion = new DataVersion(deps.clock.now());
   }
 
   of(level: number): number {

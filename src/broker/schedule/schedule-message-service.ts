@@ -55,7 +55,7 @@ const RETRY_MS = 100;
 /** Two tries of an asynchronous delivery are at most this far apart. */
 const MAX_RETRY_MS = 60_000;
 /** Damaged messages are logged one by one up to this number. */
-const MAX_TOLD = 1000;
+const MAX_LOGGED = 1000;
 /** At most this many messages are delivered in one event-loop turn. */
 const TURN_MESSAGES = 256;
 /** At most this many deliveries of a level may wait for the disk, unless they are asynchronous. */
@@ -115,8 +115,8 @@ export class ScheduleMessageService implements RetentionFloor {
   readonly name = 'the delay levels';
   readonly offsets: DelayOffsets;
   readonly log: OwnLog;
-  readonly #environment: ConfigDependencies;
-  readonly #parts: ScheduleDependencies;
+  readonly #configDeps: ConfigDependencies;
+  readonly #deps: ScheduleDependencies;
   readonly #delays: readonly number[];
   readonly #levels: Level[] = [];
   #timers: Timer[] = [];
@@ -130,13 +130,13 @@ export class ScheduleMessageService implements RetentionFloor {
   readonly #seldom: SeldomWarning;
   readonly #units = new QueueUnits();
 
-  constructor(environment: ConfigDependencies, parts: ScheduleDependencies) {
-    this.offsets = new DelayOffsets(environment, parts);
-    this.#environment = environment;
-    this.#parts = parts;
-    this.log = new OwnLog(parts.store);
-    this.#delays = parseDelayLevels(parts.store.config.messageDelayLevel);
-    this.#seldom = new SeldomWarning(environment.clock, environment.logger);
+  constructor(configDeps: ConfigDependencies, deps: ScheduleDependencies) {
+    this.offsets = new DelayOffsets(configDeps, deps);
+    this.#configDeps = configDeps;
+    this.#deps = deps;
+    this.log = new OwnLog(deps.store);
+    this.#delays = parseDelayLevels(deps.store.config.messageDelayLevel);
+    this.#seldom = new SeldomWarning(configDeps.clock, configDeps.logger);
   }
 
   /** Messages set aside since startup: damaged ones, and those that no topic accepts. Each is logged. */
@@ -146,11 +146,11 @@ export class ScheduleMessageService implements RetentionFloor {
 
   /** Tells whether all due messages have been delivered. */
   get isDone(): boolean {
-    const now = this.#environment.clock.now();
+    const now = this.#configDeps.clock.now();
     return this.#levels.every(({ busy, level, offset, pending, timer, wakeMs }) => {
       if (busy || pending > 0) return false;
       return timer === undefined
-        ? this.#parts.store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1) <= offset
+        ? this.#deps.store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1) <= offset
         : wakeMs > now;
     });
   }
@@ -170,7 +170,7 @@ export class ScheduleMessageService implements RetentionFloor {
    */
   *progress(): Generator<{ level: number; offset: number; max: number }> {
     for (const [level, offset] of this.offsets.entries()) {
-      yield { level, offset, max: this.#parts.store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1) };
+      yield { level, offset, max: this.#deps.store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1) };
     }
   }
 
@@ -186,9 +186,9 @@ export class ScheduleMessageService implements RetentionFloor {
 
   /** Corrects the loaded offsets and starts delivering. */
   start(): void {
-    const { clock } = this.#environment;
+    const { clock } = this.#configDeps;
     this.offsets.correct();
-    this.#tellLostLevels();
+    this.#logLostLevels();
     this.#running = true;
     this.#levels.length = 0;
     for (let level = 1; level <= this.#delays.length; level++) {
@@ -210,7 +210,7 @@ export class ScheduleMessageService implements RetentionFloor {
     for (const level of this.#levels) this.#wakeAt(level, clock.now());
     this.#timers = [
       clock.every(LOOK_MS, () => this.#look()),
-      clock.every(this.#parts.config.flushDelayOffsetInterval, () => this.offsets.save()),
+      clock.every(this.#deps.config.flushDelayOffsetInterval, () => this.offsets.save()),
     ];
     this.offsets.persistIfChanged();
   }
@@ -250,14 +250,14 @@ export class ScheduleMessageService implements RetentionFloor {
    * Logs messages in levels that `messageDelayLevel` no longer has. This is unlike RocketMQ, which says nothing of
    * them.
    */
-  #tellLostLevels(): void {
-    const { store } = this.#parts;
+  #logLostLevels(): void {
+    const { store } = this.#deps;
     for (const { topic, queueId } of store.queues()) {
       if (topic !== SCHEDULE_TOPIC || queueId < this.#delays.length) continue;
       const from = Math.max(this.offsets.of(queueId + 1), store.minOffsetInQueue(topic, queueId));
       const waiting = store.maxOffsetInQueue(topic, queueId) - from;
       if (waiting <= 0) continue;
-      this.#environment.logger.warn(
+      this.#configDeps.logger.warn(
         `messageDelayLevel has ${this.#delays.length} levels: ${waiting} messages wait in level ${queueId + 1} until it is back`,
       );
     }
@@ -265,7 +265,7 @@ export class ScheduleMessageService implements RetentionFloor {
 
   /** Wakes idle levels that have new messages. */
   #look(): void {
-    const now = this.#environment.clock.now();
+    const now = this.#configDeps.clock.now();
     for (const level of this.#levels) {
       this.#settle(level);
       if (level.timer !== undefined && now >= level.wakeMs) {
@@ -274,13 +274,13 @@ export class ScheduleMessageService implements RetentionFloor {
         level.timer = undefined;
       }
       if (level.busy || level.timer !== undefined) continue;
-      if (this.#parts.store.maxOffsetInQueue(SCHEDULE_TOPIC, level.level - 1) > level.offset) this.#run(level);
+      if (this.#deps.store.maxOffsetInQueue(SCHEDULE_TOPIC, level.level - 1) > level.offset) this.#run(level);
     }
   }
 
   #wakeAt(level: Level, atMs: number): void {
     if (!this.#running) return;
-    const { clock } = this.#environment;
+    const { clock } = this.#configDeps;
     const waitMs = atMs - clock.now();
     if (waitMs <= 0) {
       if (this.#turnLeft > 0) this.#run(level);
@@ -299,7 +299,7 @@ export class ScheduleMessageService implements RetentionFloor {
     level.busy = true;
     this.#waiting.push(level);
     if (this.#waiting.length > 1) return;
-    this.#environment.clock.soon(() => {
+    this.#configDeps.clock.soon(() => {
       this.#turnLeft = TURN_MESSAGES;
       for (const one of this.#waiting.splice(0)) {
         one.busy = false;
@@ -315,10 +315,8 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   #fail(level: Level, error: unknown): void {
-    this.#environment.logger.error(
-      `delay level ${level.level} cannot be read (${errorText(error)}); it is tried again`,
-    );
-    this.#rest(level, this.#environment.clock.now() + RETRY_MS);
+    this.#configDeps.logger.error(`delay level ${level.level} cannot be read (${errorText(error)}); it is tried again`);
+    this.#rest(level, this.#configDeps.clock.now() + RETRY_MS);
   }
 
   /** Reads the next messages of a level and delivers those that are due. */
@@ -333,7 +331,7 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   #step(level: Level): void {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const { result } = level;
     const again = (error?: GantryError): void => {
       if (error !== undefined) {
@@ -376,11 +374,11 @@ export class ScheduleMessageService implements RetentionFloor {
       return;
     }
     if (result.status !== GetMessageStatus.OFFSET_TOO_SMALL) this.#setAside += Math.max(0, next - level.offset);
-    this.#environment.logger.warn(
+    this.#configDeps.logger.warn(
       `delay level ${level.level}: nothing can be read at ${level.offset} (${getStatusName(result.status)}); it continues at ${next}`,
     );
     this.#advance(level, next, 0, 0);
-    this.#rest(level, this.#environment.clock.now());
+    this.#rest(level, this.#configDeps.clock.now());
   }
 
   /**
@@ -390,7 +388,7 @@ export class ScheduleMessageService implements RetentionFloor {
   #deliver(level: Level, bytes: Uint8Array, next: number): void {
     const { result, offset: first } = level;
     const units = this.#units;
-    const now = this.#environment.clock.now();
+    const now = this.#configDeps.clock.now();
     const view = viewOf(bytes);
     const record = new RecordView();
     let unit = 0;
@@ -471,15 +469,15 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   #unreadable(level: Level, offset: number): void {
-    if (++this.#setAside > MAX_TOLD) return;
-    this.#environment.logger.error(
+    if (++this.#setAside > MAX_LOGGED) return;
+    this.#configDeps.logger.error(
       `delay level ${level.level}: the message at ${offset} cannot be read and is set aside`,
     );
   }
 
   /** Returns the ms until a refused message is tried again. Asynchronous delivery waits as RocketMQ's doResend does. */
   #retryMs(level: Level): number {
-    const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxResendNum2Blocked } = this.#parts.config;
+    const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxResendNum2Blocked } = this.#deps.config;
     level.tries++;
     if (!enableScheduleAsyncDeliver || level.tries <= scheduleAsyncDeliverMaxResendNum2Blocked) return RETRY_MS;
     return Math.min(level.tries * RETRY_MS, MAX_RETRY_MS);
@@ -487,12 +485,12 @@ export class ScheduleMessageService implements RetentionFloor {
 
   /** Continues at `untilMs`, unless too many deliveries wait for the disk. */
   #goOn(level: Level, untilMs: number): void {
-    if (level.pending > this.#mostPending) level.held = untilMs;
+    if (level.pending > this.#maxPending) level.held = untilMs;
     else this.#rest(level, untilMs);
   }
 
-  get #mostPending(): number {
-    const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxPendingLimit } = this.#parts.config;
+  get #maxPending(): number {
+    const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxPendingLimit } = this.#deps.config;
     return enableScheduleAsyncDeliver ? scheduleAsyncDeliverMaxPendingLimit : MAX_PENDING;
   }
 
@@ -502,10 +500,10 @@ export class ScheduleMessageService implements RetentionFloor {
       if (status === PutMessageStatus.PUT_OK) {
         this.#landed(level, flight);
       } else if (isStored(status)) {
-        this.#environment.logger.warn(`delay level ${level.level} waits for its deliveries to be durable: ${reason}`);
+        this.#configDeps.logger.warn(`delay level ${level.level} waits for its deliveries to be durable: ${reason}`);
         this.#waitForFlush(level, flight);
       } else {
-        this.#environment.logger.warn(
+        this.#configDeps.logger.warn(
           `delay level ${level.level}: deliveries were not stored and are repeated: ${reason}`,
         );
         this.#lost(level);
@@ -515,7 +513,7 @@ export class ScheduleMessageService implements RetentionFloor {
 
   /** The records are already in the log. Storing them again would deliver them twice. */
   #waitForFlush(level: Level, flight: Flight): void {
-    this.#environment.clock.after(RETRY_MS, () => {
+    this.#configDeps.clock.after(RETRY_MS, () => {
       if (!this.#running || !level.flights.includes(flight)) return;
       if (this.log.watermarks.flushed >= flight.end) this.#landed(level, flight);
       else this.#waitForFlush(level, flight);
@@ -527,10 +525,10 @@ export class ScheduleMessageService implements RetentionFloor {
     level.pending -= flight.count;
     this.#settle(level);
     const until = level.held;
-    if (until === undefined || level.pending > this.#mostPending) return;
+    if (until === undefined || level.pending > this.#maxPending) return;
     level.held = undefined;
     // This runs inside a callback of the store, so new messages must wait for the next turn.
-    if (until <= this.#environment.clock.now()) this.#nextTurn(level);
+    if (until <= this.#configDeps.clock.now()) this.#nextTurn(level);
     else this.#rest(level, until);
   }
 
@@ -553,7 +551,7 @@ export class ScheduleMessageService implements RetentionFloor {
     level.held = undefined;
     level.timer?.cancel();
     level.timer = undefined;
-    this.#rest(level, this.#environment.clock.now() + RETRY_MS);
+    this.#rest(level, this.#configDeps.clock.now() + RETRY_MS);
   }
 
   /**
@@ -566,26 +564,26 @@ export class ScheduleMessageService implements RetentionFloor {
     if (isHalfTopic(topic) || queueId < 0 || topicNameFault(topic) !== undefined) {
       const place = `topic "${topic}", queue ${message.properties.get(PropertyName.REAL_QID)}`;
       this.#setAside++;
-      this.#environment.logger.error(`${name} is set aside: it belongs into ${place}`);
+      this.#configDeps.logger.error(`${name} is set aside: it belongs into ${place}`);
       return 0;
     }
-    if (isRetryTopic(topic) && message.physicalOffset < this.#parts.store.deletedBelow(topic)) {
+    if (isRetryTopic(topic) && message.physicalOffset < this.#deps.store.deletedBelow(topic)) {
       this.#seldom.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
       return 0;
     }
     // The properties DELAY, REAL_TOPIC and REAL_QID stay, as in RocketMQ.
     const copy = { ...copyOf(message), topic, queueId, preparedTransactionOffset: 0 };
-    const request = toPutRequest(copy, this.#parts.storeHost);
+    const request = toPutRequest(copy, this.#deps.storeHost);
     const result = new PutResult();
     this.log.put(request, result);
     switch (result.status) {
       case PutMessageStatus.PUT_OK:
-        if (this.#parts.config.enableScheduleMessageStats) this.#count(level, topic, result);
+        if (this.#deps.config.enableScheduleMessageStats) this.#count(level, topic, result);
         return result.wroteOffset + result.wroteBytes;
       case PutMessageStatus.MESSAGE_ILLEGAL:
       case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
         this.#setAside++;
-        this.#environment.logger.error(`${name} is set aside, ${topic} cannot take it: ${result.reason}`);
+        this.#configDeps.logger.error(`${name} is set aside, ${topic} cannot take it: ${result.reason}`);
         return 0;
       default:
         this.#seldom.warn(`level ${level.level}`, `${name} waits: ${putStatusName(result.status)} ${result.reason}`);
@@ -595,7 +593,7 @@ export class ScheduleMessageService implements RetentionFloor {
 
   /** Counts a delivery, as RocketMQ's PutResultProcess#onSuccess does. */
   #count(level: Level, topic: string, result: PutResult): void {
-    const { stats, traffic } = this.#parts;
+    const { stats, traffic } = this.#deps;
     traffic.delivered(topic, level.level - 1, result.wroteBytes);
     stats.events?.stored(topic, 'delay', result);
     stats.putMessages++;

@@ -7,7 +7,7 @@ import type { DueUnits } from './due-units.ts';
 import type { TimerRecord } from './timer-record.ts';
 
 /** These two limit one read. */
-const MOST = 128;
+const MAX_MESSAGES = 128;
 const MAX_BYTES = 1024 * 1024;
 const KEPT_BYTES = 4 * MAX_BYTES;
 const NO_BYTES = new Uint8Array(0);
@@ -82,12 +82,12 @@ export class RecordFetch {
   }
 
   /** Reads the messages of the units from `from` on, in order, as many as fit into one read. */
-  async read(due: DueUnits, from: number, most: number = MOST): Promise<Fetched> {
+  async read(due: DueUnits, from: number, maxCount: number = MAX_MESSAGES): Promise<Fetched> {
     const { minimum, committed } = this.#store.watermarks;
     const fetched = new Fetched(due, from);
     const wanted: number[] = [];
     let bytes = 0;
-    for (let i = from; i < due.count && fetched.length < Math.min(most, MOST); i++) {
+    for (let i = from; i < due.count && fetched.length < Math.min(maxCount, MAX_MESSAGES); i++) {
       const offset = due.offsets[i]!;
       const size = due.sizes[i]!;
       if (wanted.length > 0 && bytes + size > MAX_BYTES) break;

@@ -29,7 +29,7 @@ export interface SlotDependencies {
 }
 
 export class SlotDelivery {
-  readonly #parts: SlotDependencies;
+  readonly #deps: SlotDependencies;
   readonly #record = new TimerRecord();
   /** A slot that was interrupted by a stop, and where its rest begins. */
   #partial: { slotMs: number; due: DueUnits; done: number } | undefined;
@@ -37,9 +37,9 @@ export class SlotDelivery {
   /** The messages of the rows of a slot that also has units in the wheel. */
   readonly #ofRows = new Set<string>();
 
-  constructor(parts: SlotDependencies) {
-    this.#parts = parts;
-    this.#pace = new Pace(parts.state, parts.state.store.config.timerRocksDBTimeExpiredMaxTps);
+  constructor(deps: SlotDependencies) {
+    this.#deps = deps;
+    this.#pace = new Pace(deps.state, deps.state.store.config.timerRocksDBTimeExpiredMaxTps);
   }
 
   /**
@@ -47,7 +47,7 @@ export class SlotDelivery {
    * @throws GantryError IO; try the slot again.
    */
   async deliver(slotMs: number): Promise<boolean> {
-    const { state, delivery, orders, fetch } = this.#parts;
+    const { state, delivery, orders, fetch } = this.#deps;
     const { logger, clock } = state;
     const units = dueUnits(state.wheel, state.log, slotMs, (position) => {
       logger.error(
@@ -92,7 +92,7 @@ export class SlotDelivery {
     const message = this.#record;
     for (let k = lost; k < batch.length; k++) {
       if (ends[k] === 0 || batch.open(k, message) !== undefined) continue;
-      this.#parts.state.metrics.add(message.realTopic.name, 1);
+      this.#deps.state.metrics.add(message.realTopic.name, 1);
     }
   }
 
@@ -108,7 +108,7 @@ export class SlotDelivery {
     cancelled: ReadonlySet<string> | undefined,
     lateFrom: number,
   ): number {
-    const { state, slots, queue, delivery } = this.#parts;
+    const { state, slots, queue, delivery } = this.#deps;
     const { metrics, figures } = state;
     const magic = due.magics[i]!;
     if (isOrder(magic)) return DROPPED;
@@ -169,7 +169,7 @@ export class SlotDelivery {
   /** Removes delivered messages from the chain of an interrupted slot, so that the next start continues after them. */
   async shortenSlot(): Promise<void> {
     if (this.#partial === undefined) return;
-    const { wheel, log, logger, timeline } = this.#parts.state;
+    const { wheel, log, logger, timeline } = this.#deps.state;
     const { slotMs, due, done } = this.#partial;
     const [position, count] = [due.positions[done]!, done - due.rows];
     const slot = new TimerSlot();

@@ -149,9 +149,9 @@ test('power cuts lose no synced message, and bring back none that was recalled',
   for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 12); seed++) {
     const w = await started({}, seed);
     const wanted = new Set<string>();
-    for (let life = 0; life < 4; life++) {
+    for (let run = 0; run < 4; run++) {
       for (let i = 0; i < 8; i++) {
-        const [id, due] = [`m${life}.${i}`, w.clock.now() + 2000 + w.random.int(6000)];
+        const [id, due] = [`m${run}.${i}`, w.clock.now() + 2000 + w.random.int(6000)];
         if (w.random.int(4) === 0) await switchTo(w, 'RF'[w.random.int(2)]!);
         await w.at(due, id);
         await w.pass(w.random.int(1200), 200);

@@ -2,10 +2,11 @@
 // redirected to the timer's own topic (timer-put.ts). This service reads that topic, sorts the messages into the slots
 // of a timer wheel, and stores each in its real topic when it is due.
 //
-//   timer-queue    timer's topic ─► message ─► unit in the timer log, linked to a slot of the wheel   (already late: delivered at
-// once)
-//   slot-delivery  slot is over ─► its units, oldest first ─► real topic, or another round if it is due beyond the wheel's range
-//   timer-saving   once a second, after changes: sync log ─► sync wheel ─► checkpoint, which never describes more than is synced
+//   timer-queue    timer's topic ─► message ─► unit in the timer log, linked to a slot of the wheel
+//                                   └ a message that is already late is delivered at once
+//   slot-delivery  slot is over ─► its units, oldest first ─► real topic
+//                                                             └ or another round, if due beyond the wheel's range
+//   timer-saving   once a second, after changes: sync log ─► sync wheel ─► checkpoint, never ahead of what is synced
 //
 // With RocksDB, a message can wait in a row instead of the wheel (timeline.ts).
 //
@@ -72,8 +73,8 @@ export class TimerMessageService implements RetentionFloor {
   readonly log: OwnLog;
   readonly figures: TimerFigures = new TimerFigures();
   readonly precisionMs: number;
-  readonly #environment: ConfigDependencies;
-  readonly #parts: TimerDependencies;
+  readonly #configDeps: ConfigDependencies;
+  readonly #deps: TimerDependencies;
   #work: Work | undefined;
   #retention: TimerRetention | undefined;
   #slotDone: Promise<void> = Promise.resolve();
@@ -86,14 +87,14 @@ export class TimerMessageService implements RetentionFloor {
   #wakeMs = Number.POSITIVE_INFINITY;
   #beatTimer: Timer | undefined;
   /** The time of the last progress line in the log. */
-  #toldMs = 0;
+  #loggedMs = 0;
 
-  constructor(environment: ConfigDependencies, parts: TimerDependencies) {
-    this.#environment = environment;
-    this.#parts = parts;
-    this.log = new OwnLog(parts.store);
-    this.precisionMs = timerPrecision(parts.config);
-    this.metrics = new TimerMetrics(environment);
+  constructor(configDeps: ConfigDependencies, deps: TimerDependencies) {
+    this.#configDeps = configDeps;
+    this.#deps = deps;
+    this.log = new OwnLog(deps.store);
+    this.precisionMs = timerPrecision(deps.config);
+    this.metrics = new TimerMetrics(configDeps);
   }
 
   /** Tells whether the timer is switched on and loaded. */
@@ -179,8 +180,8 @@ export class TimerMessageService implements RetentionFloor {
    * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, IO, DISK_FULL.
    */
   async load(cut?: Cut): Promise<void> {
-    const { config, store } = this.#parts;
-    const { clock, fs, logger } = this.#environment;
+    const { config, store } = this.#deps;
+    const { clock, fs, logger } = this.#configDeps;
     if (!config.timerWheelEnable) {
       this.#retention = this.#retentionOfIdle();
       return;
@@ -200,11 +201,11 @@ export class TimerMessageService implements RetentionFloor {
       queueMax: store.maxOffsetInQueue(TIMER_TOPIC, 0),
       ...cut,
       nowMs: clock.now(),
-      ordinalOf: (offset, size) => this.#ordinalOf(offset, size),
+      ordinalOf: (offset, size) => this.#queueOffsetOf(offset, size),
     });
     const recovered = { ...files, knownOffset: Math.max(files.knownOffset, rows?.timer.knownOffset ?? 0) };
     const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
-    const state = new TimerState(this.#environment, this.#parts, this, recovered, queueMax);
+    const state = new TimerState(this.#configDeps, this.#deps, this, recovered, queueMax);
     const slots = new TimerSlots(state, (timeMs) => {
       if (timeMs < this.#wakeMs) this.#sleepUntil(state, timeMs);
     });
@@ -212,7 +213,7 @@ export class TimerMessageService implements RetentionFloor {
     const delivery = new TimerDelivery(state);
     const queue = new TimerQueue(state, slots, delivery, recovered, () => this.#wake());
     const fetch = new RecordFetch(store);
-    const parts = { state, slots, queue, delivery, fetch, orders: new RecallOrders(state, fetch) };
+    const deps = { state, slots, queue, delivery, fetch, orders: new RecallOrders(state, fetch) };
     const revision = new MetricsRevision(state);
     const saving = new TimerSaving(state, queue, recovered, () => {
       this.metrics.persistInSlices();
@@ -221,8 +222,8 @@ export class TimerMessageService implements RetentionFloor {
     });
     this.#retention = new TimerRetention(saving, clock, state.seldom);
     this.#work = {
-      ...parts,
-      slotDelivery: new SlotDelivery(parts),
+      ...deps,
+      slotDelivery: new SlotDelivery(deps),
       saving,
       revision,
       rolling: new RowRolling(state, delivery),
@@ -235,8 +236,8 @@ export class TimerMessageService implements RetentionFloor {
    * messages in them.
    */
   #retentionOfIdle(): TimerRetention | undefined {
-    const { clock, fs, logger } = this.#environment;
-    const { config, store } = this.#parts;
+    const { clock, fs, logger } = this.#configDeps;
+    const { config, store } = this.#deps;
     try {
       const { log, queueOffset, readMs } = readIdleTimer(
         fs,
@@ -252,8 +253,8 @@ export class TimerMessageService implements RetentionFloor {
     }
   }
 
-  async #ordinalOf(offset: number, size: number): Promise<number | undefined> {
-    const { store } = this.#parts;
+  async #queueOffsetOf(offset: number, size: number): Promise<number | undefined> {
+    const { store } = this.#deps;
     const record = await store.recordAt(offset);
     if (record === undefined || record.length !== size) return undefined;
     const [message] = decodeMessages(record);
@@ -300,7 +301,7 @@ export class TimerMessageService implements RetentionFloor {
 
   /** The queue was cut at `queueMax`. Returns true if the wheel names messages that are gone; `reload` must follow. */
   pauseAbove(queueMax: number): boolean {
-    if (this.#work === undefined) return this.#parts.config.timerWheelEnable;
+    if (this.#work === undefined) return this.#deps.config.timerWheelEnable;
     const { state, queue, saving } = this.#work;
     queue.adopt(Math.min(state.queueOffset, queueMax), state.readMs);
     state.catchUpTo = Math.min(state.catchUpTo, queueMax);
@@ -493,14 +494,14 @@ export class TimerMessageService implements RetentionFloor {
     if (state.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.#wake();
     saving.begin();
     rolling.rollIfDue();
-    this.#tellProgress(state);
+    this.#logProgress(state);
   }
 
   /** Logs the progress. RocketMQ calls this line "Timer progress-check", and logs it at level info. */
-  #tellProgress(state: TimerState): void {
+  #logProgress(state: TimerState): void {
     const now = state.clock.now();
-    if (now - this.#toldMs < state.config.timerProgressLogIntervalMs) return;
-    this.#toldMs = now;
+    if (now - this.#loggedMs < state.config.timerProgressLogIntervalMs) return;
+    this.#loggedMs = now;
     const behind = state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.queueOffset;
     state.logger.debug(
       `the timer has come to ${new Date(state.readMs).toISOString()} and to message ${state.queueOffset} of its queue, ${behind} before its end`,

@@ -18,9 +18,9 @@ export class TimerMetrics extends ConfigManager {
   readonly dataVersion: DataVersion;
   readonly #counts = new Map<string, Metric>();
 
-  constructor(environment: ConfigDependencies) {
-    super(environment, 'timermetrics');
-    this.dataVersion = new DataVersion(environment.clock.now());
+  constructor(deps: ConfigDependencies) {
+    super(deps, 'timermetrics');
+    this.dataVersion = new DataVersion(deps.clock.now());
   }
 
   add(topic: string, value: number): void {

@@ -35,13 +35,13 @@ export function timerPrecision(config: BrokerConfig): number {
  * Redirects a message with a timer property. Leaves other messages unchanged, as well as those that are already due. A
  * delay level takes precedence (`applyDelayLevel`). After the put, `TimerMessageService.noted` must be called.
  */
-export function applyTimer(parts: TimerPutDependencies, message: Destination): TimerRefusal | undefined {
+export function applyTimer(deps: TimerPutDependencies, message: Destination): TimerRefusal | undefined {
   const { properties } = message;
   if (!isCounted(message.sysFlag) || message.topic === TIMER_TOPIC) return undefined;
   if (delayLevelOf(properties) > 0 || properties.has(TIMER_OUT_MS)) return undefined;
   const wish = [TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS].find((name) => properties.has(name));
   if (wish === undefined) return undefined;
-  const { config, clock } = parts;
+  const { config, clock } = deps;
   if (!config.timerWheelEnable) return notEnabled(wish);
   const text = properties.get(wish)!;
   const value = /^[+-]?\d{1,19}$/.test(text) ? Number(text) : Number.NaN;
@@ -51,7 +51,7 @@ export function applyTimer(parts: TimerPutDependencies, message: Destination): T
   if (deliver <= now) {
     return properties.has(TIMER_DEL_UNIQKEY) ? illegal(`${wish}=${text} is ${now - deliver} ms ago`) : undefined;
   }
-  const out = timerSlotOf(parts, deliver, now);
+  const out = timerSlotOf(deps, deliver, now);
   if (typeof out !== 'number') return out;
   toTimerTopic(message, out);
   return undefined;
@@ -60,15 +60,15 @@ export function applyTimer(parts: TimerPutDependencies, message: Destination): T
 /**
  * Returns the slot for a message that is due at `deliver`, which must be later than `now`, or the reason for a refusal.
  */
-export function timerSlotOf(parts: TimerPutDependencies, deliver: number, now: number): number | TimerRefusal {
-  const { config, timer } = parts;
+export function timerSlotOf(deps: TimerPutDependencies, deliver: number, now: number): number | TimerRefusal {
+  const { config, timer } = deps;
   if (!config.timerWheelEnable) return notEnabled(TIMER_DELIVER_MS);
-  const mostMs = config.timerMaxDelaySec * 1000;
-  if (deliver - now > mostMs)
+  const maxMs = config.timerMaxDelaySec * 1000;
+  if (deliver - now > maxMs)
     return illegal(`the delay is ${deliver - now} ms, and timerMaxDelaySec is ${config.timerMaxDelaySec}`);
   const precision = timerPrecision(config);
   const out = deliver % precision === 0 ? deliver - precision : Math.floor(deliver / precision) * precision;
-  return congested(parts, timer.pendingAt(out)) ?? out;
+  return congested(deps, timer.pendingAt(out)) ?? out;
 }
 
 /** Redirects a message to the timer's topic, with the slot `out`. */

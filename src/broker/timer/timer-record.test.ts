@@ -18,7 +18,7 @@ function anyMessage(random: SeededRandom, topic: string, i: number, dueMs: numbe
     properties.set(name, `value ${random.int(1000)} ü`);
   }
   if (random.int(2) === 0) properties.set('TAGS', 'A');
-  if (random.int(4) === 0) properties.set('TIMER_ENQUEUE_MS', 'of another life');
+  if (random.int(4) === 0) properties.set('TIMER_ENQUEUE_MS', 'of another run');
   properties.set('TIMER_DELIVER_MS', String(dueMs));
   properties.set('REAL_TOPIC', topic);
   properties.set('TIMER_OUT_MS', String(dueMs));

@@ -1,9 +1,8 @@
 // Handles END_TRANSACTION (37): a producer commits or rolls back a half message. Most of these requests are one-way.
 // RocketMQ calls this EndTransactionProcessor.
 //
-//   half message still in the log's memory ─► store its bytes again, without two properties ─► response waits     (fast: this
-// file)
-//        └─ on disk, invalid, checked before, with its own immunity time, ... ─► decode the message to an object  (slow-ends.ts)
+//   fast (this file)      the half message is still in memory ─► store its bytes again, without two properties
+//   slow (slow-ends.ts)   it is on disk, invalid, checked before, or has its own immunity time ─► decode it first
 //
 // The fast way creates no objects per message: it reuses this processor's property table, request and result.
 

@@ -2,8 +2,8 @@
 // restart. All of it can be restored from the two saved positions and the records after them.
 //
 //   half queue   0 . . . . . position . . k . . . scanned . . . . . end      k: kept, was checked and is postponed
-//   op queue     0 . . . . . opPosition . . . . . opRead                     a record is needed while it names a half message
-// from `position` on
+//   op queue     0 . . . . . opPosition . . . . . opRead
+//   A record of the op queue is needed while it names a half message from `position` on.
 //
 // The op queue contains records of ended transactions (op-batches.ts). Each half message before `scanned` has ended, is
 // parked, was renewed (a newer copy follows) or is kept.
@@ -36,7 +36,7 @@ export class HalfQueue {
   /** Maps a half message to its newer copy. */
   readonly #newer = new Map<number, number>();
   /** Maps a copy to the half message it was made from. */
-  readonly #elder = new Map<number, number>();
+  readonly #older = new Map<number, number>();
   readonly #settled = new Set<number>();
   /** Records of ended transactions, each with the highest half offset in it. */
   readonly #records = new Map<number, number>();
@@ -122,7 +122,7 @@ export class HalfQueue {
     this.kept.delete(offset);
     if (this.newest(offset) === copy) return;
     this.#newer.set(offset, copy);
-    this.#elder.set(copy, offset);
+    this.#older.set(copy, offset);
   }
 
   /** Returns whether a half message has ended, and forgets it in that case. */
@@ -137,15 +137,15 @@ export class HalfQueue {
     this.kept.delete(offset);
     // The transaction continues in a newer copy.
     if (this.#newer.has(offset)) return;
-    let at = this.#elder.get(offset);
+    let at = this.#older.get(offset);
     if (at === undefined) return;
-    this.#elder.delete(offset);
+    this.#older.delete(offset);
     this.#settle(offset);
     while (at !== undefined) {
       this.#newer.delete(at);
       this.#settle(at);
-      const next: number | undefined = this.#elder.get(at);
-      this.#elder.delete(at);
+      const next: number | undefined = this.#older.get(at);
+      this.#older.delete(at);
       at = next;
     }
   }

@@ -36,7 +36,7 @@ export interface OpDependencies {
 }
 
 export class OpBatches {
-  readonly #parts: OpDependencies;
+  readonly #deps: OpDependencies;
   readonly #queues = new Map<number, Gathered>();
   readonly #properties: Uint8Array;
   readonly #result = new PutResult();
@@ -48,8 +48,8 @@ export class OpBatches {
   /** The queue offset after the last written record, by queue id. */
   readonly ends: Map<number, number> = new Map();
 
-  constructor(parts: OpDependencies) {
-    this.#parts = parts;
+  constructor(deps: OpDependencies) {
+    this.#deps = deps;
     const properties = new Map<string, string>([
       [PropertyName.TAGS, REMOVE_TAG],
       [PropertyName.WAIT, 'true'],
@@ -70,7 +70,7 @@ export class OpBatches {
 
   /** Adds the end of the half message at a queue offset. */
   add(queueId: number, offset: number): void {
-    const { clock, config } = this.#parts;
+    const { clock, config } = this.#deps;
     let gathered = this.#queues.get(queueId);
     if (gathered === undefined) {
       gathered = { queueId, offsets: [], bytes: 0, lastWriteMs: clock.now() };
@@ -113,8 +113,8 @@ export class OpBatches {
   #wakeIn(ms: number): void {
     if (this.#timer !== undefined || this.#stopped) return;
     // Waits at least a moment, to include further ends in the same record.
-    const waitMs = Math.max(ms, Math.min(100, this.#parts.config.transactionOpBatchInterval));
-    this.#timer = this.#parts.clock.after(waitMs, () => {
+    const waitMs = Math.max(ms, Math.min(100, this.#deps.config.transactionOpBatchInterval));
+    this.#timer = this.#deps.clock.after(waitMs, () => {
       this.#timer = undefined;
       this.flush();
     });
@@ -122,13 +122,13 @@ export class OpBatches {
 
   /** Writes one record. */
   #write(gathered: Gathered): boolean {
-    const { store, storeHost, clock, config, logger } = this.#parts;
+    const { store, storeHost, clock, config, logger } = this.#deps;
     let body = '';
     let count = 0;
     while (count < gathered.offsets.length && body.length < config.transactionOpMsgMaxSize) {
       body += `${gathered.offsets[count++]}${SEPARATOR}`;
     }
-    const message = opMessage(this.#parts, TRANS_OP_HALF_TOPIC, gathered.queueId, Buffer.from(body));
+    const message = opMessage(this.#deps, TRANS_OP_HALF_TOPIC, gathered.queueId, Buffer.from(body));
     const request = toPutRequest(message, storeHost);
     request.properties = this.#properties;
     request.propertiesEnd = this.#properties.length;

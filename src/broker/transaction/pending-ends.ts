@@ -45,22 +45,22 @@ class Group implements AckTarget {
 }
 
 export class PendingEnds {
-  readonly #parts: PendingDependencies;
+  readonly #deps: PendingDependencies;
   readonly #free: Group[] = [];
   /** Groups whose messages are written and can be recorded. */
   readonly #stored: Group[] = [];
   #group: Group | undefined;
   #end = 0;
 
-  constructor(parts: PendingDependencies) {
-    this.#parts = parts;
-    parts.store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
+  constructor(deps: PendingDependencies) {
+    this.#deps = deps;
+    deps.store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
   }
 
   /** Adds a commit whose message ends in the log at or before `logEnd`, which must not decrease. */
   add(queueId: number, queueOffset: number, topic: string, logEnd: number): void {
     this.#group ??= this.#free.pop() ?? new Group((...settled) => this.#settled(...settled));
-    const newest = this.#parts.transactions.ending(queueId, queueOffset);
+    const newest = this.#deps.transactions.ending(queueId, queueOffset);
     this.#group.places.push(queueId, queueOffset, newest);
     this.#group.topics.push(topic);
     this.#end = logEnd;
@@ -69,9 +69,9 @@ export class PendingEnds {
   /** Works like `add`, but the commit waits by itself. */
   addAlone(queueId: number, queueOffset: number, topic: string, logEnd: number): void {
     const group = new Group((...settled) => this.#settled(...settled));
-    group.places.push(queueId, queueOffset, this.#parts.transactions.ending(queueId, queueOffset));
+    group.places.push(queueId, queueOffset, this.#deps.transactions.ending(queueId, queueOffset));
     group.topics.push(topic);
-    this.#parts.store.park(logEnd, false, group);
+    this.#deps.store.park(logEnd, false, group);
   }
 
   /** Starts the wait for the commits of this turn. */
@@ -79,7 +79,7 @@ export class PendingEnds {
     const group = this.#group;
     if (group === undefined) return;
     this.#group = undefined;
-    this.#parts.store.park(this.#end, false, group);
+    this.#deps.store.park(this.#end, false, group);
   }
 
   #cut(offset: number, reason: string): void {
@@ -95,12 +95,12 @@ export class PendingEnds {
       return;
     }
     // Recording may store a message, which isn't possible now: the store is still finishing its turn.
-    if (this.#stored.push(group) === 1) this.#parts.clock.soon(() => this.note());
+    if (this.#stored.push(group) === 1) this.#deps.clock.soon(() => this.note());
   }
 
   /** Records the transactions whose messages are written. Otherwise this happens one turn later. */
   note(): void {
-    const { transactions } = this.#parts;
+    const { transactions } = this.#deps;
     for (let group = this.#stored.pop(); group !== undefined; group = this.#stored.pop()) {
       const { places, topics } = group;
       for (let i = 0; i < topics.length; i++) {
@@ -111,7 +111,7 @@ export class PendingEnds {
   }
 
   #reopen(group: Group, status: PutMessageStatus, reason: string): void {
-    const { transactions, logger } = this.#parts;
+    const { transactions, logger } = this.#deps;
     const { places, topics } = group;
     for (let i = 0; i < topics.length; i++) transactions.reopen(places[3 * i]!, places[3 * i + 2]!);
     logger.warn(`${topics.length} commits could not be written: ${putStatusName(status)} ${reason}`);

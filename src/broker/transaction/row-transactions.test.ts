@@ -113,9 +113,9 @@ test('after power cuts, each half message that is left ends once', async () => {
     const random = new SeededRandom(seed);
     const w = await new World({}, { ...ROWS, indexRocksDBEnable: true, indexFileWriteEnable: false }).start();
     const outcomeOf = (id: string): number => (id.endsWith('0') ? ROLLBACK : COMMIT);
-    for (let life = 0; life < 3; life++) {
+    for (let run = 0; run < 3; run++) {
       for (let i = 0; i < 12; i++) {
-        const id = `m${life}.${i}.${random.int(3)}`;
+        const id = `m${run}.${i}.${random.int(3)}`;
         const half = await w.half(id);
         await w.pass(random.int(200));
         if (random.int(3) > 0) await w.end(half, outcomeOf(id));

@@ -19,7 +19,7 @@ export class RowTransactions {
   /** No half message before this queue offset is open. */
   position = 0;
   isChecking = false;
-  readonly #parts: OpDependencies;
+  readonly #deps: OpDependencies;
   readonly #rows: TransRows;
   readonly #check: TransactionCheck;
   readonly #ids: UniqueIds;
@@ -34,14 +34,14 @@ export class RowTransactions {
   /** The end of the log when this broker became master. Ends before it are known only through the rows. */
   #since = 0;
 
-  constructor(parts: OpDependencies, rows: TransRows, check: TransactionCheck) {
-    this.#parts = parts;
+  constructor(deps: OpDependencies, rows: TransRows, check: TransactionCheck) {
+    this.#deps = deps;
     this.#rows = rows;
     this.#check = check;
-    this.#seldom = new SeldomWarning(parts.clock, parts.logger);
-    this.#ids = new UniqueIds({ ip: parts.storeHost.subarray(0, -4), pid: 0, salt: parts.clock.now() });
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#ids = new UniqueIds({ ip: deps.storeHost.subarray(0, -4), pid: 0, salt: deps.clock.now() });
     rows.onEnd = (offset) => this.#ended.delete(offset);
-    parts.store.watchLog({
+    deps.store.watchLog({
       cut: (offset) => {
         for (const [half, end] of this.#ended) if (end > offset) this.#ended.delete(half);
       },
@@ -49,22 +49,22 @@ export class RowTransactions {
   }
 
   start(): void {
-    this.#since = this.#parts.store.watermarks.wrote;
+    this.#since = this.#deps.store.watermarks.wrote;
     this.position = 0;
   }
 
   /** Tells whether a round has something to do, now or later. */
   get hasWork(): boolean {
-    return this.position < this.#parts.store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0, false);
+    return this.position < this.#deps.store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0, false);
   }
 
   /** Returns the number of open transactions, and the oldest half messages with their counts of checks. */
-  async open(most: number): Promise<{ count: number; halves: StoredMessage[] }> {
-    const { store } = this.#parts;
+  async open(maxCount: number): Promise<{ count: number; halves: StoredMessage[] }> {
+    const { store } = this.#deps;
     const open = [...this.#rows.open].filter(([offset]) => !this.#ended.has(offset));
     const halves: StoredMessage[] = [];
     let bytes = 0;
-    for (const [offset, { checks, size }] of open.slice(0, most)) {
+    for (const [offset, { checks, size }] of open.slice(0, maxCount)) {
       const half = await messageAt(store, offset).catch(() => undefined);
       if (half !== undefined) halves.push(withChecks(half, checks));
       bytes += size;
@@ -77,7 +77,7 @@ export class RowTransactions {
   async knows(offset: number): Promise<boolean> {
     const { follower } = this.#rows;
     if (offset >= this.#since) return true;
-    if (follower.position < this.#since) await this.#parts.store.rows?.caughtUp(follower);
+    if (follower.position < this.#since) await this.#deps.store.rows?.caughtUp(follower);
     return follower.position >= this.#since;
   }
 
@@ -87,8 +87,8 @@ export class RowTransactions {
 
   /** Stores the record of an end. It follows the committed message in the log, so it can't outlive that message. */
   end(half: StoredMessage): void {
-    const { store, storeHost, clock } = this.#parts;
-    const message = opMessage(this.#parts, ROCKSDB_TRANS_OP_HALF_TOPIC, 0, OP_BODY);
+    const { store, storeHost, clock } = this.#deps;
+    const message = opMessage(this.#deps, ROCKSDB_TRANS_OP_HALF_TOPIC, 0, OP_BODY);
     message.properties
       .set(PropertyName.TAGS, REMOVE_TAG)
       .set(PropertyName.WAIT, 'false')
@@ -115,7 +115,7 @@ export class RowTransactions {
   }
 
   async #round(stopped: () => boolean): Promise<void> {
-    const { store, clock } = this.#parts;
+    const { store, clock } = this.#deps;
     let position: number = store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0);
     if (!(await store.rows?.caughtUp(this.#rows.follower))) return;
     for (const [i, offset] of [...this.#rows.open.keys()].entries()) {
@@ -158,7 +158,7 @@ export class RowTransactions {
 
   #setAside(offset: number): Promise<void> {
     this.#check.counts.setAside++;
-    this.#parts.logger.error(`the half message at ${offset} of the log cannot be read: set aside`);
+    this.#deps.logger.error(`the half message at ${offset} of the log cannot be read: set aside`);
     return this.#rows.drop(offset);
   }
 }

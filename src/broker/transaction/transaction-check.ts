@@ -70,16 +70,16 @@ export type Verdict =
 class NotNow extends Error {}
 
 export class TransactionCheck {
-  readonly #parts: CheckDependencies;
+  readonly #deps: CheckDependencies;
   readonly counts: CheckCounts = { rounds: 0, checks: 0, renewed: 0, parked: 0, setAside: 0 };
 
-  constructor(parts: CheckDependencies) {
-    this.#parts = parts;
+  constructor(deps: CheckDependencies) {
+    this.#deps = deps;
   }
 
   /** Runs one round over one half queue. */
   async round(queue: HalfQueue): Promise<void> {
-    const { store, logger } = this.#parts;
+    const { store, logger } = this.#deps;
     this.counts.rounds++;
     try {
       const end = store.maxOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
@@ -94,9 +94,9 @@ export class TransactionCheck {
 
   /** Reads all new records of ended transactions. Rejects if they can't be read. */
   async readRecords(queue: HalfQueue): Promise<void> {
-    const { store, logger } = this.#parts;
+    const { store, logger } = this.#deps;
     const { queueId } = queue;
-    while (queue.opRead < store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queueId) && !this.#parts.stopped()) {
+    while (queue.opRead < store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queueId) && !this.#deps.stopped()) {
       const from = queue.opRead;
       const result = await selectLater(store, TRANS_OP_HALF_TOPIC, queueId, from, RUN_MESSAGES, RUN_BYTES);
       for (const record of await messagesOf(store, result)) {
@@ -121,9 +121,9 @@ export class TransactionCheck {
   }
 
   async #lookAtKept(queue: HalfQueue): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     for (const kept of [...queue.kept.values()]) {
-      if (this.#parts.stopped()) return;
+      if (this.#deps.stopped()) return;
       if (queue.take(kept.offset)) continue;
       const now = clock.now();
       const away = queue.scanned - kept.offset > KEPT_SPAN;
@@ -136,10 +136,10 @@ export class TransactionCheck {
   }
 
   async #scan(queue: HalfQueue, end: number): Promise<void> {
-    const { clock, logger, store } = this.#parts;
+    const { clock, logger, store } = this.#deps;
     const min = store.minOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
     if (queue.scanned < min) this.#lost(queue, queue.scanned, min);
-    while (queue.scanned < end && !this.#parts.stopped()) {
+    while (queue.scanned < end && !this.#deps.stopped()) {
       for (let passed = 0; queue.scanned < end && passed < RUN_PASSED && queue.take(queue.scanned); passed++) {
         queue.scanned++;
       }
@@ -178,7 +178,7 @@ export class TransactionCheck {
     if (verdict.action === 'park') {
       this.park(half, verdict.why);
       queue.forget(offset);
-      this.#parts.ops.add(queue.queueId, offset);
+      this.#deps.ops.add(queue.queueId, offset);
     } else if (verdict.action === 'ask') this.#check(queue, half, verdict.group);
     else if (away) this.#renew(queue, half, verdict.immune ? preparedOffset(half) : {});
     else queue.kept.set(offset, { offset, dueMs: verdict.dueMs, endMs: verdict.endMs, group: verdict.group });
@@ -186,7 +186,7 @@ export class TransactionCheck {
   }
 
   verdictOn(half: StoredMessage, checks: number): Verdict {
-    const { clock, config, store } = this.#parts;
+    const { clock, config, store } = this.#deps;
     const now = clock.now();
     const group = originOf(half)?.group;
     if (group === undefined) {
@@ -215,14 +215,14 @@ export class TransactionCheck {
     queue.renew(prepared, half.queueOffset);
     if (!queue.ended.delete(prepared)) return false;
     queue.forget(half.queueOffset);
-    this.#parts.ops.add(queue.queueId, half.queueOffset);
+    this.#deps.ops.add(queue.queueId, half.queueOffset);
     return true;
   }
 
   #check(queue: HalfQueue, half: StoredMessage, group: string): void {
     const times = checkTimesOf(half) + 1;
     const { result, message } = this.#renew(queue, half, { [PropertyName.TRANSACTION_CHECK_TIMES]: String(times) });
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const { wroteOffset, wroteBytes, queueOffset, storeTimestamp } = result;
     this.counts.checks++;
     store.whenDurable(wroteOffset + wroteBytes, false, (status) => {
@@ -238,7 +238,7 @@ export class TransactionCheck {
     group: string,
     place: { wroteOffset: number; queueOffset: number; storeTimestamp: number },
   ): void {
-    const { config, storeHost, logger } = this.#parts;
+    const { config, storeHost, logger } = this.#deps;
     const channel = this.#channelOf(group);
     const uniqKey = copy.properties.get(PropertyName.UNIQ_KEY);
     const header = {
@@ -268,14 +268,14 @@ export class TransactionCheck {
     const result = this.#put(message, half);
     queue.renew(half.queueOffset, result.queueOffset);
     // A copy with this property ends when its original does, so the original must not be recorded as ended.
-    if (!(PropertyName.TRAN_PREPARED_QUEUE_OFFSET in properties)) this.#parts.ops.add(queue.queueId, half.queueOffset);
+    if (!(PropertyName.TRAN_PREPARED_QUEUE_OFFSET in properties)) this.#deps.ops.add(queue.queueId, half.queueOffset);
     this.counts.renewed++;
     return { result, message };
   }
 
   /** Moves a half message to the topic of those that are no longer checked. @throws NotNow */
   park(half: StoredMessage, why: string): void {
-    const { logger, metrics, createParkTopic } = this.#parts;
+    const { logger, metrics, createParkTopic } = this.#deps;
     if (!createParkTopic()) throw new NotNow(`${TRANS_CHECK_MAX_TIME_TOPIC} cannot be saved`);
     this.#put(parked(half), half);
     logger.error(`${nameOf(half)} is given up: ${why}. It lies in ${TRANS_CHECK_MAX_TIME_TOPIC} now`);
@@ -285,7 +285,7 @@ export class TransactionCheck {
   }
 
   #put(message: InternalMessage, half: StoredMessage): PutResult {
-    const { store, storeHost, logger } = this.#parts;
+    const { store, storeHost, logger } = this.#deps;
     const result = new PutResult();
     store.put(toPutRequest(message, storeHost), result);
     if (result.status === PutMessageStatus.PUT_OK) return result;
@@ -295,7 +295,7 @@ export class TransactionCheck {
   }
 
   async #read(queue: HalfQueue, offset: number, count: number): Promise<StoredMessage[]> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const result = await selectLater(store, TRANS_HALF_TOPIC, queue.queueId, offset, count, RUN_BYTES);
     const halves = await messagesOf(store, result);
     if (halves.length === 0 && count > 1 && result.nextBeginOffset > queue.scanned) {
@@ -315,11 +315,11 @@ export class TransactionCheck {
     if (count === 0) return;
     this.counts.setAside += count;
     const which = to - from === 1 ? `half message ${from}` : `half messages ${from} to ${to - 1}`;
-    this.#parts.logger.error(`${which} of queue ${queue.queueId} cannot be read (${count} open): set aside`);
+    this.#deps.logger.error(`${which} of queue ${queue.queueId} cannot be read (${count} open): set aside`);
   }
 
   #channelOf(group: string): ReturnType<ProducerManager['availableChannel']> {
-    const channel = this.#parts.producers.availableChannel(group);
+    const channel = this.#deps.producers.availableChannel(group);
     return channel !== undefined && channel.unsentBytes <= MAX_UNSENT_BYTES ? channel : undefined;
   }
 }

@@ -21,10 +21,10 @@ export class TransactionMetrics extends ConfigManager {
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(environment: ConfigDependencies, config: BrokerConfig) {
-    super(environment, 'transactionMetrics');
+  constructor(deps: ConfigDependencies, config: BrokerConfig) {
+    super(deps, 'transactionMetrics');
     this.#config = config;
-    this.dataVersion = new DataVersion(environment.clock.now());
+    this.dataVersion = new DataVersion(deps.clock.now());
   }
 
   override load(): ConfigSource {

@@ -63,8 +63,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
    * Says where the log ended when this broker became master. Half messages before it may have ends that nobody noted.
    */
   masterSince: number;
-  readonly #environment: ConfigDependencies;
-  readonly #parts: TransactionDependencies;
+  readonly #configDeps: ConfigDependencies;
+  readonly #deps: TransactionDependencies;
   readonly #log: OwnLog;
   readonly #check: TransactionCheck;
   readonly #queues = new Map<number, HalfQueue>();
@@ -75,14 +75,14 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   /** These positions are committed when the log is flushed up to `end`. */
   #pending: { positions: readonly Positions[]; end: number } | undefined;
 
-  constructor(environment: ConfigDependencies, parts: TransactionDependencies) {
-    const { clock, logger } = environment;
-    const { config, store, storeHost, producers, topics } = parts;
-    this.#environment = environment;
-    this.#parts = parts;
+  constructor(configDeps: ConfigDependencies, deps: TransactionDependencies) {
+    const { clock, logger } = configDeps;
+    const { config, store, storeHost, producers, topics } = deps;
+    this.#configDeps = configDeps;
+    this.#deps = deps;
     this.#log = new OwnLog(store);
     this.masterSince = store.recovery.end;
-    this.metrics = new TransactionMetrics(environment, config);
+    this.metrics = new TransactionMetrics(configDeps, config);
     this.ops = new OpBatches({ config, store, clock, logger, storeHost });
     this.pending = new PendingEnds({ store, clock, logger, transactions: this });
     this.#check = new TransactionCheck({
@@ -112,7 +112,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
 
   /** Tells whether a round has something to do, now or later. */
   get open(): boolean {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     for (const queue of this.#queues.values()) {
       if (queue.open || queue.scanned < store.maxOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId)) return true;
       if (queue.opRead < store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queue.queueId)) return true;
@@ -123,21 +123,21 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   /** Starts at the saved offsets. */
   start(): void {
     this.#running = true;
-    this.masterSince = this.#parts.store.watermarks.wrote;
+    this.masterSince = this.#deps.store.watermarks.wrote;
     this.#queues.clear();
     this.ops.start();
     this.metrics.start();
     this.rows?.start();
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     if (
       !this.rows &&
       store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0) > store.minOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0)
     ) {
-      this.#environment.logger.error(
+      this.#configDeps.logger.error(
         `transactions in ${ROCKSDB_TRANS_HALF_TOPIC} wait for a start with transRocksDBEnable=true`,
       );
     }
-    const queues = this.#parts.topics.select(TRANS_HALF_TOPIC)?.readQueueNums ?? 1;
+    const queues = this.#deps.topics.select(TRANS_HALF_TOPIC)?.readQueueNums ?? 1;
     for (let queueId = 0; queueId < Math.max(1, queues); queueId++) this.queue(queueId);
     this.wake();
   }
@@ -191,7 +191,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   queue(queueId: number): HalfQueue {
     let queue = this.#queues.get(queueId);
     if (queue === undefined) {
-      const { offsets, store } = this.#parts;
+      const { offsets, store } = this.#deps;
       const saved = (topic: string): number => {
         const offset = offsets.query(TRANS_GROUP, topic, queueId);
         return offset >= 0 ? offset : store.minOffsetInQueue(topic, queueId);
@@ -205,7 +205,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   /** Schedules a round. Call it after a half message was stored or has ended. */
   wake(): void {
     if (this.#timer !== undefined || !this.#running) return;
-    this.#timer = this.#environment.clock.after(this.#parts.config.transactionCheckInterval, () => {
+    this.#timer = this.#configDeps.clock.after(this.#deps.config.transactionCheckInterval, () => {
       this.#timer = undefined;
       void this.check();
     });
@@ -230,17 +230,17 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     if (this.rows?.hasWork !== true) return;
     await this.rows.round(() => !this.#running);
     // Only tools read this offset.
-    const { offsets, brokerAddress } = this.#parts;
+    const { offsets, brokerAddress } = this.#deps;
     if (this.#running) offsets.commit(brokerAddress, TRANS_GROUP, ROCKSDB_TRANS_HALF_TOPIC, 0, this.rows.position);
   }
 
   /** Resolves when the written records are in their queues, or can't get there at the moment. */
   async #dispatched(): Promise<void> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     await new Promise<void>((resolve) => store.whenDurable(store.watermarks.wrote, false, () => resolve()));
     for (const [queueId, end] of this.ops.ends) {
       for (let turn = 0; turn < MAX_TURNS && store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queueId) < end; turn++) {
-        await new Promise<void>((resolve) => this.#environment.clock.soon(resolve));
+        await new Promise<void>((resolve) => this.#configDeps.clock.soon(resolve));
       }
     }
   }
@@ -302,7 +302,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
    * them.
    */
   *progress(): Generator<{ queueId: number; half: number; op: number; open: number }> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     for (const queue of this.#queues.values()) {
       const end = store.maxOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
       const { queueId, position, opPosition } = queue;
@@ -318,7 +318,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
 
   /** Commits the positions as soon as everything before them is on disk. */
   #save(): void {
-    const { watermarks } = this.#parts.store;
+    const { watermarks } = this.#deps.store;
     this.#pending = { positions: this.#positions(), end: watermarks.wrote };
     this.#saveIfFlushed();
   }
@@ -332,14 +332,14 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
       return;
     }
     if (this.#saveTimer !== undefined || !this.#running) return;
-    this.#saveTimer = this.#environment.clock.after(SAVE_LOOK_MS, () => {
+    this.#saveTimer = this.#configDeps.clock.after(SAVE_LOOK_MS, () => {
       this.#saveTimer = undefined;
       this.#saveIfFlushed();
     });
   }
 
   #commit(positions: readonly Positions[]): void {
-    const { offsets, store, brokerAddress } = this.#parts;
+    const { offsets, store, brokerAddress } = this.#deps;
     const commit = (topic: string, queueId: number, offset: number): void => {
       const unused = offsets.query(TRANS_GROUP, topic, queueId) < 0 && offset <= store.minOffsetInQueue(topic, queueId);
       if (!unused) offsets.commit(brokerAddress, TRANS_GROUP, topic, queueId, offset);
@@ -371,7 +371,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     const copy = renewed(half, { [PropertyName.TRANSACTION_CHECK_TIMES]: '0' });
     copy.topic = TRANS_HALF_TOPIC;
     copy.queueId = queue.queueId;
-    putInternal(this.#parts.store, copy, this.#parts.storeHost, (status, result, reason) => {
+    putInternal(this.#deps.store, copy, this.#deps.storeHost, (status, result, reason) => {
       if (status === PutMessageStatus.PUT_OK) {
         const newest = queue.newest(half.queueOffset);
         if (isHalf && queue.isOpen(newest)) {

@@ -14,18 +14,18 @@ const ROW = { groupId: 'G', topicId: 'T', queueId: 0, retryFlag: 0, attemptTimes
 test('a damaged block of kvStore is named, and holds up no row behind it', withLibrary(), async (t) => {
   const path = mkdtempSync(`${tmpdir()}/gantry-kv-`);
   t.after(() => rmSync(path, { recursive: true }));
-  const env = { fs: nodeFileSystem, clock: systemClock, logger: new CollectingLogger() };
-  const written = new PopRows(env, path);
+  const deps = { fs: nodeFileSystem, clock: systemClock, logger: new CollectingLogger() };
+  const written = new PopRows(deps, path);
   for (let i = 0; i < COUNT; i++) written.put({ ...ROW, popTime: FIRST_MS, invisibleTime: 7 * i, offset: i }, [i]);
   await written.close();
   // An open moves the rows from the WAL into a table file.
-  await new PopRows(env, path).close();
+  await new PopRows(deps, path).close();
   const table = `${path}/${readdirSync(path).find((name) => name.endsWith('.sst'))}`;
   const bytes = readFileSync(table);
   bytes[bytes.length >> 2]! ^= 0xff;
   writeFileSync(table, bytes);
 
-  const rows = new PopRows(env, path);
+  const rows = new PopRows(deps, path);
   t.after(() => rows.close());
   await assert.rejects(rows.find({}, COUNT), { code: 'STORE_DAMAGED' });
   const offsets = (await rows.findDue(0, FIRST_MS + 7 * COUNT, COUNT)).map(({ row }) => row!.offset);
@@ -37,5 +37,5 @@ test('a damaged block of kvStore is named, and holds up no row behind it', withL
     Array.from({ length: COUNT - gap - lost }, (_, i) => gap + lost + i),
   );
   const from = new Date(FIRST_MS + 7 * (gap - 1)).toISOString();
-  assert.match(env.logger.texts('error').join(), new RegExp(`due from ${from} to \\S+ may not come back: .*${path}`));
+  assert.match(deps.logger.texts('error').join(), new RegExp(`due from ${from} to \\S+ may not come back: .*${path}`));
 });

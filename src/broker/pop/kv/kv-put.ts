@@ -28,11 +28,11 @@ const ONLY_ROWS = 1;
 const MAX_TEXT_LENGTH = 1024;
 
 /** Returns undefined unless a setting asks for kvStore. */
-export function openKvStore(parts: PopStateDependencies): KvPut | undefined {
-  const { config, fs, logger, store } = parts;
+export function openKvStore(deps: PopStateDependencies): KvPut | undefined {
+  const { config, fs, logger, store } = deps;
   const path = `${store.config.storePathRootDir}/kvStore`;
   if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable)
-    return new KvPut(parts, new PopRows(parts, path));
+    return new KvPut(deps, new PopRows(deps, path));
   if (isDatabase(fs, path)) {
     logger.warn(
       `${path} is not read, so unacknowledged messages in it don't come back; ` +
@@ -66,15 +66,15 @@ export class KvPut extends RevivePut {
   readonly rows: PopRows;
   /** Rows of pops up to this time may have been moved to the log. */
   exportedMs = -1;
-  readonly #parts: PopStateDependencies;
+  readonly #deps: PopStateDependencies;
   /** Pops up to this time may have their check point in the log. */
   #loggedMs = 0;
   #recordEnd = 0;
 
-  constructor(parts: PopStateDependencies, rows: PopRows) {
-    super(parts, new LogAndRows(parts.store, rows));
+  constructor(deps: PopStateDependencies, rows: PopRows) {
+    super(deps, new LogAndRows(deps.store, rows));
     this.rows = rows;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /**
@@ -82,15 +82,15 @@ export class KvPut extends RevivePut {
    * alone.
    */
   get isMaster(): boolean {
-    return this.log.sink === this.#parts.store;
+    return this.log.sink === this.#deps.store;
   }
 
   get #usesRows(): boolean {
-    return this.#parts.config.popConsumerKVServiceEnable && this.isMaster;
+    return this.#deps.config.popConsumerKVServiceEnable && this.isMaster;
   }
 
   start(): void {
-    const { clock, logger, store } = this.#parts;
+    const { clock, logger, store } = this.#deps;
     this.#loggedMs = clock.now();
     try {
       // A power cut may have taken a message from the log. Its row must not bring back the next one with that offset.
@@ -103,7 +103,7 @@ export class KvPut extends RevivePut {
 
   override get logEnd(): number {
     if (!this.#usesRows) return this.recordEnd;
-    const { flushed, wrote } = this.#parts.store.watermarks;
+    const { flushed, wrote } = this.#deps.store.watermarks;
     return this.#recordEnd > flushed ? Math.min(this.#recordEnd, wrote) : ONLY_ROWS;
   }
 
@@ -116,7 +116,7 @@ export class KvPut extends RevivePut {
     const retryFlag = origin === undefined || origin.topic === ck.topic ? 0 : Number(retryFlagOf(ck.topic));
     const offsets = messagesOf(ck);
     this.rows.put(rowOf(ck, retryFlag, origin?.attemptId?.slice(0, MAX_TEXT_LENGTH)), offsets);
-    this.#tell('popped', ck, offsets);
+    this.#logStep('popped', ck, offsets);
     return true;
   }
 
@@ -136,7 +136,7 @@ export class KvPut extends RevivePut {
 
   /** Syncs all records so far, also those of this loop turn. */
   async syncLog(): Promise<void> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     await new Promise<void>((resolve, reject) =>
       store.whenDurable(store.watermarks.wrote, false, (status, reason) =>
         status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(reason)),
@@ -147,12 +147,12 @@ export class KvPut extends RevivePut {
 
   override commit(queue: PopQueue, range: PoppedRange, logEnd?: number): void {
     if (!this.#usesRows) return super.commit(queue, range, logEnd);
-    const { life } = queue;
-    const { committed } = this.#parts.store.watermarks;
+    const { generation } = queue;
+    const { committed } = this.#deps.store.watermarks;
     this.rows.whenSynced(() => {
       // The offset is saved only when the popped messages are durable, too.
       range.logEnd = committed;
-      if (queue.life === life) queue.advance();
+      if (queue.generation === generation) queue.advance();
     });
   }
 
@@ -170,7 +170,7 @@ export class KvPut extends RevivePut {
 
   /** Returns the revive queue for the check point that replaces a row. */
   exportQueueOf(offset: number): number {
-    return offset % this.#parts.config.reviveQueueNum;
+    return offset % this.#deps.config.reviveQueueNum;
   }
 
   #ack(ack: AckMsg, offsets: readonly number[], dueMs: number, ackInLog: () => boolean): boolean {
@@ -178,7 +178,7 @@ export class KvPut extends RevivePut {
     if (dueMs <= this.rows.latestMs) {
       const keyOf = keysOf(dueMs, ack.group, ack.topic, ack.queueId);
       for (const offset of offsets) this.rows.delete(keyOf(offset));
-      this.#tell('acknowledged', ack, offsets);
+      this.#logStep('acknowledged', ack, offsets);
       if (ack.popTime <= this.exportedMs && !offsets.every((offset) => this.#ackExported(ack, offset, dueMs)))
         return false;
     }
@@ -209,8 +209,8 @@ export class KvPut extends RevivePut {
     return false;
   }
 
-  #tell(what: string, { group, queueId, topic }: AckMsg | PopCheckPoint, offsets: readonly number[]): void {
-    const { config, logger } = this.#parts;
+  #logStep(what: string, { group, queueId, topic }: AckMsg | PopCheckPoint, offsets: readonly number[]): void {
+    const { config, logger } = this.#deps;
     if (config.popConsumerKVServiceLog)
       logger.info(`kvStore: ${group} ${what} ${topic} queue ${queueId} at ${offsets}`);
   }

@@ -36,7 +36,7 @@ export class KvRevive {
     this.#put = put;
     this.#retries = retries;
     this.#reviver = new MessageReviver(state, retries);
-    state.parts.store.watchLog({
+    state.deps.store.watchLog({
       cut: (offset) => {
         this.#moved = this.#moved.filter(({ end }) => end <= offset);
       },
@@ -44,7 +44,7 @@ export class KvRevive {
   }
 
   start(): void {
-    if (this.#put.isMaster) this.#sleep(Math.max(ROUND_MS, this.#state.parts.config.disappearTimeAfterStart));
+    if (this.#put.isMaster) this.#sleep(Math.max(ROUND_MS, this.#state.deps.config.disappearTimeAfterStart));
   }
 
   async stop(): Promise<void> {
@@ -55,7 +55,7 @@ export class KvRevive {
   /** Replaces the rows of all pops so far by check points in the log. @throws if some rows stay. */
   async export(): Promise<void> {
     const put = this.#put;
-    const { clock, logger } = this.#state.parts;
+    const { clock, logger } = this.#state.deps;
     const to = Buffer.concat([timeKey(put.rows.latestMs), Buffer.of(0xff)]);
     let count = 0;
     for (let isDone = false; !isDone; ) {
@@ -76,7 +76,7 @@ export class KvRevive {
   }
 
   #export(row: PopRow): number {
-    const ck = checkPointOf(row, this.#state.parts.config.brokerName);
+    const ck = checkPointOf(row, this.#state.deps.config.brokerName);
     if (this.#reviver.whyDropped(ck) !== undefined) return GONE;
     return this.#put.checkPointInLog(ck, this.#put.exportQueueOf(row.offset)) ? this.#put.recordEnd : LATER;
   }
@@ -89,16 +89,16 @@ export class KvRevive {
 
   #sleep(ms: number): void {
     if (this.#state.running)
-      this.#timer = this.#state.parts.clock.after(ms, () => void this.#inTurn(() => this.#round()));
+      this.#timer = this.#state.deps.clock.after(ms, () => void this.#inTurn(() => this.#round()));
   }
 
   get #rowsPerRead(): number {
-    return Math.max(1, this.#state.parts.config.popReviveMaxReturnSizePerRead);
+    return Math.max(1, this.#state.deps.config.popReviveMaxReturnSizePerRead);
   }
 
   async #round(): Promise<void> {
     const { rows } = this.#put;
-    const { clock } = this.#state.parts;
+    const { clock } = this.#state.deps;
     const [fromMs, toMs] = [rows.earliestMs, clock.now() - GRACE_MS];
     let [leftFromMs, pauseMs] = [fromMs, ROUND_MS];
     // Pops during the round may lower it again.
@@ -118,13 +118,13 @@ export class KvRevive {
 
   /** `replace` returns the end of its record, GONE if it needs none, or LATER. Returns whether all rows are deleted. */
   async #move(found: readonly FoundRow[], replace: (row: PopRow) => number | Promise<number>): Promise<boolean> {
-    const { clock } = this.#state.parts;
+    const { clock } = this.#state.deps;
     this.#moved = [];
     for (const [i, { key, row }] of found.entries()) {
       if (i % TURN_ROWS === TURN_ROWS - 1) await new Promise<void>((resolve) => clock.soon(resolve));
       if (!this.#state.running || !this.#put.isMaster) break;
       const end = await (row === undefined ? this.#setAside(key) : replace(row));
-      if (end === LATER || end > this.#state.parts.store.watermarks.wrote) break;
+      if (end === LATER || end > this.#state.deps.store.watermarks.wrote) break;
       this.#moved.push({ key, end });
     }
     if (this.#moved.length > 0) await this.#put.syncLog();
@@ -136,17 +136,19 @@ export class KvRevive {
 
   #setAside(key: Buffer): number {
     this.#state.counts.setAside++;
-    this.#state.tell(`the row ${key.toString('hex', 0, 500)} of kvStore is set aside, it describes no popped message`);
+    this.#state.logLoss(
+      `the row ${key.toString('hex', 0, 500)} of kvStore is set aside, it describes no popped message`,
+    );
     return GONE;
   }
 
   async #revive(row: PopRow): Promise<number> {
-    const { counts, events, parts } = this.#state;
-    const ck = checkPointOf(row, parts.config.brokerName);
+    const { counts, events, deps } = this.#state;
+    const ck = checkPointOf(row, deps.config.brokerName);
     const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
       counts[count]++;
       this.#state.landed(ck);
-      this.#state.tell(`${nameOf(ck, [row.offset])} come back no more: ${reason}`);
+      this.#state.logLoss(`${nameOf(ck, [row.offset])} come back no more: ${reason}`);
       return GONE;
     };
     const dropped = this.#reviver.whyDropped(ck);
@@ -154,7 +156,7 @@ export class KvRevive {
     if (this.#awaitsDispatch(row)) return LATER;
     const end = await this.#reviver.revive(ck, row.offset);
     if (end === GONE) return giveUp('gone', 'they are gone');
-    if (end === NEVER && row.attemptTimes >= parts.config.popReviveMaxAttemptTimes)
+    if (end === NEVER && row.attemptTimes >= deps.config.popReviveMaxAttemptTimes)
       return giveUp('dropped', 'no try has succeeded');
     // A retry topic that can't be made must not hold up the rows of others.
     const lacksTopic = end === LATER && !this.#retries.isReady(this.#retries.retryTopicOf(ck), ck.group);
@@ -168,7 +170,7 @@ export class KvRevive {
 
   /** After a start, a message that was popped before may be in the log, and not readable yet. */
   #awaitsDispatch({ offset, queueId, topicId }: PopRow): boolean {
-    const { store } = this.#state.parts;
+    const { store } = this.#state.deps;
     return (
       offset >= store.maxOffsetInQueue(topicId, queueId) && offset < store.maxOffsetInQueue(topicId, queueId, false)
     );
@@ -176,7 +178,7 @@ export class KvRevive {
 
   /** Stores the row again with a later deadline. */
   #backOff(row: PopRow): number {
-    const { clock } = this.#state.parts;
+    const { clock } = this.#state.deps;
     const waitMs = 1000 * BACK_OFF_S[Math.min(row.attemptTimes, BACK_OFF_S.length - 1)]!;
     const invisibleTime = Math.max(clock.now(), dueOf(row)) + waitMs - row.popTime;
     this.#put.rows.put({ ...row, invisibleTime, attemptTimes: row.attemptTimes + 1 }, [row.offset]);

@@ -46,14 +46,14 @@ export class PopRows {
   #retry: Timer | undefined;
   #isClosed = false;
 
-  constructor(env: { fs: FileSystem; clock: Clock; logger: Logger }, path: string) {
+  constructor(deps: { fs: FileSystem; clock: Clock; logger: Logger }, path: string) {
     const families = { default: { compactionStyle: 'universal' }, popState: { compactionStyle: 'universal' } } as const;
-    this.#clock = env.clock;
-    this.#logger = env.logger;
-    this.#seldom = new SeldomWarning(env.clock, env.logger);
-    this.#database = openDatabase(env, path, {
+    this.#clock = deps.clock;
+    this.#logger = deps.logger;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#database = openDatabase(deps, path, {
       families,
-      damageLogger: env.logger,
+      damageLogger: deps.logger,
       neededBy: 'popConsumerKVServiceInit=true',
     });
     this.#family = this.#database.family('popState');
@@ -98,11 +98,11 @@ export class PopRows {
    * Returns the first rows that are due in [fromMs, toMs). Those in a damaged block are passed over, and the log names
    * them.
    */
-  async findDue(fromMs: number, toMs: number, most: number): Promise<FoundRow[]> {
+  async findDue(fromMs: number, toMs: number, maxRows: number): Promise<FoundRow[]> {
     const found: FoundRow[] = [];
     for (let atMs = fromMs; atMs < toMs; ) {
       try {
-        return await this.find({ from: timeKey(atMs), to: timeKey(toMs) }, most, found);
+        return await this.find({ from: timeKey(atMs), to: timeKey(toMs) }, maxRows, found);
       } catch (error) {
         if (!isDamage(error)) throw error;
         const lostMs = Math.max(atMs, found.length === 0 ? 0 : timeOfKey(found.at(-1)!.key));
@@ -115,12 +115,12 @@ export class PopRows {
   }
 
   /** Adds the first rows of a range to `found`, after all earlier changes. */
-  async find(range: KeyRange, most: number, found: FoundRow[] = []): Promise<FoundRow[]> {
+  async find(range: KeyRange, maxRows: number, found: FoundRow[] = []): Promise<FoundRow[]> {
     await this.written();
     await this.#database.scan(
       this.#family,
       range,
-      (key, value) => found.push({ key: Buffer.from(key), row: decodeRow(value) }) < most,
+      (key, value) => found.push({ key: Buffer.from(key), row: decodeRow(value) }) < maxRows,
     );
     return found;
   }

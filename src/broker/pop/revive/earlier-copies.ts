@@ -12,22 +12,22 @@ const MAX_MESSAGES = 20_000;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
 /** Once this many copies are cached in total, no new queue is searched, so its messages may be revived twice. */
-const MAX_KEPT = 400_000;
+const MAX_COPIES = 400_000;
 /** Earlier copies are looked for during this time after the start. */
 const KEPT_MS = 600_000;
 
 export class EarlierCopies {
-  readonly #parts: ReviveDependencies;
+  readonly #deps: ReviveDependencies;
   readonly #startMs: number;
-  readonly #most: number;
+  readonly #maxCopies: number;
   #kept = 0;
   /** Tells for each retry topic and queue when the newest copy of a message was stored. */
   #queues = new Map<string, Promise<Map<string, number>>>();
 
-  constructor(parts: ReviveDependencies, most: number = MAX_KEPT) {
-    this.#parts = parts;
-    this.#most = most;
-    this.#startMs = parts.clock.now();
+  constructor(deps: ReviveDependencies, maxCopies: number = MAX_COPIES) {
+    this.#deps = deps;
+    this.#maxCopies = maxCopies;
+    this.#startMs = deps.clock.now();
   }
 
   /**
@@ -38,7 +38,7 @@ export class EarlierCopies {
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {
     if (reviveMs > this.#startMs) return false;
     const key = message.properties.get(PropertyName.UNIQ_KEY);
-    if (key === undefined || this.#parts.clock.now() > this.#startMs + KEPT_MS) {
+    if (key === undefined || this.#deps.clock.now() > this.#startMs + KEPT_MS) {
       this.#queues.clear();
       this.#kept = 0;
       return false;
@@ -46,7 +46,7 @@ export class EarlierCopies {
     const queue = `${topic} ${queueId}`;
     let copies = this.#queues.get(queue);
     if (copies === undefined) {
-      if (this.#kept >= this.#most) return false;
+      if (this.#kept >= this.#maxCopies) return false;
       copies = this.#read(topic, queueId);
       this.#queues.set(queue, copies);
       // After a read error, the next message tries again.
@@ -56,7 +56,7 @@ export class EarlierCopies {
   }
 
   async #read(topic: string, queueId: number): Promise<Map<string, number>> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const copies = new Map<string, number>();
     const end = store.maxOffsetInQueue(topic, queueId);
     let at = Math.max(store.minOffsetInQueue(topic, queueId), end - MAX_MESSAGES);

@@ -21,13 +21,13 @@ export class MessageReviver {
   constructor(state: ReviveState, put: RetryPut) {
     this.#state = state;
     this.#put = put;
-    this.#startMs = state.parts.clock.now();
-    this.#at = new MessageAt(state.parts.store);
+    this.#startMs = state.deps.clock.now();
+    this.#at = new MessageAt(state.deps.store);
   }
 
   /** Returns why a check point is no longer valid, or undefined. `physicalOffset` is its place, if it is in the log. */
   whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
-    const { config, offsets, store, topics } = this.#state.parts;
+    const { config, offsets, store, topics } = this.#state.deps;
     if (this.#isForeign(ck)) return undefined;
     const normal = normalTopicOf(ck.topic, ck.group);
     if (!topics.has(normal)) return `topic ${normal} is deleted`;
@@ -39,12 +39,12 @@ export class MessageReviver {
 
   /** Returns where the copy ends in the log, or GONE, DONE, LATER or NEVER. */
   async revive(ck: PopCheckPoint, offset: number): Promise<number> {
-    const { seldom, parts } = this.#state;
+    const { seldom, deps } = this.#state;
     let message: Awaited<ReturnType<MessageAt['read']>>;
     let isDone = false;
     try {
       message = await (this.#isForeign(ck)
-        ? remoteMessage(parts.reach, ck, offset)
+        ? remoteMessage(deps.reach, ck, offset)
         : this.#at.read(ck.topic, ck.queueId, offset));
       isDone = message !== undefined && (await this.#put.isDone(ck, message));
     } catch (error) {
@@ -56,13 +56,13 @@ export class MessageReviver {
     if (!isDone && !this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;
     // If a topic is deleted and created again, its offsets restart at 0. A message stored after the pop is a different
     // one.
-    if (parts.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
+    if (deps.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
     if (isDone) {
       this.#state.counts.done++;
       return DONE;
     }
     const end = this.#put.revive(ck, message);
-    if (end > 0 && parts.config.enablePopLog) parts.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
+    if (end > 0 && deps.config.enablePopLog) deps.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
     return end;
   }
 
@@ -70,14 +70,14 @@ export class MessageReviver {
    * With configManagerVersion=v2, RocketMQ doesn't save a group that a client has created. Only its offsets tell of it.
    */
   #hasGroup({ group, popTime, queueId, topic }: PopCheckPoint): boolean {
-    const { config, groups, offsets } = this.#state.parts;
+    const { config, groups, offsets } = this.#state.deps;
     if (groups.has(group)) return true;
     return config.configManagerVersion === 'v2' && popTime < this.#startMs && offsets.query(group, topic, queueId) >= 0;
   }
 
   /** Without enableSlaveActingMaster, another name is an earlier name of this broker. */
   #isForeign(ck: PopCheckPoint): boolean {
-    const { config } = this.#state.parts;
+    const { config } = this.#state.deps;
     return config.enableSlaveActingMaster && ck.brokerName !== config.brokerName;
   }
 }

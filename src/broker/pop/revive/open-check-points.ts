@@ -2,9 +2,9 @@
 // acknowledged and removed quickly. What remains when a pop's time is up is revived. An acknowledgement can come before
 // its check point, and then waits here for it.
 //
-//   revive queue   . . ck1 . ack2 . . ack1 . ck2 . . scanned        ack2 came before ck2: the position stays before ack2 until
-// ck2 is done
-//                  ^ position + 1: the first record that is still needed
+//   revive queue   . . ck1 . ack2 . . ack1 . ck2 . . scanned
+//                      ^ position + 1: the first record that is still needed
+//   Here ack2 came before ck2, so the position stays before ack2 until ck2 is done.
 //
 // The size is limited. When the table is full, new check points are skipped. Reading continues, because
 // acknowledgements make room, and later returns to the first skipped record (`resumeAt`).
@@ -41,14 +41,14 @@ const MAX_OPEN = 100_000;
 const MAX_EARLY = 256;
 
 export class OpenCheckPoints {
-  readonly #most: number;
+  readonly #maxOpen: number;
   /** The entries are ordered by `from`. */
   readonly #entries = new Map<string, OpenEntry>();
   /** The first record that was skipped. */
   resumeAt: number | undefined;
 
-  constructor(most: number = MAX_OPEN) {
-    this.#most = most;
+  constructor(maxOpen: number = MAX_OPEN) {
+    this.#maxOpen = maxOpen;
   }
 
   get size(): number {
@@ -130,11 +130,11 @@ export class OpenCheckPoints {
 
   /** Tells whether the table has become half empty. */
   get hasRoom(): boolean {
-    return this.#entries.size < this.#most / 2;
+    return this.#entries.size < this.#maxOpen / 2;
   }
 
   #takes(offset: number): boolean {
-    if (this.resumeAt === undefined && this.#entries.size < this.#most) return true;
+    if (this.resumeAt === undefined && this.#entries.size < this.#maxOpen) return true;
     this.resumeAt ??= offset;
     return false;
   }

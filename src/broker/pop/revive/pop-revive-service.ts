@@ -3,7 +3,7 @@
 // Every `reviveInterval` ms, each queue of that topic is read from the offset of the group CID_RMQ_SYS_REVIVE_GROUP.
 //
 //   pop ─► check point ─┐                                    ┌─ acknowledged: nothing to do
-//   ack ─► ack record ──┴► timer ─► revive topic ─► round ───┼─ not acknowledged: copy the message into the group's retry topic
+//   ack ─► ack record ──┴► timer ─► revive topic ─► round ───┼─ not acknowledged: copy it into the retry topic
 //                                                            └─ message or topic no longer exists: log it
 //
 // The saved position is the last record that is no longer needed, as in RocketMQ. It is committed only when everything
@@ -35,7 +35,7 @@ export class PopReviveService implements RetentionFloor {
   readonly #put: RetryPut;
   readonly #frontier: ReviveFrontier;
   #queues: ReviveQueue[] = [];
-  #mostOpen: number | undefined;
+  #maxOpen: number | undefined;
   #timer: Timer | undefined;
   #round: Promise<void> = Promise.resolve();
   /** Nothing is revived before this time, in ms since 1970. */
@@ -45,14 +45,14 @@ export class PopReviveService implements RetentionFloor {
   /** These positions are committed when the log is flushed up to `end`. */
   #pending: { readonly positions: readonly number[]; readonly end: number } | undefined;
 
-  constructor(parts: ReviveDependencies) {
-    this.#state = new ReviveState(parts, reviveTopic(parts.config.brokerClusterName));
+  constructor(deps: ReviveDependencies) {
+    this.#state = new ReviveState(deps, reviveTopic(deps.config.brokerClusterName));
     this.#put = new RetryPut(this.#state);
-    if (parts.checkPoints instanceof KvPut) this.kv = new KvRevive(this.#state, this.#put, parts.checkPoints);
+    if (deps.checkPoints instanceof KvPut) this.kv = new KvRevive(this.#state, this.#put, deps.checkPoints);
     this.#frontier = new ReviveFrontier({
-      clock: parts.clock,
-      timer: parts.timer,
-      timerEnd: () => parts.store.maxOffsetInQueue(TIMER_TOPIC, 0, false),
+      clock: deps.clock,
+      timer: deps.timer,
+      timerEnd: () => deps.store.maxOffsetInQueue(TIMER_TOPIC, 0, false),
     });
   }
 
@@ -65,42 +65,42 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /** Starts at the saved positions. `maxOpen` limits the unfinished pops of one queue. */
-  start(mostOpen?: number): void {
-    const { parts } = this.#state;
-    if (!parts.config.timerWheelEnable) return;
-    this.#mostOpen = mostOpen;
+  start(maxOpen?: number): void {
+    const { deps } = this.#state;
+    if (!deps.config.timerWheelEnable) return;
+    this.#maxOpen = maxOpen;
     this.#openQueues();
     this.#state.running = true;
-    this.#startAt = parts.clock.now() + parts.config.disappearTimeAfterStart;
+    this.#startAt = deps.clock.now() + deps.config.disappearTimeAfterStart;
     this.#quiet = 0;
     this.#sleep();
     this.kv?.start();
   }
 
   #openQueues(): void {
-    const { parts } = this.#state;
+    const { deps } = this.#state;
     this.#queues = Array.from(
       { length: this.#queueCount },
-      (_, queueId) => new ReviveQueue(this.#state, this.#put, queueId, this.#savedPosition(queueId), this.#mostOpen),
+      (_, queueId) => new ReviveQueue(this.#state, this.#put, queueId, this.#savedPosition(queueId), this.#maxOpen),
     );
-    this.#state.earlier = new EarlierCopies(parts);
+    this.#state.earlier = new EarlierCopies(deps);
   }
 
   /** This includes queues that were filled under an earlier setting. */
   get #queueCount(): number {
-    const { parts, topic } = this.#state;
-    let count = Math.max(parts.config.reviveQueueNum, 1);
-    for (const queue of parts.store.queues()) if (queue.topic === topic) count = Math.max(count, queue.queueId + 1);
+    const { deps, topic } = this.#state;
+    let count = Math.max(deps.config.reviveQueueNum, 1);
+    for (const queue of deps.store.queues()) if (queue.topic === topic) count = Math.max(count, queue.queueId + 1);
     return count;
   }
 
   /** Goes on from the new end of the log, after records were cut that may have been read. */
   logCut(): void {
-    const { parts, running, topic } = this.#state;
+    const { deps, running, topic } = this.#state;
     for (let queueId = 0, count = this.#queueCount; queueId < count; queueId++) {
       const position = this.#savedPosition(queueId);
-      if (position < parts.offsets.query(REVIVE_GROUP, topic, queueId)) {
-        parts.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
+      if (position < deps.offsets.query(REVIVE_GROUP, topic, queueId)) {
+        deps.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
       }
     }
     this.forget();
@@ -112,9 +112,9 @@ export class PopReviveService implements RetentionFloor {
    * be read.
    */
   #savedPosition(queueId: number): number {
-    const { parts, topic } = this.#state;
-    const saved = parts.offsets.query(REVIVE_GROUP, topic, queueId);
-    return Math.min(saved, parts.store.maxOffsetInQueue(topic, queueId) - 1);
+    const { deps, topic } = this.#state;
+    const saved = deps.offsets.query(REVIVE_GROUP, topic, queueId);
+    return Math.min(saved, deps.store.maxOffsetInQueue(topic, queueId) - 1);
   }
 
   /** When it resolves, nothing more is stored. */
@@ -130,7 +130,7 @@ export class PopReviveService implements RetentionFloor {
    */
   close(): void {
     this.#commitPending();
-    if (this.#state.parts.checkPoints.log.isSafe) this.#commit(this.#queues.map((queue) => queue.position));
+    if (this.#state.deps.checkPoints.log.isSafe) this.#commit(this.#queues.map((queue) => queue.position));
     this.forget();
   }
 
@@ -156,7 +156,7 @@ export class PopReviveService implements RetentionFloor {
    * expired pop is late.
    */
   *progress(): Generator<{ queueId: number; position: number; behind: number; behindMs: number }> {
-    const now = this.#state.parts.clock.now();
+    const now = this.#state.deps.clock.now();
     for (const queue of this.#queues) {
       const { position, queueId } = queue;
       const behind = Math.max(0, queue.end - 1 - position);
@@ -165,7 +165,7 @@ export class PopReviveService implements RetentionFloor {
   }
 
   #sleep(): void {
-    const { clock, config } = this.#state.parts;
+    const { clock, config } = this.#state.deps;
     if (!this.#state.running) return;
     const rest = Math.min(Math.max(1, this.#quiet), Math.max(1, config.reviveMaxSlow));
     const restMs = Math.max(Math.max(1, config.reviveInterval) * rest, this.#startAt - clock.now());
@@ -198,22 +198,22 @@ export class PopReviveService implements RetentionFloor {
     this.#commitPending();
     if (this.#pending !== undefined) return;
     const positions = this.#queues.map((queue) => queue.position);
-    this.#pending = { positions, end: this.#state.parts.checkPoints.log.watermarks.wrote };
+    this.#pending = { positions, end: this.#state.deps.checkPoints.log.watermarks.wrote };
     this.#commitPending();
   }
 
   #commitPending(): void {
     const pending = this.#pending;
-    if (pending === undefined || this.#state.parts.checkPoints.log.safeEnd < pending.end) return;
+    if (pending === undefined || this.#state.deps.checkPoints.log.safeEnd < pending.end) return;
     this.#pending = undefined;
     this.#commit(pending.positions);
   }
 
   #commit(positions: readonly number[]): void {
-    const { topic, parts } = this.#state;
+    const { topic, deps } = this.#state;
     for (const [queueId, position] of positions.entries()) {
-      if (position > parts.offsets.query(REVIVE_GROUP, topic, queueId)) {
-        parts.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
+      if (position > deps.offsets.query(REVIVE_GROUP, topic, queueId)) {
+        deps.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
       }
     }
   }

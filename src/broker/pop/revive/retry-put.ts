@@ -49,7 +49,7 @@ export class RetryPut {
   revive(ck: PopCheckPoint, message: StoredMessage): number {
     const topic = this.retryTopicOf(ck, message);
     if (!this.isReady(topic, ck.group)) return LATER;
-    const queueId = this.#queueOf(message, this.#state.parts.topics.select(topic)!.writeQueueNums);
+    const queueId = this.#queueOf(message, this.#state.deps.topics.select(topic)!.writeQueueNums);
     let end = NEVER;
     for (const one of this.#membersOf(message)) {
       end = this.#copy(ck, one, topic, queueId);
@@ -75,7 +75,7 @@ export class RetryPut {
   }
 
   #copy(ck: PopCheckPoint, message: StoredMessage, topic: string, queueId: number): number {
-    const { storeHost } = this.#state.parts;
+    const { storeHost } = this.#state.deps;
     const copy = copyOf(message);
     copy.topic = topic;
     copy.queueId = queueId;
@@ -105,23 +105,23 @@ export class RetryPut {
 
   /** Tells whether the properties fit into a record. */
   #fits(text: string): boolean {
-    const { enabledAppendPropCRC } = this.#state.parts.store.config;
-    const most = MAX_PROPERTIES_BYTES - (enabledAppendPropCRC ? CRC_PROPERTY_BYTES : 0);
-    return 3 * text.length <= most || Buffer.byteLength(text) <= most;
+    const { enabledAppendPropCRC } = this.#state.deps.store.config;
+    const maxBytes = MAX_PROPERTIES_BYTES - (enabledAppendPropCRC ? CRC_PROPERTY_BYTES : 0);
+    return 3 * text.length <= maxBytes || Buffer.byteLength(text) <= maxBytes;
   }
 
   /** Tells whether this copy was already stored before the last restart. @throws GantryError IO. */
   async isDone(ck: PopCheckPoint, message: StoredMessage): Promise<boolean> {
-    const { earlier, parts } = this.#state;
+    const { earlier, deps } = this.#state;
     const topic = this.retryTopicOf(ck, message);
-    const queues = parts.topics.select(topic)?.writeQueueNums ?? 0;
+    const queues = deps.topics.select(topic)?.writeQueueNums ?? 0;
     if (queues === 0) return false;
     const tries = message.reconsumeTimes + (ck.suspend ? 0 : 1);
     return await earlier.has(topic, this.#queueOf(message, queues), message, tries, reviveTimeOf(ck));
   }
 
   #queueOf(message: StoredMessage, queues: number): number {
-    return this.#state.parts.config.useSeparateRetryQueue && message.queueId < queues ? message.queueId : 0;
+    return this.#state.deps.config.useSeparateRetryQueue && message.queueId < queues ? message.queueId : 0;
   }
 
   /**
@@ -131,7 +131,7 @@ export class RetryPut {
   retryTopicOf(ck: PopCheckPoint, message?: StoredMessage): string {
     if (isRetryTopic(ck.topic)) return ck.topic;
     const hasRoom = message === undefined || this.#markedProperties(ck, message) !== undefined;
-    const isV2 = this.#state.parts.config.enableRetryTopicV2 || !hasRoom;
+    const isV2 = this.#state.deps.config.enableRetryTopicV2 || !hasRoom;
     return popRetryTopic(ck.topic, ck.group, isV2);
   }
 
@@ -141,11 +141,11 @@ export class RetryPut {
    * RocketMQ's intervals.
    */
   putAgain(ck: PopCheckPoint, messages: readonly number[], reviveQueueId: number, failed: boolean): number {
-    const now = this.#state.parts.clock.now();
+    const now = this.#state.deps.clock.now();
     const times = rePutTimesOf(ck);
     const startOffset = messages.reduce((a, b) => Math.min(a, b), Number.MAX_SAFE_INTEGER);
-    const mostMs = (this.#state.parts.config.timerMaxDelaySec - 1) * 1000;
-    const waitMs = Math.min(INTERVALS_S[Math.min(times, INTERVALS_S.length - 1)]! * 1000, mostMs);
+    const maxMs = (this.#state.deps.config.timerMaxDelaySec - 1) * 1000;
+    const waitMs = Math.min(INTERVALS_S[Math.min(times, INTERVALS_S.length - 1)]! * 1000, maxMs);
     // The interval counts from now. This is unlike RocketMQ, which adds it to the old time, and tries several times in
     // a row if that is long past.
     const invisibleTimeMs = failed ? Math.max(ck.invisibleTimeMs, now - ck.popTime) + waitMs : ck.invisibleTimeMs;
@@ -160,7 +160,7 @@ export class RetryPut {
       rePutTimes: failed ? String(times + 1) : ck.rePutTimes,
       reviveOffset: 0,
     };
-    const { checkPoints } = this.#state.parts;
+    const { checkPoints } = this.#state.deps;
     if (checkPoints.checkPointInLog(again, reviveQueueId)) return checkPoints.recordEnd;
     const { status } = checkPoints.result;
     const isLater = status !== PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL && status !== PutMessageStatus.MESSAGE_ILLEGAL;
@@ -170,16 +170,16 @@ export class RetryPut {
 
   /** Tells whether all of RocketMQ's tries are used up, so that the rest must be dropped. */
   isExhausted(ck: PopCheckPoint): boolean {
-    return this.#state.parts.config.skipWhenCKRePutReachMaxTimes && rePutTimesOf(ck) >= INTERVALS_S.length;
+    return this.#state.deps.config.skipWhenCKRePutReachMaxTimes && rePutTimesOf(ck) >= INTERVALS_S.length;
   }
 
   #put(message: InternalMessage, properties: string): number {
-    const { seldom, parts } = this.#state;
-    const request = toPutRequest(message, parts.storeHost);
+    const { seldom, deps } = this.#state;
+    const request = toPutRequest(message, deps.storeHost);
     request.properties = Buffer.from(properties, 'utf8');
     request.propertiesEnd = request.properties.length;
     const result = this.#result;
-    parts.checkPoints.log.put(request, result);
+    deps.checkPoints.log.put(request, result);
     switch (result.status) {
       case PutMessageStatus.PUT_OK:
         return result.wroteOffset + result.wroteBytes;
@@ -195,14 +195,14 @@ export class RetryPut {
 
   /** Tells whether the retry topic exists, is on disk and has the required number of queues. */
   isReady(topic: string, group: string): boolean {
-    return !this.#state.parts.topics.isUnsaved(topic) && this.#missing(topic, group) === 0;
+    return !this.#state.deps.topics.isUnsaved(topic) && this.#missing(topic, group) === 0;
   }
 
   /**
    * Creates or changes the retry topic accordingly, and gives the group offsets in it. Returns false if that fails now.
    */
   async makeReady(topic: string, group: string): Promise<boolean> {
-    const { offsets, topics } = this.#state.parts;
+    const { offsets, topics } = this.#state.deps;
     const wanted = this.#missing(topic, group);
     for (let queueId = 0; queueId < wanted; queueId++) {
       if (offsets.query(group, topic, queueId) < 0) offsets.commit('revive', group, topic, queueId, 0);
@@ -222,7 +222,7 @@ export class RetryPut {
 
   /** Returns the number of queues that the retry topic must get, or 0 if it is already right. */
   #missing(topic: string, group: string): number {
-    const { config, topics } = this.#state.parts;
+    const { config, topics } = this.#state.deps;
     const queues = topics.select(topic)?.writeQueueNums ?? 0;
     let wanted = 1;
     if (config.useSeparateRetryQueue) wanted = topics.select(normalTopicOf(topic, group))?.writeQueueNums ?? 1;

@@ -2,8 +2,8 @@
 // timer and are due when the pop's time is up. So all of them are known once the timer has delivered everything that
 // was due by then and was stored before.
 //
-//   mark at t:  end of the timer's queue ──► the timer has read up to it ──► the timer has delivered its slots up to t ──►
-// `storedMs` = t
+//   at the time t, mark the end of the timer's queue ─► the timer has read up to the mark
+//                                                       └─► it has delivered its slots up to t ─► `storedMs` = t
 //
 // This is unlike RocketMQ's PopReviveService, which estimates the time from due times with a margin of 2 s, or from a
 // queue that stays empty for 3 s. A broker that was down for a while then revives messages that had been acknowledged.
@@ -18,13 +18,13 @@ export interface FrontierDependencies {
 }
 
 export class ReviveFrontier {
-  readonly #parts: FrontierDependencies;
+  readonly #deps: FrontierDependencies;
   /** Everything due by this time (ms since 1970) and stored before it is in the revive topic. */
   storedMs = 0;
   #mark: { readonly timeMs: number; readonly timerEnd: number; neededMs: number } | undefined;
 
-  constructor(parts: FrontierDependencies) {
-    this.#parts = parts;
+  constructor(deps: FrontierDependencies) {
+    this.#deps = deps;
   }
 
   reset(): void {
@@ -34,7 +34,7 @@ export class ReviveFrontier {
 
   /** Checks how far the timer is, and sets a new mark if none is pending. */
   look(): void {
-    const { clock, timer } = this.#parts;
+    const { clock, timer } = this.#deps;
     const { position } = timer;
     if (position === undefined) return;
     const mark = this.#mark;
@@ -52,6 +52,6 @@ export class ReviveFrontier {
       this.storedMs = Math.max(this.storedMs, mark.timeMs);
     }
     // The clock may be set back, but the timer's time never decreases.
-    this.#mark = { timeMs: Math.max(clock.now(), position.readMs), timerEnd: this.#parts.timerEnd(), neededMs: -1 };
+    this.#mark = { timeMs: Math.max(clock.now(), position.readMs), timerEnd: this.#deps.timerEnd(), neededMs: -1 };
   }
 }

@@ -35,13 +35,13 @@ const READ_BYTES = 1024 * 1024;
 /** Check points arrive one second early. One that is due later than this goes back into the timer. */
 const FAR_MS = 5000;
 /** The body of a check point or acknowledgement has at most this many bytes. RocketMQ's have at most a few hundred. */
-const MAX_BODY = 64 * 1024;
+const MAX_BODY_BYTES = 64 * 1024;
 /** A check point has at most this many messages, because RocketMQ counts them in a Java byte. */
 const MAX_MESSAGES = 127;
 /** After this many pops, other work of the event loop gets a turn. */
 const TURN_POPS = 64;
 /** Larger read buffers are not kept for the next read. */
-const MAX_KEPT = 256 * 1024;
+const MAX_KEPT_BYTES = 256 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 const TAGS = nameBytes(PropertyName.TAGS);
 const DELIVER_MS = nameBytes(PropertyName.TIMER_DELIVER_MS);
@@ -66,13 +66,13 @@ export class ReviveQueue {
   #pops = 0;
 
   /** `position` is the last finished record, or -1 if there is none. `maxOpen` limits the unfinished pops. */
-  constructor(state: ReviveState, put: RetryPut, queueId: number, position: number, mostOpen?: number) {
+  constructor(state: ReviveState, put: RetryPut, queueId: number, position: number, maxOpen?: number) {
     this.#state = state;
     this.#put = put;
     this.#reviver = new MessageReviver(state, put);
     this.queueId = queueId;
     this.scanned = position + 1;
-    this.open = new OpenCheckPoints(mostOpen);
+    this.open = new OpenCheckPoints(maxOpen);
   }
 
   /** Returns the last record that is no longer needed, as RocketMQ saves it, or -1 if there is none. */
@@ -82,7 +82,7 @@ export class ReviveQueue {
 
   /** Returns the next offset of the queue, including records that are not dispatched yet. */
   get end(): number {
-    return this.#state.parts.store.maxOffsetInQueue(this.#state.topic, this.queueId, false);
+    return this.#state.deps.store.maxOffsetInQueue(this.#state.topic, this.queueId, false);
   }
 
   /** Returns the wall-clock time in ms at which the oldest expired pop was due, or `now` if there is none. */
@@ -123,7 +123,7 @@ export class ReviveQueue {
   // --- Read
 
   async #read(end: number): Promise<void> {
-    const { clock, config } = this.#state.parts;
+    const { clock, config } = this.#state.deps;
     const until = clock.monotonic() + config.reviveScanTime;
     while (this.#state.running && this.scanned < end && clock.monotonic() < until) {
       if (!(await this.#readSome())) return;
@@ -134,7 +134,7 @@ export class ReviveQueue {
   /** Returns false if there is nothing to read now. */
   async #readSome(): Promise<boolean> {
     const { topic, counts } = this.#state;
-    const { logger, store } = this.#state.parts;
+    const { logger, store } = this.#state.deps;
     const result = this.#result;
     const request = {
       topic,
@@ -162,9 +162,9 @@ export class ReviveQueue {
     const missing = next - this.scanned - read;
     if (missing > 0) {
       counts.setAside += missing;
-      this.#state.tell(`${missing} records of queue ${this.queueId} from ${this.scanned} on cannot be read`);
+      this.#state.logLoss(`${missing} records of queue ${this.queueId} from ${this.scanned} on cannot be read`);
     }
-    if (bytes.length > MAX_KEPT) this.#bytes = NO_BYTES;
+    if (bytes.length > MAX_KEPT_BYTES) this.#bytes = NO_BYTES;
     this.scanned = next;
     return true;
   }
@@ -174,7 +174,7 @@ export class ReviveQueue {
     if (next <= this.scanned) return false;
     const { status } = this.#result;
     if (status !== GetMessageStatus.OFFSET_TOO_SMALL) this.#state.counts.setAside += next - this.scanned;
-    this.#state.tell(
+    this.#state.logLoss(
       `queue ${this.queueId} cannot be read at ${this.scanned} (${getStatusName(status)}); it goes on at ${next}`,
     );
     this.scanned = next;
@@ -188,8 +188,8 @@ export class ReviveQueue {
     properties.read(bytes, record.propertiesStart, record.propertiesEnd);
     const tag = properties.get(TAGS);
     const size = record.bodyEnd - record.bodyStart;
-    const body = size > MAX_BODY ? '' : bytes.toString('utf8', record.bodyStart, record.bodyEnd);
-    const { config, logger } = this.#state.parts;
+    const body = size > MAX_BODY_BYTES ? '' : bytes.toString('utf8', record.bodyStart, record.bodyEnd);
+    const { config, logger } = this.#state.deps;
     if (config.enablePopLog) logger.info(`revive: queue ${this.queueId} offset ${offset} is ${tag}: ${body}`);
     if (tag === CK_TAG) {
       const ck = decodeCheckPoint(body);
@@ -212,13 +212,13 @@ export class ReviveQueue {
 
   /** As in RocketMQ, an acknowledgement that names no broker means this one. */
   #keyOf(of: PopCheckPoint | AckMsg): string {
-    if (of.brokerName === undefined || of.brokerName === '') of.brokerName = this.#state.parts.config.brokerName;
+    if (of.brokerName === undefined || of.brokerName === '') of.brokerName = this.#state.deps.config.brokerName;
     return mergeKey(of);
   }
 
   #setAside(offset: number, reason: string): void {
     this.#state.counts.setAside++;
-    this.#state.tell(`record ${offset} of queue ${this.queueId} is set aside, ${reason.slice(0, 300)}`);
+    this.#state.logLoss(`record ${offset} of queue ${this.queueId} is set aside, ${reason.slice(0, 300)}`);
   }
 
   // --- Revive
@@ -234,7 +234,7 @@ export class ReviveQueue {
       for (const entry of [...this.open.entries()]) {
         if (!this.#state.running) break;
         if (entry.early !== undefined) {
-          if (!this.#forgetStray(entry)) break;
+          if (!this.#forgetUnmatched(entry)) break;
           continue;
         }
         done.push(entry);
@@ -250,7 +250,7 @@ export class ReviveQueue {
    * Drops an acknowledgement whose check point didn't come in time: the pop was already finished, or never existed.
    * Returns false if it may still come.
    */
-  #forgetStray(entry: OpenEntry): boolean {
+  #forgetUnmatched(entry: OpenEntry): boolean {
     if (entry.earlyMs > this.#knownMs) return false;
     this.#state.counts.strays++;
     this.open.delete(entry);
@@ -259,7 +259,7 @@ export class ReviveQueue {
 
   /** Returns false if something is left to do. */
   async #reviveEntry(entry: OpenEntry, puts: Put[]): Promise<boolean> {
-    const { clock } = this.#state.parts;
+    const { clock } = this.#state.deps;
     const farMs = Math.max(clock.now(), this.#knownMs) + FAR_MS;
     for (const point of entry.points) {
       if (point.pending.length === 0) continue;
@@ -278,9 +278,9 @@ export class ReviveQueue {
 
   #drop(point: OpenPoint, reason: string): void {
     this.#state.counts.dropped++;
-    this.#state.tell(`${nameOf(point.ck, point.pending)} come back no more: ${reason}`);
+    this.#state.logLoss(`${nameOf(point.ck, point.pending)} come back no more: ${reason}`);
     // If the topic was deleted and created again, these messages no longer count as delivered.
-    if (point.physicalOffset >= this.#state.parts.store.deletedBelow(point.ck.topic))
+    if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic))
       this.#landed(point.ck, point.pending.length);
     point.pending.length = 0;
   }
@@ -313,7 +313,7 @@ export class ReviveQueue {
     if (gone.length > 0) {
       this.#state.counts.gone += gone.length;
       this.#landed(ck, gone.length);
-      this.#state.tell(`${nameOf(ck, gone)} come back no more: they are gone`);
+      this.#state.logLoss(`${nameOf(ck, gone)} come back no more: they are gone`);
     }
     if (failed.length > 0 && taken) taken = this.#putLater(point, failed, true, puts);
     return taken;
@@ -332,7 +332,7 @@ export class ReviveQueue {
       counts.dropped++;
       this.#landed(point.ck, messages.length);
       const reason = isExhausted ? 'no try has succeeded' : 'their time is further ahead than the timer can see';
-      this.#state.tell(`${nameOf(point.ck, messages)} come back no more: ${reason}`);
+      this.#state.logLoss(`${nameOf(point.ck, messages)} come back no more: ${reason}`);
       return true;
     }
     counts.rePut++;
@@ -342,9 +342,9 @@ export class ReviveQueue {
 
   /** Waits until all copies are written. Those that were lost are stored again in a later round. */
   async #settle(puts: readonly Put[]): Promise<void> {
-    const { log } = this.#state.parts.checkPoints;
+    const { log } = this.#state.deps.checkPoints;
     const { counts, seldom } = this.#state;
-    const end = puts.reduce((most, put) => Math.max(most, put.end), 0);
+    const end = puts.reduce((latest, put) => Math.max(latest, put.end), 0);
     let written = end;
     if (end > 0) {
       const [status, reason] = await new Promise<[PutMessageStatus, string]>((resolve) =>

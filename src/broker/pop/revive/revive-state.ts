@@ -8,33 +8,33 @@ import { EarlierCopies } from './earlier-copies.ts';
 import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
 
 /** Messages that can't be revived are logged one by one up to this number, and only counted afterwards. */
-const MAX_TOLD = 1000;
+const MAX_LOGGED = 1000;
 
 export class ReviveState {
   events: BrokerEvents | undefined;
-  readonly parts: ReviveDependencies;
+  readonly deps: ReviveDependencies;
   readonly topic: string;
   readonly counts: ReviveCounts = new ReviveCounts();
   readonly seldom: SeldomWarning;
   earlier: EarlierCopies;
   running = false;
-  #told = 0;
+  #logged = 0;
 
-  constructor(parts: ReviveDependencies, topic: string) {
-    this.parts = parts;
+  constructor(deps: ReviveDependencies, topic: string) {
+    this.deps = deps;
     this.topic = topic;
-    this.earlier = new EarlierCopies(parts);
-    this.seldom = new SeldomWarning(parts.clock, parts.logger);
+    this.earlier = new EarlierCopies(deps);
+    this.seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
   /** Counts one message of a pop as no longer in flight, because it is revived or no longer exists. */
   landed(ck: PopCheckPoint): void {
-    this.parts.queues.landed(ck.topic, ck.group, ck.queueId, ck.popTime, 1);
+    this.deps.queues.landed(ck.topic, ck.group, ck.queueId, ck.popTime, 1);
   }
 
   /** Logs something that is given up. */
-  tell(text: string): void {
-    if (++this.#told <= MAX_TOLD) this.parts.logger.warn(`revive: ${text}`);
-    else if (this.#told === MAX_TOLD + 1) this.parts.logger.warn('revive: more of this is counted and not told');
+  logLoss(text: string): void {
+    if (++this.#logged <= MAX_LOGGED) this.deps.logger.warn(`revive: ${text}`);
+    else if (this.#logged === MAX_LOGGED + 1) this.deps.logger.warn('revive: more of this is counted but not logged');
   }
 }

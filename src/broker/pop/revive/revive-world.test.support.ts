@@ -33,7 +33,7 @@ const CLUSTER = 'DefaultCluster';
 export class ReviveWorld extends ClockWorld {
   readonly topic: string = reviveTopic(CLUSTER);
   /** Most unfinished pops of one queue. */
-  mostOpen: number | undefined;
+  maxOpen: number | undefined;
 
   constructor(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}, seed?: number) {
     super({ reviveQueueNum: 1, ...config }, { mappedFileSizeCommitLog: 4 * 1024 * 1024, ...store }, seed);
@@ -46,7 +46,7 @@ export class ReviveWorld extends ClockWorld {
     context.offsets.clampTo(context.store);
     await context.timer.load();
     context.timer.start();
-    context.revive.start(this.mostOpen);
+    context.revive.start(this.maxOpen);
     await this.pass(0);
     return this;
   }

@@ -202,7 +202,7 @@ test('stops, kills and power cuts at any time: all that is not acknowledged come
   }
 });
 
-test('what an earlier life has revived is remembered of so many messages alone', async () => {
+test('what an earlier run has revived is remembered of so many messages alone', async () => {
   const w = await new ReviveWorld().start();
   w.make(['R1', 'R2']);
   for (const topic of ['R1', 'R2']) await w.send(3, topic);
@@ -356,7 +356,7 @@ test('a check point that is far ahead holds nobody up, and still comes back', as
 
 test('more pops than may be open at once: none is lost, and acknowledgements far behind them count', async () => {
   const w = new ReviveWorld();
-  w.mostOpen = 4;
+  w.maxOpen = 4;
   await w.start();
   w.make(['T']);
   await w.send(40);
