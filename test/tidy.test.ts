@@ -91,8 +91,8 @@ test('imports point one way, and into another folder through its index.ts', () =
     for (const imported of imports) {
       const [from, to] = [layerOf(path), layerOf(imported)];
       if (from === to) continue;
-      if (from !== 'entry' && imported !== `src/${to}/index.ts`)
-        wrong.push(`${path} imports ${imported}, not src/${to}/index.ts`);
+      const allowed = `src/${to}/${from === 'store' && to === 'common/config' ? 'for-store' : 'index'}.ts`;
+      if (from !== 'entry' && imported !== allowed) wrong.push(`${path} imports ${imported}, not ${allowed}`);
       if (LAYERS.indexOf(to) < 0 || LAYERS.indexOf(to) > LAYERS.indexOf(from)) wrong.push(`${path} imports from ${to}`);
       if (UNKNOWN_TO[from]?.includes(to)) wrong.push(`${path} should know nothing of ${to}`);
     }

@@ -1,6 +1,6 @@
 // The settings that the store reads. Their types, defaults and explanations come from the table in src/common/config.
 
-import { type ConfigOf, defaultsOf, STORE_SETTINGS } from '../common/config/index.ts';
+import { type ConfigOf, defaultsOf, STORE_SETTINGS } from '../common/config/for-store.ts';
 
 /** The settings of the store, by RocketMQ's names. conf/broker.conf explains each of them. */
 export interface MessageStoreConfig extends ConfigOf<typeof STORE_SETTINGS, 'store'> {
