@@ -10,6 +10,7 @@ import { test } from 'node:test';
 const LAYERS = [
   'common',
   'common/config',
+  'database',
   'io',
   'rocksdb',
   'protocol',

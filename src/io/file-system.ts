@@ -8,6 +8,7 @@
 // Failures are GantryError: DISK_FULL when there is no space, IO for all else; both name the path.
 
 import type { GantryError, Logger } from '../common/index.ts';
+import type { DatabaseOptions, Engine } from '../database/index.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { NameRules } from './name-rules.ts';
 
@@ -99,4 +100,9 @@ export interface FileSystem {
   nameRules?(folder: string, mayWrite: boolean): NameRules;
   /** Maps files into memory; absent where that is unsupported. Each access returns a new mapper. */
   readonly mapper?: FileMapper | undefined;
+  /**
+   * Opens a database on a disk that RocksDB's library can't reach, such as the one in memory. The machine's disk has no
+   * such method. `fs` is the disk as the caller sees it, with any wrappers around this one.
+   */
+  readonly openDatabase?: ((fs: FileSystem, path: string, options: DatabaseOptions) => Engine) | undefined;
 }

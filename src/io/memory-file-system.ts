@@ -8,6 +8,7 @@
 import { assert, type Clock, GantryError, type Random, systemClock } from '../common/index.ts';
 import type { DoneMapping, FileMapper, Mapping } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode, SyncLane } from './file-system.ts';
+import { SimulatedEngine } from './memory-database/simulated-engine.ts';
 import { type FaultRule, Faults, type Hold, type InjectedFault, type Operation } from './memory-faults.ts';
 import { MemoryFileHandle, powerError } from './memory-file-handle.ts';
 import { DirectoryNode, FileNode, MemoryMapping, type MemoryNode } from './memory-node.ts';
@@ -44,6 +45,7 @@ export class MemoryFileSystem implements FileSystem {
     pageBytes: PAGE,
     map: (handle, position, length, _options, done) => this.#map(handle, position, length, done),
   };
+  readonly openDatabase: FileSystem['openDatabase'] = (fs, path, options) => new SimulatedEngine(fs, path, options);
   /** The result of `usedFraction` while no capacity is set. */
   reportedUsedFraction = 0;
   /** The result of `partitionBytes` while no capacity is set. */

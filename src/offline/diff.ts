@@ -74,8 +74,8 @@ class Side {
     this.topic = undefined;
     while (this.topic === undefined && this.cursor.next()) {
       const { topic, record } = this.cursor;
-      const lives = isCounted(record.sysFlag) && record.physicalOffset >= this.#store.marks.deleted.endOf(topic);
-      if (topic === (wanted ?? topic) && (strict || (lives && (topic === wanted || !isInternalTopic(topic)))))
+      const isReadable = isCounted(record.sysFlag) && record.physicalOffset >= this.#store.marks.deleted.endOf(topic);
+      if (topic === (wanted ?? topic) && (strict || (isReadable && (topic === wanted || !isInternalTopic(topic)))))
         this.topic = topic;
     }
   }

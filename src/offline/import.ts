@@ -149,8 +149,8 @@ class Encoder {
     const offset = this.#take({ topic, queueId, isBatch }, message.queueOffset, offsetsTaken(message));
     if (isBatch) properties.set(PropertyName.INNER_BASE, String(offset));
     if (isBatch || !mayNameLightQueues(topic)) return offset;
-    const further = furtherPlaces(properties, queueId)?.places.map(({ name, ordinal }) =>
-      isLightQueue(name) && ordinal >= 0 ? this.#take({ topic: name, queueId: 0, isBatch: false }, ordinal, 1) : '',
+    const further = furtherPlaces(properties, queueId)?.places.map(({ name, ordinal: offset }) =>
+      isLightQueue(name) && offset >= 0 ? this.#take({ topic: name, queueId: 0, isBatch: false }, offset, 1) : '',
     );
     if (further?.length) properties.set(PropertyName.INNER_MULTI_QUEUE_OFFSET, further.join());
     return offset;

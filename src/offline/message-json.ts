@@ -56,10 +56,10 @@ export function messageFromJson(line: string, now: number): CopiedMessage {
   const topic = textOf(json, 'topic');
   if (!/^[\w%|$+.@-]+$/.test(topic) || !canBeFolder(topic))
     refuse('"topic" is not a valid name: use ASCII letters, digits, _ and -');
-  const numbers = Object.entries(NUMBERS).map(([name, [least, limit]]) => {
+  const numbers = Object.entries(NUMBERS).map(([name, [min, limit]]) => {
     const given = json[name] ?? (name.endsWith('Timestamp') ? now : 0);
     const value = typeof given !== 'object' && /^-?\d+$/.test(String(given)) ? Number(given) : Number.NaN;
-    if (!(value >= least && value < limit)) refuse(`"${name}" must be a whole number from ${least} to ${limit - 1}`);
+    if (!(value >= min && value < limit)) refuse(`"${name}" must be a whole number from ${min} to ${limit - 1}`);
     return [name, value];
   });
   return {

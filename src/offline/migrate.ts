@@ -177,9 +177,9 @@ async function compare(store: StoreDirectory, staging: string, progress?: Progre
 function compareQueue(old: QueueFiles, copy: QueueFiles | undefined, from: number, to: number, levels?: string): void {
   const name = queueName(old);
   if (copy === undefined || copy.end < to) refuse(`${name} ends at ${to}, and by the log at ${copy?.end ?? 0}`);
-  for (const { ordinal, field } of differences(old, copy, from, to)) {
+  for (const { ordinal: queueOffset, field } of differences(old, copy, from, to)) {
     if (field === 'record' || old.topic !== SCHEDULE_TOPIC)
-      refuse(`${name} offset ${ordinal} has another ${field} than the log gives it`);
+      refuse(`${name} offset ${queueOffset} has another ${field} than the log gives it`);
     // With the broker's own levels, a difference means that they were changed after the message came.
     if (levels === undefined) {
       const advice = "name the broker's configuration file with -c, or its levels with --messageDelayLevel";

@@ -111,8 +111,8 @@ export class SavedTables {
       const text = texts[name];
       const json = text === undefined ? this.require(name) : (parseJson(text, { exactLongs: true }) as JsonObject);
       if (json === undefined) continue;
-      await writeTable(this.#env, target, name, importable(json), { layout, enableLmq });
-      const copy = readTable(this.#env, target, name, { layout, enableLmq })?.json;
+      await writeTable(this.#deps, target, name, importable(json), { layout, enableLmq });
+      const copy = readTable(this.#deps, target, name, { layout, enableLmq })?.json;
       for (const field of ENTRY_FIELDS[name]) requireEntries(field, json, copy);
     }
   }
@@ -132,7 +132,7 @@ export class SavedTables {
     this.install(journal);
   }
 
-  get #env(): Parameters<typeof readTable>[0] {
+  get #deps(): Parameters<typeof readTable>[0] {
     return { fs: this.#store.writableFs, clock: this.#store.clock, logger: silentLogger };
   }
 
@@ -145,9 +145,9 @@ export class SavedTables {
       const { root, given } = this.#store;
       const { enableLmq } = given;
       try {
-        const table = readTable(this.#env, root, name, { enableLmq });
+        const table = readTable(this.#deps, root, name, { enableLmq });
         // A copy that can't be read may be the newer one. Asking for it throws the reason.
-        for (const layout of table?.unreadable ?? []) readTable(this.#env, root, name, { layout, enableLmq });
+        for (const layout of table?.unreadable ?? []) readTable(this.#deps, root, name, { layout, enableLmq });
         this.#read.set(name, { table });
       } catch (error) {
         this.#read.set(name, { error });

@@ -1,21 +1,12 @@
 import { type Clock, GantryError } from '../common/index.ts';
-import {
-  type FileSystem,
-  MemoryFileSystem,
-  makeDirectoryDurably,
-  nodeFileSystem,
-  readWhole,
-  saveDurably,
-} from '../io/index.ts';
-import type { Database, DatabaseOptions } from './database.ts';
-import { databaseError } from './engine.ts';
+import { type Database, type DatabaseOptions, databaseError } from '../database/index.ts';
+import { type FileSystem, makeDirectoryDurably, nodeFileSystem, readWhole, saveDurably } from '../io/index.ts';
 import { type Library, requireRocksDbLibrary } from './native/library.ts';
 import { NativeEngine } from './native/native-engine.ts';
 import { OrderedDatabase } from './ordered-database.ts';
-import { SimulatedEngine } from './simulated/simulated-engine.ts';
 
 /**
- * Opens or creates a database: with the library on the real disk, and as a simulation on any other.
+ * Opens or creates a database: the disk's own if it has one, and otherwise that of RocksDB's library.
  * @throws GantryError CONFIG_UNSUPPORTED if the library is missing. Its text names `neededBy`, such as a setting.
  */
 export function openDatabase(
@@ -23,7 +14,7 @@ export function openDatabase(
   path: string,
   options: DatabaseOptions & { neededBy: string },
 ): Database {
-  const library = isRealDisk(fs) ? requireRocksDbLibrary(options.neededBy) : undefined;
+  const library = fs.openDatabase === undefined ? requireRocksDbLibrary(options.neededBy) : undefined;
   const exists = isDatabase(fs, path);
   if (!exists) {
     // RocksDB would start afresh and delete the tables.
@@ -33,7 +24,7 @@ export function openDatabase(
     if (options.readOnly) throw databaseError('IO', path, 'there is no such database');
     makeDirectoryDurably(fs, path);
   }
-  const engine = library ? openNative(fs, library, path, options, exists) : new SimulatedEngine(fs, path, options);
+  const engine = library ? openNative(fs, library, path, options, exists) : fs.openDatabase!(fs, path, options);
   return new OrderedDatabase(path, engine, options);
 }
 
@@ -45,6 +36,10 @@ function openNative(
   exists: boolean,
 ): NativeEngine {
   const { damageLogger, readOnly } = options;
+  if (nodeFileSystem.stat(path) === undefined) {
+    // The library goes past `fs`, so it would create the database in a place that the caller never meant.
+    throw databaseError('CONFIG_VALUE', path, "the disk is not the machine's, and it has no method openDatabase");
+  }
   if (damageLogger === undefined) return new NativeEngine(library, path, options, exists, 'kPointInTimeRecovery');
   try {
     return new NativeEngine(library, path, options, exists, 'kTolerateCorruptedTailRecords');
@@ -65,12 +60,4 @@ function openNative(
 
 export function isDatabase(fs: FileSystem, path: string): boolean {
   return fs.stat(`${path}/CURRENT`) !== undefined;
-}
-
-/** Also sees through a wrapper: only the real disk has the machine's root folder. */
-function isRealDisk(fs: FileSystem): boolean {
-  if (fs instanceof MemoryFileSystem) return false;
-  if (fs.stat === nodeFileSystem.stat) return true;
-  const [root, realRoot] = [fs.stat('/'), nodeFileSystem.stat('/')];
-  return root?.id === realRoot?.id && root?.modifiedMs === realRoot?.modifiedMs;
 }

@@ -1,8 +1,16 @@
 // The rules of a Database that don't depend on its engine: the order of writes, shared syncs, and no call after close.
 
-import type { Database, DatabaseOptions, Durability, Family, KeyRange, RowVisitor } from './database.ts';
-import { databaseError, type Engine } from './engine.ts';
-import type { WriteBatch } from './write-batch.ts';
+import {
+  type Database,
+  type DatabaseOptions,
+  type Durability,
+  databaseError,
+  type Engine,
+  type Family,
+  type KeyRange,
+  type RowVisitor,
+  type WriteBatch,
+} from '../database/index.ts';
 import { WriteQueue } from './write-queue.ts';
 
 const SLICE_ROWS = 512;

@@ -1,7 +1,6 @@
 // Hands batches to the engine one at a time. Those that arrive meanwhile are joined into one.
 
-import type { Engine } from './engine.ts';
-import { joinBatches } from './write-batch.ts';
+import { type Engine, joinBatches } from '../database/index.ts';
 
 const GROUP_BYTES = 4 << 20;
 

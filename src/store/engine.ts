@@ -180,7 +180,7 @@ export class Engine {
   /** Brings what else is derived from the log up to its end, and starts all timers. @throws GantryError IO, DISK_FULL. */
   async start(): Promise<void> {
     const { compaction } = this;
-    const { fs, clock, logger, config, report } = this.#deps;
+    const { fs, clock, logger, config, report, dispatcher } = this.#deps;
     await this.ledger?.open();
     if (compaction !== undefined) {
       await compaction.load(report.clean);
@@ -188,7 +188,13 @@ export class Engine {
       this.watchers.push(compaction);
     }
     markBoot(fs, config.storePathRootDir);
-    this.#rows = await openRows(this.#deps, this);
+    const [dispatched, recordAt] = [() => dispatcher.dispatched, (offset: number) => this.reader.recordAt(offset)];
+    this.#rows = await openRows({ ...this.#deps, log: this.log, isCleanStart: report.clean, dispatched, recordAt });
+    if (this.#rows !== undefined) {
+      for (const floor of [this.#rows.trans, this.#rows.timer]) this.retention.addFloor(floor);
+      this.watchers.push(this.#rows);
+      this.#rows.start();
+    }
     compaction?.start();
     for (const part of [this.turns, this.pool, this.derived, this.disk, this.retention]) part?.start();
     this.doubleWrite?.fill.start({ clock, logger, log: this.log, askFlush: () => this.derived.flush() });

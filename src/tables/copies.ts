@@ -34,7 +34,7 @@ import { type CheckEntry, TableRows } from './table-rows.ts';
 const FAMILY_OPTIONS = { compression: 'none', writeBufferBytes: 8 * 1024 * 1024 } as const;
 
 export function openTableDatabase(
-  env: TableDependencies,
+  deps: TableDependencies,
   root: string,
   layout: RowLayout,
   name: TableName,
@@ -44,25 +44,30 @@ export function openTableDatabase(
   const formats = readOnly ? [] : (layout === 'v1' ? [name] : TABLE_NAMES).flatMap((one) => rowFormats(layout, one));
   const families = Object.fromEntries(formats.map(({ family }) => [family, FAMILY_OPTIONS]));
   const setting = layout === 'v2' ? 'configManagerVersion=v2' : 'storeType=defaultRocksDB';
-  return openDatabase(env, path, { families, readOnly, damageLogger: env.logger, neededBy: readOnly ? path : setting });
+  return openDatabase(deps, path, {
+    families,
+    readOnly,
+    damageLogger: deps.logger,
+    neededBy: readOnly ? path : setting,
+  });
 }
 
 /** Changes nothing. Undefined if the layout doesn't have the table. @throws GantryError if it has, and it can't be read. */
 export function readCopy(
-  env: TableDependencies,
+  deps: TableDependencies,
   root: string,
   name: TableName,
   { layout, enableLmq }: TableSettings,
   check?: CheckEntry,
 ): TableCopy | undefined {
   if (layout === 'json') {
-    const read = (light: boolean) => readFile(env, filePath(root, name, light), name, check);
+    const read = (light: boolean) => readFile(deps, filePath(root, name, light), name, check);
     return read(enableLmq !== false) ?? read(enableLmq === false);
   }
-  if (!hasDatabase(env.fs, databasePath(root, layout, name))) return undefined;
-  const database = openTableDatabase(env, root, layout, name, true);
+  if (!hasDatabase(deps.fs, databasePath(root, layout, name))) return undefined;
+  const database = openTableDatabase(deps, root, layout, name, true);
   try {
-    return new TableRows(database, layout, name, env.logger).read(check);
+    return new TableRows(database, layout, name, deps.logger).read(check);
   } finally {
     void database.close();
   }
@@ -76,22 +81,22 @@ function hasDatabase(fs: FileSystem, path: string): boolean {
 
 /** Durably replaces a table in one layout. Damaged rows stay. */
 export async function writeTable(
-  env: TableDependencies,
+  deps: TableDependencies,
   root: string,
   name: TableName,
   json: JsonObject,
   { layout, enableLmq }: TableSettings,
 ): Promise<void> {
-  makeDirectoryDurably(env.fs, `${root}/config`);
+  makeDirectoryDurably(deps.fs, `${root}/config`);
   if (layout === 'json') {
-    const light = enableLmq ?? env.fs.stat(filePath(root, name, true)) !== undefined;
-    saveDurably(env.fs, filePath(root, name, light), fileText(name, json, light));
+    const light = enableLmq ?? deps.fs.stat(filePath(root, name, true)) !== undefined;
+    saveDurably(deps.fs, filePath(root, name, light), fileText(name, json, light));
     return;
   }
-  const database = openTableDatabase(env, root, layout, name);
+  const database = openTableDatabase(deps, root, layout, name);
   try {
-    const rows = new TableRows(database, layout, name, env.logger);
-    keepDamaged(env.fs, rows.read());
+    const rows = new TableRows(database, layout, name, deps.logger);
+    keepDamaged(deps.fs, rows.read());
     rows.saveSync(json as PrettyDocument);
     database.flushSync();
   } finally {

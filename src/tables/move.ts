@@ -39,7 +39,7 @@ export interface FoundTable extends TableCopy {
  * @throws GantryError if a copy can't be read, unless the layout of the settings has one that can.
  */
 export function readTable(
-  env: TableDependencies,
+  deps: TableDependencies,
   root: string,
   name: TableName,
   settings: Partial<TableSettings> = {},
@@ -47,9 +47,9 @@ export function readTable(
 ): FoundTable | undefined {
   const found: TableCopy[] = [];
   const failures = new Map<TableLayout, unknown>();
-  for (const layout of layoutsIn(env.fs, root, [name])) {
+  for (const layout of layoutsIn(deps.fs, root, [name])) {
     try {
-      const copy = readCopy(env, root, name, { ...settings, layout }, check);
+      const copy = readCopy(deps, root, name, { ...settings, layout }, check);
       if (copy !== undefined) found.push(copy);
     } catch (error) {
       failures.set(layout, error);
@@ -60,7 +60,7 @@ export function readTable(
   copies.sort((a, b) => versionOf(a.json).timestamp - versionOf(b.json).timestamp);
   const own = copies.find(({ layout }) => layout === settings.layout) ?? copies.at(-1);
   const isNamed = own !== undefined && own.layout === (settings.layout ?? own.layout);
-  if (found.length === 0 && failures.size > 0 && !failures.has('json') && livesInFiles(env, root, settings)) {
+  if (found.length === 0 && failures.size > 0 && !failures.has('json') && isKeptInFiles(deps, root, settings)) {
     const notes = [...failures.values()].map(
       (error) => `the table ${name} has no file, and begins empty. Another copy cannot be read: ${errorText(error)}`,
     );
@@ -87,35 +87,35 @@ export function readTable(
 }
 
 /** Whether a broker has run on the JSON files. It writes no file for a table that has never changed. */
-function livesInFiles(env: TableDependencies, root: string, { layout }: Partial<TableSettings>): boolean {
-  if (layout !== 'json' || env.fs.stat(`${root}/${MOVING}`) !== undefined) return false;
-  return TABLE_NAMES.some((name) => readCopy(env, root, name, { layout })?.isExport === false);
+function isKeptInFiles(deps: TableDependencies, root: string, { layout }: Partial<TableSettings>): boolean {
+  if (layout !== 'json' || deps.fs.stat(`${root}/${MOVING}`) !== undefined) return false;
+  return TABLE_NAMES.some((name) => readCopy(deps, root, name, { layout })?.isExport === false);
 }
 
 /** Brings all tables into the layout of the settings, and logs what it does. The caller holds the store's lock. */
 export async function moveTables(
-  env: TableDependencies,
+  deps: TableDependencies,
   root: string,
   settings: TableSettings,
   checks: Partial<Record<TableName, CheckEntry | undefined>>,
 ): Promise<void> {
-  await moveAll(env, root, settings, checks);
-  if (env.fs.stat(`${root}/${MOVING}`) !== undefined) {
-    env.fs.remove(`${root}/${MOVING}`);
-    env.fs.syncDirectory(`${root}/config`);
+  await moveAll(deps, root, settings, checks);
+  if (deps.fs.stat(`${root}/${MOVING}`) !== undefined) {
+    deps.fs.remove(`${root}/${MOVING}`);
+    deps.fs.syncDirectory(`${root}/config`);
   }
 }
 
 async function moveAll(
-  env: TableDependencies,
+  deps: TableDependencies,
   root: string,
   settings: TableSettings,
   checks: Partial<Record<TableName, CheckEntry | undefined>>,
 ): Promise<void> {
-  const { fs, logger } = env;
+  const { fs, logger } = deps;
   const others = layoutsIn(fs, root).filter((layout) => layout !== settings.layout);
   if (others.length === 0) return;
-  const tables = TABLE_NAMES.map((name) => ({ name, table: readTable(env, root, name, settings, checks[name]) }));
+  const tables = TABLE_NAMES.map((name) => ({ name, table: readTable(deps, root, name, settings, checks[name]) }));
   const aside = asideFolder(fs, root);
   const staying = new Set<string>();
   const outdated: string[] = [];
@@ -126,7 +126,7 @@ async function moveAll(
     for (const layout of [...table.unreadable, ...(hasFile ? [] : ['json' as const])]) {
       for (const path of tablePaths(root, layout, name)) staying.add(path);
     }
-    await moveTable(env, root, name, table, settings, aside);
+    await moveTable(deps, root, name, table, settings, aside);
     // A later start with enableLmq would prefer its own file, such as an old export, to the one just written.
     const isFromRows = settings.layout === 'json' && table.copies.some(({ layout }) => layout !== 'json');
     if (name === 'consumerOffsets' && isFromRows && settings.enableLmq === false)
@@ -152,7 +152,7 @@ export const PLACES: Record<TableLayout, string> = {
 };
 
 async function moveTable(
-  env: TableDependencies,
+  deps: TableDependencies,
   root: string,
   name: TableName,
   table: FoundTable,
@@ -162,14 +162,14 @@ async function moveTable(
   const own = table.copies.find(({ layout }) => layout === settings.layout);
   const others = table.copies.filter((copy) => copy !== own);
   if (others.length === 0) return;
-  if (env.fs.stat(`${root}/${MOVING}`) === undefined) saveDurably(env.fs, `${root}/${MOVING}`, '');
-  for (const { text } of others.flatMap((copy) => copy.damaged)) env.logger.error(`${text}; it stays in the old copy`);
+  if (deps.fs.stat(`${root}/${MOVING}`) === undefined) saveDurably(deps.fs, `${root}/${MOVING}`, '');
+  for (const { text } of others.flatMap((copy) => copy.damaged)) deps.logger.error(`${text}; it stays in the old copy`);
   if (own !== undefined) {
-    keepDamaged(env.fs, own);
-    makeDirectoryDurably(env.fs, aside);
-    saveDurably(env.fs, `${aside}/${name}.before.json`, fileText(name, own.json, false));
+    keepDamaged(deps.fs, own);
+    makeDirectoryDurably(deps.fs, aside);
+    saveDurably(deps.fs, `${aside}/${name}.before.json`, fileText(name, own.json, false));
   }
-  await writeTable(env, root, name, importable(table.json), settings);
+  await writeTable(deps, root, name, importable(table.json), settings);
 }
 
 /** RocketMQ never imports a table whose counter is 0. */

@@ -27,7 +27,7 @@ export interface OpenTable {
 }
 
 export class OpenTables {
-  readonly #env: TableDependencies;
+  readonly #deps: TableDependencies;
   readonly #root: string;
   readonly #settings: TableSettings;
   readonly #checks: Partial<Record<TableName, CheckEntry | undefined>> = {};
@@ -35,31 +35,31 @@ export class OpenTables {
   readonly #tables = new Map<TableName, OpenTable>();
   #flushing: Timer | undefined;
 
-  constructor(env: TableDependencies, root: string, settings: TableSettings) {
-    this.#env = env;
+  constructor(deps: TableDependencies, root: string, settings: TableSettings) {
+    this.#deps = deps;
     this.#root = root;
     this.#settings = settings;
   }
 
   /** Whether the settings ask for tables in RocksDB, or the store has some. */
   get involvesRocksDb(): boolean {
-    return [this.#settings.layout, ...layoutsIn(this.#env.fs, this.#root)].some((layout) => layout !== 'json');
+    return [this.#settings.layout, ...layoutsIn(this.#deps.fs, this.#root)].some((layout) => layout !== 'json');
   }
 
   /** What the table will hold after `open`, which uses the same check. Changes nothing. */
   preview(name: TableName, check?: CheckEntry): JsonObject | undefined {
     this.#checks[name] = check;
-    return readTable({ ...this.#env, logger: silentLogger }, this.#root, name, this.#settings, check)?.json;
+    return readTable({ ...this.#deps, logger: silentLogger }, this.#root, name, this.#settings, check)?.json;
   }
 
   /** Moves the tables into the layout of the settings, and opens them. A flush lets RocksDB drop its write-ahead log. */
   async open(flushIntervalMs: number): Promise<void> {
     const { layout } = this.#settings;
-    await moveTables(this.#env, this.#root, this.#settings, this.#checks);
+    await moveTables(this.#deps, this.#root, this.#settings, this.#checks);
     if (layout === 'json') return;
-    makeDirectoryDurably(this.#env.fs, `${this.#root}/config`);
+    makeDirectoryDurably(this.#deps.fs, `${this.#root}/config`);
     for (const name of TABLE_NAMES) this.#tables.set(name, this.#openTable(layout, name));
-    this.#flushing = this.#env.clock.every(flushIntervalMs, () => void this.#flush());
+    this.#flushing = this.#deps.clock.every(flushIntervalMs, () => void this.#flush());
   }
 
   /** Undefined if the table is a JSON file. */
@@ -74,9 +74,9 @@ export class OpenTables {
   }
 
   #openTable(layout: RowLayout, name: TableName): OpenTable {
-    const { fs, logger } = this.#env;
+    const { fs, logger } = this.#deps;
     const path = databasePath(this.#root, layout, name);
-    const database = this.#databases.get(path) ?? openTableDatabase(this.#env, this.#root, layout, name);
+    const database = this.#databases.get(path) ?? openTableDatabase(this.#deps, this.#root, layout, name);
     this.#databases.set(path, database);
     const rows = new TableRows(database, layout, name, logger);
     return {
@@ -97,7 +97,7 @@ export class OpenTables {
   }
 
   async #flush(): Promise<void> {
-    const complain = (error: unknown): void => this.#env.logger.warn(errorText(error));
+    const complain = (error: unknown): void => this.#deps.logger.warn(errorText(error));
     await Promise.all(Array.from(this.#databases.values(), (database) => database.flush().catch(complain)));
   }
 }

@@ -199,9 +199,9 @@ function openIndex({ fs, clock, config, target }: BuildInput, logger: Collecting
 /** Collects the records that don't follow the end of their queue, and those that the old queue has there. */
 function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic: string) => QueueFiles[]): number[] {
   const suspects: number[] = [];
-  const onRecovered = (queue: AnyQueue, ordinal: number, start: number): void => {
+  const onRecovered = (queue: AnyQueue, queueOffset: number, start: number): void => {
     const { maxOffset } = queue;
-    if (ordinal === maxOffset || isLightQueue(queue.topic)) return;
+    if (queueOffset === maxOffset || isLightQueue(queue.topic)) return;
     // After retention, every queue begins in the middle.
     if ((maxOffset > 0 || log.start === 0) && suspects.length < MAX_SUSPECTS) {
       const expected = oldQueues(queue.topic)
@@ -209,8 +209,8 @@ function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic:
         ?.unit(maxOffset);
       suspects.push(start, expected?.physicalOffset ?? start);
     }
-    if (maxOffset > 0 && Math.abs(ordinal - maxOffset) > MAX_GAP && ordinal > 0)
-      refuseDamage(log, { start, reason: `its queue offset is ${ordinal}, and ${maxOffset} is expected` });
+    if (maxOffset > 0 && Math.abs(queueOffset - maxOffset) > MAX_GAP && queueOffset > 0)
+      refuseDamage(log, { start, reason: `its queue offset is ${queueOffset}, and ${maxOffset} is expected` });
   };
   dispatcher.observe({ onRecovered });
   return suspects;

@@ -13,7 +13,7 @@ export function byName(queues: Iterable<QueueFiles>): Map<string, QueueFiles> {
   return new Map(Array.from(queues, (queue) => [queueName(queue), queue]));
 }
 
-/** The ordinals in [from, to) at which two plain queues differ. */
+/** The queue offsets in [from, to) at which two plain queues differ. */
 export function* differences(
   { bytes: a }: QueueFiles,
   { bytes: b }: QueueFiles,
@@ -22,11 +22,11 @@ export function* differences(
 ): Generator<{ ordinal: number; field: 'record' | 'tagsCode' }> {
   const long = to - from > LONG_BLOCK_UNITS ? [a, b] : [];
   for (const bytes of long) bytes.widen(LONG_BLOCK_UNITS * CQ_UNIT_BYTES);
-  for (let ordinal = from; ordinal < to; ordinal++) {
-    const aAt = a.at(ordinal * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
-    const bAt = b.at(ordinal * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
+  for (let offset = from; offset < to; offset++) {
+    const aAt = a.at(offset * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
+    const bAt = b.at(offset * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
     const field = unitDifference(a.view, aAt, b.view, bAt);
-    if (field !== undefined) yield { ordinal, field };
+    if (field !== undefined) yield { ordinal: offset, field };
   }
   for (const bytes of long) bytes.widen(SHORT_BLOCK_UNITS * CQ_UNIT_BYTES);
 }

@@ -35,7 +35,7 @@ export class QueueCheck {
   readonly #makeExt: () => ExtCheck;
   /** Newest units whose ext units are not there. */
   #extLacks: { position: number; count: number; reason: string } | undefined;
-  /** Ordinal behind the last one that was compared. */
+  /** Queue offset behind the last one that was compared. */
   #next = 0;
   /** Physical offset of the first record that `lacks` counts. */
   lacksFrom = 0;
@@ -67,21 +67,21 @@ export class QueueCheck {
   }
 
   /** Whether a record breaks the order of the queue, and has no unit that confirms it. */
-  isStray(ordinal: number, record: UnitOf): boolean {
-    if (ordinal === this.#next) return false;
-    const at = this.#bytes.at(ordinal * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
+  isStray(queueOffset: number, record: UnitOf): boolean {
+    if (queueOffset === this.#next) return false;
+    const at = this.#bytes.at(queueOffset * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
     return at < 0 || unitOffset(this.#bytes.view, at) !== record.offset;
   }
 
   /** Checks the queue's next record in the log. */
-  record(ordinal: number, record: UnitOf): void {
-    if (ordinal < this.#next) {
+  record(queueOffset: number, record: UnitOf): void {
+    if (queueOffset < this.#next) {
       // A repeat, or the topic was deleted and created again.
-      if (ordinal > 0) return;
+      if (queueOffset > 0) return;
       this.#begin();
     }
-    this.#next = ordinal + 1;
-    const position = ordinal * CQ_UNIT_BYTES;
+    this.#next = queueOffset + 1;
+    const position = queueOffset * CQ_UNIT_BYTES;
     const at = this.#bytes.at(position, CQ_UNIT_BYTES);
     const { view } = this.#bytes;
     if (at < 0 || (unitSize(view, at) === 0 && this.#bytes.isZero(at, CQ_UNIT_BYTES))) {
@@ -101,7 +101,7 @@ export class QueueCheck {
     const size = unitSize(view, at);
     const isExt = isExtAddress(view, at);
     const tags = isExt
-      ? this.#checkExt(ordinal, extPosition(view, at), record)
+      ? this.#checkExt(queueOffset, extPosition(view, at), record)
       : tagsCodeFault(peekI64(view, at + 12), record);
     if (tags !== undefined && !isExt) this.#ext?.skip();
     if (offset !== record.offset || size !== record.size) {
@@ -127,9 +127,9 @@ export class QueueCheck {
     else this.#faults.push(noFilesFault(this.#bytes.folder, this.lacks));
   }
 
-  #checkExt(ordinal: number, position: number, record: UnitOf): string | undefined {
+  #checkExt(queueOffset: number, position: number, record: UnitOf): string | undefined {
     this.#ext ??= this.#makeExt();
-    if (ordinal === 0) this.#ext.begin();
+    if (queueOffset === 0) this.#ext.begin();
     return this.#ext.check(position, record);
   }
 
@@ -141,9 +141,9 @@ export class QueueCheck {
     this.#fault(position, count === 1 ? reason : `${reason}, nor have ${count - 1} units behind it theirs`);
   }
 
-  /** Whether an ordinal is so far past the end that dispatch ignores it. Such a value was made up by a client. */
-  isFar(ordinal: number): boolean {
-    return this.#next > 0 && ordinal - this.#next > this.#bytes.fileBytes / CQ_UNIT_BYTES;
+  /** Whether a queue offset is so far past the end that dispatch ignores it. Such a value was made up by a client. */
+  isFar(queueOffset: number): boolean {
+    return this.#next > 0 && queueOffset - this.#next > this.#bytes.fileBytes / CQ_UNIT_BYTES;
   }
 
   /** Called at the log's end, after the queue's last record. `isClean`: the last stop was orderly. */

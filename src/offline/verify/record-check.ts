@@ -54,7 +54,7 @@ interface Topic {
   /** undefined: it has no compaction logs that could be compared. */
   readonly copies: Map<number, CompactionCheck> | undefined;
   /** Records before this offset belong to a deleted topic of the same name. */
-  readonly livesFrom: number;
+  readonly deletedBelow: number;
 }
 
 export class RecordCheck {
@@ -203,9 +203,10 @@ export class RecordCheck {
     const { physicalOffset } = record;
     if (isCounted(record.sysFlag)) {
       this.#fillUnit(bytes, record, topic);
-      if (physicalOffset >= topic.livesFrom) this.#own(bytes, record, topic);
+      if (physicalOffset >= topic.deletedBelow) this.#own(bytes, record, topic);
       const goesFurther = p.hasInner && mayGoFurther(topic.name) && (record.sysFlag & SysFlag.INNER_BATCH) === 0;
-      if (goesFurther && (topic.batches === undefined || physicalOffset < topic.livesFrom)) this.#light(bytes, record);
+      if (goesFurther && (topic.batches === undefined || physicalOffset < topic.deletedBelow))
+        this.#light(bytes, record);
     }
     if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
     const hasTag = p.tagsEnd > p.tagsStart;
@@ -271,11 +272,11 @@ export class RecordCheck {
   #light(bytes: Buffer, record: RecordView): void {
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     if (!properties.has(PropertyName.INNER_MULTI_DISPATCH)) return;
-    for (const { name, queueId, ordinal } of furtherPlaces(properties, record.queueId)?.places ?? []) {
+    for (const { name, queueId, ordinal: offset } of furtherPlaces(properties, record.queueId)?.places ?? []) {
       const topic = this.#topic(name);
-      if (ordinal < 0 || record.physicalOffset < topic.livesFrom) continue;
+      if (offset < 0 || record.physicalOffset < topic.deletedBelow) continue;
       const queue = this.#queueOf(topic, queueId);
-      if (queue !== undefined && !queue.isFar(ordinal)) queue.record(ordinal, this.#unit);
+      if (queue !== undefined && !queue.isFar(offset)) queue.record(offset, this.#unit);
     }
   }
 
@@ -320,7 +321,7 @@ export class RecordCheck {
           !isBatch && this.#saved.isReadable && (this.#saved.has(name) || this.#hasTopic(name)) ? new Map() : undefined,
         batches: isBatch ? new Map() : undefined,
         copies: has('compaction/compactionCq') ? new Map() : undefined,
-        livesFrom: this.#marks.deleted.endOf(name),
+        deletedBelow: this.#marks.deleted.endOf(name),
       };
       this.#topics.set(name, topic);
     }

@@ -23,14 +23,14 @@ const BLOCK_UNITS = 32;
 /** Rows have no files. Rules that count in files take RocketMQ's default length. */
 const FILE_BYTES = 6_000_000;
 
-/** The ordinals [first, end) of a queue. */
+/** The queue offsets [first, end) of a queue. */
 interface Bounds {
   first: number;
   end: number;
 }
 
 /** Returns false to end the scan. */
-type UnitVisitor = (ordinal: number, value: Buffer) => boolean;
+type UnitVisitor = (queueOffset: number, value: Buffer) => boolean;
 
 export class SavedRows {
   readonly path: string;
@@ -59,16 +59,16 @@ export class SavedRows {
   /** A topic's maximum rows come first. Java also writes a minimum for queues that never had a message. */
   #takeBound(key: Buffer, value: Buffer): true {
     const row = parseBoundRow(key, value);
-    if (row === undefined || !Number.isSafeInteger(row.ordinal + 1)) {
+    if (row === undefined || !Number.isSafeInteger(row.queueOffset + 1)) {
       if (!key.equals(CHECKPOINT_KEY)) this.#onDamage(`the row ${key.toString('hex', 0, 300)} is no bound of a queue`);
       return true;
     }
-    const { topic, queueId, ordinal } = row;
+    const { topic, queueId, queueOffset } = row;
     const queues = this.#topics.get(topic) ?? new Map<number, Bounds>();
     const bounds = queues.get(queueId);
-    if (bounds !== undefined) bounds.first = Math.max(0, Math.min(ordinal, bounds.end));
-    else if (row.bound === 'max' && ordinal >= 0)
-      this.#topics.set(topic, queues.set(queueId, { first: 0, end: ordinal + 1 }));
+    if (bounds !== undefined) bounds.first = Math.max(0, Math.min(queueOffset, bounds.end));
+    else if (row.bound === 'max' && queueOffset >= 0)
+      this.#topics.set(topic, queues.set(queueId, { first: 0, end: queueOffset + 1 }));
     return true;
   }
 
@@ -83,18 +83,20 @@ export class SavedRows {
   /** Each queue begins at its first unit in the log: of expired rows, a compaction may have left any part. */
   *queuesOf(topic: string, logStart: number): Generator<QueueFiles> {
     for (const [queueId, { first, end }] of this.#topics.get(topic) ?? []) {
-      const next = (from: number): { ordinal: number; isLive: boolean } => {
-        let found = { ordinal: end, isLive: true };
-        this.#scan(topic, queueId, from, end, (ordinal, value) => {
+      const next = (from: number): { queueOffset: number; isLive: boolean } => {
+        let found = { queueOffset: end, isLive: true };
+        this.#scan(topic, queueId, from, end, (queueOffset, value) => {
           if (unitSize(viewOf(value), 0) === FILLER_SIZE) return true;
-          found = { ordinal, isLive: unitOffset(viewOf(value), 0) >= logStart };
+          found = { queueOffset, isLive: unitOffset(viewOf(value), 0) >= logStart };
           return false;
         });
         return found;
       };
       const oldest = next(first);
-      const { ordinal } = oldest.isLive ? oldest : next(firstReached(oldest.ordinal, end, (n) => next(n).isLive));
-      yield new QueueFiles(this.unitsOf(topic, queueId), topic, queueId, false, { first: ordinal, end });
+      const { queueOffset } = oldest.isLive
+        ? oldest
+        : next(firstReached(oldest.queueOffset, end, (n) => next(n).isLive));
+      yield new QueueFiles(this.unitsOf(topic, queueId), topic, queueId, false, { first: queueOffset, end });
     }
   }
 
@@ -114,8 +116,8 @@ export class SavedRows {
     if (from >= to) return;
     try {
       this.#database.scanSync(this.#database.family(UNIT_FAMILY), unitRange(topic, queueId, from, to), (key, value) => {
-        const ordinal = queueOffsetOfKey(key);
-        return value.length !== ROW_UNIT_BYTES || ordinal < from || ordinal >= to || visit(ordinal, value);
+        const queueOffset = queueOffsetOfKey(key);
+        return value.length !== ROW_UNIT_BYTES || queueOffset < from || queueOffset >= to || visit(queueOffset, value);
       });
     } catch (error) {
       this.#onDamage(errorText(error));
@@ -132,30 +134,29 @@ class RowBytes implements UnitBytes {
   readonly odd = [];
   readonly fileBytes = FILE_BYTES;
   readonly folder: string;
-  view!: DataView;
   readonly #name: string;
   readonly #scan: Scan;
-  #block!: Buffer;
-  /** The ordinal at the block's beginning. */
+  #block = Buffer.allocUnsafe(BLOCK_UNITS * ROW_UNIT_BYTES);
+  view: DataView = viewOf(this.#block);
+  /** The queue offset at the block's beginning. */
   #from = -1;
 
   constructor(folder: string, name: string, scan: Scan) {
     this.folder = folder;
     this.#name = name;
     this.#scan = scan;
-    this.widen(BLOCK_UNITS * CQ_UNIT_BYTES);
   }
 
   at(position: number): number {
-    const ordinal = position / CQ_UNIT_BYTES;
+    const queueOffset = position / CQ_UNIT_BYTES;
     const count = this.#block.length / ROW_UNIT_BYTES;
-    const from = ordinal - (ordinal % count);
+    const from = queueOffset - (queueOffset % count);
     if (from !== this.#from) {
       this.#from = from;
       this.#block.fill(0);
       this.#scan(from, from + count, (n, value) => value.copy(this.#block, (n - from) * ROW_UNIT_BYTES) > 0);
     }
-    return (ordinal - from) * ROW_UNIT_BYTES;
+    return (queueOffset - from) * ROW_UNIT_BYTES;
   }
 
   widen(blockBytes: number): void {

@@ -41,7 +41,7 @@ const SCAN_BYTES = 4096;
  * How far the timer may have been ahead of the newest record. A message for a past slot is delivered without a unit.
  */
 const LATE_MS = 60_000;
-const FIRST_ORDINALS = 1 << 16;
+const INITIAL_BITS = 1 << 16;
 const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
 const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
@@ -78,10 +78,10 @@ export class TimerCheck {
   #flushPos = Number.POSITIVE_INFINITY;
   #queueOffset = Number.POSITIVE_INFINITY;
   #masterOffset = Number.POSITIVE_INFINITY;
-  /** Waiting messages for which no unit was found yet: one bit for each ordinal from `#ordinals` on. */
-  #waiting = new Uint8Array(FIRST_ORDINALS / 8);
-  #ordinals = -1;
-  /** Ordinal behind the last message. */
+  /** Waiting messages for which no unit was found yet: one bit for each queue offset from `#queue offsets` on. */
+  #waiting = new Uint8Array(INITIAL_BITS / 8);
+  #firstOffset = -1;
+  /** Queue offset behind the last message. */
   #max = 0;
   /** End of the newest unit whose record was read. */
   #newest = -1;
@@ -108,8 +108,8 @@ export class TimerCheck {
     if (this.#log === undefined || queueOffset >= this.#queueOffset) return;
     this.#properties.read(bytes, propertiesStart, propertiesEnd);
     if (!(this.#tick(Number(this.#properties.get(TIMER_OUT_MS))) >= this.#readMs)) return;
-    if (this.#ordinals < 0) this.#ordinals = queueOffset;
-    const bit = queueOffset - this.#ordinals;
+    if (this.#firstOffset < 0) this.#firstOffset = queueOffset;
+    const bit = queueOffset - this.#firstOffset;
     if (bit < 0 || bit >= 2 ** 30) return;
     if (bit >= this.#waiting.length * 8) {
       const larger = new Uint8Array(Math.max(this.#waiting.length * 2, (bit >> 3) + 1));
@@ -310,8 +310,8 @@ export class TimerCheck {
     )
       return false;
     this.#properties.read(block, record.propertiesStart, record.propertiesEnd);
-    const bit = record.queueOffset - this.#ordinals;
-    if (this.#ordinals >= 0 && bit >= 0 && bit < this.#waiting.length * 8)
+    const bit = record.queueOffset - this.#firstOffset;
+    if (this.#firstOffset >= 0 && bit >= 0 && bit < this.#waiting.length * 8)
       this.#waiting[bit >> 3]! &= ~(1 << (bit & 7));
     return true;
   }
@@ -376,8 +376,8 @@ export class TimerCheck {
     for (let i = 0; i < this.#waiting.length; i++) {
       for (let bits = this.#waiting[i]!, k = 0; bits !== 0; bits >>= 1, k++) {
         if ((bits & 1) === 0) continue;
-        const ordinal = this.#ordinals + 8 * i + k;
-        const at = queue.at(ordinal * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
+        const queueOffset = this.#firstOffset + 8 * i + k;
+        const at = queue.at(queueOffset * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
         if (at < 0 || !isUnit(queue.view, at)) continue;
         const offset = unitOffset(queue.view, at);
         if (!this.#readMessage(records, offset, unitSize(queue.view, at))) continue;
@@ -388,7 +388,7 @@ export class TimerCheck {
         this.#fault(
           file,
           byte,
-          `no unit names message ${ordinal} of ${TIMER_TOPIC}, at ${offset}, which is due at ${dueMs}`,
+          `no unit names message ${queueOffset} of ${TIMER_TOPIC}, at ${offset}, which is due at ${dueMs}`,
         );
       }
     }

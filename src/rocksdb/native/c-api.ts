@@ -1,7 +1,7 @@
 // The functions of rocksdb/c.h that Gantry calls, without their prefix `rocksdb_`.
 
 import type { ErrorCode, GantryError } from '../../common/index.ts';
-import { databaseError } from '../engine.ts';
+import { databaseError } from '../../database/index.ts';
 
 /** An address in the library's memory; 0 is null. */
 export type Pointer = number;

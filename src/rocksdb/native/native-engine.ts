@@ -1,9 +1,15 @@
 // A database of the system's librocksdb.
 
 import { assert } from '../../common/index.ts';
-import type { DatabaseOptions, Family, KeyRange } from '../database.ts';
-import { databaseError, type Engine, type RowIterator } from '../engine.ts';
-import { changesOf } from '../write-batch.ts';
+import {
+  changesOf,
+  type DatabaseOptions,
+  databaseError,
+  type Engine,
+  type Family,
+  type KeyRange,
+  type RowIterator,
+} from '../../database/index.ts';
 import { newSlot, type Pointer, pointerArray, slotValue } from './c-api.ts';
 import type { PreparedCall } from './flush-all.ts';
 import { lanes, offLoop } from './lanes.ts';

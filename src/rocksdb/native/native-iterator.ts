@@ -1,5 +1,4 @@
-import type { KeyRange, RowVisitor } from '../database.ts';
-import type { RowIterator } from '../engine.ts';
+import type { KeyRange, RowIterator, RowVisitor } from '../../database/index.ts';
 import { type CApi, type CFunction, newSlot, type Pointer, slotValue } from './c-api.ts';
 import { lanes } from './lanes.ts';
 

@@ -1,6 +1,6 @@
 // How databases are set up. Whatever the library's version, Java's RocksDB 8.4.4 must be able to open what it writes.
 
-import type { Compression, FamilyOptions } from '../database.ts';
+import type { Compression, FamilyOptions } from '../../database/index.ts';
 import type { CApi, Pointer } from './c-api.ts';
 
 const MIB = 1 << 20;

@@ -31,7 +31,7 @@ export class CompactionBench {
   /** Whether the topic has cleanup.policy COMPACTION at the moment. */
   isCompacted = true;
   readonly #random: SeededRandom;
-  #life = 0;
+  #run = 0;
 
   constructor(config: Partial<MessageStoreConfig> = {}, seed = 1) {
     this.clock = new FakeClock();
@@ -45,18 +45,18 @@ export class CompactionBench {
   /** Simulates a new process on the same disk. Whatever the old process still runs loses its clock and its disk. */
   anew(): void {
     this.clock = new FakeClock(this.clock.now());
-    this.#life++;
+    this.#run++;
   }
 
   /** The disk as this process sees it; calls fail once `anew` has started the next process. */
   #disk(): FileSystem {
-    const life = this.#life;
+    const run = this.#run;
     return new Proxy(this.fs as FileSystem, {
       get: (fs, name) => {
         const value = Reflect.get(fs, name, fs) as unknown;
         if (typeof value !== 'function') return value;
         return (...args: unknown[]) => {
-          if (life !== this.#life) throw new GantryError('IO', 'the process is gone');
+          if (run !== this.#run) throw new GantryError('IO', 'the process is gone');
           return Reflect.apply(value, fs, args) as unknown;
         };
       },

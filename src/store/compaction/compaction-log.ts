@@ -56,6 +56,16 @@ export interface CompactionHost {
   readonly inMemoryBytes: number;
 }
 
+/** The repairs that a log asks of the CompactionStore. */
+export interface LogOwner {
+  /** Tries a failed cut again. */
+  retryCut(log: CompactionLog): void;
+  /** After a failed sync the disk may have lost anything that was not durable, so that must be written again. */
+  syncFailed(log: CompactionLog): void;
+  /** Repairs a damaged record. */
+  damaged(log: CompactionLog, pair: FilePair, position: number): void;
+}
+
 export class CompactionLog {
   readonly topic: string;
   readonly queueId: number;
@@ -86,17 +96,13 @@ export class CompactionLog {
   #flushing: Promise<boolean> = Promise.resolve(true);
   readonly #waiters: Ready[] = [];
   /** Positions of damaged records that are already reported. */
-  readonly #told = new Set<number>();
-  /** Called to try a failed cut again. */
-  onPendingCut: () => void = () => {};
-  /** Called after a failed sync. The disk may have lost anything that was not durable, so it must be written again. */
-  onSyncFailed: () => void = () => {};
+  readonly #reported = new Set<number>();
+  readonly #owner: LogOwner;
   /** Messages from this queue offset on must be cut, but the cut failed. Nothing is copied until it succeeds. */
   pendingCut: number | undefined;
-  /** Called for each damaged record, so that it can be repaired. */
-  onDamage: (pair: FilePair, position: number) => void = () => {};
 
-  constructor(topic: string, queueId: number, list: PairList, host: CompactionHost) {
+  constructor(topic: string, queueId: number, list: PairList, host: CompactionHost, owner: LogOwner) {
+    this.#owner = owner;
     this.topic = topic;
     this.queueId = queueId;
     this.name = `${topic}_${queueId}`;
@@ -110,7 +116,7 @@ export class CompactionLog {
       cache,
       config,
       inMemoryBytes,
-      onDamage: (pair, position, reason) => this.tellDamage(pair, position, reason),
+      onDamage: (pair, position, reason) => this.reportDamage(pair, position, reason),
     });
     this.reads.maxOffset = list.maxOffset;
     this.taken = list.maxOffset;
@@ -303,7 +309,7 @@ export class CompactionLog {
   }
 
   async #flush(): Promise<boolean> {
-    if (this.pendingCut !== undefined) this.onPendingCut();
+    if (this.pendingCut !== undefined) this.#owner.retryCut(this);
     const target = this.taken + this.behind;
     if (!this.takeFromMemory()) await this.#takeSoon();
     if (this.durable >= target && this.list.isDurable) return true;
@@ -320,7 +326,7 @@ export class CompactionLog {
       await this.list.sync();
     } catch (error) {
       this.#tell(error);
-      this.onSyncFailed();
+      this.#owner.syncFailed(this);
       return false;
     }
     if (cuts === this.cuts) this.durable = Math.max(this.durable, taken);
@@ -328,19 +334,19 @@ export class CompactionLog {
   }
 
   /** Logs a damaged record once and starts its repair. */
-  tellDamage(pair: FilePair, position: number, reason: string): void {
-    if (this.#told.has(position) || this.#told.size >= 1000) return;
-    this.#told.add(position);
+  reportDamage(pair: FilePair, position: number, reason: string): void {
+    if (this.#reported.has(position) || this.#reported.size >= 1000) return;
+    this.#reported.add(position);
     const byte = position - pair.base;
     this.host.logger.warn(
       `${pair.log.path}: byte ${byte} (${this.topic} queue ${this.queueId}): ${reason}; pulls skip this record`,
     );
-    this.onDamage(pair, position);
+    this.#owner.damaged(this, pair, position);
   }
 
   /** The damage at this position is repaired. */
   mended(position: number): void {
-    this.#told.delete(position);
+    this.#reported.delete(position);
   }
 
   /** Stops copying soon, because a shutdown is waiting. */

@@ -93,7 +93,7 @@ export class CompactionReads implements RecordsElsewhere {
   #scan(pair: FilePair, first: number, request: GetRequest, result: GetResult, ready: Ready): boolean {
     const { config, inMemoryBytes, list, onDamage } = this.#options;
     const { maxMessages, maxBytes } = request;
-    const most = Math.min(maxMessages, result.positions.length);
+    const maxCount = Math.min(maxMessages, result.positions.length);
     const end = list.endPosition;
     // After a failed cut, units from `maxOffset` on are invalid and may be zeros.
     const isCut = this.maxOffset < list.maxOffset;
@@ -119,7 +119,7 @@ export class CompactionReads implements RecordsElsewhere {
         if (queueOffset < request.offset) continue;
         if (queueOffset >= this.maxOffset) break scan;
         const inMemory = end - position <= inMemoryBytes;
-        if (isFull(config, result, size, 1, most, maxBytes, inMemory)) break scan;
+        if (isFull(config, result, size, 1, maxCount, maxBytes, inMemory)) break scan;
         next = queueOffset + 1;
         newest = position;
         if (position < pair.base || position + size > pair.base + pair.logWritten) {

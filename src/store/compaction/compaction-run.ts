@@ -18,7 +18,7 @@ import { dropPlan, moveUp, type ReplacementPlan, removeOld, savePlan } from './r
 import { nextTurn } from './waits.ts';
 
 /** Interval between progress lines in the log. */
-const TELL_MS = 10_000;
+const LOG_EVERY_MS = 10_000;
 
 /** Result of one compaction, for the log and tests. */
 export interface CompactionOutcome {
@@ -33,16 +33,16 @@ class Overtaken extends Error {}
 
 export class CompactionRun {
   readonly #log: CompactionLog;
-  readonly #mostKeys: number;
+  readonly #maxKeys: number;
   /** Runs replacements one at a time in the whole store, because there is only one plan file. */
   readonly #alone: (work: () => Promise<void>) => Promise<void>;
   /** A replacement of files that has begun and must be completed. */
   #begun: { plan: ReplacementPlan; old: FilePair[]; made: PairList } | undefined;
   #running: Promise<CompactionOutcome | undefined> | undefined;
 
-  constructor(log: CompactionLog, mostKeys: number, alone: (work: () => Promise<void>) => Promise<void>) {
+  constructor(log: CompactionLog, maxKeys: number, alone: (work: () => Promise<void>) => Promise<void>) {
     this.#log = log;
-    this.#mostKeys = mostKeys;
+    this.#maxKeys = maxKeys;
     this.#alone = alone;
   }
 
@@ -146,7 +146,7 @@ export class CompactionRun {
   async #newest(fresh: FilePair[], position: number, check: () => void, progress: Progress): Promise<OffsetMap> {
     const { clock, reads, logger } = this.#log.host;
     const map = new OffsetMap(
-      this.#mostKeys,
+      this.#maxKeys,
       sum(fresh, (pair) => pair.units),
     );
     const key = new KeyLook();
@@ -279,19 +279,19 @@ class Progress {
   done = 0;
   readonly #log: CompactionLog;
   readonly #all: number;
-  #told: number;
+  #loggedAt: number;
 
   constructor(log: CompactionLog, all: number) {
     this.#log = log;
     this.#all = all;
-    this.#told = log.host.clock.monotonic();
+    this.#loggedAt = log.host.clock.monotonic();
   }
 
   tell(): void {
     const { topic, queueId, host } = this.#log;
     const now = host.clock.monotonic();
-    if (now - this.#told < TELL_MS) return;
-    this.#told = now;
+    if (now - this.#loggedAt < LOG_EVERY_MS) return;
+    this.#loggedAt = now;
     host.logger.info(`${topic} queue ${queueId} is being compacted: ${Math.round((100 * this.done) / this.#all)} %`);
   }
 }

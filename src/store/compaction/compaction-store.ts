@@ -20,7 +20,7 @@ import {
   compactionSizes,
   UNSYNCED_BYTES,
 } from './compaction-format.ts';
-import { type CompactionHost, CompactionLog } from './compaction-log.ts';
+import { type CompactionHost, CompactionLog, type LogOwner } from './compaction-log.ts';
 import { type CompactionOutcome, CompactionRun } from './compaction-run.ts';
 import { readUnit } from './cutting.ts';
 import { compactionFolders, loadPairs, logFolderOf, queueFolderOf, settleFolders } from './load-pairs.ts';
@@ -143,7 +143,7 @@ export class CompactionStore implements RetentionFloor {
     settleFolders(fs, logger, logFolderOf(root, topic, queueId), queueFolderOf(root, topic, queueId));
     const { list, hollow, asides } = loadPairs(fs, logger, root, topic, queueId, this.#sizes, clean);
     try {
-      const log = new CompactionLog(topic, queueId, list, this.#options);
+      const log = new CompactionLog(topic, queueId, list, this.#options, this.#owner);
       if (this.#left.delete(log.name)) clearLog(log);
       else if (asides > 0 && source.bounds(topic, queueId)?.minOffset === 0) {
         logger.warn(
@@ -191,7 +191,7 @@ export class CompactionStore implements RetentionFloor {
           if (!(error instanceof GantryError)) throw error;
         });
       }
-      if (log.pendingCut !== undefined) log.onPendingCut();
+      if (log.pendingCut !== undefined) this.#owner.retryCut(log);
       if (log.behind > 0) void log.takeLater();
       if (log.list.unsynced > UNSYNCED_BYTES) void log.flush();
     }
@@ -241,7 +241,13 @@ export class CompactionStore implements RetentionFloor {
       this.#adopt(topic, queueId);
       return undefined;
     }
-    const log = new CompactionLog(topic, queueId, new PairList(fs, logFolder, queueFolder, this.#sizes), this.#options);
+    const log = new CompactionLog(
+      topic,
+      queueId,
+      new PairList(fs, logFolder, queueFolder, this.#sizes),
+      this.#options,
+      this.#owner,
+    );
     // The log is empty, so an old position is wrong.
     positions.set(log.name, -1);
     this.#add(log);
@@ -297,21 +303,35 @@ export class CompactionStore implements RetentionFloor {
     return queues;
   }
 
+  /** A log that is still being opened has no entry yet. It is checked and repaired as a whole by `#open`. */
+  #runOf(log: CompactionLog): CompactionRun | undefined {
+    const entry = this.#topics.get(log.topic)?.get(log.queueId);
+    return entry?.log === log ? entry.run : undefined;
+  }
+
+  readonly #owner: LogOwner = {
+    retryCut: (log) => {
+      const run = this.#runOf(log);
+      if (run !== undefined) this.#cutLog(log, run, log.pendingCut!, 'an earlier cut failed');
+    },
+    syncFailed: (log) => {
+      const run = this.#runOf(log);
+      if (run === undefined) return;
+      // Messages that the CommitLog no longer has were durable here before they were deleted there.
+      const min = this.#options.source.bounds(log.topic, log.queueId)?.minOffset ?? 0;
+      log.cuts++;
+      this.#cutLog(log, run, Math.max(log.durable, min), 'a sync failed: they are copied from the CommitLog again');
+    },
+    damaged: (log, pair, position) => {
+      if (this.#runOf(log) !== undefined) void this.#mend(log, pair, position);
+    },
+  };
+
   #add(log: CompactionLog): void {
     const { clock, config, random } = this.#options;
     const run = new CompactionRun(log, mapEntries(config.maxOffsetMapSize / this.#lanes), (work) => this.#alone(work));
     const entry: Entry = { log, run, timer: undefined };
     this.#queuesOf(log.topic).set(log.queueId, entry);
-    log.onSyncFailed = () => {
-      // Messages that the CommitLog no longer has were durable here before they were deleted there.
-      const min = this.#options.source.bounds(log.topic, log.queueId)?.minOffset ?? 0;
-      log.cuts++;
-      this.#cutLog(log, run, Math.max(log.durable, min), 'a sync failed: they are copied from the CommitLog again');
-    };
-    log.onPendingCut = () => {
-      this.#cutLog(log, run, log.pendingCut!, 'an earlier cut failed');
-    };
-    log.onDamage = (pair, position) => void this.#mend(log, pair, position);
     // RocketMQ: each log has its own random interval, fixed when it is opened.
     const interval = config.compactionScheduleInternal;
     const period = Math.min(MAX_PERIOD_MS, interval + MIN_DELAY_MS + random.int(Math.max(1, interval)));

@@ -51,7 +51,7 @@ export async function mendRecord(
   const original = size > 0 && queueOffset >= 0 ? await originalOf(log, queueOffset) : undefined;
   const at = position - pair.base;
   if (original === undefined || original.length !== size || at < 0 || at + size > pair.log.size) {
-    log.tellDamage(
+    log.reportDamage(
       pair,
       position,
       `the record of message ${queueOffset} is damaged (${reason}), and the CommitLog no longer has it`,

@@ -20,16 +20,16 @@ export class OffsetMap {
   lastOffset = 0;
   /** Number of keys. */
   count = 0;
-  readonly #most: number;
+  readonly #maxKeys: number;
   /** Number of slots; a quarter of them always stays free. */
   readonly #slots: number;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
 
   /** `most`: largest number of keys. `messages`: largest number of calls of `put`. */
-  constructor(most: number, messages: number) {
-    this.#most = Math.min(most, Math.max(1, messages));
-    this.#slots = Math.ceil((this.#most * 4) / 3) + 1;
+  constructor(maxKeys: number, messages: number) {
+    this.#maxKeys = Math.min(maxKeys, Math.max(1, messages));
+    this.#slots = Math.ceil((this.#maxKeys * 4) / 3) + 1;
     this.#bytes = new Uint8Array(this.#slots * ENTRY_BYTES);
     this.#view = viewOf(this.#bytes);
   }
@@ -39,7 +39,7 @@ export class OffsetMap {
     const hash = md5(bytes, keyStart, keyEnd);
     const at = this.#find(hash);
     if (peekI64(this.#view, at + HASH_BYTES) === 0) {
-      if (this.count >= this.#most) return false;
+      if (this.count >= this.#maxKeys) return false;
       this.#bytes.set(hash, at);
       this.count++;
     }

@@ -4,29 +4,37 @@ import { availableParallelism } from 'node:os';
 import { GantryError } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
-import type { StoreParts } from '../load-store.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { MessageReader } from '../read/message-reader.ts';
 import { COMPACTION_FOLDER } from './compaction-format.ts';
 import type { CompactionSource } from './compaction-log.ts';
 import { CompactionPositions } from './compaction-positions.ts';
-import { CompactionStore } from './compaction-store.ts';
+import { CompactionStore, type CompactionStoreOptions } from './compaction-store.ts';
 import { done } from './waits.ts';
 
-/** Creates the object without reading files; `load` does that. undefined if compaction is turned off. */
-export function openCompaction(parts: StoreParts, log: CommitLog, reader: MessageReader): CompactionStore | undefined {
-  const { config, fs, clock, logger, kinds, logCache, reads, memoryBytes, random, deleted, isCompactionTopic } = parts;
+type PassedOn = Pick<CompactionStoreOptions, 'fs' | 'clock' | 'logger' | 'random' | 'config' | 'reads'>;
+
+export interface CompactionDependencies extends PassedOn {
+  kinds: QueueKinds;
+  deleted: DeletedTopics;
+  logCache: CompactionStoreOptions['cache'];
+  memoryBytes: number;
+  isCompactionTopic: (topic: string) => boolean;
+}
+
+/** Creates the object, whose `load` reads the files. Returns undefined if compaction is turned off. */
+export function openCompaction(
+  deps: CompactionDependencies,
+  log: CommitLog,
+  reader: MessageReader,
+): CompactionStore | undefined {
+  const { config, fs, kinds, logCache, memoryBytes, deleted, isCompactionTopic } = deps;
   if (!config.enableCompaction) return undefined;
   const root = config.storePathRootDir;
   const store = new CompactionStore({
-    fs,
-    clock,
-    logger,
-    random,
+    ...deps,
     root,
-    config,
     cache: logCache,
-    reads,
     source: sourceOf(log, kinds, reader, deleted),
     positions: new CompactionPositions(fs, `${root}/${COMPACTION_FOLDER}`),
     inMemoryBytes: (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100,
@@ -34,7 +42,7 @@ export function openCompaction(parts: StoreParts, log: CommitLog, reader: Messag
     queues: () => kinds.queues.all(),
     processors: availableParallelism(),
   });
-  kinds.queues.onCreated = (topic, queueId) => store.queueCreated(topic, queueId);
+  kinds.queues.onCreated((topic, queueId) => store.queueCreated(topic, queueId));
   return store;
 }
 
@@ -42,7 +50,7 @@ export function openCompaction(parts: StoreParts, log: CommitLog, reader: Messag
  * Deletes the compaction log of a deleted topic while compaction is turned off. Otherwise a new topic of the same name would get
  * the old messages.
  */
-export function dropCompactionLogs({ fs, logger, config }: StoreParts, topic: string): void {
+export function dropCompactionLogs({ fs, logger, config }: CompactionDependencies, topic: string): void {
   for (const kind of ['compactionCq', 'compactionLog']) {
     const folder = `${config.storePathRootDir}/${COMPACTION_FOLDER}/${kind}`;
     if (fs.stat(`${folder}/${topic}`) === undefined) continue;

@@ -50,13 +50,13 @@ export async function walkRecords(
       }
       // Take as many of the following units as fit into a chunk: their records are adjacent.
       const from = unit.position - pair.base;
-      const least = unit.size;
-      if (from < 0 || from + least > logEnd) {
-        await visitor.damaged?.(unit, `unit ${index + i} names ${least} bytes outside the log file`);
+      const firstSize = unit.size;
+      if (from < 0 || from + firstSize > logEnd) {
+        await visitor.damaged?.(unit, `unit ${index + i} names ${firstSize} bytes outside the log file`);
         i++;
         continue;
       }
-      if (least > bytes.length) bytes = new Uint8Array(least);
+      if (firstSize > bytes.length) bytes = new Uint8Array(firstSize);
       const have = await read(reads, pair.log, bytes, Math.min(bytes.length, logEnd - from), from);
       const view = viewOf(bytes);
       for (; i < got; i++) {

@@ -59,11 +59,11 @@ export interface CompactionReport {
 /** Checks all compaction logs below a store's root. @throws GantryError IO. */
 export function* verifyCompaction(fs: FileSystem, root: string): Generator<CompactionReport> {
   const positions = new CompactionPositions(fs, `${root}/${COMPACTION_FOLDER}`);
-  const odd: CompactionFault[] = [];
-  const warn = (reason: string): void => void odd.push({ file: positions.path, byte: 0, reason });
+  const warnings: CompactionFault[] = [];
+  const warn = (reason: string): void => void warnings.push({ file: positions.path, byte: 0, reason });
   positions.load({ debug() {}, info() {}, error() {}, warn });
   for (const { topic, queueId } of compactionFolders(fs, root)) {
-    const faults = [...odd.splice(0)];
+    const faults = [...warnings.splice(0)];
     const logFolder = logFolderOf(root, topic, queueId);
     const queueFolder = queueFolderOf(root, topic, queueId);
     const files: CompactionFile[] = [];

@@ -33,7 +33,7 @@ export async function verifyLog(log: CompactionLog, hollow: readonly FilePair[],
       host.source.continueAt(log.topic, log.queueId, list.maxOffset);
     } else cut(log, queueMax, `the ConsumeQueue ends at ${queueMax}`);
   }
-  await cutStrangers(log);
+  await cutForeignRecords(log);
   await cutHoles(log);
   if (!clean) await checkTail(log);
   if (!clean) list.doubt();
@@ -63,7 +63,7 @@ export function cut(log: CompactionLog, keepBelow: number, reason: string): void
 }
 
 /** Cuts records that differ from the CommitLog. It compares from the newest on, until one is equal. */
-async function cutStrangers(log: CompactionLog): Promise<void> {
+async function cutForeignRecords(log: CompactionLog): Promise<void> {
   const { list, host } = log;
   const unit = new CompactionUnit();
   let strange = -1;

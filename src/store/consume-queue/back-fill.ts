@@ -42,8 +42,7 @@ interface ReadAhead {
 }
 
 export class BackFill {
-  /** Saves whether the following side is complete. @throws GantryError IO, DISK_FULL. */
-  save: (isComplete: boolean) => void = () => {};
+  #save: ((isComplete: boolean) => void) | undefined;
   readonly #leading: QueueStore;
   readonly #following: QueueStore;
   readonly #needsTimes: boolean;
@@ -53,7 +52,7 @@ export class BackFill {
   /** Grows whenever a twin falls behind. */
   #setbacks = 0;
   /** undefined before the start and after the stop. */
-  #around: FillDependencies | undefined;
+  #deps: FillDependencies | undefined;
   #isRunning = false;
 
   constructor(leading: QueueStore, following: QueueStore, needsTimes: boolean) {
@@ -62,10 +61,18 @@ export class BackFill {
     this.#needsTimes = needsTimes;
   }
 
+  /**
+   * From now on, `save` is told whenever the following side becomes complete or incomplete. A start calls this only
+   * after it has saved the first state itself. `save` may throw GantryError IO or DISK_FULL.
+   */
+  saveStateWith(save: (isComplete: boolean) => void): void {
+    this.#save = save;
+  }
+
   get progress(): FillProgress {
     let unitsLeft = 0;
-    for (const { maxOffset, minOffset, twin } of this.#behind.keys())
-      unitsLeft += maxOffset - Math.max(minOffset, twin!.maxOffset);
+    for (const { maxOffset, minOffset, copy } of this.#behind.keys())
+      unitsLeft += maxOffset - Math.max(minOffset, copy!.maxOffset);
     return { queuesLeft: this.#behind.size, unitsLeft, isComplete: this.#isComplete };
   }
 
@@ -86,10 +93,10 @@ export class BackFill {
 
   /** Empties the twin of a queue, and fills it again. */
   again(queue: ConsumeQueue): void {
-    if (this.#isComplete) this.save(false);
+    if (this.#isComplete) this.#save?.(false);
     this.add(queue);
-    this.#following.clear(queue.twin!);
-    if (this.#around !== undefined) this.start(this.#around);
+    this.#following.clear(queue.copy!);
+    if (this.#deps !== undefined) this.start(this.#deps);
   }
 
   /** Call this when units of a queue were removed. */
@@ -103,23 +110,23 @@ export class BackFill {
     this.#following.flush((error) => {
       if (error !== undefined || levelAt !== this.#setbacks) return done(error);
       try {
-        this.save(true);
+        this.#save?.(true);
       } catch (failure) {
         return done(failure as GantryError);
       }
       this.#isComplete = true;
-      this.#around?.logger.info('the queues are complete in files and in RocksDB; either side may lead now');
+      this.#deps?.logger.info('the queues are complete in files and in RocksDB; either side may lead now');
       done(undefined);
     });
   }
 
-  start(around: FillDependencies): void {
-    this.#around = around;
-    if (!this.#isRunning) void this.#run(around);
+  start(deps: FillDependencies): void {
+    this.#deps = deps;
+    if (!this.#isRunning) void this.#run(deps);
   }
 
   stop(): void {
-    this.#around = undefined;
+    this.#deps = undefined;
   }
 
   async #run({ clock, logger, log, askFlush }: FillDependencies): Promise<void> {
@@ -127,14 +134,13 @@ export class BackFill {
     const seldom = new SeldomWarning(clock, logger);
     const times = this.#needsTimes ? new StoreTimes(log) : undefined;
     const rest = (): Promise<void> => new Promise((resolve) => clock.after(RETRY_MS, resolve));
-    while (this.#around !== undefined && !this.#isComplete) {
+    while (this.#deps !== undefined && !this.#isComplete) {
       try {
         await this.#copyAll(clock, logger, times);
-        if (this.#around !== undefined) askFlush();
+        if (this.#deps !== undefined) askFlush();
       } catch (error) {
         if (!(error instanceof GantryError)) throw error;
-        if (this.#around !== undefined)
-          seldom.warn('fill', `queues cannot be copied (${errorText(error)}); tried again`);
+        if (this.#deps !== undefined) seldom.warn('fill', `queues cannot be copied (${errorText(error)}); tried again`);
       }
       await rest();
     }
@@ -150,7 +156,7 @@ export class BackFill {
           await this.#letWrite(clock);
           turnAt = clock.monotonic() + SLICE_MS;
         }
-        if (this.#around === undefined) return;
+        if (this.#deps === undefined) return;
         if (turnAt >= tellAt) {
           tellAt = turnAt + PROGRESS_MS;
           logger.info(
@@ -168,35 +174,35 @@ export class BackFill {
   async #letWrite(clock: Clock): Promise<void> {
     await this.#following.backlog?.();
     do await new Promise<void>((resolve) => clock.soon(resolve));
-    while (this.#around !== undefined && this.#following.sweep());
+    while (this.#deps !== undefined && this.#following.sweep());
   }
 
   /** Copies some units. If it stops at a record outside the window, it returns that record's place. */
   #copy(queue: ConsumeQueue, times: StoreTimes | undefined): number | undefined {
-    const twin = queue.twin!;
+    const copy = queue.copy!;
     const exists = this.#leading.find(queue.topic, queue.queueId) === queue;
-    if (exists && twin.maxOffset < queue.minOffset) {
-      this.#following.clear(twin);
-      this.#following.beginAt(twin, queue.minOffset);
+    if (exists && copy.maxOffset < queue.minOffset) {
+      this.#following.clear(copy);
+      this.#following.beginAt(copy, queue.minOffset);
     }
-    if (exists && twin.maxOffset < queue.maxOffset) {
-      const { from, end, view } = this.#readAhead(queue, twin.maxOffset);
-      for (let at = (twin.maxOffset - from) * CQ_UNIT_BYTES; twin.maxOffset < end; at += CQ_UNIT_BYTES) {
+    if (exists && copy.maxOffset < queue.maxOffset) {
+      const { from, end, view } = this.#readAhead(queue, copy.maxOffset);
+      for (let at = (copy.maxOffset - from) * CQ_UNIT_BYTES; copy.maxOffset < end; at += CQ_UNIT_BYTES) {
         const isMessage = isUnit(view, at) && unitSize(view, at) !== FILLER_SIZE;
         const time = isMessage && times !== undefined ? times.at(unitOffset(view, at)) : 0;
         if (time === undefined) return unitOffset(view, at);
-        const { maxPhysicalEnd, maxOffset } = twin;
+        const { maxPhysicalEnd, maxOffset } = copy;
         // No unit may pass for a repeat, even if damage has put it out of order.
-        twin.maxPhysicalEnd = 0;
+        copy.maxPhysicalEnd = 0;
         if (isMessage)
-          this.#following.put(twin, unitOffset(view, at), unitSize(view, at), peekI64(view, at + 12), maxOffset, time);
+          this.#following.put(copy, unitOffset(view, at), unitSize(view, at), peekI64(view, at + 12), maxOffset, time);
         else {
-          this.#following.put(twin, 0, FILLER_SIZE, 0, maxOffset, time);
-          twin.maxPhysicalEnd = maxPhysicalEnd;
+          this.#following.put(copy, 0, FILLER_SIZE, 0, maxOffset, time);
+          copy.maxPhysicalEnd = maxPhysicalEnd;
         }
       }
     }
-    if (!exists || twin.maxOffset >= queue.maxOffset) this.#behind.delete(queue);
+    if (!exists || copy.maxOffset >= queue.maxOffset) this.#behind.delete(queue);
     return undefined;
   }
 

@@ -303,7 +303,7 @@ export class BatchQueueStore {
    * Where a queue begins if the log begins at `logMinimum`: the index of the first unit whose record is still there, and the
    * queue offset of its first message. The queue's end if there is no such unit. RocketMQ: correctMinOffset.
    */
-  minimumAt(queue: BatchQueue, logMinimum: number): { unit: number; ordinal: number } {
+  minimumAt(queue: BatchQueue, logMinimum: number): { unit: number; queueOffset: number } {
     const unit = this.#unit;
     const isGone = (index: number): boolean | undefined =>
       this.readSync(queue, index, unit) ? unit.physicalOffset < logMinimum : undefined;
@@ -313,17 +313,17 @@ export class BatchQueueStore {
       if (isGone(index) !== false) continue;
       const { base } = unit;
       // A damaged base may be too high. It cannot be higher than the next one.
-      const most = this.readSync(queue, index + 1, unit) ? Math.min(unit.base, queue.maxOffset) : queue.maxOffset;
-      return { unit: index, ordinal: Math.min(base, most) };
+      const maxBase = this.readSync(queue, index + 1, unit) ? Math.min(unit.base, queue.maxOffset) : queue.maxOffset;
+      return { unit: index, queueOffset: Math.min(base, maxBase) };
     }
-    return { unit: endUnit, ordinal: queue.maxOffset };
+    return { unit: endUnit, queueOffset: queue.maxOffset };
   }
 
   /** Lets a queue begin where the log does. Removes files whose records are all gone, except the newest file. */
   correctMinimum(queue: BatchQueue, logMinimum: number): void {
     if (queue.firstUnit === queue.endUnit) return;
-    const { unit, ordinal } = this.minimumAt(queue, logMinimum);
-    queue.minOffset = ordinal;
+    const { unit, queueOffset } = this.minimumAt(queue, logMinimum);
+    queue.minOffset = queueOffset;
     this.#streams.removeFilesBelow(queue.stream, unit * BATCH_UNIT_BYTES);
   }
 }

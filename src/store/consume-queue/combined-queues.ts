@@ -10,7 +10,7 @@ import { BackFill, type FillProgress } from './back-fill.ts';
 import { type ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueStore } from './consume-queue-store.ts';
 import { FILES, otherSide, type QueueLayout, type QueueSide } from './queue-layout.ts';
-import type { QueueStore, TopicQueues } from './queue-store.ts';
+import type { CreationListener, QueueStore, TopicQueues } from './queue-store.ts';
 import type { RocksDbQueues } from './rocksdb-queues.ts';
 
 export class CombinedQueues implements QueueStore {
@@ -19,7 +19,7 @@ export class CombinedQueues implements QueueStore {
   readonly follower: QueueSide;
   readonly reader: QueueSide;
   readonly fill: BackFill;
-  onCreated: QueueStore['onCreated'];
+  readonly #listeners: CreationListener[] = [];
   readonly #leading: QueueStore;
   readonly #following: QueueStore;
   /** Whether light queues are on the following side only. They have no twins then. */
@@ -35,7 +35,7 @@ export class CombinedQueues implements QueueStore {
     this.#following = sides[this.follower];
     this.#isLightApart = lightLeader !== leader;
     this.fill = new BackFill(this.#leading, this.#following, leader === FILES);
-    for (const queue of this.#leading.all()) queue.twin = this.#following.findOrCreate(queue.topic, queue.queueId);
+    for (const queue of this.#leading.all()) queue.copy = this.#following.findOrCreate(queue.topic, queue.queueId);
   }
 
   get progress(): FillProgress {
@@ -45,8 +45,8 @@ export class CombinedQueues implements QueueStore {
   /** The queues that both sides should have. */
   *pairs(): IterableIterator<Record<QueueSide, ConsumeQueue>> {
     for (const queue of this.#leading.all()) {
-      const twin = followMinimum(queue, queue.twin!);
-      yield this.leader === FILES ? { default: queue, defaultRocksDB: twin } : { default: twin, defaultRocksDB: queue };
+      const copy = followMinimum(queue, queue.copy!);
+      yield this.leader === FILES ? { default: queue, defaultRocksDB: copy } : { default: copy, defaultRocksDB: queue };
     }
   }
 
@@ -61,13 +61,13 @@ export class CombinedQueues implements QueueStore {
   }
 
   #owner(queue: ConsumeQueue): QueueStore {
-    return queue.twin === undefined ? this.#following : this.#leading;
+    return queue.copy === undefined ? this.#following : this.#leading;
   }
 
   /** Changes a queue and its twin. */
   #both(queue: ConsumeQueue, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
     change(this.#owner(queue), queue);
-    if (queue.twin !== undefined) change(this.#following, queue.twin);
+    if (queue.copy !== undefined) change(this.#following, queue.copy);
     this.fill.changed(queue);
   }
 
@@ -75,13 +75,17 @@ export class CombinedQueues implements QueueStore {
     return this.#ownerOf(topic).find(topic, queueId);
   }
 
+  onCreated(listener: CreationListener): void {
+    this.#listeners.push(listener);
+  }
+
   findOrCreate(topic: string, queueId: number): ConsumeQueue {
     const owner = this.#ownerOf(topic);
     let queue = owner.find(topic, queueId);
     if (queue === undefined) {
       queue = owner.findOrCreate(topic, queueId);
-      if (owner === this.#leading) queue.twin = this.#following.findOrCreate(topic, queueId);
-      this.onCreated?.(topic, queueId);
+      if (owner === this.#leading) queue.copy = this.#following.findOrCreate(topic, queueId);
+      for (const listener of this.#listeners) listener(topic, queueId);
     }
     return queue;
   }
@@ -108,20 +112,20 @@ export class CombinedQueues implements QueueStore {
     physicalOffset: number,
     size: number,
     tagsCode: number,
-    ordinal: number,
+    queueOffset: number,
     time: number,
   ): UnitPut {
-    const { twin, maxOffset } = queue;
-    const outcome = this.#owner(queue).put(queue, physicalOffset, size, tagsCode, ordinal, time);
-    if (twin?.maxOffset === maxOffset && (outcome === UnitPut.APPENDED || outcome === UnitPut.AFTER_GAP)) {
-      this.#following.put(twin, physicalOffset, size, tagsCode, ordinal, time);
+    const { copy, maxOffset } = queue;
+    const outcome = this.#owner(queue).put(queue, physicalOffset, size, tagsCode, queueOffset, time);
+    if (copy?.maxOffset === maxOffset && (outcome === UnitPut.APPENDED || outcome === UnitPut.AFTER_GAP)) {
+      this.#following.put(copy, physicalOffset, size, tagsCode, queueOffset, time);
     }
     return outcome;
   }
 
-  beginAt(queue: ConsumeQueue, ordinal: number): void {
+  beginAt(queue: ConsumeQueue, queueOffset: number): void {
     this.clear(queue);
-    this.#both(queue, (store, each) => store.beginAt(each, ordinal));
+    this.#both(queue, (store, each) => store.beginAt(each, queueOffset));
   }
 
   sweep(): boolean {
@@ -163,42 +167,42 @@ export class CombinedQueues implements QueueStore {
     return this.#leading.storedBytes + this.#following.storedBytes;
   }
 
-  readUnits(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array, ready: Ready): number {
-    const { twin } = queue;
-    return this.reader === this.follower && twin?.maxOffset === queue.maxOffset
-      ? this.#following.readUnits(twin, ordinal, count, target, ready)
-      : this.#owner(queue).readUnits(queue, ordinal, count, target, ready);
+  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number {
+    const { copy } = queue;
+    return this.reader === this.follower && copy?.maxOffset === queue.maxOffset
+      ? this.#following.readUnits(copy, queueOffset, count, target, ready)
+      : this.#owner(queue).readUnits(queue, queueOffset, count, target, ready);
   }
 
-  readUnitsSync(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number {
-    return this.#owner(queue).readUnitsSync(queue, ordinal, count, target);
+  readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {
+    return this.#owner(queue).readUnitsSync(queue, queueOffset, count, target);
   }
 
-  readUnitsOnce(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): Promise<number> {
-    return this.#owner(queue).readUnitsOnce(queue, ordinal, count, target);
+  readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number> {
+    return this.#owner(queue).readUnitsOnce(queue, queueOffset, count, target);
   }
 
-  cut(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number, force?: boolean): void {
-    this.#shorten(queue, ordinal, (store, each) => store.cut(each, ordinal, maxPhysicalEnd, force));
+  cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void {
+    this.#shorten(queue, queueOffset, (store, each) => store.cut(each, queueOffset, maxPhysicalEnd, force));
   }
 
-  dropTail(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
-    this.#shorten(queue, ordinal, (store, each) => store.dropTail(each, ordinal, maxPhysicalEnd));
+  dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
+    this.#shorten(queue, queueOffset, (store, each) => store.dropTail(each, queueOffset, maxPhysicalEnd));
   }
 
-  /** A twin may end before `ordinal` already, or begin behind it. */
-  #shorten(queue: ConsumeQueue, ordinal: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
+  /** A twin may end before `queueOffset` already, or begin behind it. */
+  #shorten(queue: ConsumeQueue, queueOffset: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
     this.#both(queue, (store, each) => {
-      if (each !== queue && ordinal < each.firstKept) {
+      if (each !== queue && queueOffset < each.firstKept) {
         store.clear(each);
-        if (ordinal > 0) store.beginAt(each, ordinal);
-      } else if (ordinal <= each.maxOffset) change(store, each);
+        if (queueOffset > 0) store.beginAt(each, queueOffset);
+      } else if (queueOffset <= each.maxOffset) change(store, each);
     });
   }
 
   hasOldUnits(queue: ConsumeQueue): boolean {
     return (
-      this.#owner(queue).hasOldUnits(queue) || (queue.twin !== undefined && this.#following.hasOldUnits(queue.twin))
+      this.#owner(queue).hasOldUnits(queue) || (queue.copy !== undefined && this.#following.hasOldUnits(queue.copy))
     );
   }
 
@@ -215,16 +219,16 @@ export class CombinedQueues implements QueueStore {
   }
 
   hasExpired(queue: ConsumeQueue): boolean {
-    const { twin } = queue;
+    const { copy } = queue;
     return (
       this.#owner(queue).hasExpired(queue) ||
-      (twin !== undefined && this.#following.hasExpired(followMinimum(queue, twin)))
+      (copy !== undefined && this.#following.hasExpired(followMinimum(queue, copy)))
     );
   }
 
   removeExpired(queue: ConsumeQueue): Promise<number> {
     const owner = this.#owner(queue);
-    return owner.hasExpired(queue) ? owner.removeExpired(queue) : this.#following.removeExpired(queue.twin!);
+    return owner.hasExpired(queue) ? owner.removeExpired(queue) : this.#following.removeExpired(queue.copy!);
   }
 
   removeQueue(queue: ConsumeQueue): void {
@@ -248,8 +252,8 @@ export class CombinedQueues implements QueueStore {
 }
 
 /** Retention moves only the minimum of the leading queue. */
-function followMinimum(queue: ConsumeQueue, twin: ConsumeQueue): ConsumeQueue {
-  twin.minOffset = Math.min(queue.minOffset, twin.maxOffset);
-  twin.minPhysicalOffset = twin.minOffset === queue.minOffset ? queue.minPhysicalOffset : -1;
-  return twin;
+function followMinimum(queue: ConsumeQueue, copy: ConsumeQueue): ConsumeQueue {
+  copy.minOffset = Math.min(queue.minOffset, copy.maxOffset);
+  copy.minPhysicalOffset = copy.minOffset === queue.minOffset ? queue.minPhysicalOffset : -1;
+  return copy;
 }

@@ -65,7 +65,7 @@ async function fill(b: Bench, store: MessageStore, from = 0, to = COUNT): Promis
   }
 }
 
-/** Ordinals of queue 0 that a pull for one tag gives, from 0 to its end; how often it had to wait is `waits`. */
+/** Queue offsets of queue 0 that a pull for one tag gives, from 0 to its end; how often it had to wait is `waits`. */
 async function tagged(store: MessageStore, tag: string): Promise<{ found: number; waits: number }> {
   const result = new GetResult();
   const filter = { all: false, codes: new Set([javaStringHash(tag)]) };

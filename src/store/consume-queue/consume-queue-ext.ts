@@ -96,8 +96,8 @@ export class ConsumeQueueExt {
     queue.ext ??= this.#streams.findOrCreate(queue.topic, queue.queueId);
     const stream = queue.ext;
     const left = this.#streams.fileSize - (stream.end % this.#streams.fileSize);
-    const most = Math.min(MAX_UNIT_BYTES, this.#streams.fileSize - END_BYTES);
-    const bitBytes = EXT_UNIT_BYTES + bits.length <= most ? bits.length : 0;
+    const maxBytes = Math.min(MAX_UNIT_BYTES, this.#streams.fileSize - END_BYTES);
+    const bitBytes = EXT_UNIT_BYTES + bits.length <= maxBytes ? bits.length : 0;
     const size = EXT_UNIT_BYTES + bitBytes;
     if (size > left - END_BYTES) {
       const at = stream.extend(left);
@@ -185,25 +185,25 @@ export class ConsumeQueueExt {
 
   // --- Called by QueueStore
 
-  /** Removes the ext units of the units from `ordinal` on, before these are removed themselves. `durably`: on disk, too. */
-  beforeCut(queues: QueueStore, queue: ConsumeQueue, ordinal: number, durably: boolean): void {
+  /** Removes the ext units of the units from `queueOffset` on, before these are removed themselves. `durably`: on disk, too. */
+  beforeCut(queues: QueueStore, queue: ConsumeQueue, queueOffset: number, durably: boolean): void {
     const stream = queue.ext;
     if (stream === undefined) return;
-    const position = ordinal >= queue.maxOffset ? stream.end : this.#endBefore(queues, queue, stream, ordinal);
+    const position = queueOffset >= queue.maxOffset ? stream.end : this.#endBefore(queues, queue, stream, queueOffset);
     if (position < 0 || position > stream.end) return;
     if (durably) this.#streams.cut(stream, position);
     else if (position < stream.end) this.#streams.dropTail(stream, position);
   }
 
-  /** End of the ext units that belong to units before `ordinal`; -1 if neither that unit nor the one before has an address. */
-  #endBefore(queues: QueueStore, queue: ConsumeQueue, stream: Stream, ordinal: number): number {
+  /** End of the ext units that belong to units before `queueOffset`; -1 if neither that unit nor the one before has an address. */
+  #endBefore(queues: QueueStore, queue: ConsumeQueue, stream: Stream, queueOffset: number): number {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(unit);
-    const hasFirst = ordinal > queue.firstKept;
-    if (hasFirst && queues.readUnitsSync(queue, ordinal - 1, 1, unit) === 1 && isExtAddress(view, 0)) {
+    const hasFirst = queueOffset > queue.firstKept;
+    if (hasFirst && queues.readUnitsSync(queue, queueOffset - 1, 1, unit) === 1 && isExtAddress(view, 0)) {
       return this.#unitEnd(stream, extPosition(view, 0));
     }
-    return queues.readUnitsSync(queue, ordinal, 1, unit) === 1 && isExtAddress(view, 0) ? extPosition(view, 0) : -1;
+    return queues.readUnitsSync(queue, queueOffset, 1, unit) === 1 && isExtAddress(view, 0) ? extPosition(view, 0) : -1;
   }
 
   /** The queue begins at 0 again. */
@@ -248,7 +248,7 @@ export class ConsumeQueueExt {
     }
     const physicalEnd = this.#physicalEndBefore(queues, queue, first);
     this.#logger.warn(
-      `${queue.topic} queue ${queue.queueId}: its ext files lack units from ordinal ${first} on, of ${queue.maxOffset}; these are built again from the log`,
+      `${queue.topic} queue ${queue.queueId}: its ext files lack units from queue offset ${first} on, of ${queue.maxOffset}; these are built again from the log`,
     );
     if (stream !== undefined) {
       const position = this.#addressAt(queues, queue, first);
@@ -273,7 +273,7 @@ export class ConsumeQueueExt {
   }
 
   /**
-   * The highest position to which the newest units refer; -1 if none has an address. Addresses grow with the ordinals, but the
+   * The highest position to which the newest units refer; -1 if none has an address. Addresses grow with the queue offsets, but the
    * very newest unit may be torn, and then its address may be lower than the others.
    */
   #lastAddress(queues: QueueStore, queue: ConsumeQueue): number {
@@ -282,11 +282,11 @@ export class ConsumeQueueExt {
     let step = new Uint8Array(NEWEST_UNITS * CQ_UNIT_BYTES);
     let view = viewOf(step);
     // Without ext files, only the newest units tell whether there should be any.
-    const least = queue.ext === undefined ? Math.max(first, queue.maxOffset - STEP_UNITS) : first;
+    const lowest = queue.ext === undefined ? Math.max(first, queue.maxOffset - STEP_UNITS) : first;
     let furthest = -1;
-    for (let end = queue.maxOffset; end > least && (furthest < 0 || queue.maxOffset - end < NEWEST_UNITS); ) {
+    for (let end = queue.maxOffset; end > lowest && (furthest < 0 || queue.maxOffset - end < NEWEST_UNITS); ) {
       const units = step.length / CQ_UNIT_BYTES;
-      const from = Math.max(least, end - units, Math.floor((end - 1) / queue.unitsPerFile) * queue.unitsPerFile);
+      const from = Math.max(lowest, end - units, Math.floor((end - 1) / queue.unitsPerFile) * queue.unitsPerFile);
       const got = queues.readUnitsSync(queue, from, end - from, step);
       for (let at = 0; at < got * CQ_UNIT_BYTES; at += CQ_UNIT_BYTES) {
         if (isExtAddress(view, at)) furthest = Math.max(furthest, extPosition(view, at));
@@ -344,7 +344,7 @@ export class ConsumeQueueExt {
   }
 
   /**
-   * The first ordinal whose record is in the log, but whose ext unit lies before the first file or not below `sound`; -1 if there
+   * The first queue offset whose record is in the log, but whose ext unit lies before the first file or not below `sound`; -1 if there
    * is none.
    */
   #firstLost(
@@ -373,16 +373,16 @@ export class ConsumeQueueExt {
     return -1;
   }
 
-  #addressAt(queues: QueueStore, queue: ConsumeQueue, ordinal: number): number {
+  #addressAt(queues: QueueStore, queue: ConsumeQueue, queueOffset: number): number {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
-    return queues.readUnitsSync(queue, ordinal, 1, unit) === 1 ? extPosition(viewOf(unit), 0) : 0;
+    return queues.readUnitsSync(queue, queueOffset, 1, unit) === 1 ? extPosition(viewOf(unit), 0) : 0;
   }
 
-  #physicalEndBefore(queues: QueueStore, queue: ConsumeQueue, ordinal: number): number {
+  #physicalEndBefore(queues: QueueStore, queue: ConsumeQueue, queueOffset: number): number {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(unit);
-    if (ordinal <= queue.firstKept) return -1;
-    if (queues.readUnitsSync(queue, ordinal - 1, 1, unit) === 0) return -1;
+    if (queueOffset <= queue.firstKept) return -1;
+    if (queues.readUnitsSync(queue, queueOffset - 1, 1, unit) === 0) return -1;
     const size = view.getInt32(8);
     return size === 0x7fffffff ? -1 : unitOffset(view, 0) + size;
   }

@@ -76,7 +76,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   readonly #unsynced: UnsyncedFiles<ConsumeQueue>;
   /** Queues found after an unclean stop and not written since. The names of their files and folders may not be durable. */
   readonly #namesInDoubt = new Set<ConsumeQueue>();
-  /** Queues whose records are dispatched again after a start. Their files may hold old units up to this ordinal. */
+  /** Queues whose records are dispatched again after a start. Their files may hold old units up to this queue offset. */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
   #created = 0;
   /** Number of writes so far, and of queues that the running flush has still to write. */
@@ -92,7 +92,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     this.unitsPerFile = unitsPerFile;
     const setting = 'mappedFileSizeConsumeQueue';
     const { fileSize } = this;
-    this.#folders = new QueueFolders({ ...options, fileSize, setting, unitBytes: CQ_UNIT_BYTES, mostOpen: MAX_OPEN });
+    this.#folders = new QueueFolders({ ...options, fileSize, setting, unitBytes: CQ_UNIT_BYTES, maxOpen: MAX_OPEN });
     this.#unsynced = new UnsyncedFiles({
       ...options,
       folders: this.#folders,
@@ -103,9 +103,9 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     });
   }
 
-  put(queue: ConsumeQueue, physicalOffset: number, size: number, tagsCode: number, ordinal: number): UnitPut {
+  put(queue: ConsumeQueue, physicalOffset: number, size: number, tagsCode: number, queueOffset: number): UnitPut {
     const before = queue.waiting;
-    const outcome = queue.put(physicalOffset, size, tagsCode, ordinal);
+    const outcome = queue.put(physicalOffset, size, tagsCode, queueOffset);
     const after = queue.waiting;
     this.#waitingUnits += after - before;
     if (!queue.listed && after > 0) {
@@ -199,52 +199,52 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     else this.#unsynced.sync(files, this.syncLanes, done);
   }
 
-  readUnits(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array, ready: Ready): number {
-    const end = Math.min(queue.maxOffset, ordinal + count);
-    if (queue.inTail(ordinal)) {
-      queue.copyTail(ordinal, end, target);
-      return end - ordinal;
+  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number {
+    const end = Math.min(queue.maxOffset, queueOffset + count);
+    if (queue.inTail(queueOffset)) {
+      queue.copyTail(queueOffset, end, target);
+      return end - queueOffset;
     }
-    const byte = ordinal * CQ_UNIT_BYTES;
+    const byte = queueOffset * CQ_UNIT_BYTES;
     const file = segmentAt(queue.files, byte);
     if (file === undefined) return 0;
     const position = byte - file.base;
     const blockEnd = (Math.floor(position / this.#options.cache.blockBytes) + 1) * this.#options.cache.blockBytes;
     const stop = Math.min(end, queue.tailStart, (file.base + Math.min(blockEnd, file.size)) / CQ_UNIT_BYTES);
-    const length = (stop - ordinal) * CQ_UNIT_BYTES;
+    const length = (stop - queueOffset) * CQ_UNIT_BYTES;
     this.#folders.handle(file);
     const limit = Math.min(queue.written * CQ_UNIT_BYTES, file.end) - file.base;
     const copied = this.#options.cache.copy(file, position, length, limit, target, 0, ready);
-    return copied === length ? stop - ordinal : -1;
+    return copied === length ? stop - queueOffset : -1;
   }
 
-  readUnitsSync(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number {
-    const end = Math.min(queue.maxOffset, ordinal + count);
-    if (ordinal >= end) return 0;
-    if (queue.inTail(ordinal)) {
-      queue.copyTail(ordinal, end, target);
-      return end - ordinal;
+  readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {
+    const end = Math.min(queue.maxOffset, queueOffset + count);
+    if (queueOffset >= end) return 0;
+    if (queue.inTail(queueOffset)) {
+      queue.copyTail(queueOffset, end, target);
+      return end - queueOffset;
     }
-    const byte = ordinal * CQ_UNIT_BYTES;
+    const byte = queueOffset * CQ_UNIT_BYTES;
     const file = segmentAt(queue.files, byte);
     if (file === undefined) return 0;
     const stop = Math.min(end, queue.tailStart, file.end / CQ_UNIT_BYTES);
-    const length = (stop - ordinal) * CQ_UNIT_BYTES;
+    const length = (stop - queueOffset) * CQ_UNIT_BYTES;
     return this.#folders.handle(file).readSync(target, 0, length, byte - file.base) / CQ_UNIT_BYTES;
   }
 
-  readUnitsOnce(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): Promise<number> {
-    const end = Math.min(queue.maxOffset, ordinal + count);
-    const file = segmentAt(queue.files, ordinal * CQ_UNIT_BYTES);
-    if (ordinal >= end || queue.inTail(ordinal) || file === undefined) {
-      return Promise.resolve(this.readUnitsSync(queue, ordinal, count, target));
+  readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number> {
+    const end = Math.min(queue.maxOffset, queueOffset + count);
+    const file = segmentAt(queue.files, queueOffset * CQ_UNIT_BYTES);
+    if (queueOffset >= end || queue.inTail(queueOffset) || file === undefined) {
+      return Promise.resolve(this.readUnitsSync(queue, queueOffset, count, target));
     }
     const stop = Math.min(end, queue.tailStart, file.end / CQ_UNIT_BYTES);
-    const position = ordinal * CQ_UNIT_BYTES - file.base;
+    const position = queueOffset * CQ_UNIT_BYTES - file.base;
     const handle = this.#folders.handle(file);
     file.pin();
     return new Promise((resolve, reject) => {
-      handle.read(target, 0, (stop - ordinal) * CQ_UNIT_BYTES, position, (error, got) => {
+      handle.read(target, 0, (stop - queueOffset) * CQ_UNIT_BYTES, position, (error, got) => {
         file.unpin();
         if (error === undefined) resolve(got / CQ_UNIT_BYTES);
         else reject(error);
@@ -294,59 +294,59 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Removes the units from `ordinal` on from memory and, durably, from disk. `force`: search the files even if no unit is known
+   * Removes the units from `queueOffset` on from memory and, durably, from disk. `force`: search the files even if no unit is known
    * to be there.
    */
-  cut(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number, force = false): void {
-    this.ext?.beforeCut(this, queue, ordinal, true);
-    const byte = ordinal * CQ_UNIT_BYTES;
+  cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
+    this.ext?.beforeCut(this, queue, queueOffset, true);
+    const byte = queueOffset * CQ_UNIT_BYTES;
     for (const file of queue.files) {
       if (file.end <= byte) continue;
       this.#options.cache.forget(file);
       if (file.base >= byte) this.#forget(file);
     }
     const oldEnd = this.#oldEnds.get(queue) ?? 0;
-    if (oldEnd > ordinal) this.#oldEnds.set(queue, ordinal);
+    if (oldEnd > queueOffset) this.#oldEnds.set(queue, queueOffset);
     const onDisk = Math.max(queue.written, oldEnd);
-    if (force || onDisk > ordinal || (queue.files.at(-1)?.base ?? 0) > byte) {
+    if (force || onDisk > queueOffset || (queue.files.at(-1)?.base ?? 0) > byte) {
       cutSegments(this.#fs, queue.folder, queue.files, byte);
       const last = queue.files.at(-1);
       if (last !== undefined) this.#folders.opened(last);
     }
-    this.#endAt(queue, ordinal, maxPhysicalEnd);
+    this.#endAt(queue, queueOffset, maxPhysicalEnd);
   }
 
-  dropTail(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
-    this.ext?.beforeCut(this, queue, ordinal, false);
+  dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
+    this.ext?.beforeCut(this, queue, queueOffset, false);
     this.#oldEnds.set(queue, Math.max(queue.written, this.#oldEnds.get(queue) ?? 0));
-    this.#endAt(queue, ordinal, maxPhysicalEnd);
+    this.#endAt(queue, queueOffset, maxPhysicalEnd);
   }
 
   hasOldUnits(queue: ConsumeQueue): boolean {
     return (this.#oldEnds.get(queue) ?? 0) > queue.maxOffset;
   }
 
-  #endAt(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
+  #endAt(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
     this.#waitingUnits -= queue.waiting;
-    queue.cutTo(ordinal, maxPhysicalEnd);
+    queue.cutTo(queueOffset, maxPhysicalEnd);
     this.#waitingUnits += queue.waiting;
-    for (const file of queue.files) if (file.end > ordinal * CQ_UNIT_BYTES) this.#options.cache.forget(file);
+    for (const file of queue.files) if (file.end > queueOffset * CQ_UNIT_BYTES) this.#options.cache.forget(file);
   }
 
   /**
-   * Lets a new queue begin at `ordinal`, because its earlier messages are gone from the log. Fillers take the places before it,
+   * Lets a new queue begin at `queueOffset`, because its earlier messages are gone from the log. Fillers take the places before it,
    * so that Java brokers begin there too. The next flush makes them durable.
    */
-  beginAt(queue: ConsumeQueue, ordinal: number): void {
-    assert(queue.isFresh, 'a queue that holds something begins anew');
-    const end = ordinal * CQ_UNIT_BYTES;
+  beginAt(queue: ConsumeQueue, queueOffset: number): void {
+    assert(queue.isFresh, 'a queue that holds something begins anew', this.#options.logger);
+    const end = queueOffset * CQ_UNIT_BYTES;
     const file = this.#create(queue, end);
     const fillers = fillerUnits(Math.min(this.unitsPerFile, WRITE_STEP_UNITS));
     for (let at = file.base; at < end; at += fillers.length) {
       this.#folders.handle(file).writeSync(fillers, 0, Math.min(fillers.length, end - at), at - file.base);
     }
-    queue.resetTo(ordinal, -1);
-    queue.minOffset = ordinal;
+    queue.resetTo(queueOffset, -1);
+    queue.minOffset = queueOffset;
     this.#unsynced.add(file, queue);
   }
 
@@ -420,6 +420,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   #write(queue: ConsumeQueue): void {
+    queue.assertOrder(this.#options.logger);
     if (this.#namesInDoubt.has(queue)) this.doubtNames(queue);
     // Later the first unit may be in the files only, so this is the last cheap chance to note where its record lies.
     const { minOffset } = queue;

@@ -1,5 +1,5 @@
 // One ConsumeQueue. For a topic and queueId, it tells where in the CommitLog each message lies: one unit of 20 bytes for each
-// queue offset. The file format is described in docs/formats/consume-queue.md. Comments here call a queue offset an ordinal.
+// queue offset. The file format is described in docs/formats/consume-queue.md. Comments here call a queue offset a queue offset.
 //
 //   minOffset            synced      written                        maxOffset        nextOffset
 //   |---- files ---------|-----------|===== tail in memory =========|   (stored messages that are not dispatched yet)
@@ -10,7 +10,7 @@
 //
 // Invariants: synced <= written <= maxOffset <= nextOffset; tailStart <= written; unit N lies at byte N * 20 (I2).
 
-import { assert, writeI64 } from '../../common/index.ts';
+import { assert, type Logger, writeI64 } from '../../common/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { Stream } from './stream-store.ts';
 import { BLOCK_UNITS, NO_BLOCK, type TailBlocks } from './tail-blocks.ts';
@@ -23,7 +23,7 @@ export const UnitPut = {
   REPEATED: 1,
   /** Units were missing before this one. Fillers took their places, and the unit got its own. */
   AFTER_GAP: 2,
-  /** Another unit has this ordinal. Nothing changed. */
+  /** Another unit has this queue offset. Nothing changed. */
   CONFLICT: 3,
 } as const;
 export type UnitPut = (typeof UnitPut)[keyof typeof UnitPut];
@@ -41,13 +41,13 @@ export interface SharedByQueues {
 export class ConsumeQueue {
   // The fields that each put uses come first. With thousands of queues in use, every further cache line of the object costs a
   // miss.
-  /** Ordinal that the next put gets. */
+  /** Queue offset that the next put gets. */
   nextOffset = 0;
-  /** Ordinal behind the last dispatched unit. */
+  /** Queue offset behind the last dispatched unit. */
   maxOffset = 0;
-  /** Units below this ordinal are in the files. */
+  /** Units below this queue offset are in the files. */
   written = 0;
-  /** Ordinal of the tail's first unit. */
+  /** Queue offset of the tail's first unit. */
   tailStart = 0;
   /** Block with the newest units of the tail. `#first` has the oldest. */
   #last = NO_BLOCK;
@@ -58,28 +58,26 @@ export class ConsumeQueue {
   /** Whether someone wants to know of new messages, such as a waiting pull. */
   watched = false;
   readonly #shared: SharedByQueues;
-  /**
-   * Light queues only: records before `livesFrom` belong to a deleted queue of this name. `livesAt` tells when dispatch last
-   * looked that up.
-   */
-  livesFrom = 0;
-  livesAt = -1;
+  /** For a light queue: records below this physical offset belong to a deleted queue of the same name. */
+  deletedBelow = 0;
+  /** How many deletions dispatch had seen when it last looked up `deletedBelow`. */
+  deletionsSeen = -1;
 
   #first = NO_BLOCK;
   readonly topic: string;
   readonly queueId: number;
   files: SegmentFile[] = [];
-  /** In RocksDB: the ordinal at which the queue's rows begin; -1 if the database does not know the queue. */
+  /** In RocksDB: the queue offset at which the queue's rows begin; -1 if the database does not know the queue. */
   firstRow = -1;
   /** With double writes: the same queue on the side that follows. */
-  twin: ConsumeQueue | undefined = undefined;
-  /** First ordinal that can be read. */
+  copy: ConsumeQueue | undefined = undefined;
+  /** First queue offset that can be read. */
   minOffset = 0;
   /** The queue's extended units; undefined if it never had any. */
   ext: Stream | undefined = undefined;
   /** Place in the log of the record at `minOffset`; -1 if it is not known. */
   minPhysicalOffset = -1;
-  /** Units below this ordinal are durable. */
+  /** Units below this queue offset are durable. */
   synced = 0;
 
   constructor(topic: string, queueId: number, shared: SharedByQueues) {
@@ -88,11 +86,16 @@ export class ConsumeQueue {
     this.queueId = queueId;
   }
 
+  /** @deprecated This is the former name of `copy`. */
+  get twin(): ConsumeQueue | undefined {
+    return this.copy;
+  }
+
   get isBatch(): false {
     return false;
   }
 
-  /** Ordinal of the first unit that is kept. It may be a filler, or expired. */
+  /** Queue offset of the first unit that is kept. It may be a filler, or expired. */
   get firstKept(): number {
     if (this.files.length > 0) return this.files[0]!.base / CQ_UNIT_BYTES;
     return this.firstRow >= 0 ? this.firstRow : this.tailStart;
@@ -108,7 +111,7 @@ export class ConsumeQueue {
   }
 
   /**
-   * Ends the queue at `offset`, with nothing in memory: after loading, or for a new queue whose first message has that ordinal.
+   * Ends the queue at `offset`, with nothing in memory: after loading, or for a new queue whose first message has that queue offset.
    */
   resetTo(offset: number, maxPhysicalEnd: number): void {
     this.#freeAll();
@@ -128,19 +131,19 @@ export class ConsumeQueue {
   }
 
   /**
-   * Stores the unit of a dispatched record at its ordinal. RocketMQ: ConsumeQueue#putMessagePositionInfo. If units are missing,
+   * Stores the unit of a dispatched record at its queue offset. RocketMQ: ConsumeQueue#putMessagePositionInfo. If units are missing,
    * it appends at the queue's end, which moves all later units; here fillers take the missing places (I2).
    * Only queues in RocksDB keep `time`, the record's store time.
    */
-  put(physicalOffset: number, size: number, tagsCode: number, ordinal: number, time = -1): UnitPut {
+  put(physicalOffset: number, size: number, tagsCode: number, queueOffset: number, time = -1): UnitPut {
     if (physicalOffset + size <= this.maxPhysicalEnd) return UnitPut.REPEATED;
     let outcome: UnitPut = UnitPut.APPENDED;
-    if (ordinal !== this.maxOffset) {
-      if (ordinal < this.maxOffset) return UnitPut.CONFLICT;
-      if (this.isFresh) this.#startAt(ordinal);
+    if (queueOffset !== this.maxOffset) {
+      if (queueOffset < this.maxOffset) return UnitPut.CONFLICT;
+      if (this.isFresh) this.#startAt(queueOffset);
       else {
         outcome = UnitPut.AFTER_GAP;
-        while (this.maxOffset < ordinal) this.#append(0, FILLER_SIZE, 0, time);
+        while (this.maxOffset < queueOffset) this.#append(0, FILLER_SIZE, 0, time);
       }
     }
     this.#append(physicalOffset, size, tagsCode, time);
@@ -149,17 +152,17 @@ export class ConsumeQueue {
     return outcome;
   }
 
-  /** Whether an ordinal is in the tail. If not, it is in the files. */
-  inTail(ordinal: number): boolean {
-    return ordinal >= this.tailStart;
+  /** Whether a queue offset is in the tail. If not, it is in the files. */
+  inTail(queueOffset: number): boolean {
+    return queueOffset >= this.tailStart;
   }
 
-  /** Copies the units [ordinal, end) of the tail to `target`. Returns the number of bytes. */
-  copyTail(ordinal: number, end: number, target: Uint8Array): number {
+  /** Copies the units [queueOffset, end) of the tail to `target`. Returns the number of bytes. */
+  copyTail(queueOffset: number, end: number, target: Uint8Array): number {
     const blocks = this.#shared.blocks;
-    let block = this.#blockOf(ordinal);
+    let block = this.#blockOf(queueOffset);
     let at = 0;
-    for (let next = ordinal; next < end; block = blocks.after(block)) {
+    for (let next = queueOffset; next < end; block = blocks.after(block)) {
       const place = (next - this.tailStart) & (BLOCK_UNITS - 1);
       const units = Math.min(BLOCK_UNITS - place, end - next);
       const from = blocks.startOf(block) + place * CQ_UNIT_BYTES;
@@ -170,14 +173,14 @@ export class ConsumeQueue {
     return at;
   }
 
-  /** Calls `visit` for the units [ordinal, end) of the tail. Each lies in `view` at `at`. */
+  /** Calls `visit` for the units [queueOffset, end) of the tail. Each lies in `view` at `at`. */
   visitTail(
-    ordinal: number,
+    queueOffset: number,
     end: number,
-    visit: (view: DataView, at: number, ordinal: number, time: number) => void,
+    visit: (view: DataView, at: number, queueOffset: number, time: number) => void,
   ): void {
     const blocks = this.#shared.blocks;
-    for (let next = ordinal, block = this.#blockOf(ordinal); next < end; next++) {
+    for (let next = queueOffset, block = this.#blockOf(queueOffset); next < end; next++) {
       const place = (next - this.tailStart) & (BLOCK_UNITS - 1);
       visit(blocks.viewOf(block), this.#unitIn(block, next), next, blocks.timeAt(block, place));
       if (place === BLOCK_UNITS - 1) block = blocks.after(block);
@@ -185,18 +188,18 @@ export class ConsumeQueue {
   }
 
   /** Place in the log of the record of a unit in the tail; -1 for a filler. */
-  physicalOffsetAt(ordinal: number): number {
-    const block = this.#blockOf(ordinal);
+  physicalOffsetAt(queueOffset: number): number {
+    const block = this.#blockOf(queueOffset);
     const view = this.#shared.blocks.viewOf(block);
-    const at = this.#unitIn(block, ordinal);
+    const at = this.#unitIn(block, queueOffset);
     return unitSize(view, at) === FILLER_SIZE ? -1 : unitOffset(view, at);
   }
 
   /** End of the record of a unit in the tail; -1 for a filler. */
-  physicalEndAt(ordinal: number): number {
-    const start = this.physicalOffsetAt(ordinal);
-    const block = this.#blockOf(ordinal);
-    return start < 0 ? -1 : start + unitSize(this.#shared.blocks.viewOf(block), this.#unitIn(block, ordinal));
+  physicalEndAt(queueOffset: number): number {
+    const start = this.physicalOffsetAt(queueOffset);
+    const block = this.#blockOf(queueOffset);
+    return start < 0 ? -1 : start + unitSize(this.#shared.blocks.viewOf(block), this.#unitIn(block, queueOffset));
   }
 
   /** Replaces the tagsCode of the newest unit, which must be in the tail. */
@@ -223,35 +226,42 @@ export class ConsumeQueue {
     this.tailStart = this.maxOffset;
   }
 
+  /** Asserts that the units to be written follow the written ones without a gap (I2), and are all still in memory. */
+  assertOrder(logger: Logger): void {
+    const { tailStart, written, maxOffset, nextOffset } = this;
+    assert(tailStart <= written && written <= maxOffset, 'the units of a queue have a gap', logger);
+    assert(maxOffset <= nextOffset, 'a queue would give out an offset twice', logger);
+  }
+
   /** Number of units that wait to be written. */
   get waiting(): number {
     return this.maxOffset - this.written;
   }
 
-  /** Removes the units from `ordinal` on from memory. The caller cuts the files. */
-  cutTo(ordinal: number, maxPhysicalEnd: number): void {
-    assert(ordinal <= this.maxOffset, 'a queue is cut behind its end');
-    if (ordinal <= this.minOffset) {
-      this.minOffset = ordinal;
+  /** Removes the units from `queueOffset` on from memory. The caller cuts the files. */
+  cutTo(queueOffset: number, maxPhysicalEnd: number): void {
+    assert(queueOffset <= this.maxOffset, 'a queue is cut behind its end');
+    if (queueOffset <= this.minOffset) {
+      this.minOffset = queueOffset;
       this.minPhysicalOffset = -1;
     }
-    this.#cutTail(ordinal);
-    this.maxOffset = ordinal;
-    this.nextOffset = ordinal;
-    this.written = Math.min(this.written, ordinal);
-    this.synced = Math.min(this.synced, ordinal);
+    this.#cutTail(queueOffset);
+    this.maxOffset = queueOffset;
+    this.nextOffset = queueOffset;
+    this.written = Math.min(this.written, queueOffset);
+    this.synced = Math.min(this.synced, queueOffset);
     this.maxPhysicalEnd = maxPhysicalEnd;
   }
 
-  /** RocketMQ: if the first ordinal of a new queue is not 0, fillers take the places before it in its first file. */
-  #startAt(ordinal: number): void {
-    const first = this.#shared.inFiles ? ordinal - (ordinal % this.unitsPerFile) : ordinal;
+  /** RocketMQ: if the first queue offset of a new queue is not 0, fillers take the places before it in its first file. */
+  #startAt(queueOffset: number): void {
+    const first = this.#shared.inFiles ? queueOffset - (queueOffset % this.unitsPerFile) : queueOffset;
     this.maxOffset = first;
     this.tailStart = first;
     this.written = first;
     this.synced = first;
-    while (this.maxOffset < ordinal) this.#append(0, FILLER_SIZE, 0, -1);
-    this.minOffset = ordinal;
+    while (this.maxOffset < queueOffset) this.#append(0, FILLER_SIZE, 0, -1);
+    this.minOffset = queueOffset;
     this.minPhysicalOffset = -1;
   }
 
@@ -272,27 +282,28 @@ export class ConsumeQueue {
   }
 
   /** The block that holds a unit of the tail. */
-  #blockOf(ordinal: number): number {
-    if (this.maxOffset - ordinal <= ((this.maxOffset - this.tailStart - 1) & (BLOCK_UNITS - 1)) + 1) return this.#last;
+  #blockOf(queueOffset: number): number {
+    if (this.maxOffset - queueOffset <= ((this.maxOffset - this.tailStart - 1) & (BLOCK_UNITS - 1)) + 1)
+      return this.#last;
     let block = this.#first;
-    for (let at = this.tailStart + BLOCK_UNITS; at <= ordinal; at += BLOCK_UNITS)
+    for (let at = this.tailStart + BLOCK_UNITS; at <= queueOffset; at += BLOCK_UNITS)
       block = this.#shared.blocks.after(block);
     return block;
   }
 
-  #unitIn(block: number, ordinal: number): number {
-    return this.#shared.blocks.startOf(block) + ((ordinal - this.tailStart) & (BLOCK_UNITS - 1)) * CQ_UNIT_BYTES;
+  #unitIn(block: number, queueOffset: number): number {
+    return this.#shared.blocks.startOf(block) + ((queueOffset - this.tailStart) & (BLOCK_UNITS - 1)) * CQ_UNIT_BYTES;
   }
 
-  /** Removes the units from `ordinal` on from the tail. */
-  #cutTail(ordinal: number): void {
-    if (ordinal <= this.tailStart) {
+  /** Removes the units from `queueOffset` on from the tail. */
+  #cutTail(queueOffset: number): void {
+    if (queueOffset <= this.tailStart) {
       this.#freeAll();
-      this.tailStart = ordinal;
+      this.tailStart = queueOffset;
       return;
     }
-    if (ordinal >= this.maxOffset) return;
-    const last = this.#blockOf(ordinal - 1);
+    if (queueOffset >= this.maxOffset) return;
+    const last = this.#blockOf(queueOffset - 1);
     for (let block = this.#shared.blocks.after(last); block !== NO_BLOCK; ) block = this.#shared.blocks.giveBack(block);
     this.#shared.blocks.endAt(last);
     this.#last = last;

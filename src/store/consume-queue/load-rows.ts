@@ -26,7 +26,7 @@ export function loadRows(database: Database, store: QueueStore, logMinimum: numb
   // The `max` rows of a topic come before its `min` rows.
   database.scanSync(database.family(BOUND_FAMILY), {}, (key, value) => {
     const row = parseBoundRow(key, value);
-    if (row === undefined || row.ordinal < 0 || row.queueId < 0 || !canBeFolder(row.topic)) return true;
+    if (row === undefined || row.queueOffset < 0 || row.queueId < 0 || !canBeFolder(row.topic)) return true;
     if (row.bound === 'max') rows.set(store.findOrCreate(row.topic, row.queueId), { max: row });
     else Object.assign(rows.get(store.find(row.topic, row.queueId)) ?? {}, { min: row });
     return true;
@@ -35,41 +35,43 @@ export function loadRows(database: Database, store: QueueStore, logMinimum: numb
   for (const queue of store.all()) {
     const { max, min } = rows.get(queue)!;
     const first =
-      isOurs && min !== undefined && min.ordinal <= max.ordinal ? min : findFirst(database, max, min, logMinimum);
+      isOurs && min !== undefined && min.queueOffset <= max.queueOffset
+        ? min
+        : findFirst(database, max, min, logMinimum);
     const physicalEnd = physicalEndOf(database, max);
     if (physicalEnd < 0 && max.physicalOffset >= Math.max(1, logMinimum)) {
-      const what = `${max.topic} queue ${max.queueId} lacks its last unit, ${max.ordinal}`;
+      const what = `${max.topic} queue ${max.queueId} lacks its last unit, ${max.queueOffset}`;
       throw new GantryError('STORE_DAMAGED', `${database.path}: ${what}`);
     }
-    queue.resetTo(max.ordinal + 1, physicalEnd);
-    queue.firstRow = first.ordinal;
-    queue.minOffset = first.ordinal;
+    queue.resetTo(max.queueOffset + 1, physicalEnd);
+    queue.firstRow = first.queueOffset;
+    queue.minOffset = first.queueOffset;
     queue.minPhysicalOffset = first.physicalOffset > 0 ? first.physicalOffset : -1;
-    if (first.ordinal !== min?.ordinal) corrected.push(queue);
+    if (first.queueOffset !== min?.queueOffset) corrected.push(queue);
   }
   return corrected;
 }
 
 /** The first unit whose record is in the log. A binary search, in which a missing row counts like the next one. */
 function findFirst(database: Database, max: BoundRow, min: BoundRow | undefined, logMinimum: number): Place {
-  let first = { ordinal: max.ordinal + 1, physicalOffset: -1 };
-  let [low, high] = [min?.ordinal ?? 0, first.ordinal];
+  let first = { queueOffset: max.queueOffset + 1, physicalOffset: -1 };
+  let [low, high] = [min?.queueOffset ?? 0, first.queueOffset];
   for (let middle = low; low < high; middle = Math.floor((low + high) / 2)) {
     const unit = seekUnit(database, max, middle, false);
-    if (unit !== undefined && unit.physicalOffset < logMinimum) low = unit.ordinal + 1;
+    if (unit !== undefined && unit.physicalOffset < logMinimum) low = unit.queueOffset + 1;
     else [high, first] = [middle, unit ?? first];
   }
   return first;
 }
 
 function physicalEndOf(database: Database, max: BoundRow): number {
-  const value = database.getSync(database.family(UNIT_FAMILY), unitKey(max.topic, max.queueId, max.ordinal));
+  const value = database.getSync(database.family(UNIT_FAMILY), unitKey(max.topic, max.queueId, max.queueOffset));
   if (value?.length !== ROW_UNIT_BYTES) return -1;
-  return (unitOf(max.ordinal, value) ?? seekUnit(database, max, 0, true))?.physicalEnd ?? -1;
+  return (unitOf(max.queueOffset, value) ?? seekUnit(database, max, 0, true))?.physicalEnd ?? -1;
 }
 
 interface Place {
-  ordinal: number;
+  queueOffset: number;
   physicalOffset: number;
 }
 
@@ -80,7 +82,7 @@ interface Unit extends Place {
 /** The first unit from `from` on that is no filler; with `reverse`, the last one. */
 function seekUnit(database: Database, max: BoundRow, from: number, reverse: boolean): Unit | undefined {
   let unit: Unit | undefined;
-  const range = { ...unitRange(max.topic, max.queueId, from, max.ordinal + 1), reverse };
+  const range = { ...unitRange(max.topic, max.queueId, from, max.queueOffset + 1), reverse };
   database.scanSync(database.family(UNIT_FAMILY), range, (key, value) => {
     unit = unitOf(queueOffsetOfKey(key), value);
     return unit === undefined;
@@ -88,8 +90,8 @@ function seekUnit(database: Database, max: BoundRow, from: number, reverse: bool
   return unit;
 }
 
-function unitOf(ordinal: number, value: Buffer): Unit | undefined {
+function unitOf(queueOffset: number, value: Buffer): Unit | undefined {
   const view = viewOf(value);
   if (value.length !== ROW_UNIT_BYTES || !isUnit(view, 0) || unitSize(view, 0) === FILLER_SIZE) return undefined;
-  return { ordinal, physicalOffset: unitOffset(view, 0), physicalEnd: unitOffset(view, 0) + unitSize(view, 0) };
+  return { queueOffset, physicalOffset: unitOffset(view, 0), physicalEnd: unitOffset(view, 0) + unitSize(view, 0) };
 }

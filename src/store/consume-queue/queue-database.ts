@@ -48,11 +48,11 @@ export function checkedDatabasePath(fs: FileSystem, config: MessageStoreConfig):
 
 /** @throws GantryError CONFIG_UNSUPPORTED without the library; STORE_DAMAGED, IO. */
 export function openQueueDatabase(
-  env: { fs: FileSystem; clock: Clock },
+  deps: { fs: FileSystem; clock: Clock },
   config: MessageStoreConfig,
   readOnly: boolean,
 ): Database {
-  return openDatabase(env, queueDatabasePath(config.storePathRootDir, config.useSeparateStorePathForRocksdbCQ), {
+  return openDatabase(deps, queueDatabasePath(config.storePathRootDir, config.useSeparateStorePathForRocksdbCQ), {
     readOnly,
     neededBy: config.rocksdbCQDoubleWriteEnable ? 'rocksdbCQDoubleWriteEnable=true' : 'storeType=defaultRocksDB',
     families: {

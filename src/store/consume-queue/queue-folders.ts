@@ -16,7 +16,7 @@ export interface QueueFoldersOptions {
   unitBytes?: number;
   cache: ReadCache;
   /** Files kept open, if the process may open many. */
-  mostOpen: number;
+  maxOpen: number;
 }
 
 /** Share of the files that the process may open. The rest is for the other stores, the log, settings and connections. */
@@ -35,11 +35,11 @@ export class QueueFolders {
   readonly #options: QueueFoldersOptions;
   /** Open files, least recently used first. */
   readonly #open = new Map<SegmentFile, true>();
-  readonly #mostOpen: number;
+  readonly #maxOpen: number;
 
   constructor(options: QueueFoldersOptions) {
     this.#options = options;
-    this.#mostOpen = Math.min(options.mostOpen, Math.ceil(options.fs.openLimit() * OPEN_SHARE));
+    this.#maxOpen = Math.min(options.maxOpen, Math.ceil(options.fs.openLimit() * OPEN_SHARE));
   }
 
   /** Finds every queue on disk, without opening a file. @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED. */
@@ -148,7 +148,7 @@ export class QueueFolders {
   opened(file: SegmentFile): void {
     this.#open.delete(file);
     this.#open.set(file, true);
-    if (this.#open.size <= this.#mostOpen) return;
+    if (this.#open.size <= this.#maxOpen) return;
     for (const old of this.#open.keys()) {
       this.#open.delete(old);
       old.close();

@@ -8,7 +8,7 @@ import { isLightQueue, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
 import type { BatchQueue, BatchQueueStore } from './batch-queue.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
-import type { ConsumeQueueStore } from './consume-queue-store.ts';
+import { ConsumeQueueStore } from './consume-queue-store.ts';
 import type { QueueStore } from './queue-store.ts';
 
 export type AnyQueue = ConsumeQueue | BatchQueue;
@@ -26,7 +26,7 @@ export function isOneLightName(bytes: Uint8Array, start: number, end: number): b
 
 export class QueueKinds {
   /** Whether a topic can have no queues, because the disk has no name for its folder. */
-  isBlocked: (topic: string) => boolean = () => false;
+  readonly isBlocked: (topic: string) => boolean;
   /** The plain queues. */
   readonly queues: QueueStore;
   /** Their side in files, if they have one. */
@@ -38,13 +38,16 @@ export class QueueKinds {
   /** `isBatchTopic` tells what a topic's config says; undefined for a topic without a config. */
   constructor(
     queues: QueueStore,
-    files: ConsumeQueueStore | undefined,
     batch: BatchQueueStore,
     ext: ConsumeQueueExt | undefined,
     isBatchTopic: (topic: string) => boolean | undefined,
+    isBlocked: (topic: string) => boolean,
   ) {
     this.queues = queues;
-    this.files = files;
+    this.files = queues instanceof ConsumeQueueStore ? queues : undefined;
+    // The files exist before their extended units, and must cut and remove them from here on.
+    if (this.files !== undefined) this.files.ext = ext;
+    this.isBlocked = isBlocked;
     this.batch = batch;
     this.ext = ext;
     this.#isBatchTopic = isBatchTopic;
@@ -53,8 +56,8 @@ export class QueueKinds {
   /** Whether a topic has batch queues; undefined if nothing tells yet. */
   isBatch(topic: string): boolean | undefined {
     if (isLightQueue(topic)) return false;
-    const told = this.#isBatchTopic(topic);
-    if (told !== undefined) return told;
+    const isBatch = this.#isBatchTopic(topic);
+    if (isBatch !== undefined) return isBatch;
     if (this.batch.has(topic)) return true;
     return this.queues.has(topic) && this.queues.topic(topic).queues.length > 0 ? false : undefined;
   }
@@ -99,15 +102,15 @@ export class QueueKinds {
       ['batchconsumequeue', new Set([...this.batch.all()].map(({ topic }) => topic))],
     ] as const) {
       for (const topic of topics) {
-        const told = isLightQueue(topic) ? false : this.#isBatchTopic(topic);
-        if (told === undefined || told === (kind === 'batchconsumequeue') || mayBeLeft(topic)) continue;
+        const isBatch = isLightQueue(topic) ? false : this.#isBatchTopic(topic);
+        if (isBatch === undefined || isBatch === (kind === 'batchconsumequeue') || mayBeLeft(topic)) continue;
         if (mayRebuild) {
-          (told ? this.queues : this.batch).remove(topic);
+          (isBatch ? this.queues : this.batch).remove(topic);
           continue;
         }
         throw new GantryError(
           'STORE_DAMAGED',
-          `${kind}/${topic} has queue files, but the topic's queue.type is ${told ? 'BatchCQ' : 'SimpleCQ'}; remove that folder, or mend config/topics.json`,
+          `${kind}/${topic} has queue files, but the topic's queue.type is ${isBatch ? 'BatchCQ' : 'SimpleCQ'}; remove that folder, or mend config/topics.json`,
         );
       }
     }

@@ -1,8 +1,8 @@
 // The rows of ConsumeQueues in RocksDB (docs/formats/consume-queue.md). `name` is i32 length | 1 | topic | 1.
 //
 //   family    key                                    value
-//   default   name | queueId i32 | 1 | ordinal i64   physicalOffset i64 | size i32 | tagsCode i64 | storeTimestamp i64
-//   offset    name | "min" or "max" | 1 | queueId    physicalOffset i64 | ordinal i64, of the first or the last unit
+//   default   name | queueId i32 | 1 | queue offset i64   physicalOffset i64 | size i32 | tagsCode i64 | storeTimestamp i64
+//   offset    name | "min" or "max" | 1 | queueId    physicalOffset i64 | queue offset i64, of the first or the last unit
 //   offset    CHECKPOINT_KEY                         i64: all records that end by this offset have their units
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
@@ -23,7 +23,7 @@ export interface BoundRow {
   queueId: number;
   bound: 'min' | 'max';
   physicalOffset: number;
-  ordinal: number;
+  queueOffset: number;
 }
 
 /** The folder of the database. `isSeparate` is useSeparateStorePathForRocksdbCQ. */
@@ -40,10 +40,10 @@ function keyOf(topic: string, more: number): Buffer {
   return key;
 }
 
-export function unitKey(topic: string, queueId: number, ordinal: number): Buffer {
+export function unitKey(topic: string, queueId: number, queueOffset: number): Buffer {
   const key = keyOf(topic, 13);
   key.writeInt32BE(queueId, key.length - 13);
-  writeI64(viewOf(key), key.length - 8, ordinal);
+  writeI64(viewOf(key), key.length - 8, queueOffset);
   return key;
 }
 
@@ -73,11 +73,11 @@ function keyNamed(topic: string, queueId: number, bound: string): Buffer {
   return key;
 }
 
-export function boundValue(physicalOffset: number, ordinal: number): Buffer {
+export function boundValue(physicalOffset: number, queueOffset: number): Buffer {
   const value = Buffer.allocUnsafe(BOUND_BYTES);
   const view = viewOf(value);
   writeI64(view, 0, physicalOffset);
-  writeI64(view, 8, ordinal);
+  writeI64(view, 8, queueOffset);
   return value;
 }
 
@@ -93,7 +93,7 @@ export function parseBoundRow(key: Buffer, value: Buffer): BoundRow | undefined 
     queueId: key.readInt32BE(key.length - 4),
     bound,
     physicalOffset: peekI64(view, 0),
-    ordinal: peekI64(view, 8),
+    queueOffset: peekI64(view, 8),
   };
 }
 

@@ -13,6 +13,8 @@ export interface TopicQueues {
   readonly queues: ConsumeQueue[];
 }
 
+export type CreationListener = (topic: string, queueId: number) => void;
+
 export interface QueueStore {
   // --- Finding
 
@@ -26,8 +28,8 @@ export interface QueueStore {
   has(topic: string): boolean;
   /** The queues of a topic follow one another. */
   all(): IterableIterator<ConsumeQueue>;
-  /** Called for each queue that is created. */
-  onCreated: ((topic: string, queueId: number) => void) | undefined;
+  /** Adds a listener that is called for each queue that is created from now on. */
+  onCreated(listener: CreationListener): void;
 
   // --- Writing
 
@@ -37,11 +39,11 @@ export interface QueueStore {
     physicalOffset: number,
     size: number,
     tagsCode: number,
-    ordinal: number,
+    queueOffset: number,
     time: number,
   ): UnitPut;
-  /** Lets a new queue begin at `ordinal`, because its earlier messages are gone from the log. */
-  beginAt(queue: ConsumeQueue, ordinal: number): void;
+  /** Lets a new queue begin at `queueOffset`, because its earlier messages are gone from the log. */
+  beginAt(queue: ConsumeQueue, queueOffset: number): void;
   /** Does a limited share of the writing. Call it in each turn that put something. True: another call would do more. */
   sweep(): boolean;
   /** A promise if so many units wait that no more should be put before it is settled. It rejects if they cannot be written. */
@@ -62,18 +64,18 @@ export interface QueueStore {
   // --- Reading. Each copies up to `count` units of CQ_UNIT_BYTES to `target`, and returns their number.
 
   /** -1 if a block must be fetched first (`ready` as in ReadCache.copy). Repeated calls always make progress. */
-  readUnits(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array, ready: Ready): number;
+  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number;
   /** May block on the disk. */
-  readUnitsSync(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number;
+  readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number;
   /** Without the cache, for lookups that nobody repeats. @throws GantryError IO, STORE_DAMAGED. */
-  readUnitsOnce(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): Promise<number>;
+  readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number>;
 
   // --- Cutting and removing
 
-  /** Removes the units from `ordinal` on. `force`: look on disk even if no unit is known to be there. */
-  cut(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number, force?: boolean): void;
-  /** Removes the units from `ordinal` on from memory. They stay on disk until they are overwritten or cut. */
-  dropTail(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void;
+  /** Removes the units from `queueOffset` on. `force`: look on disk even if no unit is known to be there. */
+  cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void;
+  /** Removes the units from `queueOffset` on from memory. They stay on disk until they are overwritten or cut. */
+  dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void;
   /** Whether `dropTail` left old units on disk that are still behind the queue's end. */
   hasOldUnits(queue: ConsumeQueue): boolean;
   /** Takes back the store's own claim that records from this physical offset on have their units. */

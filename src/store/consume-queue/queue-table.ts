@@ -2,7 +2,7 @@
 
 import { assert, ByteTable, copyBytes } from '../../common/index.ts';
 import { ConsumeQueue, type SharedByQueues } from './consume-queue.ts';
-import type { TopicQueues } from './queue-store.ts';
+import type { CreationListener, TopicQueues } from './queue-store.ts';
 import { TailBlocks } from './tail-blocks.ts';
 
 /** Written units that each tail keeps for readers, as long as all tails together are not larger than KEEP_BYTES. */
@@ -23,6 +23,7 @@ export abstract class QueueTable {
   /** Light queues that were looked up by the bytes of their names. */
   #names = new ByteTable<ConsumeQueue>();
   readonly #shared: SharedByQueues;
+  readonly #listeners: CreationListener[] = [];
 
   constructor(root: string, unitsPerFile: number, inFiles: boolean) {
     this.#shared = { root, unitsPerFile, inFiles, blocks: new TailBlocks(!inFiles) };
@@ -32,7 +33,9 @@ export abstract class QueueTable {
     return this.#topics.get(topic)?.queues[queueId];
   }
 
-  onCreated: ((topic: string, queueId: number) => void) | undefined;
+  onCreated(listener: CreationListener): void {
+    this.#listeners.push(listener);
+  }
 
   findOrCreate(topic: string, queueId: number): ConsumeQueue {
     let queue = this.find(topic, queueId);
@@ -42,7 +45,7 @@ export abstract class QueueTable {
       // With very many topics, most have one queue. An array created with its one element takes no room for more.
       if (queueId === 0 && !this.#topics.has(topic)) this.#addTopic(topic, [queue]);
       else this.topic(topic).queues[queueId] = queue;
-      this.onCreated?.(topic, queueId);
+      for (const listener of this.#listeners) listener(topic, queueId);
     }
     return queue;
   }

@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../../io/index.ts';
+import { SimulatedEngine } from '../../io/memory-database/simulated-engine.ts';
 import { verifyStore } from '../../offline/verify/index.ts';
 import { readRows } from '../../rocksdb/rows.test.support.ts';
-import { SimulatedEngine } from '../../rocksdb/simulated/simulated-engine.ts';
 import { MessageStore, PutResult } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
 
@@ -94,8 +94,8 @@ for (const ending of ['a stop', 'a kill', 'a stop that leaves no notes, like tha
     await (await disk.send({}, 'Old', 5)).close();
     await (await disk.send({}, 'T', 150)).close();
     disk.fs.remove(`${ROOT}/commitlog/${'0'.repeat(20)}`);
-    const lives = [ROCKSDB, ROCKSDB, {}, LIGHT_APART, LIGHT_APART, BOTH, LIGHT_APART, ROCKSDB, {}, LIGHT_APART, {}];
-    for (const [i, settings] of lives.entries()) {
+    const runs = [ROCKSDB, ROCKSDB, {}, LIGHT_APART, LIGHT_APART, BOTH, LIGHT_APART, ROCKSDB, {}, LIGHT_APART, {}];
+    for (const [i, settings] of runs.entries()) {
       const store = await disk.send(settings, 'T', 30);
       assert.deepEqual(
         [endsOf(store, 'Old'), endsOf(store, 'T')],
@@ -103,7 +103,7 @@ for (const ending of ['a stop', 'a kill', 'a stop that leaves no notes, like tha
           [5, 5],
           [180 + 30 * i, 180 + 30 * i],
         ],
-        `life ${i}`,
+        `run ${i}`,
       );
       if (ending === 'a kill') disk.fs.kill(new SeededRandom(i));
       else await disk.closeAndVerify(store);
@@ -176,7 +176,7 @@ test('retention deletes the rows of expired messages, and a compaction follows',
   assert.equal((await readRows(disk.fs, `${ROOT}/consumequeue`))['default']!.length, 2 * live + 2);
 });
 
-test('a flush does not vouch for a queue that was emptied meanwhile to be copied again', async () => {
+test('a flush does not call a queue complete that was emptied meanwhile to be copied again', async () => {
   const disk = new Disk();
   const store = await disk.send(BOTH, 'T', 3);
   const rows = store.doubleWrite!.sides.defaultRocksDB;

@@ -48,7 +48,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   #reader!: RowReader;
   #writer!: RowWriter;
   #corrected: ConsumeQueue[] = [];
-  /** Queues whose records are dispatched again after a start. The database may hold old units up to this ordinal. */
+  /** Queues whose records are dispatched again after a start. The database may hold old units up to this queue offset. */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
   /** Number of batches that are durable. */
   #flushed = 0;
@@ -82,7 +82,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     const { clock, config } = this.#options;
     await this.close();
     this.#open(false, (database) => {
-      this.#writer = new RowWriter(database, (queue) => this.trimWritten(queue));
+      this.#writer = new RowWriter(database, this.#options.logger, (queue) => this.trimWritten(queue));
     });
     for (const queue of this.#corrected.splice(0)) this.#expireBelow(queue, queue.firstRow);
     this.#timer = clock.every(Math.max(1, config.cleanRocksDBDirtyCQIntervalMin) * MINUTE_MS, () => this.#compact());
@@ -112,27 +112,27 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     physicalOffset: number,
     size: number,
     tagsCode: number,
-    ordinal: number,
+    queueOffset: number,
     time: number,
   ): UnitPut {
     const before = queue.waiting;
-    const outcome = queue.put(physicalOffset, size, tagsCode, ordinal, time);
+    const outcome = queue.put(physicalOffset, size, tagsCode, queueOffset, time);
     this.#writer.added(queue, queue.waiting - before);
     return outcome;
   }
 
-  beginAt(queue: ConsumeQueue, ordinal: number): void {
-    assert(queue.isFresh, 'a queue that holds something begins anew');
-    if (ordinal === 0) return;
-    queue.resetTo(ordinal, -1);
-    queue.minOffset = ordinal;
-    this.#beginRowsAt(queue, ordinal);
-    this.#writer.putBound(queue, 'max', -1, ordinal - 1);
+  beginAt(queue: ConsumeQueue, queueOffset: number): void {
+    assert(queue.isFresh, 'a queue that holds something begins anew', this.#options.logger);
+    if (queueOffset === 0) return;
+    queue.resetTo(queueOffset, -1);
+    queue.minOffset = queueOffset;
+    this.#beginRowsAt(queue, queueOffset);
+    this.#writer.putBound(queue, 'max', -1, queueOffset - 1);
   }
 
-  #beginRowsAt(queue: ConsumeQueue, ordinal: number): void {
-    queue.firstRow = ordinal;
-    this.#writer.putBound(queue, 'min', ordinal === queue.minOffset ? queue.minPhysicalOffset : -1, ordinal);
+  #beginRowsAt(queue: ConsumeQueue, queueOffset: number): void {
+    queue.firstRow = queueOffset;
+    this.#writer.putBound(queue, 'min', queueOffset === queue.minOffset ? queue.minPhysicalOffset : -1, queueOffset);
   }
 
   sweep(): false {
@@ -214,31 +214,31 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
 
   // --- Reading
 
-  readUnits(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array, ready: Ready): number {
-    const rows = rowsAt(queue, ordinal, count);
-    if (rows === 0) return readTail(queue, ordinal, count, target);
-    return this.#reader.readCached(queue, ordinal, ordinal + rows, target, ready);
+  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number {
+    const rows = rowsAt(queue, queueOffset, count);
+    if (rows === 0) return readTail(queue, queueOffset, count, target);
+    return this.#reader.readCached(queue, queueOffset, queueOffset + rows, target, ready);
   }
 
-  readUnitsSync(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number {
-    const rows = rowsAt(queue, ordinal, count);
-    if (rows > 0) this.#reader.readSync(queue, ordinal, ordinal + rows, target);
-    return rows || readTail(queue, ordinal, count, target);
+  readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {
+    const rows = rowsAt(queue, queueOffset, count);
+    if (rows > 0) this.#reader.readSync(queue, queueOffset, queueOffset + rows, target);
+    return rows || readTail(queue, queueOffset, count, target);
   }
 
-  async readUnitsOnce(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): Promise<number> {
-    const rows = rowsAt(queue, ordinal, count);
-    if (rows > 0) await this.#reader.read(queue, ordinal, ordinal + rows, target);
-    return rows || readTail(queue, ordinal, count, target);
+  async readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number> {
+    const rows = rowsAt(queue, queueOffset, count);
+    if (rows > 0) await this.#reader.read(queue, queueOffset, queueOffset + rows, target);
+    return rows || readTail(queue, queueOffset, count, target);
   }
 
   // --- Cutting and removing
 
   /** RocketMQ lowers only the `max` row, and the units behind it stay. */
-  cut(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
-    if (ordinal === 0) return this.clear(queue);
-    const first = Math.min(ordinal, queue.firstKept);
-    const end = Math.min(ordinal, this.#endAt(queue, ordinal, maxPhysicalEnd));
+  cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
+    if (queueOffset === 0) return this.clear(queue);
+    const first = Math.min(queueOffset, queue.firstKept);
+    const end = Math.min(queueOffset, this.#endAt(queue, queueOffset, maxPhysicalEnd));
     const last = new Uint8Array(CQ_UNIT_BYTES);
     this.readUnitsSync(queue, end - 1, 1, last);
     this.#writer.deleteUnits(queue, end);
@@ -248,15 +248,15 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     this.#hasCuts = true;
   }
 
-  dropTail(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): void {
-    this.#oldEnds.set(queue, Math.max(this.#endAt(queue, ordinal, maxPhysicalEnd), this.#oldEnds.get(queue) ?? 0));
+  dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
+    this.#oldEnds.set(queue, Math.max(this.#endAt(queue, queueOffset, maxPhysicalEnd), this.#oldEnds.get(queue) ?? 0));
   }
 
   /** Returns where the queue's rows ended. */
-  #endAt(queue: ConsumeQueue, ordinal: number, maxPhysicalEnd: number): number {
-    const rowsEnd = this.#writer.beforeCut(queue, ordinal);
+  #endAt(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): number {
+    const rowsEnd = this.#writer.beforeCut(queue, queueOffset);
     this.#reader.forget(queue);
-    queue.cutTo(ordinal, maxPhysicalEnd);
+    queue.cutTo(queueOffset, maxPhysicalEnd);
     return rowsEnd;
   }
 
@@ -335,12 +335,14 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 }
 
-/** How many of `count` units from `ordinal` on are read from the database. */
-function rowsAt(queue: ConsumeQueue, ordinal: number, count: number): number {
-  return queue.inTail(ordinal) || ordinal < queue.firstKept ? 0 : Math.min(count, queue.tailStart - ordinal);
+/** How many of `count` units from `queueOffset` on are read from the database. */
+function rowsAt(queue: ConsumeQueue, queueOffset: number, count: number): number {
+  return queue.inTail(queueOffset) || queueOffset < queue.firstKept
+    ? 0
+    : Math.min(count, queue.tailStart - queueOffset);
 }
 
-function readTail(queue: ConsumeQueue, ordinal: number, count: number, target: Uint8Array): number {
-  const end = Math.min(queue.maxOffset, ordinal + count);
-  return queue.inTail(ordinal) && ordinal < end ? queue.copyTail(ordinal, end, target) / CQ_UNIT_BYTES : 0;
+function readTail(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {
+  const end = Math.min(queue.maxOffset, queueOffset + count);
+  return queue.inTail(queueOffset) && queueOffset < end ? queue.copyTail(queueOffset, end, target) / CQ_UNIT_BYTES : 0;
 }

@@ -23,7 +23,7 @@ export class RowReader {
   readonly #database: Database;
   readonly #family: Family;
   readonly #onError: (error: unknown) => void;
-  readonly #mostBlocks: number;
+  readonly #maxBlocks: number;
   /** By the numbers of queue and block; least recently used first. */
   readonly #blocks = new Map<string, Block>();
   /** A queue gets a new number when it is cut. */
@@ -34,7 +34,7 @@ export class RowReader {
     this.#database = database;
     this.#family = database.family(UNIT_FAMILY);
     this.#onError = onError;
-    this.#mostBlocks = Math.max(MIN_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
+    this.#maxBlocks = Math.max(MIN_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
   }
 
   /** Call this when a queue is cut. */
@@ -43,20 +43,20 @@ export class RowReader {
   }
 
   /** See QueueStore.readUnits. */
-  readCached(queue: ConsumeQueue, ordinal: number, end: number, target: Uint8Array, ready: Ready): number {
-    const start = ordinal - (ordinal % BLOCK_UNITS);
+  readCached(queue: ConsumeQueue, queueOffset: number, end: number, target: Uint8Array, ready: Ready): number {
+    const start = queueOffset - (queueOffset % BLOCK_UNITS);
     const key = `${this.#numberOf(queue)} ${start}`;
     let block = this.#blocks.get(key);
-    if (block === undefined || ordinal < block.from || ordinal >= block.end) {
-      block = this.#fetch(queue, key, ordinal, Math.min(start + BLOCK_UNITS, queue.tailStart));
+    if (block === undefined || queueOffset < block.from || queueOffset >= block.end) {
+      block = this.#fetch(queue, key, queueOffset, Math.min(start + BLOCK_UNITS, queue.tailStart));
     }
     this.#keep(key, block);
     if (block.waiters !== undefined) {
       block.waiters.push(ready);
       return -1;
     }
-    const count = Math.min(end, block.end) - ordinal;
-    const at = (ordinal - block.from) * CQ_UNIT_BYTES;
+    const count = Math.min(end, block.end) - queueOffset;
+    const at = (queueOffset - block.from) * CQ_UNIT_BYTES;
     target.set(block.bytes.subarray(at, at + count * CQ_UNIT_BYTES));
     return count;
   }
@@ -120,7 +120,7 @@ export class RowReader {
   #keep(key: string, block: Block): void {
     this.#blocks.delete(key);
     this.#blocks.set(key, block);
-    if (this.#blocks.size > this.#mostBlocks) this.#blocks.delete(this.#blocks.keys().next().value!);
+    if (this.#blocks.size > this.#maxBlocks) this.#blocks.delete(this.#blocks.keys().next().value!);
   }
 
   #numberOf(queue: ConsumeQueue): number {

@@ -3,7 +3,7 @@
 // Units wait until each queue has a run of them: neighbouring keys are cheap to insert, and share one `max` row. There is no WAL.
 // So a crash loses the newest batches, and the start dispatches their records again.
 
-import { Fifo, viewOf, writeI64 } from '../../common/index.ts';
+import { Fifo, type Logger, viewOf, writeI64 } from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import {
@@ -33,6 +33,7 @@ export class RowWriter {
   /** Number of batches written so far. */
   batches = 0;
   readonly #database: Database;
+  readonly #logger: Logger;
   readonly #units: Family;
   readonly #bounds: Family;
   readonly #onWritten: (queue: ConsumeQueue) => void;
@@ -50,8 +51,9 @@ export class RowWriter {
   readonly #value = new Uint8Array(ROW_UNIT_BYTES);
   readonly #valueView = viewOf(this.#value);
 
-  constructor(database: Database, onWritten: (queue: ConsumeQueue) => void) {
+  constructor(database: Database, logger: Logger, onWritten: (queue: ConsumeQueue) => void) {
     this.#database = database;
+    this.#logger = logger;
     this.#units = database.family(UNIT_FAMILY);
     this.#bounds = database.family(BOUND_FAMILY);
     this.#onWritten = onWritten;
@@ -106,26 +108,26 @@ export class RowWriter {
     while (this.batches < batches) await this.step();
   }
 
-  /** Call this before a queue is cut at `ordinal`. Returns where its rows end, with those under way. */
-  beforeCut(queue: ConsumeQueue, ordinal: number): number {
+  /** Call this before a queue is cut at `queueOffset`. Returns where its rows end, with those under way. */
+  beforeCut(queue: ConsumeQueue, queueOffset: number): number {
     const sentTo = this.#sentTo.get(queue);
-    if (sentTo !== undefined && ordinal > queue.written) this.#sentTo.set(queue, Math.min(sentTo, ordinal));
+    if (sentTo !== undefined && queueOffset > queue.written) this.#sentTo.set(queue, Math.min(sentTo, queueOffset));
     else this.#sentTo.delete(queue);
-    this.waitingUnits -= queue.maxOffset - Math.max(ordinal, queue.written);
+    this.waitingUnits -= queue.maxOffset - Math.max(queueOffset, queue.written);
     return sentTo ?? queue.written;
   }
 
   /** A place that is not known is -1. Its row gets 0, which makes Java search for it. */
-  putBound({ topic, queueId }: ConsumeQueue, bound: 'min' | 'max', physicalOffset: number, ordinal: number): void {
-    this.#next.put(this.#bounds, boundKey(topic, queueId, bound), boundValue(Math.max(0, physicalOffset), ordinal));
+  putBound({ topic, queueId }: ConsumeQueue, bound: 'min' | 'max', physicalOffset: number, queueOffset: number): void {
+    this.#next.put(this.#bounds, boundKey(topic, queueId, bound), boundValue(Math.max(0, physicalOffset), queueOffset));
   }
 
   putCheckpoint(physicalOffset: number): void {
     this.#next.put(this.#bounds, CHECKPOINT_KEY, checkpointValue(physicalOffset));
   }
 
-  deleteUnits({ topic, queueId }: ConsumeQueue, ordinal: number, end?: number): void {
-    const { from, to } = unitRange(topic, queueId, ordinal, end);
+  deleteUnits({ topic, queueId }: ConsumeQueue, queueOffset: number, end?: number): void {
+    const { from, to } = unitRange(topic, queueId, queueOffset, end);
     this.#next.deleteRange(this.#units, from, to);
   }
 
@@ -170,6 +172,7 @@ export class RowWriter {
   }
 
   #putRun(queue: ConsumeQueue, end: number): void {
+    queue.assertOrder(this.#logger);
     const { written } = queue;
     if (queue.firstRow < 0 || queue.firstRow === written) {
       const place = queue.physicalOffsetAt(written);
@@ -179,8 +182,8 @@ export class RowWriter {
     }
     const key = unitKey(queue.topic, queue.queueId, written);
     const [keyView, value] = [viewOf(key), this.#valueView];
-    queue.visitTail(written, end, (tail, at, ordinal, time) => {
-      writeI64(keyView, key.length - 8, ordinal);
+    queue.visitTail(written, end, (tail, at, queueOffset, time) => {
+      writeI64(keyView, key.length - 8, queueOffset);
       for (let i = 0; i < CQ_UNIT_BYTES; i += 4) value.setInt32(i, tail.getInt32(at + i));
       writeI64(value, CQ_UNIT_BYTES, time);
       this.#next.put(this.#units, key, this.#value);

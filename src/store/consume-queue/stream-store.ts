@@ -112,7 +112,7 @@ export class StreamStore {
     this.#options = options;
     this.#fs = options.fs;
     this.fileSize = options.fileSize;
-    this.#folders = new QueueFolders({ ...options, mostOpen: MAX_OPEN });
+    this.#folders = new QueueFolders({ ...options, maxOpen: MAX_OPEN });
     this.#unsynced = new UnsyncedFiles({ ...options, folders: this.#folders });
   }
 

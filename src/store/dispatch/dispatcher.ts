@@ -381,11 +381,11 @@ export class LogDispatcher {
     }
     const queue = this.#queues.light(bytes, start, end);
     if (queue === undefined) return false;
-    if (queue.livesAt !== this.#topicChanges) {
-      queue.livesAt = this.#topicChanges;
-      queue.livesFrom = this.#deletedBelow(queue.topic);
+    if (queue.deletionsSeen !== this.#topicChanges) {
+      queue.deletionsSeen = this.#topicChanges;
+      queue.deletedBelow = this.#deletedBelow(queue.topic);
     }
-    if (record.physicalOffset >= queue.livesFrom) this.#putInto(bytes, record, topic, queue, true, offset, tagsCode);
+    if (record.physicalOffset >= queue.deletedBelow) this.#putInto(bytes, record, topic, queue, true, offset, tagsCode);
     return true;
   }
 

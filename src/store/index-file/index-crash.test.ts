@@ -214,7 +214,7 @@ test('a file that ends in the same millisecond as the one the checkpoint names i
   await assertComplete(index, 30);
 });
 
-test('a checkpoint time at which no file ends vouches for none', async () => {
+test('a checkpoint time at which no file ends counts none as durable', async () => {
   const b = memory(8, 40);
   const before = open(b);
   putMessages(before, 0, 30);

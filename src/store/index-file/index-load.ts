@@ -119,7 +119,7 @@ export function firstDoubtful(
 }
 
 /** Returns the saved progress if the files have not changed since. */
-function standingProgress({ progress }: IndexOptions, files: readonly IndexFile[]): IndexProgress | undefined {
+function validProgress({ progress }: IndexOptions, files: readonly IndexFile[]): IndexProgress | undefined {
   const last = files.findLast((file) => file.header.unitCount > 0);
   const stands = progress?.file === (last?.name ?? '') && progress.units === (last?.header.unitCount ?? 0);
   return stands && !last?.damaged ? progress : undefined;
@@ -173,7 +173,7 @@ function trust(options: IndexOptions, files: IndexFile[], faults: Array<string |
       durableOffset = Math.max(durableOffset, file.header.endPhyOffset + 1);
     }
   });
-  return { files, durableOffset: Math.max(durableOffset, standingProgress(options, files)?.durableOffset ?? 0) };
+  return { files, durableOffset: Math.max(durableOffset, validProgress(options, files)?.durableOffset ?? 0) };
 }
 
 /** Removes the newest file if its checksum has changed since the stop. Its keys are then indexed again. */
@@ -264,9 +264,9 @@ function settleEnd(options: IndexOptions, loaded: LoadedIndex, durable: number, 
   const { fs, path, layout, storeTimeOf } = options;
   const { files } = loaded;
   removeNewestFirst(fs, path, doubtful);
-  const standing = doubtful.length === 0 ? standingProgress(options, files) : undefined;
-  if (standing !== undefined) {
-    loaded.durableOffset = standing.durableOffset;
+  const progress = doubtful.length === 0 ? validProgress(options, files) : undefined;
+  if (progress !== undefined) {
+    loaded.durableOffset = progress.durableOffset;
     while (files.at(-1)?.header.unitCount === 0) removeNewestFirst(fs, path, files.splice(-1));
     const last = files.at(-1);
     if (last === undefined || isFull(last)) return;

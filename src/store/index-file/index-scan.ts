@@ -46,9 +46,9 @@ export class UnitBlocks {
   /** Returns a unit's position in `view`. On a miss, reads the block that starts (`forward`) or ends with it. */
   at(unit: number, forward: boolean): number {
     if (unit < this.#first || unit >= this.#first + this.#count) {
-      const most = this.#bytes.length / UNIT_BYTES;
-      this.#first = forward ? unit : Math.max(1, unit - most + 1);
-      this.#count = Math.min(most, this.#layout.units - this.#first);
+      const maxUnits = this.#bytes.length / UNIT_BYTES;
+      this.#first = forward ? unit : Math.max(1, unit - maxUnits + 1);
+      this.#count = Math.min(maxUnits, this.#layout.units - this.#first);
       readOrZeros(this.#file, this.#bytes, this.#layout.unitPosition(this.#first), this.#count * UNIT_BYTES);
     }
     return (unit - this.#first) * UNIT_BYTES;
@@ -231,8 +231,8 @@ function unitTime(
   storeTimeOf: StoreTimeOf | undefined,
 ): number {
   if (unit === 1 || offset === header.beginPhyOffset) return header.beginTimestamp;
-  const told = storeTimeOf?.(offset);
-  if (told !== undefined) return told;
+  const known = storeTimeOf?.(offset);
+  if (known !== undefined) return known;
   return Math.max(header.beginTimestamp, Math.min(header.endTimestamp, header.beginTimestamp + timeDiff * 1000 + 999));
 }
 

@@ -117,7 +117,7 @@ test('a repeated key of one message is one candidate, in its place', async () =>
   assert.deepEqual(await find(index, T, 'a'), [200, 100]);
 });
 
-test('different keys with one hash are all candidates, without a limit that strangers could use up', async () => {
+test('different keys with one hash are all candidates, without a limit that other keys could use up', async () => {
   const index = open(memory(16, 300));
   assert.equal(queryHash('T', 'Aa', 'K'), queryHash('T', 'BB', 'K'));
   for (let i = 0; i < 40; i++) put(index, 'T', ['BB'], i * 100, T0 + i);

@@ -349,7 +349,7 @@ export class IndexService implements DerivedStore {
       slots,
       exists,
       previous: exists ? undefined : this.#sealing.at(-1)?.writer,
-      onTrouble: (error) => this.#logger.error(`index file ${file.path} is behind, trying again: ${error.message}`),
+      logger: this.#logger,
     });
     return file.writer;
   }

@@ -5,7 +5,7 @@
 // Disk steps run one at a time. A failed write is retried. A failed sync may have lost data, so the file is given up
 // (`fault`) and rebuilt from the log.
 
-import { type Clock, type GantryError, type Timer, viewOf } from '../../common/index.ts';
+import { assert, type Clock, type GantryError, type Logger, type Timer, viewOf } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
 import {
   HEADER_BYTES,
@@ -58,8 +58,7 @@ export interface IndexWriterOptions {
   exists: boolean;
   /** The previous file's writer. That file must be created first, or a crash could leave a gap. */
   previous: IndexWriter | undefined;
-  /** Called once for each series of failed writes. The write is retried. */
-  onTrouble: (error: GantryError) => void;
+  logger: Logger;
 }
 
 export class IndexWriter {
@@ -72,7 +71,7 @@ export class IndexWriter {
   readonly #fs: FileSystem;
   readonly #clock: Clock;
   readonly #layout: IndexLayout;
-  readonly #onTrouble: (error: GantryError) => void;
+  readonly #logger: Logger;
   /** One byte per 4 KiB of the file's head: 1 = holds slots that differ from the disk. */
   readonly #dirtyPages: Uint8Array;
   readonly #slotCount: number;
@@ -113,7 +112,7 @@ export class IndexWriter {
     this.#slots = options.slots;
     this.#exists = options.exists;
     this.#previous = options.previous;
-    this.#onTrouble = options.onTrouble;
+    this.#logger = options.logger;
     this.#slotCount = options.layout.slots;
     this.#limit = options.layout.units;
     this.#dirtyPages = new Uint8Array(((HEADER_BYTES + SLOT_BYTES * this.#slotCount) >>> PAGE_SHIFT) + 1);
@@ -310,7 +309,7 @@ export class IndexWriter {
   }
 
   #tryAgain(error: GantryError): void {
-    if (!this.#troubled) this.#onTrouble(error);
+    if (!this.#troubled) this.#logger.error(`index file ${this.path} is behind, trying again: ${error.message}`);
     this.#troubled = true;
     this.#retry = this.#clock.after(RETRY_MS, () => {
       this.#retry = undefined;
@@ -440,6 +439,8 @@ export class IndexWriter {
     const first = this.#tailQueued;
     const count = buffer.count;
     const full = count === BUFFER_UNITS;
+    // Slots and chains name units by their number. A unit in another place would hide its key from every look-up.
+    assert(buffer.firstUnit + count === this.header.indexCount, 'an index unit is not in its place (I3)', this.#logger);
     if (first === count) return;
     // A new file gets its header first: without beginTimestamp the units of a killed process could not be read.
     if (!this.#exists && buffer.firstUnit + first === 1) this.#addHeaderStep();

@@ -26,10 +26,10 @@ export interface ScannedAhead {
 }
 
 /** Starts the scan if there are many units and the disk is real. @throws GantryError IO, STORE_FILE_SIZE. */
-export function scanAhead(options: IndexOptions, leastUnits: number = MIN_UNITS): ScanAhead | undefined {
+export function scanAhead(options: IndexOptions, minUnits: number = MIN_UNITS): ScanAhead | undefined {
   if (options.lastExitClean) return undefined;
   const first = firstDoubtful(options);
-  if (first === undefined || first.units < leastUnits || !first.isReal) return undefined;
+  if (first === undefined || first.units < minUnits || !first.isReal) return undefined;
   const { slots, units } = options.layout;
   const { path, minOffset } = first;
   return new ScanAhead({ path, slots, units, minOffset, maxOffset: first.maxOffset }, options.logger);

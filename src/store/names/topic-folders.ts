@@ -105,6 +105,10 @@ export class TopicFolders implements FileSystem {
     return this.#fs.mapper;
   }
 
+  get openDatabase(): FileSystem['openDatabase'] {
+    return this.#fs.openDatabase;
+  }
+
   list(path: string): string[] {
     const names = this.#fs.list(this.#real(path));
     if (this.#split(path)?.folder !== path) return names;

@@ -14,7 +14,7 @@ import { answer, isFull, MAX_SLACK, NOBODY_WAITS, settled } from './select-rules
 const DOUBTED_UNITS = 3;
 
 /** Called for a unit that leads to no record or to a wrong one. */
-export type TellUnit = (queue: BatchQueue, ordinal: number, position: number) => void;
+export type TellUnit = (queue: BatchQueue, queueOffset: number, position: number) => void;
 
 type BatchRecord = Pick<BatchUnit, 'base' | 'physicalOffset' | 'storeTimestamp'>;
 
@@ -73,18 +73,18 @@ export class BatchReader {
       if (unit.isSound && base + count <= offset) continue;
       // A unit that does not begin where the last one ended follows a gap, or is damaged. The record decides.
       const isInOrder = base === next || (!begun && base < offset);
-      let isOdd = !unit.isSound;
-      if (!isOdd && physicalOffset >= logMinimum && (!isInOrder || size > largest)) {
+      let isDamaged = !unit.isSound;
+      if (!isDamaged && physicalOffset >= logMinimum && (!isInOrder || size > largest)) {
         const look = isInOrder
           ? this.#recordLook.sizeAt(physicalOffset, size, mayWait)
-          : this.#recordLook.ordinalAt(physicalOffset, size, base, mayWait);
+          : this.#recordLook.queueOffsetAt(physicalOffset, size, base, mayWait);
         if (look === Look.WAIT) {
           if (!begun) return false;
           break;
         }
-        isOdd = look === Look.FAILS;
+        isDamaged = look === Look.FAILS;
       }
-      if (isOdd && !(unit.isSound && isInOrder)) {
+      if (isDamaged && !(unit.isSound && isInOrder)) {
         this.#tellUnit(queue, next, physicalOffset);
         status = result.count === 0 ? GetMessageStatus.MESSAGE_WAS_REMOVING : status;
         continue;
@@ -93,7 +93,7 @@ export class BatchReader {
       const inMemory = logEnd - physicalOffset <= this.#inMemoryBytes;
       if (isFull(this.#config, result, size, count, maxMessages, maxBytes, inMemory)) break;
       let passes = filter.all || filter.codes.has(unit.tag);
-      if (passes && !isOdd && filter.record !== undefined && physicalOffset >= skipBelow) {
+      if (passes && !isDamaged && filter.record !== undefined && physicalOffset >= skipBelow) {
         const look = this.#recordLook.at(filter.record, physicalOffset, size, mayWait);
         if (look === Look.WAIT) {
           if (!begun) return false;
@@ -108,7 +108,7 @@ export class BatchReader {
       if (physicalOffset < skipBelow) continue;
       if (!passes) continue;
       const isGone = physicalOffset < logMinimum;
-      if (isOdd || isGone || physicalOffset + size > logEnd) {
+      if (isDamaged || isGone || physicalOffset + size > logEnd) {
         if (result.count === 0) status = GetMessageStatus.MESSAGE_WAS_REMOVING;
         if (isGone) skipBelow = Math.floor(physicalOffset / this.#log.fileSize + 1) * this.#log.fileSize;
         else this.#tellUnit(queue, base, physicalOffset);
@@ -144,7 +144,7 @@ export class BatchReader {
     }
     const { isSound, base, physicalOffset, size } = unit;
     if (!isSound || base >= end) return end;
-    const look = this.#recordLook.ordinalAt(physicalOffset, size, base, ready);
+    const look = this.#recordLook.queueOffsetAt(physicalOffset, size, base, ready);
     if (look === Look.WAIT) return -1;
     return look === Look.PASSES ? base : end;
   }

@@ -18,10 +18,10 @@ export class DamageNotes {
   }
 
   /** Warns that a unit points to no record. `folder` holds the files of its queue. */
-  unit({ topic, queueId }: AnyQueue, folder: string, ordinal: number, position: number): void {
+  unit({ topic, queueId }: AnyQueue, folder: string, queueOffset: number, position: number): void {
     if (!this.#isNew(position)) return;
     this.#logger.warn(
-      `${topic} queue ${queueId}: the unit of offset ${ordinal} points to ${position}, where the log has no record, and is left out; ` +
+      `${topic} queue ${queueId}: the unit of offset ${queueOffset} points to ${position}, where the log has no record, and is left out; ` +
         `remove ${folder} and restart, which builds it again`,
     );
   }

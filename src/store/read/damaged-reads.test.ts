@@ -107,7 +107,7 @@ const BODY_BYTES = 64 * 1024;
 const LONG_COUNT = 180;
 
 /** Pulls from offsets 2 and 5. Message 2 has a damaged body, message 5 a damaged head. */
-async function damagedInOneLife(memoryBytes: number, then?: 'reopen' | 'fail a sync'): Promise<string[][]> {
+async function damagedInOneRun(memoryBytes: number, then?: 'reopen' | 'fail a sync'): Promise<string[][]> {
   const fs = new MemoryFileSystem();
   const config = {
     storePathRootDir: '/store',
@@ -145,26 +145,26 @@ async function damagedInOneLife(memoryBytes: number, then?: 'reopen' | 'fail a s
   return names;
 }
 
-test('a record of this life that counts as in memory is looked at, but not summed up again', async () => {
-  const [body, head] = await damagedInOneLife(1 << 30);
+test('a record of this run that counts as in memory is looked at, but not summed up again', async () => {
+  const [body, head] = await damagedInOneRun(1 << 30);
   assert.equal(body![0], 'm2');
   assert.equal(head![0], 'm6', 'its head tells');
 });
 
-test('a record that counts as on disk is summed up at each read, though this life wrote it', async () => {
-  const [body, head] = await damagedInOneLife(1 << 20);
+test('a record that counts as on disk is summed up at each read, though this run wrote it', async () => {
+  const [body, head] = await damagedInOneRun(1 << 20);
   assert.ok(!body!.includes('m2'));
   assert.ok(!head!.includes('m5'));
 });
 
-test('a record of an earlier life is summed up at each read, however new it is', async () => {
-  const [body, head] = await damagedInOneLife(1 << 30, 'reopen');
+test('a record of an earlier run is summed up at each read, however new it is', async () => {
+  const [body, head] = await damagedInOneRun(1 << 30, 'reopen');
   assert.equal(body![0], 'm3');
   assert.equal(head![0], 'm6');
 });
 
 test('once a sync has failed every record is summed up: the system may have dropped its pages', async () => {
-  const [body, head] = await damagedInOneLife(1 << 30, 'fail a sync');
+  const [body, head] = await damagedInOneRun(1 << 30, 'fail a sync');
   assert.equal(body![0], 'm3');
   assert.equal(head![0], 'm6');
 });

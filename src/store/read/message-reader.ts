@@ -96,10 +96,10 @@ export class MessageReader {
     const inMemoryBytes = (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100;
     const recordLook = new RecordLook(log);
     this.#notes = notes;
-    this.#scan = new QueueScan({ log, kinds, config, recordLook, notes, inMemoryBytes });
+    this.#scan = new QueueScan({ logger, log, kinds, config, recordLook, notes, inMemoryBytes });
     this.#copy = new RecordCopy(log, notes, inMemoryBytes);
-    this.#batch = new BatchReader(log, kinds.batch, config, inMemoryBytes, recordLook, (queue, ordinal, position) =>
-      notes.unit(queue, queue.stream.folder, ordinal, position),
+    this.#batch = new BatchReader(log, kinds.batch, config, inMemoryBytes, recordLook, (queue, offset, position) =>
+      notes.unit(queue, queue.stream.folder, offset, position),
     );
   }
 
@@ -205,10 +205,10 @@ export class MessageReader {
     });
   }
 
-  async storeTimestamp(topic: string, queueId: number, ordinal: number): Promise<number> {
+  async storeTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
     const queue = this.#kinds.find(topic, queueId);
-    if (queue === undefined || ordinal < queue.minOffset || ordinal >= queue.maxOffset) return -1;
-    return this.#timed(queue).timeAt(ordinal);
+    if (queue === undefined || offset < queue.minOffset || offset >= queue.maxOffset) return -1;
+    return this.#timed(queue).timeAt(offset);
   }
 
   #timed(queue: AnyQueue): TimedQueue {
@@ -227,9 +227,9 @@ export class MessageReader {
   }
 
   /** The physical offset in a unit; -1 if it has no message. */
-  async #placeAt(queue: ConsumeQueue, ordinal: number): Promise<number> {
+  async #placeAt(queue: ConsumeQueue, offset: number): Promise<number> {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
-    const read = (ready: Ready): boolean => this.#queues.readUnits(queue, ordinal, 1, unit, ready) >= 0;
+    const read = (ready: Ready): boolean => this.#queues.readUnits(queue, offset, 1, unit, ready) >= 0;
     while (!(await settled(read)));
     const view = viewOf(unit);
     return unitSize(view, 0) <= 0 || unitSize(view, 0) === FILLER_SIZE ? -1 : unitOffset(view, 0);
@@ -269,13 +269,13 @@ export class MessageReader {
       indexLastUpdatePhyoffset: index?.lastUpdatePhysicalOffset ?? 0,
     };
     if (index === undefined) return result;
-    const most = Math.min(maxMessages, this.#config.maxMsgsNumBatch);
+    const maxCount = Math.min(maxMessages, this.#config.maxMsgsNumBatch);
     const type: IndexType = indexType === 'T' ? 'T' : indexType === 'U' ? 'U' : 'K';
     // The index relies on rising times. So it is asked for a wider range, and the records' own times decide.
     const step = (await this.#survey.order(begin > 0)).longestStep;
     const isWanted = (time: number): boolean => time >= begin && time <= end;
     for await (const unit of index.candidates(topic, key, begin - step - INDEX_ROUNDING_MS, end + step, type)) {
-      if (result.records.length >= most) break;
+      if (result.records.length >= maxCount) break;
       const record = await this.recordAt(unit.physicalOffset);
       if (record === undefined) continue;
       if (!isWanted(unit.storeTimestamp) && !isWanted(storeTimeIn(viewOf(record), 0))) continue;

@@ -1,6 +1,6 @@
 // Chooses the records of one pull from a plain queue: walks its units, and notes where the matching records lie.
 
-import { viewOf } from '../../common/index.ts';
+import { assert, type Logger, viewOf } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
   type ConsumeQueue,
@@ -38,6 +38,7 @@ const Step = {
 type Step = (typeof Step)[keyof typeof Step];
 
 export interface QueueScanOptions {
+  logger: Logger;
   log: CommitLog;
   kinds: QueueKinds;
   config: MessageStoreConfig;
@@ -48,6 +49,7 @@ export interface QueueScanOptions {
 }
 
 export class QueueScan {
+  readonly #logger: Logger;
   readonly #log: CommitLog;
   readonly #queues: QueueStore;
   readonly #ext: ConsumeQueueExt | undefined;
@@ -74,6 +76,7 @@ export class QueueScan {
   #status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
 
   constructor(options: QueueScanOptions) {
+    this.#logger = options.logger;
     this.#log = options.log;
     this.#queues = options.kinds.queues;
     this.#ext = options.kinds.ext;
@@ -102,6 +105,11 @@ export class QueueScan {
       if (step === Step.WAIT) return false;
       if (step === Step.END) break;
     }
+    // Damaged units cannot trip these, because `#look` leaves them out.
+    const end = result.count === 0 ? 0 : result.positions[result.count - 1]! + result.sizes[result.count - 1]!;
+    assert(end <= this.#log.committed, 'a pull returns a record that is not written (I1)', this.#logger);
+    const isInOrder = offset + result.count <= this.#next && this.#next <= queue.maxOffset;
+    assert(isInOrder, 'a pull ends before its messages or behind its queue (I2)', this.#logger);
     result.suggestPullingFromSlave = this.#log.committed - this.#newest > this.#inMemoryBytes;
     return answer(result, this.#status, this.#next);
   }
@@ -137,30 +145,30 @@ export class QueueScan {
     const { committed: logEnd, minimum: logMinimum } = this.#log;
     const config = this.#config;
     const view = this.#unitView;
-    const most = Math.min(maxMessages, result.positions.length);
+    const maxCount = Math.min(maxMessages, result.positions.length);
     const largest = config.maxMessageSize + MAX_SLACK;
     const filters = !filter.all || filter.record !== undefined;
     for (let at = 0; at < count * CQ_UNIT_BYTES; at += CQ_UNIT_BYTES) {
       const position = unitOffset(view, at);
       const size = unitSize(view, at);
       const inMemory = logEnd - position <= this.#inMemoryBytes;
-      if (isFull(config, result, size, 1, most, maxBytes, inMemory)) return Step.END;
+      if (isFull(config, result, size, 1, maxCount, maxBytes, inMemory)) return Step.END;
       const isFirst = this.#next === offset;
       const mayWait = isFirst ? ready : NOBODY_WAITS;
       const match = filters && position >= this.#skipBelow ? this.#matches(filter, queue, at, mayWait) : Look.PASSES;
       if (match === Look.WAIT) return isFirst ? Step.WAIT : Step.END;
-      let isOdd = size <= 0 || position < logMinimum || position + size > logEnd;
+      let isDamaged = size <= 0 || position < logMinimum || position + size > logEnd;
       // An implausibly large size is checked against the record's size field.
-      if (size > largest && match === Look.PASSES && !isOdd && size !== FILLER_SIZE) {
+      if (size > largest && match === Look.PASSES && !isDamaged && size !== FILLER_SIZE) {
         const look = this.#recordLook.sizeAt(position, size, mayWait);
         if (look === Look.WAIT) return isFirst ? Step.WAIT : Step.END;
-        isOdd = look === Look.FAILS;
+        isDamaged = look === Look.FAILS;
       }
       if (isFirst) result.firstPosition = position;
       this.#next++;
       this.#newest = position;
       if (match === Look.FAILS || (position < this.#skipBelow && position >= 0)) continue;
-      if (isOdd || size === FILLER_SIZE) this.#leaveOut(queue, result, position, size);
+      if (isDamaged || size === FILLER_SIZE) this.#leaveOut(queue, result, position, size);
       else this.#take(result, position, size);
     }
     return Step.GO_ON;

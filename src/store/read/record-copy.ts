@@ -83,13 +83,13 @@ export class RecordCopy {
     if (block === undefined) return index;
     const { positions, sizes, count, queueId } = result;
     const { view, buffer } = block;
-    const least = Math.max(hotFrom, lastStart);
+    const lowest = Math.max(hotFrom, lastStart);
     const limit = lastStart + block.valid;
     let end = index;
     for (; end < count; end++) {
       const position = positions[end]!;
       const size = sizes[end]!;
-      if (position < least || position + size > limit) break;
+      if (position < lowest || position + size > limit) break;
       if (!isRecordOf(view, (position - lastStart) | 0, size, position, queueId)) break;
     }
     for (let i = index, to = at; i < end; ) {

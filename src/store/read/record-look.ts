@@ -17,7 +17,7 @@ export const Look = {
 export type Look = (typeof Look)[keyof typeof Look];
 
 const QUEUE_OFFSET_AT = 20;
-const HEAD_BYTES_OF_ORDINAL = QUEUE_OFFSET_AT + 8;
+const BYTES_TO_QUEUE_OFFSET = QUEUE_OFFSET_AT + 8;
 const BORN_HOST_AT = 48;
 /** These bytes include the body's length, whatever the lengths of the hosts. */
 const HEAD_BYTES = BORN_HOST_AT + 20 + 8 + 20 + 16;
@@ -64,17 +64,17 @@ export class RecordLook {
   }
 
   /** Whether the record at `position` has this size and this queue offset; `ready` as in ReadCache.copy. */
-  ordinalAt(position: number, size: number, ordinal: number, ready: Ready): Look {
+  queueOffsetAt(position: number, size: number, queueOffset: number, ready: Ready): Look {
     const { committed, minimum } = this.#log;
     if (size < MIN_BYTES || position < minimum || position + size > committed) return Look.FAILS;
     const look = this.sizeAt(position, size, ready);
     if (look !== Look.PASSES) return look;
     const chunk = this.#log.chunkAt(position);
     if (chunk !== undefined)
-      return peekI64(chunk.view, position - chunk.start + QUEUE_OFFSET_AT) === ordinal ? look : Look.FAILS;
-    if (this.#log.reads.copyStored(position, HEAD_BYTES_OF_ORDINAL, this.#head, 0, ready) < HEAD_BYTES_OF_ORDINAL)
+      return peekI64(chunk.view, position - chunk.start + QUEUE_OFFSET_AT) === queueOffset ? look : Look.FAILS;
+    if (this.#log.reads.copyStored(position, BYTES_TO_QUEUE_OFFSET, this.#head, 0, ready) < BYTES_TO_QUEUE_OFFSET)
       return Look.WAIT;
-    return peekI64(this.#headView, QUEUE_OFFSET_AT) === ordinal ? look : Look.FAILS;
+    return peekI64(this.#headView, QUEUE_OFFSET_AT) === queueOffset ? look : Look.FAILS;
   }
 
   /** Whether the record at `position` has this size; `ready` as in ReadCache.copy. The log must be that long. */

@@ -281,7 +281,7 @@ export class QueueLoader {
       saveQueueSides(fs, root, state);
     }
     await queues.syncCuts?.();
-    if (fill !== undefined) fill.save = (isComplete) => saveQueueSides(fs, root, this.#state(isComplete));
+    fill?.saveStateWith((isComplete) => saveQueueSides(fs, root, this.#state(isComplete)));
   }
 
   #state(isComplete: boolean): QueueSides {

@@ -27,6 +27,7 @@ export function openQueueKinds(
   config: MessageStoreConfig,
   common: { fs: FileSystem; clock: Clock; logger: Logger; cache: ReadCache },
   isBatchTopic: (topic: string) => boolean | undefined = () => undefined,
+  isBlocked: (topic: string) => boolean = () => false,
 ): QueueKinds {
   const batchBytes = config.mapperFileSizeBatchConsumeQueue;
   if (batchBytes <= 0 || batchBytes % BATCH_UNIT_BYTES !== 0) {
@@ -42,11 +43,9 @@ export function openQueueKinds(
     setting: 'mapperFileSizeBatchConsumeQueue',
   });
   batch.load();
-  const files = queues instanceof ConsumeQueueStore ? queues : undefined;
-  const kinds = new QueueKinds(queues, files, batch, files && openExt(config, common), isBatchTopic);
-  kinds.ext?.load(queues);
-  if (files !== undefined) files.ext = kinds.ext;
-  return kinds;
+  const ext = queues instanceof ConsumeQueueStore ? openExt(config, common) : undefined;
+  ext?.load(queues);
+  return new QueueKinds(queues, batch, ext, isBatchTopic, isBlocked);
 }
 
 function openExt(

@@ -28,7 +28,7 @@ export function trimSecondSide(queues: CombinedQueues, logMinimum: number): void
 export function findShortCopies(queues: CombinedQueues, logMinimum: number): void {
   const following = queues.sides[queues.follower];
   for (const queue of queues.sides[queues.leader].all()) {
-    const copy = queue.twin!;
+    const copy = queue.copy!;
     recoverQueueStart(following, copy, logMinimum, false);
     if (copy.minOffset !== Math.min(queue.minOffset, copy.maxOffset)) following.clear(copy);
     if (copy.maxOffset < queue.maxOffset) queues.fill.add(queue);

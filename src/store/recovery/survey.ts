@@ -78,9 +78,8 @@ export async function findQueues(
   const loader = new QueueLoader({ ...saved, cache, isOurs, logMinimum: files[0]?.base ?? 0 });
   saved.onFailure(() => loader.close());
   const plain = await loader.load();
-  const kinds = openQueueKinds(plain.queues, config, { fs, clock, logger, cache }, isBatchTopic);
+  const kinds = openQueueKinds(plain.queues, config, { fs, clock, logger, cache }, isBatchTopic, loader.isBlocked);
   saved.onFailure(() => kinds.close());
-  kinds.isBlocked = loader.isBlocked;
   // A replica may have built queues before it had their topic's config. Only Gantry's saved bounds bring them back.
   const mayRebuild = isOurs && (config.brokerRole === 'SLAVE' || isConfirmedByOthers(config));
   kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);

@@ -237,7 +237,7 @@ export class Retention {
     try {
       for (const queue of batch.all()) {
         const { topic, queueId, minOffset: from } = queue;
-        const to = batch.minimumAt(queue, logMinimum).ordinal;
+        const to = batch.minimumAt(queue, logMinimum).queueOffset;
         if (to > from) moves.push({ topic, queueId, from, to });
       }
     } catch (error) {

@@ -32,7 +32,7 @@ export class IndexRows implements RowMaker {
   /** Start of the last record that has rows, or -1, and the newest store time. */
   lastOffset = -1;
   lastTime = 0;
-  readonly #parts: RowDependencies;
+  readonly #deps: RowDependencies;
   readonly #family: Family;
   readonly #properties = new RecordProperties();
   readonly #key = new Uint8Array(MAX_KEY_BYTES);
@@ -41,15 +41,15 @@ export class IndexRows implements RowMaker {
   readonly #valueView = viewOf(this.#value);
   #cleanedTo = 0;
 
-  constructor(parts: RowDependencies) {
-    this.#parts = parts;
-    this.#family = parts.db.family('default');
-    this.follower = new LogFollower(parts, this);
+  constructor(deps: RowDependencies) {
+    this.#deps = deps;
+    this.#family = deps.db.family('default');
+    this.follower = new LogFollower(deps, this);
   }
 
   /** Continues behind the last record that has rows, if the log still has that record. */
   async load(): Promise<void> {
-    const { db, log, logger, recordAt } = this.#parts;
+    const { db, log, logger, recordAt } = this.#deps;
     this.lastOffset = readPosition(db, this.#family, LAST_OFFSET) ?? -1;
     this.lastTime = readPosition(db, this.#family, LAST_TIME) ?? 0;
     if (this.lastOffset < log.minimum) return;
@@ -115,7 +115,7 @@ export class IndexRows implements RowMaker {
       const range = { from: from?.compare(prefix) === 1 ? from : prefix, to: END_OF_ROWS };
       const offsets: number[] = [];
       [from, hour] = [undefined, Number.POSITIVE_INFINITY];
-      await this.#parts.db.scan(this.#family, range, (row, value) => {
+      await this.#deps.db.scan(this.#family, range, (row, value) => {
         this.#check(row, value);
         // The first other row tells which hours are empty.
         if (!prefix.equals(row.subarray(0, prefix.length))) hour = Math.max(numberAt(prefix) + HOUR_MS, numberAt(row));
@@ -129,7 +129,7 @@ export class IndexRows implements RowMaker {
 
   /** Durably removes the rows of all records from `offset` on. The follower must stand still. */
   async cut(offset: number): Promise<void> {
-    const { db, log } = this.#parts;
+    const { db, log } = this.#deps;
     this.follower.position = Math.min(this.follower.position, offset);
     if (this.lastOffset < offset) return;
     const batch = new WriteBatch();
@@ -153,7 +153,7 @@ export class IndexRows implements RowMaker {
 
   /** Removes the hours that retention has taken from the log. */
   async clean(): Promise<void> {
-    const { db, log } = this.#parts;
+    const { db, log } = this.#deps;
     const { minimum } = log;
     if (minimum <= this.#cleanedTo || this.lastOffset < 0) return;
     const range = { from: keyOf(0), to: await this.#firstRowOf(minimum) };
@@ -171,11 +171,11 @@ export class IndexRows implements RowMaker {
 
   /** The rows of a file and of later ones lie behind this key, even if the clock was set back by an hour. */
   async #firstRowOf(base: number): Promise<Buffer> {
-    return keyOf(Math.max(0, hourOf(await timeOfFile(this.#parts, base)) - HOUR_MS));
+    return keyOf(Math.max(0, hourOf(await timeOfFile(this.#deps, base)) - HOUR_MS));
   }
 
   #check(row: Buffer, value: Buffer): void {
-    if (row.length < 16 || value.length !== 8) throw badRow(this.#parts.db, this.#family, row);
+    if (row.length < 16 || value.length !== 8) throw badRow(this.#deps.db, this.#family, row);
   }
 }
 

@@ -29,7 +29,7 @@ export interface RowMaker {
 export class LogFollower {
   /** All records before this offset are taken. */
   position = 0;
-  readonly #parts: RowDependencies;
+  readonly #deps: RowDependencies;
   readonly #maker: RowMaker;
   readonly #walk: LogWalk;
   /** Keeps its rows until they are written. */
@@ -37,16 +37,16 @@ export class LogFollower {
   #step: Promise<void> | undefined;
   #isPaused = false;
 
-  constructor(parts: RowDependencies, maker: RowMaker) {
-    this.#parts = parts;
+  constructor(deps: RowDependencies, maker: RowMaker) {
+    this.#deps = deps;
     this.#maker = maker;
-    this.#walk = new LogWalk(parts);
+    this.#walk = new LogWalk(deps);
   }
 
   /** Writes the rows of all that is dispatched now. False if the time ran out first. @throws GantryError */
-  async catchUp(mostMs: number = Number.POSITIVE_INFINITY): Promise<boolean> {
-    const { clock, dispatched } = this.#parts;
-    const [end, deadline] = [dispatched(), clock.monotonic() + mostMs];
+  async catchUp(maxMs: number = Number.POSITIVE_INFINITY): Promise<boolean> {
+    const { clock, dispatched } = this.#deps;
+    const [end, deadline] = [dispatched(), clock.monotonic() + maxMs];
     await this.#step;
     for (let written = this.#batch.count > 0 ? -1 : this.position; written < Math.min(end, dispatched()); ) {
       if (this.#isPaused || clock.monotonic() > deadline) return false;
@@ -71,12 +71,12 @@ export class LogFollower {
 
   /** Writes the rows of a batch that has failed before. */
   async write(): Promise<void> {
-    if (this.#batch.count > 0) await this.#parts.db.write(this.#batch, 'wal');
+    if (this.#batch.count > 0) await this.#deps.db.write(this.#batch, 'wal');
     this.#batch.clear();
   }
 
   async #advance(): Promise<void> {
-    const { log, dispatched } = this.#parts;
+    const { log, dispatched } = this.#deps;
     await this.write();
     const [from, end] = [Math.max(this.position, log.minimum), dispatched()];
     if (from >= Math.min(end, this.#maker.lastEnd)) {
@@ -103,10 +103,10 @@ export function syncLog(log: CommitLog, offset: number): Promise<void> {
 }
 
 /** Store time of the first record in the file that begins at `base`; 0 if it has none. */
-export async function timeOfFile(parts: RowDependencies, base: number): Promise<number> {
+export async function timeOfFile(deps: RowDependencies, base: number): Promise<number> {
   let time = 0;
-  if (base < parts.log.minimum || base >= parts.log.committed) return time;
-  await new LogWalk(parts).some(base, parts.log.committed, (_bytes, record) => {
+  if (base < deps.log.minimum || base >= deps.log.committed) return time;
+  await new LogWalk(deps).some(base, deps.log.committed, (_bytes, record) => {
     time ||= record.storeTimestamp;
   });
   return time;

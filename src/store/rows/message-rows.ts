@@ -1,10 +1,11 @@
 // Index, timed messages and open transactions in `rocksdbstore/` (`MessageStore.rows`). All rows derive from the log.
 
 import { errorText, SeldomWarning, type Timer } from '../../common/index.ts';
-import { writeWhole } from '../../io/index.ts';
+import { type FileSystem, writeWhole } from '../../io/index.ts';
 import { isDamage } from '../../rocksdb/index.ts';
-import type { StoreParts } from '../load-store.ts';
+import type { QueueKinds } from '../consume-queue/index.ts';
 import { hasKey, type QueryResult } from '../read/message-reader.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
 import { IndexRows, type KeyQuery } from './index-rows.ts';
 import type { LogFollower, RowDependencies } from './log-follower.ts';
 
@@ -16,41 +17,46 @@ export const DAMAGE_NOTE = 'gantry/rocksdbstore-damaged';
 /** Most ms that a search, and a stop, wait for rows that are behind the log. */
 const PATIENCE_MS = 2000;
 
+export interface MessageRowsDependencies extends RowDependencies {
+  readonly fs: FileSystem;
+  readonly config: MessageStoreConfig;
+  readonly kinds: QueueKinds;
+}
+
 export class MessageRows {
   readonly index: IndexRows;
   readonly trans: TransRows;
   readonly timer: TimerRows;
   /** Whether this start has replaced a damaged database. */
-  wasLost = false;
-  readonly #store: StoreParts;
-  readonly #parts: RowDependencies;
+  readonly wasLost: boolean;
+  readonly #deps: MessageRowsDependencies;
   readonly #seldom: SeldomWarning;
   readonly #followers: LogFollower[];
   readonly #jobs = new Map<object, Promise<unknown>>();
   #beat: Timer | undefined;
   #users = 1;
 
-  constructor(store: StoreParts, parts: RowDependencies) {
-    const { config, kinds, clock, logger } = store;
-    this.#store = store;
-    this.#parts = parts;
+  constructor(deps: MessageRowsDependencies, wasLost: boolean) {
+    const { config, kinds, clock, logger } = deps;
+    this.wasLost = wasLost;
+    this.#deps = deps;
     this.#seldom = new SeldomWarning(clock, logger);
-    this.index = new IndexRows(parts);
-    this.trans = new TransRows(parts, (topic) => kinds.find(topic, 0)?.maxPhysicalEnd ?? 0);
-    this.timer = new TimerRows(parts);
+    this.index = new IndexRows(deps);
+    this.trans = new TransRows(deps, (topic) => kinds.find(topic, 0)?.maxPhysicalEnd ?? 0);
+    this.timer = new TimerRows(deps);
     this.#followers = [this.trans.follower];
     if (config.messageIndexEnable && config.indexRocksDBEnable) this.#followers.push(this.index.follower);
   }
 
   /** Whether searches by key read the rows, and not the index files. */
   get answersQueries(): boolean {
-    const { indexFileReadEnable, indexFileWriteEnable } = this.#store.config;
+    const { indexFileReadEnable, indexFileWriteEnable } = this.#deps.config;
     return this.#followers.includes(this.index.follower) && !(indexFileReadEnable && indexFileWriteEnable);
   }
 
   /** Bytes of the log that have no rows yet. */
   get behind(): number {
-    const { dispatched, log } = this.#parts;
+    const { dispatched, log } = this.#deps;
     return Math.max(0, ...this.#followers.map(({ position }) => dispatched() - Math.max(position, log.minimum)));
   }
 
@@ -59,7 +65,7 @@ export class MessageRows {
       for (const follower of this.#followers) this.#run(follower, () => follower.catchUp());
       this.#run(this.index, () => this.index.clean());
     };
-    this.#beat = this.#parts.clock.every(this.#store.config.flushIntervalCommitLog, beat);
+    this.#beat = this.#deps.clock.every(this.#deps.config.flushIntervalCommitLog, beat);
     beat();
   }
 
@@ -80,22 +86,22 @@ export class MessageRows {
   /** As in the index files, a search for a key also finds a unique key. @throws GantryError */
   async query(query: KeyQuery, maxMessages: number): Promise<QueryResult> {
     await this.caughtUp();
-    const most = Math.min(maxMessages, this.#store.config.maxMsgsNumBatch);
-    let records = await this.#find(query, most);
+    const maxCount = Math.min(maxMessages, this.#deps.config.maxMsgsNumBatch);
+    let records = await this.#find(query, maxCount);
     if (records.length === 0 && query.type === 'K' && !query.lastKey) {
-      records = await this.#find({ ...query, type: 'U' }, most);
+      records = await this.#find({ ...query, type: 'U' }, maxCount);
     }
     const { lastOffset, lastTime } = this.index;
     return { records, indexLastUpdateTimestamp: lastTime, indexLastUpdatePhyoffset: Math.max(0, lastOffset) };
   }
 
   /** RocketMQ: sorts a page by offset. Its last message then isn't its last row, and the next page repeats some. */
-  async #find(query: KeyQuery, most: number): Promise<Uint8Array[]> {
+  async #find(query: KeyQuery, maxCount: number): Promise<Uint8Array[]> {
     const records: Uint8Array[] = [];
     try {
       for await (const offset of this.index.candidates(query)) {
-        if (records.length >= most) break;
-        const record = offset < this.#parts.dispatched() ? await this.#parts.recordAt(offset) : undefined;
+        if (records.length >= maxCount) break;
+        const record = offset < this.#deps.dispatched() ? await this.#deps.recordAt(offset) : undefined;
         if (record !== undefined && hasKey(record, query.topic, query.key, query.type)) records.push(record);
       }
     } catch (error) {
@@ -107,7 +113,7 @@ export class MessageRows {
 
   /** Logs a failure of the database. Damage is noted for the next start. */
   report(error: unknown): void {
-    const { fs, config } = this.#store;
+    const { fs, config } = this.#deps;
     let advice = 'it is tried again';
     try {
       if (isDamage(error)) {
@@ -117,7 +123,7 @@ export class MessageRows {
     } catch {
       advice = 'stop the broker and remove the folder, and the database is built from the log';
     }
-    this.#seldom.warn(advice, `${this.#parts.db.path} does not work (${errorText(error)}); ${advice}`);
+    this.#seldom.warn(advice, `${this.#deps.db.path} does not work (${errorText(error)}); ${advice}`);
   }
 
   /** Removes what came from the log behind `offset`. No new rows are made until `cut`. @throws GantryError */
@@ -152,7 +158,7 @@ export class MessageRows {
 
   async release(): Promise<void> {
     if (--this.#users > 0) return;
-    const { db } = this.#parts;
+    const { db } = this.#deps;
     await db.flush().catch((error: unknown) => this.report(error));
     await db.close();
   }

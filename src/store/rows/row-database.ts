@@ -20,12 +20,12 @@ export function holdsRows(fs: FileSystem, root: string): boolean {
 }
 
 export function openRowDatabase(
-  env: { fs: FileSystem; clock: Clock },
+  deps: { fs: FileSystem; clock: Clock },
   root: string,
   neededBy: string,
   readOnly = false,
 ): Database {
-  return openDatabase(env, `${root}/${ROWS_FOLDER}`, {
+  return openDatabase(deps, `${root}/${ROWS_FOLDER}`, {
     families: { default: { compression: 'none' }, timer: { compression: 'zstd' }, trans: { compression: 'none' } },
     neededBy,
     readOnly,

@@ -13,9 +13,9 @@ export interface TimedInRows {
 }
 
 /** Changes nothing. Undefined if the store has no rows. @throws GantryError CONFIG_UNSUPPORTED, STORE_DAMAGED, IO. */
-export function openTimedInRows(env: { fs: FileSystem; clock: Clock }, root: string): TimedInRows | undefined {
-  if (!holdsRows(env.fs, root)) return undefined;
-  const db = openRowDatabase(env, root, 'the folder rocksdbstore', true);
+export function openTimedInRows(deps: { fs: FileSystem; clock: Clock }, root: string): TimedInRows | undefined {
+  if (!holdsRows(deps.fs, root)) return undefined;
+  const db = openRowDatabase(deps, root, 'the folder rocksdbstore', true);
   return {
     has: ({ properties, messageId, physicalOffset }) =>
       offsetInRow(db, Number(properties.get(PropertyName.TIMER_OUT_MS)), messageId) >= physicalOffset,

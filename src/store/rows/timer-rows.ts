@@ -41,7 +41,7 @@ export class TimerRows implements RetentionFloor {
   doneMs: number | undefined;
   /** Number of waiting rows for each time, when they were loaded. */
   counts: Map<number, number> = new Map();
-  readonly #parts: RowDependencies;
+  readonly #deps: RowDependencies;
   readonly #family: Family;
   readonly #changes = new Map<string, Change>();
   /** The changes come from records that end before this offset. */
@@ -50,9 +50,9 @@ export class TimerRows implements RetentionFloor {
   #cleanedMs = 0;
   #needed = { start: -1, atMs: 0, rows: 0, queueOffset: 0 };
 
-  constructor(parts: RowDependencies) {
-    this.#parts = parts;
-    this.#family = parts.db.family('timer');
+  constructor(deps: RowDependencies) {
+    this.#deps = deps;
+    this.#family = deps.db.family('timer');
   }
 
   /** Whether a timer has ever used the family. */
@@ -66,7 +66,7 @@ export class TimerRows implements RetentionFloor {
 
   /** Removes the rows of records that the log has lost. They may have replaced others, so the queue is read again. */
   async load(logEnd: number, queueMax: number): Promise<void> {
-    const { db } = this.#parts;
+    const { db } = this.#deps;
     this.queueOffset = readPosition(db, this.#family, QUEUE_OFFSET);
     this.doneMs = readPosition(db, this.#family, DONE_MS);
     this.knownOffset = Math.min(this.queueOffset ?? 0, queueMax);
@@ -85,7 +85,7 @@ export class TimerRows implements RetentionFloor {
   /** The physical offset in a row; -1 if there is none. It may wait for the disk. */
   find(timeMs: number, id: string): number {
     const change = this.#changes.get(`${timeMs} ${id}`);
-    return change?.offset ?? offsetInRow(this.#parts.db, timeMs, id);
+    return change?.offset ?? offsetInRow(this.#deps.db, timeMs, id);
   }
 
   put(timeMs: number, id: string, message: RecordPlace): void {
@@ -109,7 +109,7 @@ export class TimerRows implements RetentionFloor {
   }
 
   async #write(): Promise<void> {
-    const { db, log } = this.#parts;
+    const { db, log } = this.#deps;
     const changes = [...this.#changes];
     if (changes.length === 0) return;
     await syncLog(log, Math.min(this.#logEnd, log.committed));
@@ -127,7 +127,7 @@ export class TimerRows implements RetentionFloor {
 
   /** Visits the written rows from a time or a key on, and before `toMs`. */
   scan(from: number | Buffer, toMs: number | undefined, visit: TimerRowVisitor): Promise<void> {
-    const { db } = this.#parts;
+    const { db } = this.#deps;
     const to = toMs === undefined ? END_OF_ROWS : keyOf(toMs);
     return db.scan(this.#family, { from: typeof from === 'number' ? keyOf(from) : from, to }, (key, value) => {
       if (key.length < 8 || value.length !== VALUE_BYTES || value.readInt32BE(0) <= 0)
@@ -145,7 +145,7 @@ export class TimerRows implements RetentionFloor {
       batch.deleteRange(this.#family, keyOf(0), keyOf(doneMs - KEPT_MS));
       this.#cleanedMs = doneMs;
     }
-    await this.#parts.db.write(batch.put(this.#family, DONE_MS, keyOf(doneMs)), 'synced');
+    await this.#deps.db.write(batch.put(this.#family, DONE_MS, keyOf(doneMs)), 'synced');
     this.queueOffset = queueOffset;
     this.doneMs = doneMs;
   }
@@ -157,11 +157,11 @@ export class TimerRows implements RetentionFloor {
       if (place < offset) batch.delete(this.#family, key);
       return true;
     });
-    await this.#parts.db.write(batch, 'synced');
+    await this.#deps.db.write(batch, 'synced');
   }
 
   async prepare({ start, end }: Pick<Removal, 'start' | 'end'>): Promise<void> {
-    const atMs = this.#parts.clock.monotonic();
+    const atMs = this.#deps.clock.monotonic();
     const last = this.#needed;
     if (!this.isUsed || (last.start === start && last.rows > 0 && atMs - last.atMs < COUNT_MS)) return;
     const needed = { start, atMs, rows: 0, queueOffset: this.queueOffset ?? 0 };

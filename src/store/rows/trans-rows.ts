@@ -32,7 +32,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   readonly open: Map<number, TransRow> = new Map();
   /** Called with the offset of a half message when the record of its end is taken. */
   onEnd: (offset: number) => void = () => {};
-  readonly #parts: RowDependencies;
+  readonly #deps: RowDependencies;
   readonly #endOf: (topic: string) => number;
   readonly #family: Family;
   readonly #own: Family;
@@ -42,12 +42,12 @@ export class TransRows implements RowMaker, RetentionFloor {
   #takenTime = 0;
 
   /** @param endOf where the last dispatched record of a topic ends in the log */
-  constructor(parts: RowDependencies, endOf: (topic: string) => number) {
-    this.#parts = parts;
+  constructor(deps: RowDependencies, endOf: (topic: string) => number) {
+    this.#deps = deps;
     this.#endOf = endOf;
-    this.#family = parts.db.family('trans');
-    this.#own = parts.db.family('default');
-    this.follower = new LogFollower(parts, this);
+    this.#family = deps.db.family('trans');
+    this.#own = deps.db.family('default');
+    this.follower = new LogFollower(deps, this);
   }
 
   get lastEnd(): number {
@@ -55,7 +55,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   }
 
   async load(wasClean: boolean): Promise<void> {
-    const { db, logger } = this.#parts;
+    const { db, logger } = this.#deps;
     this.#lastHalf = readPosition(db, this.#family, LAST_OFFSET) ?? -1;
     const position = await this.#savedPosition(wasClean);
     if (position === undefined) {
@@ -73,7 +73,7 @@ export class TransRows implements RowMaker, RetentionFloor {
 
   /** Undefined if the log has lost the last record that was taken. */
   async #savedPosition(wasClean: boolean): Promise<number | undefined> {
-    const { db, log, recordAt } = this.#parts;
+    const { db, log, recordAt } = this.#deps;
     const taken = readPosition(db, this.#own, TAKEN_OFFSET) ?? -1;
     const offset = Math.max(taken, this.#lastHalf);
     if (offset < log.minimum) return log.minimum;
@@ -109,12 +109,12 @@ export class TransRows implements RowMaker, RetentionFloor {
   /** Saves how often the producer was asked. */
   async setChecks(offset: number, checks: number): Promise<void> {
     const row = this.open.get(offset);
-    if (row !== undefined) await this.#parts.db.write(this.#put(new WriteBatch(), offset, { ...row, checks }), 'wal');
+    if (row !== undefined) await this.#deps.db.write(this.#put(new WriteBatch(), offset, { ...row, checks }), 'wal');
   }
 
   /** Removes the row of a half message that can't be read. */
   drop(offset: number): Promise<void> {
-    return this.#parts.db.write(this.#remove(new WriteBatch(), offset), 'wal');
+    return this.#deps.db.write(this.#remove(new WriteBatch(), offset), 'wal');
   }
 
   /** Ends that are cut open their transactions again, so all rows are made anew. The follower must stand still. */
@@ -149,7 +149,7 @@ export class TransRows implements RowMaker, RetentionFloor {
     this.follower.position = 0;
     this.#lastHalf = this.#takenOffset = -1;
     const batch = new WriteBatch().deleteRange(this.#family, keyOf(0), END_OF_ROWS);
-    return this.#parts.db.write(batch.delete(this.#family, LAST_OFFSET).delete(this.#own, TAKEN_OFFSET), 'synced');
+    return this.#deps.db.write(batch.delete(this.#family, LAST_OFFSET).delete(this.#own, TAKEN_OFFSET), 'synced');
   }
 }
 

@@ -73,12 +73,12 @@ export function scanProgress(
   why: string,
 ): (scannedBytes: number) => Promise<void> | undefined {
   const started = clock.monotonic();
-  let told = started;
+  let loggedAt = started;
   let turnAt = SLICE_BYTES;
   return (scanned) => {
-    if (clock.monotonic() - told >= PROGRESS_EVERY_MS) {
-      told = clock.monotonic();
-      const rate = scanned / (told - started) / 1000;
+    if (clock.monotonic() - loggedAt >= PROGRESS_EVERY_MS) {
+      loggedAt = clock.monotonic();
+      const rate = scanned / (loggedAt - started) / 1000;
       logger.info(`recovering: ${mib(scanned)} of at most ${mib(total)} scanned, ${rate.toFixed(0)} MB/s (${why})`);
     }
     if (scanned < turnAt) return undefined;
@@ -95,7 +95,7 @@ function mib(bytes: number): string {
 export async function scanLog(options: ScanOptions): Promise<ScanResult> {
   const { parser, files, first, from, to } = options;
   const end = Math.min(to ?? Number.POSITIVE_INFINITY, files.at(-1)?.end ?? 0);
-  if (parser === undefined || end - (from ?? files[first]?.base ?? end) < parser.leastBytes) {
+  if (parser === undefined || end - (from ?? files[first]?.base ?? end) < parser.minBytes) {
     return await new LogScan(options).run();
   }
   const shares = await new SharesScan(options, parser).run();

@@ -71,7 +71,7 @@ async function rebuilt(source: MemoryFileSystem, concurrently: boolean, config: 
   fs.removeTree('/store/index');
   const logger = new CollectingLogger();
   const settings = { ...CONFIG, ...config, enableBuildConsumeQueueConcurrently: concurrently };
-  const own = new ShareParser(silentLogger, parser.shareBytes, parser.leastBytes);
+  const own = new ShareParser(silentLogger, parser.shareBytes, parser.minBytes);
   try {
     const store = await MessageStore.open(settings, { fs, logger, ...(concurrently ? { parser: own } : {}) });
     const { end, records, lastRecord, damage, scannedFrom } = store.recovery;

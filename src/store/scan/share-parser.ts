@@ -31,7 +31,7 @@ interface Waiting {
 export class ShareParser {
   readonly shareBytes: number;
   /** Shorter scans do without threads. */
-  readonly leastBytes: number;
+  readonly minBytes: number;
   /** Number of shares that threads have parsed. */
   parsed = 0;
   readonly #logger: Logger;
@@ -39,10 +39,10 @@ export class ShareParser {
   readonly #waiting = new Map<number, Waiting>();
   #next = 0;
 
-  constructor(logger: Logger, shareBytes: number = SHARE_BYTES, leastBytes: number = 4 * shareBytes) {
+  constructor(logger: Logger, shareBytes: number = SHARE_BYTES, minBytes: number = 4 * shareBytes) {
     this.#logger = logger;
     this.shareBytes = shareBytes;
-    this.leastBytes = leastBytes;
+    this.minBytes = minBytes;
   }
 
   /** Resolves when the share is parsed. Never fails. */

@@ -34,7 +34,7 @@ export interface TimerTruth {
   readonly queueMin: number;
   readonly queueMax: number;
   readonly nowMs: number;
-  /** Ordinal of the timer message whose record lies there; undefined if there is none. */
+  /** Queue offset of the timer message whose record lies there; undefined if there is none. */
   ordinalOf(offset: number, size: number): Promise<number | undefined>;
 }
 
@@ -136,8 +136,8 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   if (lastPos >= 0) {
     const unit = new TimerUnit();
     log.read(lastPos, unit);
-    const ordinal = await truth.ordinalOf(unit.offset, unit.size);
-    if (ordinal !== undefined) queueOffset = known ? Math.min(ordinal + 1, knownOffset) : ordinal + 1;
+    const newest = await truth.ordinalOf(unit.offset, unit.size);
+    if (newest !== undefined) queueOffset = known ? Math.min(newest + 1, knownOffset) : newest + 1;
   } else {
     // Java saves its queue offset before it flushes the log, so that offset may count units that were just cut.
     queueOffset = truth.queueMin;

@@ -4,8 +4,8 @@ import { BLANK_SLOTS, WHEEL_SLOTS_TOTAL } from './timer-wheel.ts';
 
 /** A message due more than this many ms ahead is rolled: stored again later. RocketMQ: timerRollWindowSlots. */
 export function rollWindow(timerRollWindowSlot: number, precisionMs: number): number {
-  const most = WHEEL_SLOTS_TOTAL - BLANK_SLOTS;
-  return (timerRollWindowSlot > most || timerRollWindowSlot < 2 ? most : timerRollWindowSlot) * precisionMs;
+  const maxSlots = WHEEL_SLOTS_TOTAL - BLANK_SLOTS;
+  return (timerRollWindowSlot > maxSlots || timerRollWindowSlot < 2 ? maxSlots : timerRollWindowSlot) * precisionMs;
 }
 
 /** The intermediate slot for a message that is due beyond the window; -1 if it can go to its own slot. */

@@ -1,7 +1,7 @@
 // A file of numbered batches: u32 checksum, u32 length, then the batch with its number in the field `sequence`.
 
-import type { FileHandle } from '../../io/index.ts';
-import { checksum } from '../encoding.ts';
+import { checksum } from '../../database/index.ts';
+import type { FileHandle } from '../file-system.ts';
 
 const HEAD = 8;
 

@@ -5,10 +5,19 @@
 //   WAL       the batches written with the WAL since the last open
 
 import { GantryError } from '../../common/index.ts';
-import { type FileHandle, type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
-import type { DatabaseOptions, Family, KeyRange } from '../database.ts';
-import { databaseError, type Engine, type RowIterator } from '../engine.ts';
-import { changesOf, joinBatches, WriteBatch } from '../write-batch.ts';
+import {
+  changesOf,
+  type DatabaseOptions,
+  databaseError,
+  type Engine,
+  type Family,
+  joinBatches,
+  type KeyRange,
+  type RowIterator,
+  WriteBatch,
+} from '../../database/index.ts';
+import type { FileHandle, FileSystem } from '../file-system.ts';
+import { readWhole, writeWhole } from '../whole-file.ts';
 import { BatchFile, framed, wholeBatches } from './batch-file.ts';
 import { SortedRows } from './sorted-rows.ts';
 

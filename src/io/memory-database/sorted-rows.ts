@@ -1,5 +1,4 @@
-import type { KeyRange } from '../database.ts';
-import type { BatchChange } from '../write-batch.ts';
+import type { BatchChange, KeyRange } from '../../database/index.ts';
 
 export type Row = readonly [key: Buffer, value: Buffer];
 
