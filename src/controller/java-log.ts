@@ -33,7 +33,7 @@ interface JavaEvent {
 }
 
 /**
- * Tells what a controller without a log of its own starts from.
+ * Returns what a controller without a log of its own starts from.
  * @throws GantryError STORE_DAMAGED, CONFIG_UNSUPPORTED
  */
 export function importJavaLog(fs: FileSystem, storePath: string, { selfId, peers }: GroupPlan): Saved {

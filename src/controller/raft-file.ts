@@ -16,7 +16,7 @@ const FILE_NAME = 'raft.log';
 const CHECKSUM_DIGITS = 8;
 const ADVICE = 'restore the file, or replace this controller with a new member (docs/controller.md)';
 
-/** Tells what the folder holds; undefined if it has no log. @throws GantryError STORE_DAMAGED */
+/** Returns what the folder holds, or undefined if it has no log. @throws GantryError STORE_DAMAGED */
 export function readRaftFile(fs: FileSystem, folder: string, logger: Logger): Saved | undefined {
   const path = `${folder}/${FILE_NAME}`;
   const bytes = readWhole(fs, path);

@@ -73,7 +73,7 @@ export function decodeHello(view: DataView): Hello {
   };
 }
 
-/** A master's half of the handshake. */
+/** Encodes a master's half of the handshake. */
 export function encodeWelcome(epochs: readonly Epoch[], end: number): Uint8Array {
   const bytes = new Uint8Array(WELCOME_HEAD_BYTES + epochs.length * EPOCH_BYTES);
   const view = viewOf(bytes);

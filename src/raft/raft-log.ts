@@ -3,7 +3,7 @@
 import { assert } from '../common/index.ts';
 import type { Entry, Members, Saved, Snapshot, Write } from './types.ts';
 
-/** Tells what a member of a new group starts from. */
+/** Returns the state that a member of a new group starts from. */
 export function firstSaved(members: Members, state: string): Saved {
   return { ballot: { term: 0 }, snapshot: { index: 0, term: 0, members, state }, entries: [] };
 }

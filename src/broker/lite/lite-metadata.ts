@@ -60,14 +60,14 @@ export function maxEvents(group: SubscriptionGroupConfig | undefined, otherwise:
   return own > 0 ? own : otherwise;
 }
 
-/** All parent topics, with the minutes after which their lite topics expire. */
+/** Returns all parent topics, with the minutes after which their lite topics expire. */
 export function topicTtls(topics: TopicConfigManager): Map<string, number> {
   const ttls = new Map<string, number>();
   for (const topic of topics.all()) if (isLiteTopic(topic)) ttls.set(topic.topicName, liteExpiration(topic));
   return ttls;
 }
 
-/** All parent topics, with the groups that consume their lite topics. */
+/** Returns all parent topics, with the groups that consume their lite topics. */
 export function boundGroups(groups: SubscriptionGroupManager): Map<string, Set<string>> {
   const bound = new Map<string, Set<string>>();
   for (const group of groups.all()) {

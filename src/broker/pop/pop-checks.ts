@@ -18,7 +18,7 @@ export interface PopRefusal {
   readonly remark: string;
 }
 
-/** Says what the checks look at. */
+/** The checks look at these fields of a pop. */
 export interface PopToCheck {
   readonly group: string;
   readonly topic: string;

@@ -209,7 +209,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     return this.#table.keys();
   }
 
-  /** An entry as the file has it; undefined if there is none. */
+  /** Returns an entry as the file has it, or undefined if there is none. */
   entry(key: string): OrderBeans | undefined {
     const order = this.#table.get(key);
     return order === undefined || order.queues.size === 0 ? undefined : beansOf(order);

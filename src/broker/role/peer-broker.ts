@@ -93,7 +93,7 @@ export class PeerBroker {
     return isLacking ? undefined : this.#accepted(code, response).body;
   }
 
-  /** A text that changes whenever the table does. */
+  /** Returns a text that changes whenever the table does. */
   async versionOf(table: PagedTable): Promise<string> {
     const page = await this.json(table.code, { [table.sequence]: 0, [table.maxCount]: 1, dataVersion: '' });
     const mappings = readInteger(readObject(page, 'mappingDataVersion') ?? {}, 'counter');
@@ -182,7 +182,7 @@ export class PeerBroker {
     return { logEnd: readInteger(ext, 'logEnd') ?? 0, bytes: body };
   }
 
-  /** Tells where the master serves its log; undefined if this broker is no master. */
+  /** Returns where the master serves its log, or undefined if this broker is no master. */
   async haAddress(): Promise<string | undefined> {
     return (await this.ask(RequestCode.EXCHANGE_BROKER_HA_INFO)).ext['masterHaAddress'];
   }

@@ -139,7 +139,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#seldom = new SeldomWarning(configDeps.clock, configDeps.logger);
   }
 
-  /** Messages set aside since startup: damaged ones, and those that no topic accepts. Each is logged. */
+  /** Counts the messages set aside since startup: damaged ones, and those that no topic accepts. */
   get setAside(): number {
     return this.#setAside;
   }

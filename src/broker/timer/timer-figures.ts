@@ -26,12 +26,12 @@ export class TimerFigures {
     this.#at = { ms: nowMs, enqueued: this.enqueued, delivered: this.delivered };
   }
 
-  /** Rates for the runtime information, under RocketMQ's names. */
+  /** Returns the rates for the runtime information, under RocketMQ's names. */
   rates(): Record<string, string> {
     return { timerEnqueueTps: this.#enqueueTps.toFixed(1), timerDequeueTps: this.#dequeueTps.toFixed(1) };
   }
 
-  /** Gantry's additional figures for the runtime information. */
+  /** Returns Gantry's additional figures for the runtime information. */
   own(): Record<string, string> {
     const { lateness } = this;
     return {

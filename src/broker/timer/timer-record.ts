@@ -106,7 +106,7 @@ export class TimerRecord implements SlotMessage {
     return copyBytes(this.bytes, this.#start, this.#start + this.record.totalSize);
   }
 
-  /** A property as an integer; NaN if it is missing, not an integer or longer than 15 digits. */
+  /** Returns a property as an integer, or NaN if it is missing, not an integer or longer than 15 digits. */
   number(name: NameBytes): number {
     const index = this.properties.find(name);
     if (index < 0) return Number.NaN;

@@ -152,7 +152,7 @@ export class OpBatches {
   }
 }
 
-/** A record of ends, still without properties. */
+/** Builds a record of ends, still without properties. */
 export function opMessage(
   { clock, storeHost }: OpDependencies,
   topic: string,

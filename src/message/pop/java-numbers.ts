@@ -23,14 +23,14 @@ export function isJavaInt(text: string): boolean {
   return value !== undefined && (value | 0) === value;
 }
 
-/** A whole number of a JSON text; `fallback` if it is missing, undefined if it is anything else. */
+/** Reads a whole number of a JSON text. A missing one is `fallback`, and anything else is undefined. */
 export function wholeNumber(value: unknown, fallback: number): number | undefined {
   if (value === undefined || value === null) return fallback;
   if (typeof value === 'string' && isSafeLong(value)) return Number(value);
   return Number.isSafeInteger(value) ? (value as number) : undefined;
 }
 
-/** A list of whole numbers; undefined if it is anything else, empty if it is missing. */
+/** Reads a list of whole numbers. A missing one is empty, and anything else is undefined. */
 export function wholeNumbers(value: unknown): number[] | undefined {
   if (value === undefined || value === null) return [];
   if (!Array.isArray(value)) return undefined;

@@ -47,7 +47,7 @@ export function retryFlagOf(topic: string): RetryFlag {
   return topic.includes('+') ? RetryFlag.V2 : RetryFlag.V1;
 }
 
-/** Returns the topic that holds a popped message, given its retry flag. Undefined for an unknown flag. */
+/** Returns the topic that holds a popped message, given its retry flag, or undefined for an unknown flag. */
 export function realTopicOf(topic: string, group: string, retryFlag: string): string | undefined {
   switch (retryFlag) {
     case RetryFlag.NORMAL:

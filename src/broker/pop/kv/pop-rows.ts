@@ -59,7 +59,7 @@ export class PopRows {
     this.#family = this.#database.family('popState');
   }
 
-  /** Tells why no change should be made now; undefined if all is well. */
+  /** Returns why no change should be made now, or undefined if all is well. */
   get refusal(): string | undefined {
     if ((this.#collected?.batch.byteLength ?? 0) > MAX_WAITING_BYTES) return 'too many changes wait for kvStore';
     return this.#failure;
