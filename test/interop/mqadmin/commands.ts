@@ -51,7 +51,6 @@ const SYSTEM_TOPIC = {
   note: 'The refusal of a system topic also names the setting that causes it.',
   ignored: / \(validateSystemTopicWhenUpdateTopic is true\)/g,
 };
-const NO_ROCKSDB = 'It reads a RocksDB folder on its own disk, and asks no broker.';
 
 /** What a monitor asks of a broker that has just been started. */
 export const FRESH: readonly Command[] = [
@@ -309,7 +308,9 @@ export const COMMANDS: readonly Command[] = [
   works('checkRocksdbCqWriteProgress', ['-c {cluster} -t AdminTopic'], {
     note: 'As in Java, the result comes in the log of the broker.',
   }),
-  cannotApply('exportMetadataInRocksDB', NO_ROCKSDB, ['-p {dir}/none -t topics']),
+  works('exportMetadataInRocksDB', ['-p {dir}/none -t topics'], {
+    note: 'It asks no broker, and reads the tables that Gantry keeps with `storeType=defaultRocksDB`. Give `-p` the folder `config`.',
+  }),
   // Static topics. (RocketMQ's own exportMetadata fails where there are any.)
   works('updateStaticTopic', ['-b {brokerName} -t AdminStatic -qn 3', '-b NoSuchBroker -t AdminStatic -qn 3']),
   works('remappingStaticTopic', ['-b {brokerName} -t AdminStatic', '-b {brokerName} -t AdminTopic']),
