@@ -73,7 +73,8 @@ Exit codes:
   1  could not start, or what was asked for did not happen; one line on stderr says why
   2  the command line cannot be understood`;
 
-function buildProgram(ends: Ends): Command {
+/** Builds the tree of all commands, without running one. */
+export function buildProgram(ends: Ends): Command {
   const program = new Command('gantry')
     .description("RocketMQ's broker and name server on Node: the same files, the same protocol, no JVM.")
     .version(packageVersion(), '-v, --version', 'print the version')

@@ -1,0 +1,213 @@
+// Checks the Markdown files against the repository: links, anchors, paths, commands, options, settings and codes.
+
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import type { Command } from 'commander';
+import { ErrorCode } from '../src/common/index.ts';
+import { Code } from '../src/proxy/protocol/codes.ts';
+import { ResponseCode } from '../src/remoting/index.ts';
+import { buildProgram } from '../src/tools/cli.ts';
+import { ExitCode } from '../src/tools/exit.ts';
+
+const read = (path: string): string => readFileSync(path, 'utf8');
+const matches = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), (match) => match[1]!);
+
+function filesBelow(folder: string): string[] {
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name));
+}
+
+const PAGES = [...readdirSync('.'), ...filesBelow('docs'), ...filesBelow('test')].filter((name) =>
+  name.endsWith('.md'),
+);
+const SOURCES = filesBelow('src').filter((name) => name.endsWith('.ts') && !name.includes('.test.'));
+const FENCED = /^```\w*\n([\s\S]*?)^```/gm;
+
+const proseOf = (page: string): string => read(page).replace(FENCED, '');
+/** Returns the texts in backquotes. */
+const spansOf = (page: string): string[] => matches(proseOf(page), /`([^`]+)`/g);
+/** Returns the texts in backquotes, and the lines of all blocks of code. */
+const codeOf = (page: string): string[] => [
+  ...spansOf(page),
+  ...matches(read(page), FENCED).flatMap((block) => block.split('\n')),
+];
+
+/** Fails with a list of all the things on all pages for which `isRight` is false. */
+function checkAll(find: (page: string) => string[], isRight: (found: string, page: string) => boolean): void {
+  const all = PAGES.flatMap((page) => find(page).map((found) => ({ page, found })));
+  assert.ok(all.length > 10, 'the search finds next to nothing, so its pattern is probably broken');
+  const wrong = all.filter(({ page, found }) => !isRight(found, page));
+  assert.deepEqual(
+    wrong.map(({ page, found }) => `${page}: ${found}`),
+    [],
+  );
+}
+
+/** Returns the anchors of a page's headings, as GitHub makes them. */
+function anchorsOf(page: string): string[] {
+  return matches(proseOf(page), /^#+ (.*)/gm).map((heading) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  );
+}
+
+const linksOf = (page: string): string[] =>
+  matches(proseOf(page), /\]\(([^)\s]+)\)/g).filter((link) => !/^https?:/.test(link));
+
+function targetOf(link: string, page: string): string {
+  const path = link.split('#')[0]!;
+  return path === '' ? page : join(dirname(page), path);
+}
+
+test('every link leads to a file, and to a heading that is there', () => {
+  checkAll(linksOf, (link, page) => {
+    const target = targetOf(link, page);
+    const anchor = link.split('#')[1];
+    return existsSync(target) && (anchor === undefined || anchorsOf(target).includes(anchor));
+  });
+});
+
+test('every page of the manual can be reached from the README', () => {
+  const reached = new Set(['README.md']);
+  for (const page of reached) {
+    for (const link of linksOf(page)) {
+      const target = targetOf(link, page);
+      if (target.endsWith('.md') && existsSync(target)) reached.add(target);
+    }
+  }
+  assert.deepEqual(
+    PAGES.filter((page) => page.startsWith('docs') && !reached.has(page)),
+    [],
+  );
+});
+
+/** Turns `a/{b,c}.ts` into `a/b.ts` and `a/c.ts`. */
+function expandBraces(path: string): string[] {
+  const [, before, choices, after] = /^(.*)\{(.*)\}(.*)$/.exec(path) ?? [];
+  return choices === undefined ? [path] : choices.split(',').map((choice) => `${before}${choice}${after}`);
+}
+
+test('every path of the repository that a page names exists', () => {
+  const path = /(?<![\w/$.~-])((?:dist\/)?(?:src|test|bench|scripts|docs|examples|conf|\.ci)\/[\w./{},-]*[\w/}])/g;
+  checkAll(
+    (page) => codeOf(page).flatMap((code) => matches(code, path).flatMap(expandBraces)),
+    // A built file counts as its source, because an old build may still have it.
+    (found) => existsSync(found.replace(/^dist\/(.*)\.js$/, '$1.ts').replace(/^dist\//, '')),
+  );
+});
+
+test('every source file that a page names without its whole path exists', () => {
+  const all = ['src', 'test', 'bench', 'scripts'].flatMap(filesBelow);
+  checkAll(
+    (page) => spansOf(page).filter((span) => /^[\w/.-]+\.ts$/.test(span)),
+    (name) => existsSync(name) || all.some((file) => file.endsWith(`/${name}`)),
+  );
+});
+
+test("every folder in the tables of ARCHITECTURE.md exists below the folder in its table's heading", () => {
+  const tables = matches(read('ARCHITECTURE.md'), /^(\| `src\/.*\n(?:\|.*\n)+)/gm);
+  const folders = tables.flatMap((table) => {
+    const [parent, ...names] = matches(table, /^\|([^|]*)\|/gm).flatMap((cell) => matches(cell, /`([^`]+)`/g));
+    return names.map((name) => join(parent!, name));
+  });
+  assert.ok(folders.length > 10);
+  assert.deepEqual(
+    folders.filter((folder) => !existsSync(folder)),
+    [],
+  );
+});
+
+test('every npm script that a page names exists', () => {
+  const { scripts } = JSON.parse(read('package.json'));
+  checkAll(
+    (page) => codeOf(page).flatMap((code) => matches(code, /npm run ([\w:-]+)/g)),
+    (name) => name in scripts,
+  );
+});
+
+const childOf = (command: Command, name: string): Command | undefined =>
+  command.commands.find((child) => child.name() === name || child.aliases().includes(name));
+
+/** Tells whether the words behind `gantry` name a command, and only options that this command has. */
+function isCommandLine(program: Command, line: string): boolean {
+  const words = line.trim().split(/\s+/);
+  let command = program;
+  while (command.commands.length > 0 && /^[a-z]/.test(words[0] ?? '')) {
+    const child = childOf(command, words.shift()!);
+    if (child === undefined) return false;
+    command = child;
+  }
+  // A command with sub-commands runs `list` when it is called alone.
+  const { options } = childOf(command, 'list') ?? command;
+  const known = ['--help', ...options.flatMap(({ short, long }) => [short, long])];
+  return words.filter((word) => /^--?[a-z]/i.test(word)).every((word) => known.includes(word.split('=')[0]));
+}
+
+test('every gantry command that a page names exists, with its options', () => {
+  const program = buildProgram(() => {});
+  assert.ok(isCommandLine(program, 'topics create orders --queues 4'));
+  assert.ok(!isCommandLine(program, 'topics make orders'));
+  assert.ok(!isCommandLine(program, 'topics create orders --qeues 4'));
+  // A command begins a line, or follows a pipe, a variable, `env` or `nohup`. It ends at a comment or a redirection.
+  const call = /(?:^|\| |=\S+ |env |nohup )(?:gantry|node dist\/lib\/gantry\.js) ([^#|<>&]+)/g;
+  checkAll(
+    (page) => codeOf(page).flatMap((code) => matches(code, call)),
+    (line) => isCommandLine(program, line),
+  );
+});
+
+test("every setting or field of Gantry's own that a page names is in the source", () => {
+  const name = /\b(gantry[A-Z]\w*|GANTRY_[A-Z_]+)/g;
+  // Variables of the environment are also read by the programs that test Gantry.
+  const programs = [...SOURCES, ...filesBelow('test/interop').filter((file) => file.endsWith('.ts'))];
+  const known = new Set(programs.flatMap((file) => matches(read(file), name)));
+  checkAll(
+    (page) => codeOf(page).flatMap((code) => matches(code, name)),
+    (found) => known.has(found),
+  );
+});
+
+test("every line of a page's configuration files sets a setting that conf/ explains", () => {
+  const explained = new Set(matches(read('conf/broker.conf') + read('conf/namesrv.conf'), /^#?([\w.]+)=/gm));
+  checkAll(
+    (page) =>
+      matches(read(page), /^```properties\n([\s\S]*?)^```/gm).flatMap((block) => matches(block, /^([\w.]+)=/gm)),
+    (key) => explained.has(key),
+  );
+});
+
+/** Returns the first two cells of each row of the tables in one section of docs/errors.md. */
+function errorRows(heading: string): Array<[string, string]> {
+  const section = read('docs/errors.md')
+    .split(/^## /m)
+    .find((text) => text.startsWith(heading))!;
+  return Array.from(section.matchAll(/^\| ([-\d`][^|]*)\|([^|]*)\|/gm), ([, first, second]) => [first!, second!]);
+}
+
+test('docs/errors.md lists exactly the codes of the library', () => {
+  const listed = errorRows('Codes of the library').flatMap(([names]) => matches(names, /`(\w+)`/g));
+  assert.deepEqual(listed.sort(), Object.keys(ErrorCode).sort());
+});
+
+const NUMBERED = { 'Exit codes': ExitCode, 'Response codes': ResponseCode, 'Codes over gRPC': Code };
+for (const [heading, codes] of Object.entries(NUMBERED)) {
+  test(`"${heading}" in docs/errors.md lists exactly the numbers and names of the source`, () => {
+    const listed = errorRows(heading).flatMap(([numbers, names]) =>
+      matches(names, /`(\w+)`/g).map((name, at) => [name, Number(numbers.split(',')[at])]),
+    );
+    assert.deepEqual(Object.fromEntries(listed), { ...codes });
+  });
+}
+
+test('docs/library.md has a row for every entry point, and names only what that exports', async () => {
+  const rows = Array.from(read('docs/library.md').matchAll(/^\| `gantry(\/\w+)?` \|[^|]*\|([^|]*)\|/gm));
+  const entryPoints = Object.keys(JSON.parse(read('package.json')).exports).filter((key) => !key.endsWith('.json'));
+  assert.deepEqual(rows.map(([, path]) => `.${path ?? ''}`).sort(), entryPoints.sort());
+  for (const [, path = '/index', names] of rows) {
+    const exported = await import(`../src/entry${path}.js`);
+    for (const name of matches(names!, /`(\w+)`/g)) assert.ok(name in exported, `gantry${path} has no ${name}`);
+  }
+});
