@@ -164,7 +164,7 @@ export const FILES = {
     type: ['auto', 'buffered', 'mapped'],
     default: 'auto',
     important: true,
-    text: 'How messages get into the files. buffered collects them in memory and writes them together. mapped writes into mapped memory (Linux only, needs the package koffi). auto takes what is faster with your flushDiskType.',
+    text: 'How messages get into the files. buffered collects them in memory and writes them together. mapped writes into mapped memory (Linux only, needs the package koffi). auto means buffered.',
   },
   writeWithoutMmap: {
     type: 'bool',
