@@ -2,7 +2,7 @@
 // annotations of its headers. A request without a rule needs Update on the cluster; unlike us, RocketMQ lets every user
 // send it.
 
-import { isRetryTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
+import { isRetryTopic, replyTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
 import { RequestCode } from '../remoting/index.ts';
 import { type Fields, objectsIn, textIn } from './fields.ts';
 import type { Action, Need } from './model.ts';
@@ -86,7 +86,7 @@ function inBody(list: string, needs: (item: Fields) => Need | Need[]): Rule {
 
 /** Every consumer may answer a request. The answer is stored, so any other topic needs Pub. */
 function reply(name: string): Rule {
-  return (request) => (request.field(name) === `${request.cluster}_REPLY_TOPIC` ? [] : topic(PUB, name)(request));
+  return (request) => (request.field(name) === replyTopic(request.cluster) ? [] : topic(PUB, name)(request));
 }
 
 function topicsIn(json: Fields, list: string): string[] {

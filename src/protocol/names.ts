@@ -34,6 +34,8 @@ export const SYNC_BROKER_MEMBER_PREFIX = 'rmq_sys_SYNC_BROKER_MEMBER_';
 export const RETRY_GROUP_TOPIC_PREFIX = '%RETRY%';
 export const DLQ_GROUP_TOPIC_PREFIX = '%DLQ%';
 export const LIGHT_QUEUE_PREFIX = '%LMQ%';
+/** Clients make up a broker name with this prefix for the queues of a static topic. */
+export const LOGIC_BROKER_PREFIX = '__syslo__';
 
 /** Every broker has this group, so tools read under its name. */
 export const TOOLS_GROUP = 'TOOLS_CONSUMER';
@@ -227,3 +229,8 @@ export function isSystemPullGroup(group: string): boolean {
 /** Gantry's commands hide these groups, because their lag means nothing to a user. */
 export const BUILT_IN_GROUP: RegExp =
   /^(gantry-replay-|CID_RMQ_SYS_|CID_ONS(API_|-HTTP)|(TOOLS_CONSUMER|FILTERSRV_CONSUMER|SELF_TEST_C_GROUP)$)/;
+
+/** Returns the topic through which a cluster carries the replies to requests. */
+export function replyTopic(cluster: string): string {
+  return `${cluster}_REPLY_TOPIC`;
+}

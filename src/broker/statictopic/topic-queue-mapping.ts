@@ -21,8 +21,6 @@ import {
 
 /** RocketMQ: MixAll.METADATA_SCOPE_GLOBAL. */
 export const GLOBAL_SCOPE = '__global__';
-/** RocketMQ: MixAll.LOGICAL_QUEUE_MOCK_BROKER_PREFIX. In clients, logic queues have a broker name with this prefix. */
-export const LOGIC_BROKER_PREFIX = '__syslo__';
 
 /** One part of a logic queue. Never modified. RocketMQ: LogicQueueMappingItem. */
 export interface LogicQueueMappingItem {

@@ -18,6 +18,7 @@ import {
   REVIVE_TOPIC_PREFIX,
   ROCKSDB_TRANS_HALF_TOPIC,
   ROCKSDB_TRANS_OP_HALF_TOPIC,
+  replyTopic,
   SCHEDULE_TOPIC,
   SCHEDULE_TOPIC_QUEUES,
   SELF_TEST_TOPIC,
@@ -388,7 +389,7 @@ export class TopicConfigManager extends ConfigManager {
     add(OFFSET_MOVED_EVENT_TOPIC, 1);
     add(SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES);
     if (config.traceTopicEnable) add(config.msgTraceTopicName, 1);
-    add(`${config.brokerClusterName}_REPLY_TOPIC`, 1);
+    add(replyTopic(config.brokerClusterName), 1);
     add(REVIVE_TOPIC_PREFIX + config.brokerClusterName, config.reviveQueueNum);
     add(SYNC_BROKER_MEMBER_PREFIX + config.brokerName, 1, Perm.INHERIT);
     add(TRANS_HALF_TOPIC, 1);

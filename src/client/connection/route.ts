@@ -2,6 +2,7 @@
 // and TopicPublishInfo.
 
 import { GantryError } from '../../common/index.ts';
+import { LOGIC_BROKER_PREFIX } from '../../protocol/index.ts';
 import { compareText, type MessageQueue } from '../message/queues.ts';
 
 /** The queues of a topic on one broker name. */
@@ -95,8 +96,6 @@ export function parseTopicRoute(json: unknown): TopicRoute {
   };
 }
 
-/** RocketMQ calls this MixAll.LOGICAL_QUEUE_MOCK_BROKER_PREFIX. */
-const LOGIC_BROKER_PREFIX = '__syslo__';
 const GLOBAL_SCOPE = '__global__';
 /** Unlike RocketMQ, we limit the number of queues, because every client holds all of them in memory. */
 const MAX_LOGIC_QUEUES = 65_536;

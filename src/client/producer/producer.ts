@@ -11,6 +11,7 @@ import {
   type Rules,
 } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
+import { replyTopic } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { type Abortable, abortable, SIGNAL, throwIfAborted } from '../connection/abort.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
@@ -388,11 +389,6 @@ export class Producer extends Closable {
     await this.client.removeProducer(this.group);
     await this.client.release();
   }
-}
-
-/** Returns the topic through which a cluster carries replies. */
-function replyTopic(cluster: string): string {
-  return `${cluster}_REPLY_TOPIC`;
 }
 
 function selectorByKey(shardingKey: string | undefined): QueueSelector | undefined {

@@ -21,7 +21,7 @@ export class ClientSession implements AskedClient {
   settings: Settings | undefined;
   /** Sends a command to the client, while it has a stream for them. */
   command: ((command: TelemetryCommand) => void) | undefined;
-  /** Ends that stream. */
+  /** Ends the client's stream for commands. */
   endStream: () => void = () => {};
   /** It is set once the client has subscribed to lite topics. */
   lite: { group: string; topic: string } | undefined;

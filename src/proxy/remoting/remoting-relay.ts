@@ -9,7 +9,7 @@ import type { Socket } from 'node:net';
 import { RemotingGuard } from '../../auth/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';
 import { messageTypeOf, parseProperties } from '../../message/index.ts';
-import { isRetryOrDeadLetterTopic, isRetryTopic, retryTopic } from '../../protocol/index.ts';
+import { isRetryOrDeadLetterTopic, isRetryTopic, LOGIC_BROKER_PREFIX, retryTopic } from '../../protocol/index.ts';
 import {
   type Channel,
   parseJson,
@@ -45,8 +45,6 @@ const WAITING_ANSWER_MS = 10_000;
 const STOP_GRACE_MS = 1_500;
 /** This property marks messages that other clusters send here. */
 const TRANSFER_FLAG = 'TRANSFER_FLAG';
-/** Clients make up a broker name with this prefix for the queues of a static topic. */
-const LOGIC_BROKER_PREFIX = '__syslo__';
 
 /** Requests that go to the broker named in the header, with the field that says for how long the broker may wait. */
 const FORWARDED: ReadonlyMap<number, string | undefined> = new Map([
