@@ -20,57 +20,13 @@ import {
  * their properties.
  */
 export function cutToLog(
-  kinds: QueueKinds,
+  { queues: store, batch }: QueueKinds,
   queue: AnyQueue,
   logEnd: number,
   logger: Logger,
   dispatchFrom: number = Number.POSITIVE_INFINITY,
 ): void {
-  if (!queue.isBatch) cutPlainToLog(kinds.queues, queue, logEnd, logger, dispatchFrom);
-  else kinds.batch.cutToLog(queue, logEnd);
-}
-
-/**
- * Prepares a queue for the first of its records that the scan dispatches again: drops the unit of this record and all
- * later ones. From a plain queue it also drops units of any record at or behind `dispatchFrom`.
- */
-export function rebuildFrom(
-  kinds: QueueKinds,
-  queue: AnyQueue,
-  queueOffset: number,
-  physicalOffset: number,
-  dispatchFrom: number = physicalOffset,
-): void {
-  if (!queue.isBatch) rebuildPlainFrom(kinds.queues, queue, queueOffset, physicalOffset, dispatchFrom);
-  else kinds.batch.rebuildFrom(queue, physicalOffset);
-}
-
-/** Drops the unit of a record with a torn topic, and all later units. Adds their queue to `rebuilt`. */
-export function dropUnitOf(
-  kinds: QueueKinds,
-  { queueId, queueOffset, physicalOffset }: RecordView,
-  rebuilt: Set<AnyQueue>,
-): void {
-  const unit = new Uint8Array(CQ_UNIT_BYTES);
-  const view = new DataView(unit.buffer);
-  for (const queue of kinds.all()) {
-    if (queue.queueId !== queueId) continue;
-    if (!queue.isBatch) {
-      const isThere = kinds.queues.readUnitsSync(queue, queueOffset, 1, unit) > 0;
-      if (!isThere || unitOffset(view, 0) !== physicalOffset) continue;
-    }
-    rebuilt.add(queue);
-    rebuildFrom(kinds, queue, queueOffset, physicalOffset);
-  }
-}
-
-export function cutPlainToLog(
-  store: QueueStore,
-  queue: ConsumeQueue,
-  logEnd: number,
-  logger: Logger,
-  dispatchFrom: number = Number.POSITIVE_INFINITY,
-): void {
+  if (queue.isBatch) return batch.cutToLog(queue, logEnd);
   const before = queue.maxOffset;
   const isKept = queue.maxPhysicalEnd <= Math.min(logEnd, dispatchFrom);
   const end = isKept ? before : provenEnd(store, queue, before, logEnd, dispatchFrom);
@@ -88,17 +44,20 @@ export function cutPlainToLog(
 }
 
 /**
- * Units in the files from `queueOffset` on are not trusted, since a torn unit can look valid. New units overwrite them,
- * and `cutPlainToLog` removes the rest. If an earlier unit has a later record, it belongs to a topic that was deleted
- * and created again; the scan will reach that record.
+ * Prepares a queue for the first of its records that the scan dispatches again: drops the unit of this record and all
+ * later ones. From a plain queue it also drops units of any record at or behind `dispatchFrom`.
  */
-export function rebuildPlainFrom(
-  store: QueueStore,
-  queue: ConsumeQueue,
+export function rebuildFrom(
+  { queues: store, batch }: QueueKinds,
+  queue: AnyQueue,
   queueOffset: number,
   physicalOffset: number,
-  dispatchFrom: number,
+  dispatchFrom: number = physicalOffset,
 ): void {
+  if (queue.isBatch) return batch.rebuildFrom(queue, physicalOffset);
+  // The units from `queueOffset` on are not trusted, since a torn unit can look valid. New units overwrite them, and
+  // `cutToLog` removes the rest. If an earlier unit has a later record, it belongs to a topic that was deleted and
+  // created again; the scan will reach that record.
   let end = Math.min(queueOffset, queue.maxOffset);
   let before = end < queue.maxOffset ? lastPhysicalEnd(store, queue, end) : queue.maxPhysicalEnd;
   if (before > physicalOffset || queueOffset < queue.firstKept) return store.clear(queue);
@@ -107,6 +66,20 @@ export function rebuildPlainFrom(
     before = lastPhysicalEnd(store, queue, end);
   }
   if (end < queue.maxOffset) store.dropTail(queue, end, before);
+}
+
+/** Drops the unit of a record with a torn topic, and all later units. Adds their queue to `rebuilt`. */
+export function dropUnitOf(
+  kinds: QueueKinds,
+  { queueId, queueOffset, physicalOffset }: RecordView,
+  rebuilt: Set<AnyQueue>,
+): void {
+  for (const queue of kinds.all()) {
+    if (queue.queueId !== queueId) continue;
+    if (!queue.isBatch && readUnit(kinds.queues, queue, queueOffset)?.start !== physicalOffset) continue;
+    rebuilt.add(queue);
+    rebuildFrom(kinds, queue, queueOffset, physicalOffset);
+  }
 }
 
 /**
@@ -120,30 +93,37 @@ function provenEnd(
   logEnd: number,
   dispatchFrom: number,
 ): number {
-  const unit = new Uint8Array(CQ_UNIT_BYTES);
-  const view = new DataView(unit.buffer);
-  const first = queue.firstKept;
   let end = limit;
-  let at = end;
-  while (at > first && store.readUnitsSync(queue, at - 1, 1, unit) > 0) {
-    const isFiller = unitSize(view, 0) === FILLER_SIZE;
-    const offset = unitOffset(view, 0);
-    if (!isFiller && isUnit(view, 0) && offset < dispatchFrom && offset + unitSize(view, 0) <= logEnd) return at;
-    at--;
+  for (let at = limit - 1; at >= queue.firstKept; at--) {
+    const unit = readUnit(store, queue, at);
+    if (unit === undefined) break;
+    if (unit.namesRecord && unit.start < dispatchFrom && unit.start + unit.size <= logEnd) return at + 1;
     // If only fillers are left, they stay. Their messages are gone, and their queue offsets must not be given again.
-    if (!isFiller) end = at;
+    if (unit.size !== FILLER_SIZE) end = at;
   }
   return end;
 }
 
 /** Returns the end of the record of the last unit before `end` that is no filler, or -1 if there is none. */
 export function lastPhysicalEnd(store: QueueStore, queue: ConsumeQueue, end: number): number {
-  const unit = new Uint8Array(CQ_UNIT_BYTES);
-  const view = new DataView(unit.buffer);
-  const first = queue.firstKept;
-  for (let queueOffset = end - 1; queueOffset >= first; queueOffset--) {
-    if (store.readUnitsSync(queue, queueOffset, 1, unit) === 0) return -1;
-    if (isUnit(view, 0) && unitSize(view, 0) !== FILLER_SIZE) return unitOffset(view, 0) + unitSize(view, 0);
+  for (let at = end - 1; at >= queue.firstKept; at--) {
+    const unit = readUnit(store, queue, at);
+    if (unit === undefined) break;
+    if (unit.namesRecord) return unit.start + unit.size;
   }
   return -1;
+}
+
+const UNIT = new Uint8Array(CQ_UNIT_BYTES);
+const VIEW = new DataView(UNIT.buffer);
+
+/** Reads one unit, if the queue has it. `namesRecord` is false for a filler and for bytes that are no unit. */
+export function readUnit(
+  store: QueueStore,
+  queue: ConsumeQueue,
+  at: number,
+): { start: number; size: number; namesRecord: boolean } | undefined {
+  if (store.readUnitsSync(queue, at, 1, UNIT) === 0) return undefined;
+  const size = unitSize(VIEW, 0);
+  return { start: unitOffset(VIEW, 0), size, namesRecord: isUnit(VIEW, 0) && size !== FILLER_SIZE };
 }

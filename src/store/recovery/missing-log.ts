@@ -5,13 +5,12 @@
 import { GantryError } from '../../common/index.ts';
 import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
 
-export interface SavedPositions {
+type Claim = 'confirmPhyOffset' | 'logicsPhysicalOffset' | 'physicMsgTimestamp' | 'logicsMsgTimestamp';
+
+interface SavedPositions {
   root: string;
   logFolder: string;
-  checkpoint: Pick<
-    StoreCheckpoint,
-    'isAbsent' | 'confirmPhyOffset' | 'logicsPhysicalOffset' | 'physicMsgTimestamp' | 'logicsMsgTimestamp'
-  >;
+  checkpoint: Pick<StoreCheckpoint, 'isAbsent' | Claim>;
   durable: Durable | undefined;
   bounds: { logMinimum: number };
 }

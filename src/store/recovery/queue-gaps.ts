@@ -2,17 +2,10 @@
 // one another, so a jump names the missing ones and the part of the log in which they lay. If a jump began before the
 // part of the log that was read, the queue's own units tell where.
 
-import { viewOf } from '../../common/index.ts';
 import { isCounted, type RecordView } from '../../message/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
-import {
-  type ConsumeQueue,
-  CQ_UNIT_BYTES,
-  FILLER_SIZE,
-  type QueueStore,
-  unitOffset,
-  unitSize,
-} from '../consume-queue/index.ts';
+import { type ConsumeQueue, FILLER_SIZE, type QueueStore } from '../consume-queue/index.ts';
+import { readUnit } from '../cut/cut-queues.ts';
 
 /** A wider jump does not mean lost messages: the topic was deleted and created again, or the queue was moved. */
 const MAX_GAP = 1_000_000;
@@ -129,14 +122,12 @@ export class GapFinder {
   /** Returns the units of all queues that point into [start, end), in log order. */
   unitsIn(start: number, end: number): LostUnit[] {
     const units: LostUnit[] = [];
-    const bytes = new Uint8Array(CQ_UNIT_BYTES);
-    const view = viewOf(bytes);
     for (const queue of this.#queues.all()) {
       for (let queueOffset = this.#firstAt(queue, start); queueOffset < queue.maxOffset; queueOffset++) {
-        if (this.#queues.readUnitsSync(queue, queueOffset, 1, bytes) === 0) break;
-        const size = unitSize(view, 0);
+        const unit = readUnit(this.#queues, queue, queueOffset);
+        if (unit === undefined) break;
+        const { start: position, size } = unit;
         if (size === FILLER_SIZE) continue;
-        const position = unitOffset(view, 0);
         if (position < start || position >= end) break;
         if (size <= 0 || position + size > end) continue;
         units.push({ start: position, size, topic: queue.topic, queueId: queue.queueId, queueOffset });
@@ -155,12 +146,10 @@ export class GapFinder {
   #before(topic: string, queueId: number): LastSeen | undefined {
     const queue = this.#queues.find(topic, queueId);
     if (queue === undefined) return undefined;
-    const bytes = new Uint8Array(CQ_UNIT_BYTES);
-    const view = viewOf(bytes);
     for (let queueOffset = this.#firstAt(queue, this.#from) - 1; queueOffset >= 0; queueOffset--) {
-      if (this.#queues.readUnitsSync(queue, queueOffset, 1, bytes) === 0) return undefined;
-      if (unitSize(view, 0) !== FILLER_SIZE)
-        return { topic, queueId, lastOffset: queueOffset, lastPosition: unitOffset(view, 0) };
+      const unit = readUnit(this.#queues, queue, queueOffset);
+      if (unit === undefined) break;
+      if (unit.size !== FILLER_SIZE) return { topic, queueId, lastOffset: queueOffset, lastPosition: unit.start };
     }
     return undefined;
   }
@@ -170,16 +159,14 @@ export class GapFinder {
    * offsets grow with the queue offset. A filler counts like the next unit.
    */
   #firstAt(queue: ConsumeQueue, position: number): number {
-    const bytes = new Uint8Array(CQ_UNIT_BYTES);
-    const view = viewOf(bytes);
     let low = queue.firstKept;
     let high = queue.maxOffset;
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
       let at = middle;
-      while (at < high && this.#queues.readUnitsSync(queue, at, 1, bytes) > 0 && unitSize(view, 0) === FILLER_SIZE)
-        at++;
-      if (at === high || unitOffset(view, 0) >= position) high = middle;
+      let unit = readUnit(this.#queues, queue, at);
+      while (unit?.size === FILLER_SIZE && ++at < high) unit = readUnit(this.#queues, queue, at);
+      if (at === high || (unit?.start ?? 0) >= position) high = middle;
       else low = at + 1;
     }
     return low;

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { FakeClock, silentLogger } from '../../common/index.ts';
 import { readWhole } from '../../io/index.ts';
 import { MemoryFileSystem } from '../../io/memory-file-system.ts';
-import { type ConsumeQueue, ConsumeQueueStore } from '../consume-queue/index.ts';
-import { cutPlainToLog, rebuildPlainFrom } from '../cut/cut-queues.ts';
+import { type ConsumeQueue, ConsumeQueueStore, type QueueKinds } from '../consume-queue/index.ts';
+import { cutToLog, rebuildFrom } from '../cut/cut-queues.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
 import { belongsToDeletedTopic, QueueEnds } from './recover-queues.ts';
 
@@ -28,11 +28,14 @@ function flush(clock: FakeClock, store: ConsumeQueueStore): void {
   for (let turn = 0; turn < 100 && !flushed; turn++) clock.advance(1);
 }
 
+/** These tests have no batch queues. */
+const kindsOf = (queues: ConsumeQueueStore): QueueKinds => ({ queues }) as unknown as QueueKinds;
+
 test('a queue that begins with fillers gives their offsets to nobody when the log is cut below its first message', () => {
   const { store } = queues();
   const queue = store.findOrCreate('T', 0);
   for (let n = 12; n < 22; n++) store.put(queue, n * 1000, 100, 0, n);
-  cutPlainToLog(store, queue, 12_000, silentLogger);
+  cutToLog(kindsOf(store), queue, 12_000, silentLogger);
   assert.equal(queue.nextOffset, 12);
 });
 
@@ -40,7 +43,7 @@ test('a queue that a second pass begins earlier has fillers before its first uni
   const { clock, fs, store } = queues();
   const queue = store.findOrCreate('T', 0);
   store.put(queue, 18_000, 100, 0, 18);
-  rebuildPlainFrom(store, queue, 8, 8000, 8000);
+  rebuildFrom(kindsOf(store), queue, 8, 8000, 8000);
   for (let n = 8; n < 20; n++) store.put(queue, n * 1000, 100, 0, n);
   flush(clock, store);
   const file = Buffer.from(readWhole(fs, '/q/T/0/00000000000000000000')!);
@@ -73,7 +76,7 @@ function withZeros(files: number): { store: ConsumeQueueStore; queue: ConsumeQue
 
 test('a queue whose older pages a power cut has taken, as all of the log, begins at 0: zeros are no units whose records are there', () => {
   const { store, queue } = withZeros(4);
-  cutPlainToLog(store, queue, 0, silentLogger);
+  cutToLog(kindsOf(store), queue, 0, silentLogger);
   assert.equal(queue.nextOffset, 0);
   assert.equal(queue.maxPhysicalEnd, -1);
 });

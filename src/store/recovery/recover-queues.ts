@@ -15,7 +15,7 @@ import {
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
-import { lastPhysicalEnd } from '../cut/cut-queues.ts';
+import { lastPhysicalEnd, readUnit } from '../cut/cut-queues.ts';
 import { eachBound, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
 import { unitsLookedAt, unitsSum } from '../notes/queue-sums.ts';
 
@@ -205,11 +205,8 @@ export function belongsToDeletedTopic(
   // A queue without messages only tells where it continues. In the present topic that is 0 until some have expired.
   if (queue.maxPhysicalEnd < 0) return queue.maxOffset > 0 && deletedBelow >= logMinimum;
   if (queue.maxPhysicalEnd <= deletedBelow) return true;
-  const unit = new Uint8Array(CQ_UNIT_BYTES);
-  const view = new DataView(unit.buffer);
-  const first = queue.firstKept;
-  if (store.readUnitsSync(queue, first, 1, unit) === 0 || unitSize(view, 0) === FILLER_SIZE) return false;
-  return unitOffset(view, 0) < deletedBelow;
+  const first = readUnit(store, queue, queue.firstKept);
+  return first !== undefined && first.size !== FILLER_SIZE && first.start < deletedBelow;
 }
 
 /**

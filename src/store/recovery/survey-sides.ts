@@ -1,15 +1,8 @@
 // Finds out from the queues themselves which side is whole. That is needed after a Java broker, which notes nothing
 // about it.
 
-import { viewOf } from '../../common/index.ts';
-import {
-  type ConsumeQueue,
-  CQ_UNIT_BYTES,
-  highestEnd,
-  isLightQueue,
-  type QueueStore,
-  unitOffset,
-} from '../consume-queue/index.ts';
+import { type ConsumeQueue, highestEnd, isLightQueue, type QueueStore } from '../consume-queue/index.ts';
+import { readUnit } from '../cut/cut-queues.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { QueueBounds } from '../notes/queue-bounds.ts';
 import { belongsToDeletedTopic, recoverQueueStart } from './recover-queues.ts';
@@ -43,10 +36,7 @@ export class SurveyedSide {
     if (other.#highest < this.#highest && !isLightQueue(theirs.topic)) return false;
     if (ours !== undefined && differ(this.#store, ours, other.#store, theirs, this.#logMinimum)) return true;
     const end = ours?.maxOffset ?? 0;
-    if (end >= theirs.maxOffset) return false;
-    const next = new Uint8Array(CQ_UNIT_BYTES);
-    other.#store.readUnitsSync(theirs, end, 1, next);
-    return unitOffset(viewOf(next), 0) < this.#durableEnd;
+    return end < theirs.maxOffset && (readUnit(other.#store, theirs, end)?.start ?? 0) < this.#durableEnd;
   }
 
   /** Adds how far the queues had come, as the newer side tells. Queues that are built again must go on from there. */
