@@ -10,20 +10,20 @@ export type Compression = 'none' | 'snappy' | 'zlib' | 'bzip2' | 'lz4' | 'lz4hc'
 
 export interface FamilyOptions {
   compression?: Compression;
-  /** For the oldest rows; as `compression` if absent. */
+  /** Applies to the oldest rows. If it is absent, `compression` applies to them too. */
   bottommostCompression?: Compression;
   compactionStyle?: 'level' | 'universal';
   writeBufferBytes?: number;
 }
 
 export interface DatabaseOptions {
-  /** Column families by name, created if missing. Others that the folder has are opened too. */
+  /** Names the column families, which are created if they are missing. Others that the folder has are opened too. */
   families: Record<string, FamilyOptions>;
   /** Changes nothing in the folder, and takes no lock. */
   readOnly?: boolean;
   /**
-   * For rows that nothing can rebuild. A damaged part of the WAL is then skipped and named here, and the WAL is kept.
-   * Without it, the WAL silently ends at the damage.
+   * Set this for rows that nothing can rebuild. A damaged part of the write-ahead log (WAL) is then skipped and logged
+   * here, and the WAL is kept. Without it, the WAL silently ends at the damage.
    */
   damageLogger?: Logger;
 }
@@ -33,10 +33,10 @@ export interface Family {
   readonly id: number;
 }
 
-/** When a write is durable: at the next `flush`, at the next `syncWal` or `flush`, or when it returns. */
+/** Says when a write is durable: at the next `flush`, at the next `syncWal` or `flush`, or when it returns. */
 export type Durability = 'no-wal' | 'wal' | 'synced';
 
-/** The keys in [from, to). An absent bound is open. */
+/** These are the keys in [from, to). An absent bound is open. */
 export interface KeyRange {
   from?: Uint8Array;
   to?: Uint8Array;
@@ -53,10 +53,13 @@ export interface Database {
   family(name: string): Family;
   get(family: Family, key: Uint8Array): Promise<Buffer | undefined>;
   getSync(family: Family, key: Uint8Array): Buffer | undefined;
-  /** Seeks off the loop. A long scan lets other work run between its slices. */
+  /** Seeks outside the event loop. A long scan lets other work run between its slices. */
   scan(family: Family, range: KeyRange, visit: RowVisitor): Promise<void>;
   scanSync(family: Family, range: KeyRange, visit: RowVisitor): void;
-  /** Applies a batch whole or not at all, off the loop, in the order of the calls. The batch may be reused at once. */
+  /**
+   * Applies a batch whole or not at all, outside the event loop, in the order of the calls. The batch may be reused at
+   * once.
+   */
   write(batch: WriteBatch, durability: Durability): Promise<void>;
   /** Keeps its place in that order: it first waits for earlier writes. */
   writeSync(batch: WriteBatch, durability: Durability): void;

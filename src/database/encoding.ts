@@ -1,4 +1,4 @@
-// Numbers, checksums and log records as RocksDB writes them (docs/formats/access-control.md).
+// Reads and writes numbers, checksums and log records as RocksDB does (docs/formats/access-control.md).
 
 /** Reads values one after another. @throws RangeError at the end of the bytes. */
 export class Cursor {
@@ -28,7 +28,7 @@ export class Cursor {
     }
   }
 
-  /** Bytes with their length in front. */
+  /** Reads bytes that have their length in front. */
   sized(): Buffer {
     return this.take(this.varint());
   }
@@ -49,7 +49,7 @@ const CRC32C = Int32Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 
-/** CRC-32C, rotated and offset as RocksDB stores it. */
+/** Returns the CRC-32C, rotated and offset as RocksDB stores it. */
 export function checksum(bytes: Uint8Array): number {
   let crc = -1;
   for (let i = 0; i < bytes.length; i++) crc = CRC32C[(crc ^ bytes[i]!) & 0xff]! ^ (crc >>> 8);
@@ -58,11 +58,11 @@ export function checksum(bytes: Uint8Array): number {
 }
 
 const BLOCK = 32_768;
-/** Checksum (4), length (2), type (1). */
+/** The head of a record has a checksum of 4 bytes, a length of 2 and a type of 1. */
 const HEAD = 7;
 const Fragment = { WHOLE: 1, FIRST: 2, MIDDLE: 3, LAST: 4 } as const;
 
-/** The records of a log or a manifest. RocketMQ skips damaged ones, which could bring a deleted user back. */
+/** Returns the records of a log or a manifest. RocketMQ skips damaged ones, which could bring a deleted user back. */
 export function readRecords(file: Buffer): Buffer[] {
   const records: Buffer[] = [];
   const parts: Buffer[] = [];
@@ -84,7 +84,7 @@ export function readRecords(file: Buffer): Buffer[] {
   return records;
 }
 
-/** A file that holds one record. */
+/** Returns a file that holds one record. */
 export function recordFile(record: Buffer): Buffer {
   const fragments: Buffer[] = [];
   for (let at = 0; at < record.length; at += BLOCK - HEAD) {

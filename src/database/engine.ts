@@ -1,4 +1,4 @@
-// What the library and its simulation each provide. OrderedDatabase adds order, grouping and a safe close.
+// This is what the library and its simulation each provide. OrderedDatabase adds order, grouping and a safe close.
 
 import { type ErrorCode, GantryError } from '../common/index.ts';
 import type { Database, Family, KeyRange, RowVisitor } from './database.ts';

@@ -1,12 +1,13 @@
 // Changes to a database, kept in RocksDB's own form of a batch. So the library takes any number of rows in one call.
 //
-//   u64 sequence, u32 count (little endian), then for each change: tag, [varint family], varint length + key, [the same for a value]
+//   u64 sequence, u32 count (little endian), then for each change:
+//   tag, [varint family], varint length + key, [the same for a value]
 
 import type { Family } from './database.ts';
 import { Cursor } from './encoding.ts';
 
 const HEADER_BYTES = 12;
-/** The tag, and three varints. */
+/** A change takes at most this many bytes for its tag and its three varints. */
 const MAX_FRAMING_BYTES = 16;
 
 /** Each change has one tag for the default family, and one that a family's id follows. */
@@ -51,7 +52,7 @@ export class WriteBatch {
     return this.#end;
   }
 
-  /** Valid until the next change. */
+  /** Returns the bytes of the batch. They are valid until the next change. */
   bytes(): Buffer {
     this.#bytes.writeUInt32LE(this.count, 8);
     return this.#bytes.subarray(0, this.#end);
@@ -83,7 +84,7 @@ export class WriteBatch {
   }
 }
 
-/** One batch with the changes of all, in their order. */
+/** Returns one batch with the changes of all, in their order. */
 export function joinBatches(batches: readonly Buffer[]): Buffer {
   if (batches.length === 1) return batches[0]!;
   const joined = Buffer.concat([Buffer.alloc(HEADER_BYTES), ...batches.map((batch) => batch.subarray(HEADER_BYTES))]);

@@ -1,4 +1,5 @@
-// The whole check of a store: `verifyStore` compares log and derived files, and this adds the files around them.
+// This is the whole check of a store: `verifyStore` compares log and derived files, and this adds the files around
+// them.
 
 import { sharingText } from '../store/index.ts';
 import { readConfigFiles } from './config-files.ts';
@@ -42,7 +43,7 @@ export async function checkStore(
   return { ...report, faults, notes };
 }
 
-/** The faults that names, lengths and small files show. */
+/** Returns the faults that show in names, lengths and small files. */
 export function fileFaults(store: StoreDirectory, logEnd: number): Fault[] {
   const { fs, root, log, marks } = store;
   const faults = [...log.faults, ...derivedFaults(store, logEnd), ...store.tables.faults];
@@ -94,7 +95,7 @@ function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
   return faults;
 }
 
-/** The first fault of each place. */
+/** Returns the first fault of each place. */
 function distinct(faults: readonly Fault[]): Fault[] {
   const seen = new Set<string>();
   return faults.filter(({ file, byte, row }) => seen.size < seen.add(`${row ?? byte} ${file}`).size);

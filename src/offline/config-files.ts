@@ -21,7 +21,7 @@ const hasNumbers =
   (entry) =>
     isObject(entry) && fields.every((field) => isWhole(entry[field] ?? 0));
 
-/** For each file: its table, and what a valid entry is. A broker fills a `renewed` file again by itself. */
+/** Names the table of each file, and says what a valid entry is. A broker fills a `renewed` file again by itself. */
 const FILES: Readonly<Record<string, { table: string; isEntry: EntryCheck; renewed?: true }>> = {
   'topics.json': { table: 'topicConfigTable', isEntry: hasNumbers('readQueueNums', 'writeQueueNums', 'perm') },
   'subscriptionGroup.json': { table: 'subscriptionGroupTable', isEntry: hasNumbers('retryQueueNums', 'retryMaxTimes') },
@@ -42,9 +42,9 @@ const FILES: Readonly<Record<string, { table: string; isEntry: EntryCheck; renew
 
 export interface ConfigFile {
   readonly path: string;
-  /** From the file, or else from its `.bak`; undefined if neither can be used. */
+  /** The content comes from the file, or else from its `.bak`. It is undefined if neither can be used. */
   readonly json: JsonObject | undefined;
-  /** What is wrong with the file itself. */
+  /** Says what is wrong with the file itself. */
   readonly fault: string | undefined;
   readonly isRenewed: boolean;
 }
@@ -90,20 +90,22 @@ function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
   }
 }
 
-/** The entries of a file's table that are objects. */
+/** Returns the entries of a file's table that are objects. */
 export function entriesOf(json: JsonObject | undefined, name: string): Map<string, JsonObject> {
   const table = json?.[name];
   const entries = isObject(table) ? Object.entries(table) : [];
   return new Map(entries.filter((entry): entry is [string, JsonObject] => isObject(entry[1])));
 }
 
-/** The text of a file with another table. Its other fields stay. */
+/** Returns the text of a file with another table. Its other fields stay. */
 export function withTable(json: JsonObject | undefined, name: string, table: ReadonlyMap<string, unknown>): string {
   const dataVersion = { counter: 0, stateVersion: 0, timestamp: 0 };
   return prettyJson({ dataVersion, ...json, [name]: table } as PrettyValue);
 }
 
-/** The text of `topics.json` with entries for all these queues. `models` has settings for topics that are new. */
+/**
+ * Returns the text of `topics.json` with entries for all these queues. `models` has settings for topics that are new.
+ */
 export function topicsWith(
   json: JsonObject | undefined,
   queues: Iterable<{ topic: string; queueId: number; isBatch: boolean }>,

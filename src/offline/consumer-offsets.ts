@@ -1,4 +1,4 @@
-// The saved progress of consumer groups, and what the log can tell of it.
+// Reads the saved progress of consumer groups, and finds out what the log can tell of it.
 
 import { GantryError } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
@@ -16,7 +16,7 @@ export interface GroupOffset {
 }
 
 export interface OffsetWishes {
-  /** More readers than the store knows of, as `topic@group`. */
+  /** Names readers that the store does not know of, as `topic@group`. */
   readers?: readonly string[] | undefined;
   /** A group whose offset is unknown goes on with the messages stored since then. The default is the oldest one. */
   since?: number | undefined;
@@ -48,7 +48,9 @@ export function queuesByTopic(store: StoreDirectory): Map<string, Map<number, Qu
   return topics;
 }
 
-/** The saved offsets, none of them beyond the end of its queue. There, a group would miss the next messages. */
+/**
+ * Returns the saved offsets, each lowered to the end of its queue. Beyond that, a group would miss the next messages.
+ */
 export function limitedOffsets(store: StoreDirectory): { offsets: GroupOffset[]; beyond: GroupOffset[] } {
   const queues = queuesByTopic(store);
   const beyond: GroupOffset[] = [];
@@ -62,7 +64,7 @@ export function limitedOffsets(store: StoreDirectory): { offsets: GroupOffset[];
   return { offsets, beyond };
 }
 
-/** The text of the offsets file. Of two offsets for the same queue and group, the later one counts. */
+/** Returns the text of the offsets file. Of two offsets for the same queue and group, the later one counts. */
 export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset[]): string {
   const table = new Map<string, Map<number, number>>();
   for (const { topic, group, queueId, offset } of offsets) {

@@ -16,7 +16,7 @@ import { type Progress, StoreDirectory } from './store-directory.ts';
 import { buildDerived, buildTimer } from './verify/index.ts';
 
 export interface ConvertOptions {
-  /** The member whose DLedger log the copy gets; undefined for a plain log. */
+  /** This is the member whose DLedger log the copy gets, or undefined for a plain log. */
   readonly dLegerSelfId: string | undefined;
   readonly progress?: Progress | undefined;
 }
@@ -109,7 +109,7 @@ function copyTree(store: StoreDirectory, name: string, target: string): void {
 }
 
 async function check(store: StoreDirectory, copy: StoreDirectory, progress: Progress | undefined): Promise<void> {
-  // A read that failed on the way has looked like the log's end.
+  // A read that failed during the work would have looked like the end of the log.
   requireLogFiles(store);
   const ends = new Map(copy.queues.map(({ topic, queueId, maxOffset }) => [`${topic} queue ${queueId}`, maxOffset]));
   for (const { topic, queueId, maxOffset } of store.queues) {

@@ -30,26 +30,26 @@ export type DiffCounts = Record<Difference['kind'] | 'equal', number>;
 
 export interface DiffOptions extends FinderOptions {
   topic?: string | undefined;
-  /** For replicas: internal topics, places in the log, store times and store hosts count too. */
+  /** Set this to compare replicas. Internal topics, places in the log, store times and store hosts then count too. */
   strict?: boolean | undefined;
   onDifference(difference: Difference): void;
 }
 
-/** Messages of one queue that only one side has shown so far. */
+/** These are the messages of one queue that only one side has shown so far. */
 interface Waiting {
   readonly topic: string;
   readonly queueId: number;
   side: Side;
-  /** Queue offset and physical offset in turn. */
+  /** Holds two numbers for each message: its queue offset, then its physical offset. */
   readonly places: Fifo<number>;
 }
 
 class Side {
   readonly only: Difference['kind'];
   readonly cursor: LogCursor;
-  /** Goes back to waiting messages. */
+  /** This second cursor reads a waiting message again when its partner turns up. */
   readonly lookup: LogCursor;
-  /** Of the cursor's record; undefined at the log's end. */
+  /** This is the topic of the cursor's record, or undefined at the end of the log. */
   topic: string | undefined;
   readonly #store: StoreDirectory;
   readonly #options: DiffOptions;

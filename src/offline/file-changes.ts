@@ -1,4 +1,4 @@
-// Changes to files that are durable on return.
+// These changes to files are durable when they return.
 
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
@@ -38,7 +38,7 @@ export function copyRange(fs: FileSystem, from: Place | undefined, to: Place, le
   });
 }
 
-/** Also between two disks. `to` appears only when it is complete. */
+/** Moves a file or folder, even between two disks. `to` appears only when it is complete. */
 export function moveDurably(fs: FileSystem, from: string, to: string): void {
   makeDirectoryDurably(fs, dirname(to));
   try {

@@ -33,7 +33,7 @@ const WRITE_BYTES = 8 * 1024 * 1024;
 
 export interface Imported {
   readonly messages: number;
-  /** The offsets [from, to) that the messages get. */
+  /** This is the offsets [from, to) that the messages get. */
   readonly queues: ReadonlyArray<{ topic: string; queueId: number; isBatch: boolean; from: number; to: number }>;
   readonly journal?: string;
 }
@@ -66,7 +66,7 @@ export async function importMessages(
   if (!write || result.messages === 0) return result;
 
   const journal = await journaled(store, 'import', async (changes) => {
-    // Brokers take a queue's first offsets for expired only if the log's beginning is gone, too.
+    // A broker believes that the first offsets of a queue have expired only if the beginning of the log is gone, too.
     const beginsLater = log.files.length === 0 && result.queues.some(({ from }) => from > 0);
     const writer = new LogWriter(store, changes, beginsLater ? log.fileBytes : end);
     const encoder = new Encoder(store, settings);
@@ -187,7 +187,7 @@ class LogWriter {
     if (end % store.log.fileBytes > 0) journal.append(store.log.pathOf(end), end % store.log.fileBytes);
   }
 
-  /** The physical offset of the next record. */
+  /** Returns the physical offset of the next record. */
   placeFor(size: number): number {
     const { log } = this.#store;
     const fileEnd = log.baseOf(this.#end) + log.fileBytes;

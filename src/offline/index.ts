@@ -1,4 +1,4 @@
-// Tools for a store directory that is not open: read, check, repair, rebuild, copy and compare.
+// These tools read, check, repair, rebuild, copy and compare a store directory that is not open.
 
 export { checkStore } from './check.ts';
 export { convertStore } from './convert.ts';

@@ -1,4 +1,4 @@
-// What a store holds, from the ends of its files. The time it takes does not grow with the length of the log.
+// This is what a store holds, from the ends of its files. The time it takes does not grow with the length of the log.
 
 import type { FileStat } from '../io/index.ts';
 import { isSystemGroup } from '../protocol/index.ts';
@@ -18,21 +18,21 @@ export interface QueueSummary {
   readonly queueId: number;
   readonly minOffset: number;
   readonly maxOffset: number;
-  /** Of its records in the log. For a long queue this is an estimate from the newest ones. */
+  /** This is the size of the queue's records in the log. For a long queue it is estimated from the newest ones. */
   readonly bytes: number;
 }
 
 export interface Inspection {
   readonly root: string;
-  /** False if the file `abort` is there: a broker runs, or has crashed. */
+  /** This is false if the file `abort` is there: a broker runs, or has crashed. */
   readonly isClean: boolean;
   readonly isDLedger: boolean;
   readonly hasRocksDbQueues: boolean;
-  /** Where queues lie. Those of the first kind are shown. */
+  /** Says where queues lie. Those of the first kind are shown. */
   readonly queueKinds: readonly QueueKind[];
-  /** Where topics, groups and offsets lie. */
+  /** Says where topics, groups and offsets lie. */
   readonly tableLayout: TableLayout;
-  /** What to install, if some of them could not be read. */
+  /** Says what to install if some queues or tables could not be read. */
   readonly lacksLibrary: string | undefined;
   readonly log: {
     start: number;
@@ -41,7 +41,10 @@ export interface Inspection {
     firstTime: number | undefined;
     lastTime: number | undefined;
   };
-  /** Physical offsets; undefined where the files don't tell. Files below `expired` are older than fileReservedTime. */
+  /**
+   * Each is a physical offset, or undefined if the files don't tell. Files below `expired` are older than
+   * fileReservedTime.
+   */
   readonly watermarks: Record<'minimum' | 'expired' | 'wrote', number> &
     Record<'flushed' | 'dispatched' | 'indexed', number | undefined>;
   readonly checkpoint: Readonly<Record<string, number>> | undefined;
@@ -51,9 +54,9 @@ export interface Inspection {
   readonly groups: ReadonlyArray<{ group: string; topic: string; lag: number }>;
   /** Timers before this time are delivered. */
   readonly timerReadTime: number | undefined;
-  /** Fraction of the log's partition. */
+  /** Says which fraction of the log's partition is in use. */
   readonly diskUsed: number | undefined;
-  /** What shows without reading the whole log. */
+  /** These are the faults that show without reading the whole log. */
   readonly problems: readonly Fault[];
 }
 

@@ -102,7 +102,9 @@ export class Journal {
   }
 }
 
-/** Runs `change`, and undoes its steps if it fails. Nobody else may have the store open. Returns the journal's folder. */
+/**
+ * Runs `change`, and undoes its steps if it fails. Nobody else may have the store open. Returns the journal's folder.
+ */
 export async function journaled(
   store: StoreDirectory,
   command: string,
@@ -167,7 +169,7 @@ export function undoLast(store: StoreDirectory, write: boolean): Undo {
   };
 }
 
-/** The folder of the newest journal, if its tool was interrupted. */
+/** Returns the folder of the newest journal, if its tool was interrupted. */
 export function unfinishedJournal(store: StoreDirectory): string | undefined {
   const folder = `${store.root}/gantry/journal/${lastNumber(store)}`;
   const text = readWhole(store.fs, `${folder}/journal.jsonl`);
@@ -260,7 +262,7 @@ function crcOf(entry: Entry): number {
   return crc32(Buffer.from(JSON.stringify(entry)));
 }
 
-/** A hash that changes when a broker uses the store. */
+/** Returns a hash that changes when a broker uses the store. */
 function stateOf(store: StoreDirectory): string {
   const { fs, root, log, marks } = store;
   const hash = createHash('sha256').update(

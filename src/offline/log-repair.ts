@@ -1,4 +1,4 @@
-// The steps of a repair that change the log itself.
+// These are the steps of a repair that change the log itself.
 
 import { countOf } from '../common/index.ts';
 import { isCounted } from '../message/index.ts';
@@ -15,7 +15,7 @@ export interface Step {
   run(journal: Journal): unknown;
 }
 
-/** Why the log can't be repaired; undefined if it can, or is sound. */
+/** Returns why the log can't be repaired, or undefined if it can, or is sound. */
 export function logObstacle(
   store: StoreDirectory,
   { faults, damage }: StoreReport,
@@ -70,7 +70,7 @@ export function setAsideStep(path: string): Step {
   return { text: `move ${path} into the journal`, run: (journal) => journal.setAside(path) };
 }
 
-/** Makes the files up to the log's end a row without gaps, each of the right name and length. */
+/** Plans the steps after which the files up to the log's end have no gaps, and each has the right name and length. */
 function fileSteps(store: StoreDirectory, end: number): Step[] {
   const { log, writableFs: fs } = store;
   const { fileBytes } = log;

@@ -1,4 +1,4 @@
-// A message as one line of JSON, and back (docs/formats/message-lines.md).
+// Turns a message into one line of JSON, and back (docs/formats/message-lines.md).
 
 import { isUtf8 } from 'node:buffer';
 import { errorText, GantryError, type JsonObject, type JsonValue } from '../common/index.ts';
@@ -6,7 +6,7 @@ import { hostField, PropertyName, type StoredMessage, SysFlag } from '../message
 import { canBeFolder } from '../store/index.ts';
 import { isObject } from './config-files.ts';
 
-/** What is kept when a message is copied into another store. */
+/** This is what is kept when a message is copied into another store. */
 export type CopiedMessage = Omit<
   StoredMessage,
   'physicalOffset' | 'storeSize' | 'bodyCrc' | 'offsetMessageId' | 'messageId'
@@ -14,7 +14,7 @@ export type CopiedMessage = Omit<
 
 const INT = 2 ** 31;
 const LONG = 2 ** 63;
-/** For each number its lowest value, and the first one that is too high. */
+/** Gives the lowest value of each number, and the first one that is too high. */
 const NUMBERS = {
   queueId: [0, 65_536],
   queueOffset: [0, 2 ** 47],
@@ -72,14 +72,14 @@ export function messageFromJson(line: string, now: number): CopiedMessage {
   };
 }
 
-/** The bytes of `ip:port` or `[ip]:port`. */
+/** Returns the bytes of `ip:port` or `[ip]:port`. */
 export function hostBytes(text: string): Uint8Array {
   const [, ip, port] =
     /^\[?([^\]]{1,45})\]?:(\d{1,5})$/.exec(text) ?? refuse('a host must be an IP address with a port');
   return hostField(ip!, Number(port));
 }
 
-/** Number of queue offsets that a record takes. */
+/** Returns the number of queue offsets that a record takes. */
 export function offsetsTaken({ sysFlag, properties }: CopiedMessage): number {
   if ((sysFlag & SysFlag.INNER_BATCH) === 0) return 1;
   const count = Number(properties.get(PropertyName.INNER_NUM) ?? 1);

@@ -1,4 +1,4 @@
-// Where an import takes its messages from: a file of JSON lines, or another store.
+// Says where an import takes its messages from: a file of JSON lines, or another store.
 
 import { ENCODING_BYTES, errorText, GantryError, type JsonObject, textEncoding } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -13,15 +13,15 @@ const BLOCK_BYTES = 256 * 1024;
 const MAX_LINE_CHARS = 64 * 1024 * 1024;
 
 export interface MessageSource {
-  /** Called twice: first all messages are checked, then they are written. */
+  /** This is called twice: first all messages are checked, then they are written. */
   each(visit: (message: CopiedMessage) => void): void;
-  /** Settings for topics that the target does not have. */
+  /** These are the settings for topics that the target does not have. */
   readonly topics?: ReadonlyMap<string, JsonObject>;
 }
 
 /**
- * The messages that consumers can get. A broker's internal topics are left out unless one is asked for: without their
- * progress, another broker would deliver all delayed messages again.
+ * Yields the messages that consumers can get. A broker's internal topics are left out unless one is asked for: without
+ * their progress, another broker would deliver all delayed messages again.
  */
 export function* exportedMessages(
   store: StoreDirectory,

@@ -1,7 +1,7 @@
 // Moves the queues of a stopped store between files and RocksDB, with the tables that storeType moves too.
 //
-// The new queues are built from the log, since files lack the store times that rows need. They are compared with the old
-// ones, and only then swapped for them. All of it goes through the journal.
+// The new queues are built from the log, since files lack the store times that rows need. They are compared with the
+// old ones, and only then swapped for them. All of it goes through the journal.
 
 import { countOf, GantryError } from '../common/index.ts';
 import { SCHEDULE_TOPIC } from '../protocol/index.ts';
@@ -19,9 +19,9 @@ const COMMAND = 'migrate';
 export interface MigrateOptions {
   readonly to: QueueKind;
   readonly write: boolean;
-  /** Counts bytes of the log. */
+  /** Reports the progress of the build, in bytes of the log. */
   readonly building?: Progress | undefined;
-  /** Counts units. */
+  /** Reports the progress of the comparison, in units. */
   readonly comparing?: Progress | undefined;
 }
 
@@ -29,14 +29,14 @@ export interface Migration {
   readonly from: readonly QueueKind[];
   readonly to: QueueKind;
   readonly tables: { from: TableLayout; to: TableLayout };
-  /** False if the store is of the wanted kind already. */
+  /** This is false if the store is of the wanted kind already. */
   readonly isNeeded: boolean;
   readonly queues: number;
   readonly units: number;
-  /** What a broker needs to start on the result. */
+  /** Says what a broker needs to start on the result. */
   readonly settings: Readonly<Record<string, string | number | boolean>>;
   readonly notes: readonly string[];
-  /** Present if the store was changed. */
+  /** This is the folder of the journal. It is present only if the store was changed. */
   readonly journal?: string;
 }
 
@@ -148,7 +148,10 @@ function wholeBelow(store: StoreDirectory): number {
   return Math.min(...ends);
 }
 
-/** Every unit of the old queues must be in the new ones, at its offset. The new ones also have what the old ones lagged by. */
+/**
+ * Every unit of the old queues must be in the new ones, at its offset. The new ones may be longer, if the old ones were
+ * behind the log.
+ */
 async function compare(store: StoreDirectory, staging: string, progress?: Progress): Promise<void> {
   const { log, marks, given } = store;
   const built = new StoreDirectory(store.writableFs, staging, { storePathCommitLog: log.folder }, store.clock);

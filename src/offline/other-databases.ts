@@ -1,4 +1,5 @@
-// The RocksDB databases beside queues and tables: `rocksdbstore` (index, timer, transactions) and `kvStore` (pops under way).
+// These are the RocksDB databases beside queues and tables: `rocksdbstore` (index, timer, transactions) and `kvStore`
+// (pops under way).
 
 import { errorText, GantryError, peekI64, viewOf, writeI64 } from '../common/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC } from '../protocol/index.ts';
@@ -12,7 +13,7 @@ const TIMER_VALUE_BYTES = 12;
 const TIMER_OFFSET_AT = 4;
 const BATCH_BYTES = 4 * 1024 * 1024;
 
-/** The folders of those that the store uses. */
+/** Returns the folders of those databases that the store uses. */
 export function otherDatabases({ fs, root }: StoreDirectory): string[] {
   const names = [holdsRows(fs, root) && ROWS_FOLDER, isDatabase(fs, `${root}/kvStore`) && 'kvStore'];
   return names.filter(Boolean).map((name) => `${root}/${name}`);

@@ -20,7 +20,7 @@ export interface RebuildOptions extends OffsetWishes {
   progress?: Progress | undefined;
 }
 
-/** The files and folders of a part, below the store. */
+/** Returns the files and folders of a part, below the store. */
 function pathsOf(store: StoreDirectory, part: Part): string[] {
   if (part === 'queues')
     return [
@@ -109,7 +109,7 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
     if (store.tables.areOnlyFiles) writeWhole(fs, `${target}/${pathsOf(store, 'offsets')[0]}`, text, true);
     else await store.tables.build(target, { consumerOffsets: text });
   }
-  // A read that failed on the way has looked like the log's end.
+  // A read that failed during the work would have looked like the end of the log.
   requireLogFiles(store);
   return notes;
 }

@@ -18,7 +18,7 @@ import { type Fault, IS_FOLDER, repairStore, type StoreReport } from './verify/i
 
 export interface RepairPlan {
   readonly steps: Step[];
-  /** What the user has to do or decide. */
+  /** Says what the user has to do or decide. */
   readonly advice: string[];
 }
 
@@ -70,7 +70,7 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
   return plan;
 }
 
-/** Returns the journal's folder. If a step fails, the earlier ones are undone. */
+/** Applies the steps, and returns the journal's folder. If a step fails, the earlier ones are undone. */
 export function applyRepair(store: StoreDirectory, { steps }: RepairPlan): Promise<string> {
   return journaled(store, 'repair', async (journal) => {
     for (const step of steps) await step.run(journal);
@@ -120,7 +120,7 @@ function planConfig(store: StoreDirectory, { steps, advice }: RepairPlan): void 
   }
 }
 
-/** Whether a JSON file is that of a table which lies in RocksDB. */
+/** Returns whether a JSON file is that of a table which lies in RocksDB. */
 function isOldCopy({ root, tables }: StoreDirectory, path: string): boolean {
   return tables.layout !== 'json' && TABLE_NAMES.some((name) => tablePaths(root, 'json', name).includes(path));
 }
@@ -149,7 +149,7 @@ function marksStep(store: StoreDirectory, end: number): Step {
       dropOwnMarks(store, journal);
       const { time = 0 } = store.reread().logEnd();
       const page = new Uint8Array(4096);
-      // Three times, then three offsets.
+      // The checkpoint holds three times, and then three offsets.
       for (const [i, value] of marks.checkpoint.values.entries())
         writeI64(viewOf(page), 8 * i, Math.max(0, Math.min(value, i < 3 ? time : end)));
       journal.replace(marks.checkpoint.path, page);

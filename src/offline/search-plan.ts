@@ -8,7 +8,7 @@ import { defaultSettings, indexSizesOf } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
 import { keyCandidates, LogCursor, listIndexFiles, type QueueFiles } from './verify/index.ts';
 
-/** The records that begin in [from, to). A range of one byte names a single record, and may be wrong. */
+/** These are the records that begin in [from, to). A range of one byte names a single record, and may be wrong. */
 export type Range = readonly [from: number, to: number];
 
 export class SearchPlan {
@@ -35,7 +35,7 @@ export class SearchPlan {
     return this.#store.offsetAt(marks.checkpoint.logicsMsgTimestamp);
   }
 
-  /** In log order. */
+  /** Yields the parts of a range that must be read, in the order of the log. */
   *ranges([from, to]: Range): Generator<Range> {
     const { topic, key, id, scan } = this.#wanted;
     const indexed = key ?? id;
@@ -47,7 +47,9 @@ export class SearchPlan {
     }
   }
 
-  /** Where the last `count` records of the queues before an offset begin; undefined if no queues are used. */
+  /**
+   * Returns where the last `count` records of the queues before an offset begin, or undefined if no queues are used.
+   */
   startOfLast(count: number, before: number): number | undefined {
     if (this.#queues.length === 0) return undefined;
     const places = this.#queues.map((queue) => queue.unit(queue.firstFrom(before) - count)?.physicalOffset ?? 0);
@@ -70,7 +72,7 @@ export class SearchPlan {
 
   *#byQueues(from: number): Generator<Range> {
     const { offset = 0, endOffset = Number.POSITIVE_INFINITY } = this.#wanted;
-    // -1 for a unit that is damaged.
+    // The place of a damaged unit is -1.
     const placeOf = (queue: QueueFiles, n: number): number => {
       const { queueOffset = 0, physicalOffset = -1 } = queue.unit(n) ?? {};
       if (n >= queue.end || queueOffset >= endOffset) return Number.POSITIVE_INFINITY;

@@ -14,20 +14,20 @@ const MAX_TAIL_BYTES = 16 * 1024 * 1024;
 export interface Selection {
   topic?: string;
   queue?: number;
-  /** Queue offsets [offset, endOffset). */
+  /** Selects the queue offsets [offset, endOffset). */
   offset?: number;
   endOffset?: number;
-  /** Store times [since, until). */
+  /** Selects the store times [since, until). */
   since?: number;
   until?: number;
   tag?: string;
   key?: string;
-  /** The id that the producer made, or the one with the broker's address and the physical offset. */
+  /** This is the id that the producer made, or the one with the broker's address and the physical offset. */
   id?: string;
   /** Without a value, the property only has to exist. */
   property?: ReadonlyArray<{ name: string; value: string | undefined }>;
   body?: (body: Buffer) => boolean;
-  /** Use neither queues nor index. */
+  /** If this is true, the log is read without the help of queues and index. */
   scan?: boolean;
 }
 
@@ -35,19 +35,19 @@ export interface FinderOptions {
   onFault: (fault: Fault) => void;
   /** Without it, messages stay as they are stored: compressed, and a batch as one. */
   decompress?: ((body: Uint8Array, sysFlag: number) => Uint8Array) | undefined;
-  /** Told why a message could not be unpacked. It is then treated as it is stored. */
+  /** This is called with the reason if a message could not be unpacked. The message is then treated as it is stored. */
   onPacked?: (reason: string) => void;
   progress?: Progress | undefined;
 }
 
 export class MessageFinder {
-  /** Behind the last record that was read. */
+  /** This is the physical offset behind the last record that was read. */
   position = 0;
   readonly #store: StoreDirectory;
   readonly #wanted: Selection;
   readonly #options: FinderOptions;
   readonly #plan: SearchPlan;
-  /** Bytes that every wanted record has. Most others are refused by them without being decoded. */
+  /** These are the bytes that every wanted record has. Most others are refused by them without being decoded. */
   readonly #needle: Buffer | undefined;
 
   constructor(store: StoreDirectory, wanted: Selection, options: FinderOptions) {
@@ -68,7 +68,7 @@ export class MessageFinder {
     else yield* this.#within([Math.max(from, start), end]);
   }
 
-  /** The wanted messages of the record at a physical offset; undefined if no sound record begins there. */
+  /** Returns the wanted messages of the record at a physical offset, or undefined if no sound record begins there. */
   at(offset: number): StoredMessage[] | undefined {
     const cursor = new LogCursor(this.#store.log);
     return Number.isSafeInteger(offset) && cursor.at(offset) ? this.#wantedOf(cursor) : undefined;

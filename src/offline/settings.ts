@@ -1,4 +1,5 @@
-// The settings that a store was written with. Most of them show in its files, so the tools need no configuration.
+// These are the settings that a store was written with. Most of them show in its files, so the tools need no
+// configuration.
 
 import { BROKER_SETTINGS, defaultsOf, STORE_SETTINGS } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
@@ -29,7 +30,7 @@ export function defaultSettings(root: string): StoreSettings {
   return { ...defaultStoreConfig(root), ...timer, configManagerVersion, useSingleRocksDBForAllConfigs };
 }
 
-/** What the user has stated, else what the files show, else RocketMQ's default. */
+/** Each setting is what the user has stated, or else what the files show, or else RocketMQ's default. */
 export function settingsOf(store: StoreDirectory): StoreSettings {
   const kinds = queueKindsOf(store);
   const ofKinds = { storeType: STORE_TYPES[kinds[0]!], rocksdbCQDoubleWriteEnable: kinds.length > 1 };
@@ -89,7 +90,9 @@ export function knownSettings(store: StoreDirectory): Partial<StoreSettings> {
   return { ...Object.fromEntries(defined), ...indexSizesOf(store), ...store.given, ...place };
 }
 
-/** The kinds of queues that a rebuild makes: those that the store has or should have, without a known leftover. */
+/**
+ * Returns the kinds of queues that a rebuild makes: those that the store has or should have, without a known leftover.
+ */
 export function queueKindsOf({ savedQueues, given, tables }: StoreDirectory): readonly QueueKind[] {
   const kinds = savedQueues.kinds.filter((kind) => !savedQueues.isLeftover(kind));
   const isRocksDb = ['v1', 'single'].includes(

@@ -1,5 +1,5 @@
-// A store directory as the tools read it. Each part is read once, when it is first needed.
-// A RocksDB with queues stays open for reading until the tool ends. That takes no lock.
+// This is a store directory as the tools read it. Each part is read once, when it is first needed. A RocksDB with
+// queues stays open for reading until the tool ends. That takes no lock.
 
 import { type Clock, GantryError, type JsonObject, systemClock } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -27,11 +27,11 @@ export type Progress = (done: number, total: number) => void;
 
 export class StoreDirectory {
   readonly root: string;
-  /** For reading. It can't write, and notes what it can't read in `unreadable`. */
+  /** This disk is for reading. It can't write, and it notes what it can't read in `unreadable`. */
   readonly fs: FileSystem;
   readonly writableFs: FileSystem;
   readonly clock: Clock;
-  /** The settings that the user has stated. */
+  /** These are the settings that the user has stated. */
   readonly given: Partial<StoreSettings>;
   readonly log: LogFiles;
   readonly marks: SavedMarks;
@@ -57,7 +57,7 @@ export class StoreDirectory {
     this.log.knownEnd = this.marks.knownEnd;
   }
 
-  /** The directory as it is now. */
+  /** Returns a new view of the directory, in which nothing has been read yet. */
   reread(settings: Partial<StoreSettings> = {}): StoreDirectory {
     return new StoreDirectory(this.writableFs, this.root, { ...this.given, ...settings }, this.clock);
   }
@@ -71,7 +71,9 @@ export class StoreDirectory {
     ].some((path) => this.fs.stat(path));
   }
 
-  /** Whether a controller or DLedger keeps the same log on other brokers, or the settings say that a slave does. */
+  /**
+   * Returns whether a controller or DLedger keeps the same log on other brokers, or the settings say that a slave does.
+   */
   get isReplicated(): boolean {
     const hasEpochs = this.fs.stat(`${this.root}/epochFileCheckpoint`) !== undefined;
     return hasEpochs || this.log.headBytes > 0 || (this.given.brokerRole ?? 'ASYNC_MASTER') !== 'ASYNC_MASTER';
@@ -102,7 +104,7 @@ export class StoreDirectory {
     return this.#queues;
   }
 
-  /** The folders with the extended units of queues. */
+  /** Returns the folders with the extended units of queues. */
   get extFolders(): FileBytes[] {
     const { fs, root } = this;
     const below = (folder: string): string[] =>
@@ -112,13 +114,13 @@ export class StoreDirectory {
       .map((folder) => new FileBytes(fs, folder, 1, 0));
   }
 
-  /** The settings of each topic; none if their table can't be read. */
+  /** Returns the settings of each topic. The map is empty if their table can't be read. */
   get topics(): ReadonlyMap<string, JsonObject> {
     this.#topics ??= this.tables.entries('topics');
     return this.#topics;
   }
 
-  /** False for a topic that was deleted. Its messages stay in the log until they expire. */
+  /** Returns false for a topic that was deleted. Its messages stay in the log until they expire. */
   hasTopic(topic: string): boolean {
     if (this.topics.has(topic) || this.#kinds.has(topic) || isInternalTopic(topic)) return true;
     return this.topics.size === 0 && !isLightQueue(topic);
@@ -134,7 +136,7 @@ export class StoreDirectory {
     return this.#queueKinds;
   }
 
-  /** The folders that two topics have shared, because the disk cannot tell their names apart. */
+  /** Returns the folders that two topics have shared, because the disk cannot tell their names apart. */
   get sharedFolders(): ReturnType<typeof sharedFolders> {
     return sharedFolders(this.writableFs, this.root, this.#knownTopics(), false);
   }
@@ -144,12 +146,12 @@ export class StoreDirectory {
     yield* readBounds(this.fs, this.root, this.marks).queues.keys();
   }
 
-  /** What could not be read so far. */
+  /** Returns what could not be read so far. */
   get unreadable(): Fault[] {
     return [...this.#disk.problems].map(([path, reason]) => this.fault(path, reason));
   }
 
-  /** Files among those of log, queues, index and timer that don't belong there. */
+  /** Returns the files that lie among those of log, queues, index and timer, but don't belong there. */
   foreignFiles(): string[] {
     void this.queues;
     const others = (folder: string, name: RegExp): string[] =>
@@ -170,7 +172,7 @@ export class StoreDirectory {
     return faultOfPath(this.root, this.log.folder, path, reason);
   }
 
-  /** Where the log ends, and the store time of its last record. It reads only a few blocks. */
+  /** Returns where the log ends, and the store time of its last record. It reads only a few blocks. */
   logEnd(): { end: number; time: number | undefined } {
     const cursor = new LogCursor(this.log);
     let time: number | undefined;
@@ -178,13 +180,16 @@ export class StoreDirectory {
     return { end: cursor.position, time };
   }
 
-  /** For searches by time that must not skip a message. */
+  /** Returns a search by time that skips no message, even where store times step back. */
   get times(): LogTimes {
     this.#times ??= new LogTimes(this.fs, this.root, this.log, this.marks);
     return this.#times;
   }
 
-  /** Where the records begin that were stored at `time` or later. It reads only a few blocks, and assumes that times rise. */
+  /**
+   * Returns where the records begin that were stored at `time` or later. It reads only a few blocks, and assumes that
+   * times rise.
+   */
   offsetAt(time: number): number {
     const cursor = new LogCursor(this.log);
     for (cursor.seek((record) => record.storeTimestamp >= time); cursor.next(); ) {

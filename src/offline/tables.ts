@@ -1,4 +1,4 @@
-// Topics, groups and consumer offsets in any of their layouts: JSON files or RocksDB.
+// Reads and writes topics, groups and consumer offsets in any of their layouts: JSON files or RocksDB.
 
 import { isDeepStrictEqual } from 'node:util';
 import { errorText, GantryError, type JsonObject, parseJson, silentLogger, toJson } from '../common/index.ts';
@@ -22,11 +22,11 @@ import type { Journal } from './journal.ts';
 import type { StoreDirectory } from './store-directory.ts';
 import { type Fault, isLibraryMissing } from './verify/index.ts';
 
-/** New content for some tables, as the text of their JSON files. */
+/** Holds new content for some tables, as the text of their JSON files. */
 export type TableTexts = Partial<Record<TableName, string>>;
 
 export class SavedTables {
-  /** The folders of RocksDB that hold tables. */
+  /** These are the folders of RocksDB that hold tables. */
   readonly databases: readonly string[];
   readonly #store: StoreDirectory;
   readonly #read = new Map<TableName, { table?: FoundTable | undefined; error?: unknown }>();
@@ -36,7 +36,7 @@ export class SavedTables {
     this.databases = pathsOf(store.root, ['v1', 'single', 'v2']).filter((path) => store.fs.stat(path)?.isDirectory);
   }
 
-  /** That of the newest copy of the topics. For a store without tables, the settings decide. */
+  /** Returns the layout of the newest copy of the topics. For a store without tables, the settings decide. */
   get layout(): TableLayout {
     const { fs, root, given } = this.#store;
     const layouts = layoutsIn(fs, root);
@@ -47,7 +47,7 @@ export class SavedTables {
     return this.databases.length === 0 && this.layout === 'json';
   }
 
-  /** Whether the offsets' JSON file is the one for light queues. */
+  /** Returns whether the offsets' JSON file is the one for light queues. */
   get hasLightFile(): boolean {
     const path = `${this.#store.root}/config/${tableFileName('consumerOffsets', true)}`;
     return [path, `${path}.bak`].some((one) => this.#store.fs.stat(one) !== undefined);
@@ -61,7 +61,7 @@ export class SavedTables {
       : tablePaths(root, layout, name)[0]!;
   }
 
-  /** In the shape of the JSON file; undefined if the table is missing or can't be read. */
+  /** Returns a table in the shape of its JSON file, or undefined if it is missing or can't be read. */
   json(name: TableName): JsonObject | undefined {
     return this.areOnlyFiles ? readConfigFile(this.#store.fs, this.pathOf(name)).json : this.#find(name).table?.json;
   }
@@ -75,7 +75,7 @@ export class SavedTables {
     return this.#inDatabases.map(({ error }) => error).find(isLibraryMissing)?.message;
   }
 
-  /** Those of the databases. A fault with a `row` leaves the rest of its table readable. */
+  /** Returns the faults of the databases. A fault with a `row` leaves the rest of its table readable. */
   get faults(): Fault[] {
     return this.#inDatabases.flatMap(({ name, table, error }) => {
       const file = this.pathOf(name);
@@ -88,7 +88,7 @@ export class SavedTables {
     });
   }
 
-  /** Where copies in several layouts disagree. */
+  /** Returns where copies in several layouts disagree. */
   get notes(): string[] {
     return this.#inDatabases.flatMap(({ table }) => table?.notes ?? []);
   }

@@ -1,4 +1,5 @@
-// The rules of a Database that don't depend on its engine: the order of writes, shared syncs, and no call after close.
+// These are the rules of a Database that don't depend on its engine: the order of writes, shared syncs, and no call
+// after close.
 
 import {
   type Database,
@@ -14,7 +15,7 @@ import {
 import { WriteQueue } from './write-queue.ts';
 
 const SLICE_ROWS = 512;
-/** The id of a family that a read-only database lacks. It reads as empty. */
+/** This is the id of a family that a read-only database lacks. It reads as empty. */
 const ABSENT = -1;
 
 export class OrderedDatabase implements Database {

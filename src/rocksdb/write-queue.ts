@@ -74,7 +74,7 @@ export class WriteQueue {
     }
   }
 
-  /** They may build on the batch that failed. */
+  /** Fails the waiting writes too, because they may build on the batch that failed. */
   #failWaiting(error: unknown): void {
     for (const group of this.#waiting.splice(0)) group.reject(error);
   }

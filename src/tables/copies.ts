@@ -52,7 +52,10 @@ export function openTableDatabase(
   });
 }
 
-/** Changes nothing. Undefined if the layout doesn't have the table. @throws GantryError if it has, and it can't be read. */
+/**
+ * Changes nothing. Returns undefined if the layout doesn't have the table.
+ * @throws GantryError if it has, and it can't be read.
+ */
 export function readCopy(
   deps: TableDependencies,
   root: string,
@@ -115,7 +118,9 @@ export function keepDamaged(fs: FileSystem, copy: TableCopy | undefined): void {
   if (fresh.length > 0) saveDurably(fs, path, `${before}${fresh.join('\n')}\n`);
 }
 
-/** Writes the JSON file of a table that lives in RocksDB. A checksum in it tells later whether it has been used since. */
+/**
+ * Writes the JSON file of a table that lives in RocksDB. A checksum in it tells later whether it has been used since.
+ */
 export function exportTable(fs: FileSystem, root: string, name: TableName, json: JsonObject, enableLmq: boolean): void {
   const gantryExport = crc32(toJsonBytes(parseJson(fileText(name, json, enableLmq), { exactLongs: true })));
   saveDurably(fs, filePath(root, name, enableLmq), fileText(name, { ...json, gantryExport }, enableLmq));

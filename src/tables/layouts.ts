@@ -1,10 +1,13 @@
-// The four ways in which RocketMQ keeps topics, groups and consumer offsets (docs/formats/config-files.md).
+// These are the four ways in which RocketMQ keeps topics, groups and consumer offsets (docs/formats/config-files.md).
 
 import type { Clock, JsonObject, JsonValue, Logger } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { isLightQueue } from '../store/index.ts';
 
-/** JSON files; a database for each table; one database with families for each table; one database with binary keys. */
+/**
+ * The layouts are: JSON files, a database for each table, one database with families for each table, and one database
+ * with binary keys.
+ */
 export const TABLE_LAYOUTS = ['json', 'v1', 'single', 'v2'] as const;
 export type TableLayout = (typeof TABLE_LAYOUTS)[number];
 export type RowLayout = Exclude<TableLayout, 'json'>;
@@ -12,7 +15,7 @@ export type RowLayout = Exclude<TableLayout, 'json'>;
 export const TABLE_NAMES = ['topics', 'subscriptionGroups', 'consumerOffsets'] as const;
 export type TableName = (typeof TABLE_NAMES)[number];
 
-/** The fields of each table's JSON file that hold its entries. */
+/** These are the fields of each table's JSON file that hold its entries. */
 export const ENTRY_FIELDS: Readonly<Record<TableName, readonly [string, ...string[]]>> = {
   topics: ['topicConfigTable'],
   subscriptionGroups: ['subscriptionGroupTable', 'forbiddenTable'],
@@ -38,14 +41,14 @@ export interface DamagedRow {
   readonly value: Buffer;
 }
 
-/** A table as one layout has it. */
+/** This is a table as one layout has it. */
 export interface TableCopy {
   readonly layout: TableLayout;
   readonly path: string;
-  /** In the shape of the JSON file. The offsets of light queues are in `offsetTable` too. */
+  /** The table has the shape of its JSON file. The offsets of light queues are in `offsetTable` too. */
   readonly json: JsonObject;
   readonly damaged: readonly DamagedRow[];
-  /** True for a file that a broker has exported from RocksDB, and that nobody has changed since. */
+  /** This is true for a file that a broker has exported from RocksDB, and that nobody has changed since. */
   readonly isExport?: boolean;
 }
 
@@ -68,14 +71,14 @@ export function tableFileName(name: TableName, enableLmq = false): string {
   return name === 'topics' ? 'topics.json' : 'subscriptionGroup.json';
 }
 
-/** All files or folders that a layout may have for a table. */
+/** Returns all files or folders that a layout may have for a table. */
 export function tablePaths(root: string, layout: TableLayout, name: TableName): string[] {
   if (layout !== 'json') return [databasePath(root, layout, name)];
   const files = new Set([tableFileName(name), tableFileName(name, true)]);
   return [...files].flatMap((file) => [`${root}/config/${file}.bak`, `${root}/config/${file}`]);
 }
 
-/** The layouts of which a store has files. Nothing is opened. */
+/** Returns the layouts of which a store has files. Nothing is opened. */
 export function layoutsIn(fs: FileSystem, root: string, names: readonly TableName[] = TABLE_NAMES): TableLayout[] {
   return TABLE_LAYOUTS.filter((layout) =>
     names.some((name) => tablePaths(root, layout, name).some((path) => fs.stat(path) !== undefined)),
@@ -84,7 +87,10 @@ export function layoutsIn(fs: FileSystem, root: string, names: readonly TableNam
 
 export const BROADCAST_SUFFIX = '@broadcast';
 
-/** Position of the "@" between topic and group. Names of light queues are chosen by clients and may contain more of them. */
+/**
+ * Returns the position of the "@" between topic and group. Names of light queues are chosen by clients and may contain
+ * more of them.
+ */
 export function groupAt(key: string): number {
   if (!isLightQueue(key)) return key.indexOf('@');
   return key.lastIndexOf('@', key.endsWith(BROADCAST_SUFFIX) ? key.length - BROADCAST_SUFFIX.length - 1 : key.length);
@@ -98,7 +104,7 @@ export function objectOf(value: JsonValue | undefined): JsonObject {
   return value;
 }
 
-/** Offsets by queue id. @throws unless both are whole numbers. */
+/** Returns the offsets by queue id. @throws unless both are whole numbers. */
 export function offsetsOf(value: JsonValue | undefined): Map<number, bigint> {
   const entries = Object.entries(objectOf(value)).filter(([, offset]) => offset !== null);
   return new Map(entries.map(([id, offset]) => [Number(wholeNumber(id, 32)), wholeNumber(offset, 64)]));

@@ -4,12 +4,15 @@ import { type JsonObject, type JsonValue, toJson } from '../common/index.ts';
 import { ENTRY_FIELDS, objectOf, type TableCopy, type TableLayout, type TableName, versionOf } from './layouts.ts';
 
 /**
- * What another copy does to the one that the settings name. It replaces the whole table; its entries win; it only adds
- * entries and moves offsets forward; or it does nothing.
+ * This is what another copy does to the one that the settings name. It replaces the whole table; its entries win; it
+ * only adds entries and moves offsets forward; or it does nothing.
  */
 type Verdict = 'replaces' | 'wins' | 'adds' | 'outdated';
 
-/** The layouts that RocketMQ imports into each layout, if their counter is greater. The counter goes on from there. */
+/**
+ * These are the layouts that RocketMQ imports into each layout, if their counter is greater. The counter goes on from
+ * there.
+ */
 const IMPORTS: Record<TableLayout, readonly TableLayout[]> = { json: [], v1: ['json'], single: ['json', 'v1'], v2: [] };
 /** Most entries listed in one note. */
 const NAMED = 10;

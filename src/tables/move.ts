@@ -1,7 +1,8 @@
 // Finds a table in whatever layouts a store has, and moves it into one of them.
 //
-// A move first makes all three tables durable in the new layout. Then it sets the other copies aside, so that they can't
-// become outdated. If it is killed, the next one finds several copies, of which none is newer than the one just written.
+// A move first makes all three tables durable in the new layout. Then it sets the other copies aside, so that they
+// can't become outdated. If it is killed, the next one finds several copies, of which none is newer than the one just
+// written.
 
 import { errorText, type JsonObject } from '../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, saveDurably } from '../io/index.ts';
@@ -26,16 +27,16 @@ const MOVING = 'config/gantry-moving';
 
 /** `layout` and `path` are those of the copy that the settings name, or else of the newest one. */
 export interface FoundTable extends TableCopy {
-  /** The copies that it was made of. */
+  /** These are the copies that it was made of. */
   readonly copies: readonly TableCopy[];
-  /** Layouts with a copy that can't be read. */
+  /** These are the layouts with a copy that can't be read. */
   readonly unreadable: readonly TableLayout[];
-  /** For the operator: where copies disagree, and which can't be read. */
+  /** These tell the operator where copies disagree, and which can't be read. */
   readonly notes: readonly string[];
 }
 
 /**
- * The table as a broker with these settings would take it; undefined if no layout has it. Changes nothing.
+ * Returns the table as a broker with these settings would take it, or undefined if no layout has it. Changes nothing.
  * @throws GantryError if a copy can't be read, unless the layout of the settings has one that can.
  */
 export function readTable(
@@ -86,7 +87,7 @@ export function readTable(
   };
 }
 
-/** Whether a broker has run on the JSON files. It writes no file for a table that has never changed. */
+/** Returns whether a broker has run on the JSON files. It writes no file for a table that has never changed. */
 function isKeptInFiles(deps: TableDependencies, root: string, { layout }: Partial<TableSettings>): boolean {
   if (layout !== 'json' || deps.fs.stat(`${root}/${MOVING}`) !== undefined) return false;
   return TABLE_NAMES.some((name) => readCopy(deps, root, name, { layout })?.isExport === false);

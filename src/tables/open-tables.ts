@@ -1,4 +1,4 @@
-// The three tables of a broker, from the checks before its start to its stop.
+// These are the three tables of a broker, from the checks before its start to its stop.
 
 import { errorText, type JsonObject, silentLogger, type Timer } from '../common/index.ts';
 import { makeDirectoryDurably } from '../io/index.ts';
@@ -16,11 +16,11 @@ import {
 import { moveTables, readTable } from './move.ts';
 import { type CheckEntry, TableRows } from './table-rows.ts';
 
-/** A table in RocksDB, ready for changes. */
+/** This is a table in RocksDB, ready for changes. */
 export interface OpenTable {
   readonly path: string;
   readonly rows: TableRows;
-  /** Logs and keeps damaged rows, and returns the others. Undefined if there are no rows. */
+  /** Logs and keeps damaged rows, and returns the others. Returns undefined if there are no rows. */
   load(check?: CheckEntry): JsonObject | undefined;
   /** Writes what is saved into the table's JSON file. */
   exportToJson(): void;
@@ -41,18 +41,20 @@ export class OpenTables {
     this.#settings = settings;
   }
 
-  /** Whether the settings ask for tables in RocksDB, or the store has some. */
+  /** Returns whether the settings ask for tables in RocksDB, or the store has some. */
   get involvesRocksDb(): boolean {
     return [this.#settings.layout, ...layoutsIn(this.#deps.fs, this.#root)].some((layout) => layout !== 'json');
   }
 
-  /** What the table will hold after `open`, which uses the same check. Changes nothing. */
+  /** Returns what the table will hold after `open`, which uses the same check. Changes nothing. */
   preview(name: TableName, check?: CheckEntry): JsonObject | undefined {
     this.#checks[name] = check;
     return readTable({ ...this.#deps, logger: silentLogger }, this.#root, name, this.#settings, check)?.json;
   }
 
-  /** Moves the tables into the layout of the settings, and opens them. A flush lets RocksDB drop its write-ahead log. */
+  /**
+   * Moves the tables into the layout of the settings, and opens them. A flush lets RocksDB drop its write-ahead log.
+   */
   async open(flushIntervalMs: number): Promise<void> {
     const { layout } = this.#settings;
     await moveTables(this.#deps, this.#root, this.#settings, this.#checks);
@@ -62,7 +64,7 @@ export class OpenTables {
     this.#flushing = this.#deps.clock.every(flushIntervalMs, () => void this.#flush());
   }
 
-  /** Undefined if the table is a JSON file. */
+  /** Returns undefined if the table is a JSON file. */
   table(name: TableName): OpenTable | undefined {
     return this.#tables.get(name);
   }

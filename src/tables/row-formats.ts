@@ -1,4 +1,4 @@
-// Entries of a table to rows of RocksDB, and back (docs/formats/config-files.md).
+// Turns the entries of a table into rows of RocksDB, and back (docs/formats/config-files.md).
 
 import { type JsonObject, parseJson, toJsonBytes } from '../common/index.ts';
 import type { KeyRange } from '../rocksdb/index.ts';
@@ -6,19 +6,19 @@ import { ENTRY_FIELDS, groupAt, objectOf, offsetsOf, type RowLayout, type TableN
 
 export type Row = readonly [key: Buffer, value: Buffer];
 
-/** The rows for one field of a table's JSON file. The data version is one entry without a name. */
+/** These are the rows for one field of a table's JSON file. The data version is one entry without a name. */
 export interface RowFormat {
   readonly field: string;
   readonly family: string;
   readonly range: KeyRange;
-  /** The entry, or the part of it that the row holds. @throws if the row is damaged. */
+  /** Returns the entry, or the part of it that the row holds. @throws if the row is damaged. */
   read(key: Buffer, value: Buffer): [name: string, entry: JsonObject];
   write(name: string, entry: unknown): Row[];
 }
 
 export const VERSION_FIELD = 'dataVersion';
 
-/** For one open table: a format remembers the unknown fields that it has read. */
+/** Returns new formats for one open table, because a format remembers the unknown fields that it has read. */
 export function rowFormats(layout: RowLayout, name: TableName): RowFormat[] {
   return layout === 'v2' ? binaryFormats(name) : textFormats(layout, name);
 }
@@ -35,7 +35,7 @@ function only(key: Buffer): KeyRange {
   return { from: key, to: Buffer.concat([key, Buffer.of(0)]) };
 }
 
-// v1, in three databases or in one.
+// These are the formats of layout v1, in three databases or in one.
 
 const SINGLE_FAMILY = { topics: 'topic', subscriptionGroups: 'subscriptionGroup', consumerOffsets: 'consumerOffset' };
 
@@ -89,7 +89,8 @@ function textOffsets(family: string): RowFormat {
   };
 }
 
-// v2. A key begins with: u8 owner, u16 table, u8 kind of record.
+// These are the formats of layout v2. A key begins with a u8 for the owner, a u16 for the table and a u8 for the kind
+// of record.
 
 /** RocketMQ doesn't save forbidden topics here. Ours sort before all of its rows, where it never looks. */
 const Owner = { GANTRY: 0, ROCKETMQ: 1 } as const;
@@ -97,7 +98,7 @@ const TABLE_ID = { consumerOffsets: 1, topics: 3, subscriptionGroups: 4 };
 const Kind = { VERSION: 1, DATA: 2 } as const;
 const PREFIX_BYTES = 4;
 const SEPARATOR = Buffer.of(1);
-/** The first byte of a value that is JSON. */
+/** This is the first byte of a value that is JSON. */
 const JSON_TYPE = Buffer.of(1);
 const VERSION_ORDER = ['stateVersion', 'timestamp', 'counter'] as const;
 

@@ -1,7 +1,8 @@
-// One table in an open database. It remembers the rows, so that a save writes only those that differ, in one synced batch.
+// This is one table in an open database. It remembers the rows, so that a save writes only those that differ, in one
+// synced batch.
 //
-// A change stays pending until a batch with it has succeeded. So a save may fail, or overtake another, and nothing is left out.
-// A damaged row is not remembered, and so it is never deleted.
+// A change stays pending until a batch with it has succeeded. So a save may fail, or overtake another, and nothing is
+// left out. A damaged row is not remembered, and so it is never deleted.
 
 import { errorText, type JsonObject, type Logger, type PrettyDocument, PrettyTable, setOwn } from '../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../rocksdb/index.ts';
@@ -13,21 +14,21 @@ export type CheckEntry = (json: JsonObject) => void;
 
 /** Bytes are kept as latin1 text: it is small, and can be compared and looked up. */
 const BYTES = 'latin1';
-/** Most characters of a key in a message. */
+/** An error message shows at most this many characters of a key. */
 const SHOWN_CHARS = 300;
 
 interface KnownRow {
   readonly value: string;
-  /** The last comparison that found the row in the table. */
+  /** This is the last comparison that found the row in the table. */
   round: number;
 }
 
 interface Section {
   readonly format: RowFormat;
   readonly family: Family;
-  /** What the database has once all pending changes are written. */
+  /** Says what the database has once all pending changes are written. */
   readonly known: Map<string, KnownRow>;
-  /** Keys to write or delete, with the comparison that found them. */
+  /** These are the keys to write or delete, with the comparison that found them. */
   readonly pending: Map<string, number>;
 }
 
@@ -36,7 +37,9 @@ export class TableRows {
   readonly #logger: Logger;
   readonly #layout: RowLayout;
   readonly #sections: Section[];
-  /** The row of each topic and group. Their objects are never modified, so the same object needs no new text. */
+  /**
+   * This is the row of each topic and group. Their objects are never modified, so the same object needs no new text.
+   */
   readonly #rowOf = new WeakMap<object, KnownRow>();
   #round = 0;
 
@@ -51,7 +54,7 @@ export class TableRows {
     });
   }
 
-  /** Undefined if the table has no rows. Must come before the first save. */
+  /** Reads the table, or returns undefined if it has no rows. Call this before the first save. */
   read(check?: CheckEntry): TableCopy | undefined {
     const json: JsonObject = {};
     const damaged: DamagedRow[] = [];

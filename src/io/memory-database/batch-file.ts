@@ -1,4 +1,4 @@
-// A file of numbered batches: u32 checksum, u32 length, then the batch with its number in the field `sequence`.
+// This is a file of numbered batches: u32 checksum, u32 length, then the batch with its number in the field `sequence`.
 
 import { checksum } from '../../database/index.ts';
 import type { FileHandle } from '../file-system.ts';
@@ -13,7 +13,7 @@ export function framed(batch: Buffer, sequence: number): Buffer {
   return frame;
 }
 
-/** The batches before the first torn one. */
+/** Yields the batches before the first torn one. */
 export function* wholeBatches(content: Uint8Array | undefined): Generator<{ batch: Buffer; sequence: number }> {
   for (let rest = Buffer.from(content ?? []); rest.length > HEAD; ) {
     const end = HEAD + rest.readUInt32LE(4);

@@ -2,7 +2,7 @@ import type { BatchChange, KeyRange } from '../../database/index.ts';
 
 export type Row = readonly [key: Buffer, value: Buffer];
 
-/** The rows of one column family. */
+/** These are the rows of one column family. */
 export class SortedRows {
   readonly #rows: Row[] = [];
 

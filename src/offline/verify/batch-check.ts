@@ -9,25 +9,25 @@ import { FileBytes } from './file-bytes.ts';
 import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 
 const BLOCK_UNITS = 64;
-/** Faults of one queue that are named. */
+/** At most this many faults of one queue are named. */
 const MAX_FAULTS = 100;
 
 export class BatchCheck {
   faults: Fault[] = [];
-  /** Units that were compared. */
+  /** This is the number of units that were compared. */
   units = 0;
-  /** Records behind the last unit: the queue lags. */
+  /** Counts the records that lie behind the last unit, because the queue is behind the log. */
   lacks = 0;
-  /** Physical offset of the first of them. */
+  /** This is the physical offset of the first of them. */
   lacksFrom = 0;
   readonly #bytes: FileBytes;
   readonly #damaged: DamagedRuns;
   readonly #logStart: number;
-  /** Position of the next unit. */
+  /** This is the position of the next unit. */
   #at = 0;
-  /** Queue offset behind the last record. */
+  /** This is the queue offset behind the last record. */
   #next = 0;
-  /** Whether a record came. */
+  /** Says whether a record of this queue has been checked yet. */
   #begun = false;
 
   constructor(fs: FileSystem, root: string, topic: string, queueId: number, logStart: number, damaged: DamagedRuns) {
@@ -46,10 +46,10 @@ export class BatchCheck {
     this.#next = 0;
   }
 
-  /** Checks a record with the messages [base, base + count). RocketMQ: writes no unit unless `isInner`. */
+  /** Checks a record with the messages [base, base + count). As RocketMQ does, it expects no unit unless `isInner`. */
   record(record: UnitOf, base: number, count: number, isInner: boolean): void {
     if (this.#begun && base < this.#next) {
-      // A repeat, or the topic was deleted and created again.
+      // The record is a repeat, or the topic was deleted and created again.
       if (base > 0) return;
       this.#begin();
     }
@@ -116,7 +116,7 @@ export class BatchCheck {
     if (wrong !== '') this.#fault(this.#at, wrong);
   }
 
-  /** Called at the log's end, after the queue's last record. `isClean`: the last stop was orderly. */
+  /** This is called at the log's end, after the queue's last record. `isClean` says that the last stop was orderly. */
   end(logEnd: number, isClean: boolean): void {
     if (!this.#begun || this.lacks > 0) return;
     const at = this.#bytes.at(this.#at, BATCH_UNIT_BYTES);

@@ -37,7 +37,7 @@ import { ReadingDisk } from './reading-disk.ts';
 import { readBounds, readMarks, type SavedMarks } from './saved-marks.ts';
 import { type QueueKind, SavedQueues } from './saved-queues.ts';
 
-/** After so many bytes of the log, what was built from them is written. */
+/** After this many bytes of the log, what was built from them is written. */
 const SLICE_BYTES = 512 * 1024;
 /** A longer jump of queue offsets is damage, and its fillers could fill the disk. */
 const MAX_GAP = 1_000_000;
@@ -47,21 +47,21 @@ const NO_QUEUE = Number.MAX_SAFE_INTEGER;
 export interface BuildInput {
   fs: FileSystem;
   clock: Clock;
-  /** Of the store that is read. */
+  /** These are the settings of the store that is read. */
   config: MessageStoreConfig;
   log: LogFiles;
-  /** The folder in which the new files are made. */
+  /** This is the folder in which the new files are made. */
   target: string;
   progress?: ((done: number, total: number) => void) | undefined;
 }
 
 export interface DerivedChoice {
   queues: boolean;
-  /** Where they are built; by default in files. */
+  /** Says where the queues are built. The default is in files. */
   kinds?: readonly QueueKind[];
   /**
-   * Set for a move, which must not bring deleted messages back. Below this physical offset the old queues lack nothing, so a
-   * topic begins where they begin. After a crash, a torn end of the log is left to the next start.
+   * Set this for a move, which must not bring deleted messages back. Below this physical offset the old queues lack
+   * nothing, so a topic begins where they begin. After a crash, a torn end of the log is left to the next start.
    */
   wholeBelow?: number | undefined;
   index: boolean;
@@ -80,13 +80,13 @@ export async function buildDerived(
   const marks = readMarks(disk.fs, root);
   const queues = new SavedQueues(disk, root, input.log.start, marks);
   const bounds = readBounds(disk.fs, root, marks);
-  // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
+  // A Java broker with RocksDB does not update the part of the checkpoint that would show that the bounds are outdated.
   if (marks.flushed === undefined && queues.databasePath !== undefined) Object.assign(bounds, noBounds());
   const fs = withTopicFolders(input.fs, input.target, true);
   return await build({ ...input, fs }, choice, { marks, queues, bounds }).finally(() => queues.close());
 }
 
-/** What the store that is read knows of its queues. */
+/** This is what the store that is read knows of its queues. */
 interface Old {
   marks: SavedMarks;
   queues: SavedQueues;
@@ -138,7 +138,10 @@ export function refuseDamage(log: LogFiles, { start, reason }: { start: number; 
   throw new GantryError('STORE_DAMAGED', `${file}: byte ${byte}: ${reason}; run gantry store repair --dry-run first`);
 }
 
-/** The physical offset from which records of a topic get units. Java keeps no note of the topics that it has deleted. */
+/**
+ * Returns the physical offset from which records of a topic get units. Java keeps no note of the topics that it has
+ * deleted.
+ */
 function beginningOf(topic: string, { marks, queues, bounds }: Old, logStart: number, wholeBelow = 0): number {
   const deletedAt = marks.deleted.endOf(topic);
   if (wholeBelow === 0) return deletedAt;

@@ -99,7 +99,7 @@ function survey(input: BuildInput): {
   return found;
 }
 
-/** The messages of the timer's topic, and their delivered copies. */
+/** Yields the messages of the timer's topic, and their delivered copies. */
 function* timedMessages({ log, progress }: BuildInput): Generator<StoredMessage> {
   const cursor = new LogCursor(log, log.start, { progress, onDamage: (damage) => refuseDamage(log, damage) });
   const name = Buffer.from(PropertyName.TIMER_OUT_MS);

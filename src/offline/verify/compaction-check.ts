@@ -17,7 +17,7 @@ import type { Fault } from './fault.ts';
 
 const BLOCK_UNITS = 256;
 const BLOCK_BYTES = 64 * 1024;
-/** Faults of one queue that are named. */
+/** At most this many faults of one queue are named. */
 const MAX_FAULTS = 100;
 
 export class CompactionCheck {
@@ -27,10 +27,10 @@ export class CompactionCheck {
   readonly #queueFolder: string;
   readonly #bases: readonly number[];
   readonly #logBytes: number;
-  /** Queue offset up to which it is compacted. */
+  /** This is the queue offset up to which it is compacted. */
   readonly #compactedTo: number;
   readonly #key = new KeyLook();
-  /** The next unit, of the file `#bases[#file]`; past the last one `#file` is the number of files. */
+  /** This is the next unit, in the file `#bases[#file]`. Behind the last unit, `#file` is the number of files. */
   readonly #unit = new CompactionUnit();
   #file = -1;
   #index = 0;
@@ -57,7 +57,7 @@ export class CompactionCheck {
   record(bytes: Uint8Array, record: RecordView): void {
     const { queueOffset, totalSize, physicalOffset } = record;
     while (this.#file < this.#bases.length && this.#unit.queueOffset < queueOffset) this.#next();
-    // It lags.
+    // The compaction log is behind the CommitLog, which is no fault.
     if (this.#file >= this.#bases.length) return;
     const start = this.#startOf(record);
     if (this.#unit.queueOffset === queueOffset) {
@@ -107,7 +107,7 @@ export class CompactionCheck {
     }
   }
 
-  /** Returns the index of a log file's bytes in `#copies`; -1 if the file lacks them. */
+  /** Returns the index of a log file's bytes in `#copies`. Returns -1 if the file lacks them. */
   #copyAt(path: string, at: number, size: number): number {
     if (at < this.#copiesAt || at + size > this.#copiesAt + this.#copiesCount) {
       if (at < 0 || this.#fs.stat(path) === undefined) return -1;
@@ -138,7 +138,7 @@ export class CompactionCheck {
     } while (this.#file < this.#bases.length && !this.#read());
   }
 
-  /** Reads the unit at `#index`; false if there is none. */
+  /** Reads the unit at `#index`. Returns false if there is none. */
   #read(): boolean {
     if (this.#index < this.#unitsAt || this.#index >= this.#unitsAt + this.#unitsCount) {
       const file = this.#fs.open(this.#pathOf(this.#queueFolder, this.#file), 'read');

@@ -13,7 +13,7 @@ export function byName(queues: Iterable<QueueFiles>): Map<string, QueueFiles> {
   return new Map(Array.from(queues, (queue) => [queueName(queue), queue]));
 }
 
-/** The queue offsets in [from, to) at which two plain queues differ. */
+/** Yields the queue offsets in [from, to) at which two plain queues differ. */
 export function* differences(
   { bytes: a }: QueueFiles,
   { bytes: b }: QueueFiles,

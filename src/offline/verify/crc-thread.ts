@@ -32,7 +32,7 @@ export function checkCrcs(log: LogFiles): CrcResult {
   return { damage, records, end: cursor.position };
 }
 
-/** Undefined if a thread would not help: the caller then checks the CRCs itself. */
+/** Returns undefined if a thread would not help: the caller then checks the CRCs itself. */
 export function startCrcThread(fs: FileSystem, root: string, log: LogFiles, bytes: number): CrcThread | undefined {
   if (fs !== nodeFileSystem || bytes < MIN_BYTES || log.rejected.size > 0) return undefined;
   const task: CrcTask = { root, commitLog: log.folder, mappedFileSizeCommitLog: log.fileBytes, knownEnd: log.knownEnd };

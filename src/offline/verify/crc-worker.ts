@@ -1,4 +1,4 @@
-// The program of the thread in crc-thread.ts.
+// This is the program of the thread that crc-thread.ts starts.
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { nodeFileSystem } from '../../io/index.ts';

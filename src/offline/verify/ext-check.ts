@@ -13,11 +13,11 @@ const END_MARK = -1;
 
 export class ExtCheck {
   readonly faults: Fault[] = [];
-  /** Units that were compared. */
+  /** This is the number of units that were compared. */
   units = 0;
   lacks = false;
   readonly #bytes: FileBytes;
-  /** Position of the next unit; -1 if unknown. */
+  /** This is the position of the next unit, or -1 if unknown. */
   #next = -1;
 
   constructor(fs: FileSystem, folder: string) {
@@ -85,8 +85,8 @@ export class ExtCheck {
   }
 
   /**
-   * Whether the units validly continue at `position` instead of `due`: in the next file, or after units left by a
-   * repeat (RocketMQ).
+   * Returns whether the units validly continue at `position` instead of `due`: in the next file, or behind units that a
+   * Java broker has left when it dispatched a record twice.
    */
   #goesOn(due: number, position: number, record: UnitOf): boolean {
     if (position === this.#nextFile(due)) {
@@ -107,7 +107,7 @@ export class ExtCheck {
     return at >= 0 && this.#wrong(at, record).length === 0;
   }
 
-  /** The end of the unit at a position; -1 if none lies there. */
+  /** Returns the end of the unit at a position, or -1 if none lies there. */
   #endOf(position: number): number {
     const size = this.#sizeAt(position);
     return size < EXT_UNIT_BYTES ||
@@ -116,7 +116,7 @@ export class ExtCheck {
       : position + size;
   }
 
-  /** 0: no file has a unit there. */
+  /** Returns the size of the unit at a position, or 0 if no file has a unit there. */
   #sizeAt(position: number): number {
     let at = this.#bytes.at(position, EXT_UNIT_BYTES);
     if (at < 0) at = this.#bytes.at(position, 2);

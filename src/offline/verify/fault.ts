@@ -1,8 +1,8 @@
-// The faults that a check finds.
+// These are the faults that a check finds.
 
-/** An invalid place in a file. */
+/** This is an invalid place in a file. */
 export interface Fault {
-  /** The part of the store that the file belongs to. */
+  /** This is the part of the store that the file belongs to. */
   readonly of: 'log' | 'queue' | 'index' | 'timer' | 'compaction' | 'pop' | 'config' | 'other';
   readonly file: string;
   readonly byte: number;
@@ -11,7 +11,7 @@ export interface Fault {
   readonly reason: string;
 }
 
-/** The damaged ranges of the log, in order. A unit is not faulty just because it points into one. */
+/** These are the damaged ranges of the log, in order. A unit is not faulty just because it points into one. */
 export class DamagedRuns {
   readonly #runs: Array<{ start: number; end: number }> = [];
 
@@ -39,7 +39,7 @@ const PARTS: ReadonlyArray<[RegExp, Fault['of']]> = [
   [/^config/, 'config'],
 ];
 
-/** A fault of a whole file or folder. */
+/** Returns a fault of a whole file or folder. */
 export function faultOfPath(root: string, logFolder: string, file: string, reason: string): Fault {
   const part = PARTS.find(([pattern]) => pattern.test(file.slice(root.length + 1)))?.[1] ?? 'other';
   return { of: file.startsWith(logFolder) ? 'log' : part, file, byte: 0, reason };

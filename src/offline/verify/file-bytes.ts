@@ -4,19 +4,19 @@ import { viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { segmentName } from '../../store/index.ts';
 
-/** Names of larger offsets can't be real, and have no exact number. */
+/** A name with a larger offset can't be real, and JavaScript has no exact number for it. */
 export const SEGMENT_NAME: RegExp = /^0000[0-8]\d{15}$/;
 
 export class FileBytes {
   readonly files: Array<{ path: string; base: number; size: number }> = [];
-  /** Paths in the folder with other names. */
+  /** These are the paths in the folder with other names. */
   readonly foreign: string[] = [];
   readonly folder: string;
-  /** Length of a file. */
+  /** This is the length of a file. */
   readonly fileBytes: number;
-  /** Position of the first byte; Infinity without a file. */
+  /** This is the position of the first byte, or Infinity without a file. */
   readonly first: number;
-  /** Files with a wrong length or name. */
+  /** These are the files with a wrong length or name. */
   readonly odd: Array<{ file: string; reason: string }> = [];
   block: Uint8Array;
   view: DataView;
@@ -34,7 +34,7 @@ export class FileBytes {
       if (SEGMENT_NAME.test(name)) files.push({ path, base: Number(name), size: fs.stat(path)?.size ?? 0 });
       else this.foreign.push(path);
     }
-    // The newest one was just being made.
+    // An empty newest file was just being made.
     if (files.at(-1)?.size === 0) files.pop();
     this.first = files[0]?.base ?? Number.POSITIVE_INFINITY;
     this.fileBytes = Math.max(unitBytes, commonSize(files.map(({ size }) => size)) ?? 0);
@@ -48,7 +48,7 @@ export class FileBytes {
     this.view = viewOf(this.block);
   }
 
-  /** Returns the index of these bytes in the block; -1 if no file has all of them. @throws GantryError IO. */
+  /** Returns the index of these bytes in the block. Returns -1 if no file has all of them. @throws GantryError IO. */
   at(position: number, length: number): number {
     if (position < this.#blockAt || position + length > this.#blockAt + this.#blockBytes) {
       if (!this.#read(position, length)) return -1;
@@ -79,20 +79,23 @@ export class FileBytes {
     return this.#blockBytes >= length;
   }
 
-  /** Whether all of `length` bytes at an index of the block are zeros. */
+  /** Returns whether all of `length` bytes at an index of the block are zeros. */
   isZero(at: number, length: number): boolean {
     for (let i = at; i < at + length; i++) if (this.block[i] !== 0) return false;
     return true;
   }
 
-  /** The file and the byte of a position. */
+  /** Returns the file and the byte of a position. */
   place(position: number): { file: string; byte: number } {
     const byte = position % this.fileBytes;
     return { file: `${this.folder}/${segmentName(position - byte)}`, byte };
   }
 }
 
-/** The most frequent size above 0. Of equally frequent ones the largest, since files get cut more often than longer. */
+/**
+ * Returns the most frequent size above 0. Of equally frequent ones the largest, since files get cut more often than
+ * longer.
+ */
 export function commonSize(sizes: readonly number[]): number | undefined {
   if (sizes.length === 1) return sizes[0] || undefined;
   const counts = new Map<number, number>();

@@ -14,13 +14,13 @@ import {
 } from '../../store/index.ts';
 import type { Fault } from './fault.ts';
 
-/** Faults of the index that are named. */
+/** At most this many faults are named. */
 const MAX_FAULTS = 1000;
 
 export class IndexCheck {
   readonly faults: Fault[] = [];
   units = 0;
-  /** Messages with keys before the first unit or behind the last one. */
+  /** This is the number of messages with keys before the first unit or behind the last one. */
   lag = 0;
   /** The log is damaged between the last record and this offset. */
   damagedTo = 0;
@@ -28,18 +28,18 @@ export class IndexCheck {
   readonly #fs: FileSystem;
   readonly #layout: IndexLayout;
   #isClean = true;
-  /** End of the newest file's valid units, if a kill may have left invalid ones after them. */
+  /** This is the end of the newest file's valid units, if a kill may have left invalid ones after them. */
   #newestEnd = Number.POSITIVE_INFINITY;
   #at = -1;
   #handle: FileHandle | undefined;
   #blocks: UnitBlocks | undefined;
   #unit = 1;
   #header = new IndexHeader();
-  /** Behind the last unit of the file. */
+  /** This is the number behind the last unit of the file. */
   #end = 1;
   /** The log from here on has its keys in the files. */
   #from = -1;
-  /** Place of the last record. */
+  /** This is the place of the last record. */
   #last = -1;
 
   constructor(fs: FileSystem, folder: string, slots: number, units: number) {
@@ -52,7 +52,10 @@ export class IndexCheck {
       .map((name) => `${folder}/${name}`);
   }
 
-  /** Checks each file on its own. `isClean`: the last stop was orderly, so the newest file must be complete too. */
+  /**
+   * Checks each file on its own. `isClean` says that the last stop was orderly, so the newest file must be complete
+   * too.
+   */
   checkFiles(isClean: boolean): void {
     const layout = this.#layout;
     this.#isClean = isClean;
@@ -91,7 +94,7 @@ export class IndexCheck {
     }
   }
 
-  /** Checks a record's keys. `hasTag`: the last key is its tag. `logStart`: where the log begins. */
+  /** Checks a record's keys. `hasTag` says that the last key is its tag. `logStart` says where the log begins. */
   record(
     offset: number,
     storeTimestamp: number,
@@ -105,7 +108,7 @@ export class IndexCheck {
       if (this.#toUnit()) while (this.#peek() < logStart && this.#next());
       this.#from = this.#handle === undefined ? Number.POSITIVE_INFINITY : this.#peek();
     }
-    // An index that was turned on later.
+    // The index was turned on after this record was stored.
     if (offset < this.#from || this.#handle === undefined) {
       this.lag++;
       return;
@@ -170,7 +173,7 @@ export class IndexCheck {
     this.#handle = undefined;
   }
 
-  /** Whether the current unit is out of order, while the next one continues correctly. */
+  /** Returns whether the current unit is out of order, while the next one continues correctly. */
   #isStray(offset: number, isLastKey: boolean): boolean {
     if (this.#unit + 1 >= this.#end) return true;
     const behind = this.#blocks!.phyOffset(this.#unit + 1);

@@ -41,7 +41,10 @@ export function guessIndexSizes(fs: FileSystem, { path, size, header }: IndexFil
   return fits ? { maxHashSlotNum: slots, maxIndexNum: 4 * slots } : undefined;
 }
 
-/** Physical offsets of the records that may have a key, in log order. Undefined if the file can't be trusted. */
+/**
+ * Returns the physical offsets of the records that may have a key, in log order. Returns undefined if the file can't be
+ * trusted.
+ */
 export function keyCandidates(
   fs: FileSystem,
   file: IndexFileInfo,

@@ -5,18 +5,21 @@ import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from '../../
 import type { LogFiles } from './log-files.ts';
 
 const FIRST_WINDOW_BYTES = 4096;
-/** Small enough to stay in the processor's cache. */
+/** A window is small enough to stay in the processor's cache. */
 const WINDOW_BYTES = 256 * 1024;
 /** A larger size field counts as damage, so that a flipped bit can't ask for a gigabyte of memory. */
 const MAX_RECORD_BYTES = 128 * 1024 * 1024;
-/** So many zeros in a row end the log, unless it is known to go on. Twice the largest message by default. */
+/**
+ * This many zeros in a row end the log, unless it is known to go on. It is twice the default size of the largest
+ * message.
+ */
 const END_ZEROS = 8 * 1024 * 1024;
 const STEP_BYTES = 64 * 1024;
-/** `__CR`, the beginning of the property CRC. */
+/** These are the bytes `__CR`, with which the property CRC begins. */
 const CRC_NAME = 0x5f5f4352;
 const FILLER = 'filler';
 
-/** Bytes of the log that are no record. */
+/** These are the bytes of the log that are no record. */
 export interface Damage {
   readonly start: number;
   readonly end: number;
@@ -28,14 +31,14 @@ export interface Damage {
 type CursorOptions = { [Key in 'verify' | 'onDamage' | 'progress']?: LogCursor[Key] | undefined };
 
 export class LogCursor {
-  /** The record that `next` has found. Its ranges point into `bytes`. Both are used again by the next call. */
+  /** This is the record that `next` has found. Its ranges point into `bytes`. Both are used again by the next call. */
   readonly record: RecordView = new RecordView();
   bytes: Buffer = Buffer.alloc(0);
-  /** Behind the last record. At the end of the log this is where the next one will be appended. */
+  /** This is the physical offset behind the last record. At the end of the log, the next one will be appended here. */
   position: number;
   verify: Verify;
   onDamage: (damage: Damage) => void;
-  /** Called periodically during long reads with the number of log bytes done. */
+  /** This is called periodically during long reads with the number of log bytes done. */
   progress: ((done: number, total: number) => void) | undefined;
   readonly #log: LogFiles;
   readonly #reader = new LogReader();
@@ -51,13 +54,13 @@ export class LogCursor {
     this.position = from;
   }
 
-  /** The bytes of the present record. */
+  /** Returns the bytes of the present record. */
   get recordBytes(): Buffer {
     const { propertiesEnd, totalSize } = this.record;
     return this.bytes.subarray(propertiesEnd - totalSize, propertiesEnd);
   }
 
-  /** About how many bytes the log has. */
+  /** Returns about how many bytes the log has. */
   get total(): number {
     this.#total ??= new LogCursor(this.#log).seek(() => false) - this.#log.start;
     return this.#total;
@@ -67,7 +70,9 @@ export class LogCursor {
     return this.bytes.toString('utf8', this.record.topicStart, this.record.topicEnd);
   }
 
-  /** Moves to the next sound record. False at the end of the log; a later call finds what was appended since. */
+  /**
+   * Moves to the next sound record. Returns false at the end of the log; a later call finds what was appended since.
+   */
   next(): boolean {
     const log = this.#log;
     for (;;) {
@@ -77,7 +82,7 @@ export class LogCursor {
     }
   }
 
-  /** Moves to the record at exactly this offset. False if there is no sound one. */
+  /** Moves to the record at exactly this offset. Returns false if there is no sound one. */
   at(offset: number): boolean {
     if (this.#read(offset) !== undefined) return false;
     this.position = offset + this.record.totalSize;
@@ -85,8 +90,8 @@ export class LogCursor {
   }
 
   /**
-   * A record boundary shortly before the first record for which `isReached` holds, by binary search.
-   * It must hold for all later records, too.
+   * Returns a record boundary shortly before the first record for which `isReached` holds, by binary search. It must
+   * hold for all later records, too.
    */
   seek(isReached: (record: RecordView) => boolean): number {
     let low = this.#log.start;
@@ -100,7 +105,7 @@ export class LogCursor {
     return low;
   }
 
-  /** Why there is no sound record at an offset; undefined if there is one. */
+  /** Returns why there is no sound record at an offset, or undefined if there is one. */
   #read(offset: number): string | undefined {
     const { record } = this;
     const reader = this.#reader;
@@ -156,7 +161,9 @@ export class LogCursor {
     return this.#log.fileBytes - (offset % this.#log.fileBytes);
   }
 
-  /** As `#read` for the present position, but from fresh bytes: a running broker may have written since. */
+  /**
+   * Works as `#read` for the present position, but reads fresh bytes, because a running broker may have written since.
+   */
   #judge(): string | undefined {
     const { position } = this;
     this.#reader.length = 0;
@@ -165,7 +172,7 @@ export class LogCursor {
     return this.#read(position + this.#log.headBytesAt(position));
   }
 
-  /** Moves over a filler or damaged bytes. False if the log ends here. */
+  /** Moves over a filler or damaged bytes. Returns false if the log ends here. */
   #stepOver(): boolean {
     const log = this.#log;
     const start = this.position;

@@ -1,5 +1,5 @@
-// The files of a CommitLog as one range of bytes, whatever state they are in. Bytes that no file has read as zeros.
-// A renamed file is read at the place that its records name.
+// Shows the files of a CommitLog as one range of bytes, whatever state they are in. Bytes that no file has read as
+// zeros. A renamed file is read at the place that its records name.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -16,12 +16,12 @@ export interface LogFile {
   readonly base: number;
   readonly size: number;
   readonly modifiedMs: number;
-  /** False for a file that begins with zeros, like one that a broker has made in advance. */
+  /** This is false for a file that begins with zeros, like one that a broker has made in advance. */
   readonly isUsed: boolean;
 }
 
 export interface LogOptions {
-  /** Where the log lies. The default is `commitlog` in the store, or the folder of its DLedger. */
+  /** Says where the log lies. The default is `commitlog` in the store, or the folder of its DLedger. */
   commitLog?: string | undefined;
   /** The default is what the files suggest. */
   mappedFileSizeCommitLog?: number | undefined;
@@ -29,16 +29,16 @@ export interface LogOptions {
 
 export class LogFiles {
   readonly folder: string;
-  /** In log order. */
+  /** The files are in the order of the log. */
   readonly files: readonly LogFile[];
   readonly fileBytes: number;
-  /** Bytes before each record of `folder`. */
+  /** This is the number of bytes before each record of `folder`. */
   readonly headBytes: number;
-  /** Files in the folder that are no part of the log. */
+  /** These are the files in the folder that are no part of the log. */
   readonly foreign: string[] = [];
-  /** Missing and renamed files, and those of a wrong length. */
+  /** These faults name files that are missing, renamed or of a wrong length. */
   readonly faults: Fault[] = [];
-  /** Records that look sound but are known to be damaged, with the reason. */
+  /** These are the records that look sound but are known to be damaged, with the reason. */
   readonly rejected: Map<number, string> = new Map();
   /** The log is known to have reached this offset. Zeros before it are searched for later records, however many. */
   knownEnd = 0;
@@ -83,7 +83,7 @@ export class LogFiles {
     return this.files[0]?.base ?? 0;
   }
 
-  /** End of the last file that is in use. */
+  /** Returns the end of the last file that is in use. */
   get limit(): number {
     return (this.files.findLast((file) => file.isUsed)?.base ?? this.start) + this.fileBytes;
   }
@@ -96,7 +96,7 @@ export class LogFiles {
     return offset - (offset % this.fileBytes);
   }
 
-  /** The path that the file with this offset should have. */
+  /** Returns the path that the file with this offset should have. */
   pathOf(offset: number): string {
     return `${offset < this.folderStart ? this.#olderFolder : this.folder}/${segmentName(this.baseOf(offset))}`;
   }

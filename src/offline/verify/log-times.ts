@@ -7,11 +7,14 @@ import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
 import { readBounds, type SavedMarks } from './saved-marks.ts';
 
-/** A part of the log for which no broker has saved the order of times is read, if it has at most so many bytes. */
+/** A part of the log for which no broker has saved the order of times is read, if it has at most this many bytes. */
 const MAX_READ_BYTES = 256 * 1024 * 1024;
 
 export class LogTimes {
-  /** Bytes of the log in which the times are assumed to rise, because reading them would take long. */
+  /**
+   * This is the number of bytes of the log in which the times are assumed to rise, because reading them would take
+   * long.
+   */
   readonly assumedBytes: number;
   readonly #log: LogFiles;
   readonly #stretches: Stretch[];
@@ -49,7 +52,9 @@ export class LogTimes {
     return this.#firstIn(i, late, late) ?? this.#endOfStretch(i);
   }
 
-  /** Searches a stretch for the time `near`, and returns the first record from there on that has `time` or a later one. */
+  /**
+   * Searches a stretch for the time `near`, and returns the first record from there on that has `time` or a later one.
+   */
   #firstIn(i: number, near: number, time: number): number | undefined {
     const [start, end] = [this.#stretches[i]!.start, this.#endOfStretch(i)];
     const cursor = new LogCursor(this.#log);

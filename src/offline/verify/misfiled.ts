@@ -7,7 +7,7 @@ import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
 import type { QueueFiles } from './queue-files.ts';
 
-/** Records that are looked up. Each costs a search in all queues. */
+/** At most this many records are looked up, because each costs a search in all queues. */
 export const MAX_SUSPECTS = 100;
 
 /** Returns the records among `suspects` that contradict a unit pointing to them, each with the reason. */
@@ -21,7 +21,7 @@ export function findMisfiled(
   if (suspects.length === 0) return found;
   const cursor = new LogCursor(log);
   const { record } = cursor;
-  /** In how many of the three fields unit `n` and its record differ; -1 if it names no record. */
+  /** Returns in how many of the three fields unit `n` and its record differ, or -1 if the unit names no record. */
   const differences = (queue: QueueFiles, n: number): number => {
     const unit = queue.unit(n);
     if (unit === undefined || !cursor.at(unit.physicalOffset) || record.totalSize !== unit.size) return -1;

@@ -15,7 +15,7 @@ const DECODERS = new Map<string, (json: string) => unknown>([
   [BATCH_ACK_TAG, decodeBatchAckMsg],
 ]);
 
-/** What is wrong with a record that has a tag; undefined if nothing. */
+/** Returns what is wrong with a record that has a tag, or undefined if nothing. */
 export function popFault(tag: string, body: string): string | undefined {
   if (DECODERS.get(tag)?.(body) !== undefined) return undefined;
   const effect = tag === CK_TAG ? 'its messages will not be delivered again' : 'a broker ignores it';

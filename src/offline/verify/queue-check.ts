@@ -20,24 +20,24 @@ import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 const LONG_UNITS = 1000;
 const LONG_BLOCK_UNITS = 800;
 const MAX_LONG_QUEUES = 2000;
-/** Faults of one queue that are named. */
+/** At most this many faults of one queue are named. */
 const MAX_FAULTS = 100;
 
 export class QueueCheck {
-  /** Units that were compared. */
+  /** This is the number of units that were compared. */
   units = 0;
-  /** Messages behind the last unit: the queue lags. */
+  /** Counts the messages that lie behind the last unit, because the queue is behind the log. */
   lacks = 0;
   #faults: Fault[] = [];
   readonly #bytes: UnitBytes;
   /** Checks units that hold an ext address instead of a tagsCode. */
   #ext: ExtCheck | undefined;
   readonly #makeExt: () => ExtCheck;
-  /** Newest units whose ext units are not there. */
+  /** These are the newest units whose ext units are not there. */
   #extLacks: { position: number; count: number; reason: string } | undefined;
-  /** Queue offset behind the last one that was compared. */
+  /** This is the queue offset behind the last one that was compared. */
   #next = 0;
-  /** Physical offset of the first record that `lacks` counts. */
+  /** This is the physical offset of the first record that `lacks` counts. */
   lacksFrom = 0;
 
   constructor(bytes: UnitBytes, fs: FileSystem, extFolder: string) {
@@ -66,7 +66,7 @@ export class QueueCheck {
     return this.#ext?.units ?? 0;
   }
 
-  /** Whether a record breaks the order of the queue, and has no unit that confirms it. */
+  /** Returns whether a record breaks the order of the queue, and has no unit that confirms it. */
   isStray(queueOffset: number, record: UnitOf): boolean {
     if (queueOffset === this.#next) return false;
     const at = this.#bytes.at(queueOffset * CQ_UNIT_BYTES, CQ_UNIT_BYTES);
@@ -76,7 +76,7 @@ export class QueueCheck {
   /** Checks the queue's next record in the log. */
   record(queueOffset: number, record: UnitOf): void {
     if (queueOffset < this.#next) {
-      // A repeat, or the topic was deleted and created again.
+      // The record is a repeat, or the topic was deleted and created again.
       if (queueOffset > 0) return;
       this.#begin();
     }
@@ -141,12 +141,15 @@ export class QueueCheck {
     this.#fault(position, count === 1 ? reason : `${reason}, nor have ${count - 1} units behind it theirs`);
   }
 
-  /** Whether a queue offset is so far past the end that dispatch ignores it. Such a value was made up by a client. */
+  /**
+   * Returns whether a queue offset is so far past the end that dispatch ignores it. Such a value was made up by a
+   * client.
+   */
   isFar(queueOffset: number): boolean {
     return this.#next > 0 && queueOffset - this.#next > this.#bytes.fileBytes / CQ_UNIT_BYTES;
   }
 
-  /** Called at the log's end, after the queue's last record. `isClean`: the last stop was orderly. */
+  /** This is called at the log's end, after the queue's last record. `isClean` says that the last stop was orderly. */
   end(logEnd: number, damaged: DamagedRuns, isClean: boolean): void {
     if (this.#next === 0) return;
     if (isClean) this.#settleExt();

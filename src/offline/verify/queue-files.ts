@@ -19,19 +19,19 @@ const BATCH_BASE_AT = 28;
 const BATCH_COUNT_AT = 36;
 
 export interface QueueUnit {
-  /** Of the record; -1 for a filler. */
+  /** This is the physical offset of the record, or -1 for a filler. */
   readonly physicalOffset: number;
   readonly size: number;
   readonly queueOffset: number;
-  /** Messages in the record. */
+  /** This is the number of messages in the record. */
   readonly count: number;
 }
 
-/** The units of a queue by their position in its files. Rows of RocksDB are shown in the same way. */
+/** These are the units of a queue by their position in its files. Rows of RocksDB are shown in the same way. */
 export interface UnitBytes
   extends Pick<FileBytes, 'files' | 'foreign' | 'odd' | 'folder' | 'fileBytes' | 'view' | 'at' | 'widen' | 'isZero'> {
   place(position: number): Pick<Fault, 'file' | 'byte' | 'row'>;
-  /** Only rows have it. */
+  /** Returns the store time of a unit. Only rows have one. */
   storeTime?(at: number): number;
 }
 
@@ -42,7 +42,7 @@ export class QueueFiles {
   readonly isBatch: boolean;
   readonly bytes: UnitBytes;
   readonly first: number;
-  /** Behind the last unit. */
+  /** This is the number behind the last unit. */
   readonly end: number;
   readonly last: QueueUnit | undefined;
   readonly #unitBytes: number;
@@ -81,7 +81,7 @@ export class QueueFiles {
     return this.last === undefined ? (this.isBatch ? 0 : this.end) : this.last.queueOffset + this.last.count;
   }
 
-  /** End of the last unit's record. */
+  /** Returns the end of the last unit's record. */
   get physicalEnd(): number {
     return this.last === undefined ? 0 : Math.max(0, this.last.physicalOffset + this.last.size);
   }
@@ -90,7 +90,7 @@ export class QueueFiles {
     return this.unit(this.firstFrom(logStart))?.queueOffset ?? this.maxOffset;
   }
 
-  /** Whether all records of a file other than the newest lie below a physical offset. */
+  /** Returns whether all records of a file other than the newest lie below a physical offset. */
   hasFileBelow(offset: number): boolean {
     const second = this.bytes.files[1];
     return second !== undefined && this.firstFrom(offset) * this.#unitBytes >= second.base;
@@ -107,12 +107,12 @@ export class QueueFiles {
     return { physicalOffset: unitOffset(view, at), size, queueOffset, count };
   }
 
-  /** The first unit whose record lies at or behind a physical offset. */
+  /** Returns the first unit whose record lies at or behind a physical offset. */
   firstFrom(offset: number): number {
     return this.find((unit) => unit.physicalOffset >= offset);
   }
 
-  /** The first unit for which `isReached` holds; `end` if there is none. */
+  /** Returns the first unit for which `isReached` holds; `end` if there is none. */
   find(isReached: (unit: QueueUnit) => boolean): number {
     const first = this.unit(this.first);
     return first === undefined || isReached(first) ? this.first : this.#bisect(this.first, this.end, isReached);
@@ -126,7 +126,7 @@ export class QueueFiles {
   }
 }
 
-/** Binary search in [from, to). */
+/** Finds the first number in [from, to) for which `isReached` holds, by binary search. */
 export function firstReached(from: number, to: number, isReached: (n: number) => boolean): number {
   let [low, high] = [from, to];
   while (low < high) {
@@ -145,7 +145,7 @@ interface Listing {
   onForeign?: (path: string) => void;
 }
 
-/** The queues in files, of one topic or of all. */
+/** Yields the queues in files, of one topic or of all. */
 export function* listQueues(fs: FileSystem, root: string, listing: Listing = {}): Generator<QueueFiles> {
   const { topic: only, isWanted = () => true, folders = ['consumequeue', 'batchconsumequeue'], onForeign } = listing;
   for (const kind of folders) {

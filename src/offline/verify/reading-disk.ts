@@ -1,5 +1,5 @@
-// A read-only disk for tools, on which a bad file never aborts the work. An unreadable file counts as empty, and a
-// folder in place of a file as missing. Both are recorded.
+// This is a read-only disk for tools, on which a bad file never aborts the work. An unreadable file counts as empty,
+// and a folder in place of a file as missing. Both are recorded.
 
 import { assert, errorText } from '../../common/index.ts';
 import type { FileHandle, FileStat, FileSystem } from '../../io/index.ts';
@@ -11,11 +11,11 @@ const TOPIC_PATH = /\/(\w*consumequeue\w*|compactionLog|compactionCq)\/[^/]+$/;
 export const IS_FOLDER = 'it is a folder where a file should be';
 
 export class ReadingDisk {
-  /** For each path that could not be read, the reason. */
+  /** Holds the reason for each path that could not be read. */
   readonly problems: Map<string, string> = new Map();
   readonly fs: FileSystem;
   readonly real: FileSystem;
-  /** The data files of the last listing. Callers ask for them next. */
+  /** These are the data files of the last listing. Callers ask for them next. */
   readonly #listed = new Map<string, FileStat>();
 
   constructor(real: FileSystem) {

@@ -42,23 +42,23 @@ import type { StoreReport, VerifyOptions } from './verify-store.ts';
 
 const MAX_POP_FAULTS = 100;
 
-/** What is known of a topic. */
+/** This is what is known of a topic. */
 interface Topic {
   readonly name: string;
   readonly role: 'plain' | 'schedule' | 'timer' | 'revive' | 'invalid';
   readonly seeds: TopicSeeds;
-  /** Undefined if none of the topic's queues can be compared. */
+  /** This is undefined if none of the topic's queues can be compared. */
   readonly queues: Map<number, QueueCheck> | undefined;
-  /** undefined: it has no batch queues. */
+  /** This is undefined if the topic has no batch queues. */
   readonly batches: Map<number, BatchCheck> | undefined;
-  /** undefined: it has no compaction logs that could be compared. */
+  /** This is undefined if the topic has no compaction logs that could be compared. */
   readonly copies: Map<number, CompactionCheck> | undefined;
   /** Records before this offset belong to a deleted topic of the same name. */
   readonly deletedBelow: number;
 }
 
 export class RecordCheck {
-  /** Physical offsets of records whose topic, queue id or queue offset may be damaged. */
+  /** These are the physical offsets of records whose topic, queue id or queue offset may be damaged. */
   readonly suspects: number[] = [];
   readonly #index: IndexCheck;
   readonly #timer: TimerCheck;
@@ -68,9 +68,9 @@ export class RecordCheck {
   readonly #hasTopic: (topic: string) => boolean;
   readonly #isBatchTopic: (topic: string) => boolean | undefined;
   readonly #saved: SavedQueues;
-  /** Store time of the newest record. */
+  /** This is the store time of the newest record. */
   #newestMs = 0;
-  /** Physical offset of the newest record that has its unit. */
+  /** This is the physical offset of the newest record that has its unit. */
   #dispatched = -1;
   #compactionRecords = 0;
   #popRecords = 0;
@@ -82,7 +82,7 @@ export class RecordCheck {
   readonly #topics = new Map<string, Topic>();
   readonly #properties = new RecordProperties();
   readonly #unit = new UnitOf();
-  /** For each intact compaction log, by `topic/queueId`: the queue offset up to which it is compacted. */
+  /** Holds the queue offset up to which each intact compaction log is compacted, by `topic/queueId`. */
   readonly #compactedTo = new Map<string, number>();
   readonly #copyFaults: Fault[] = [];
   readonly #notes: string[] = [];
@@ -196,7 +196,7 @@ export class RecordCheck {
   record(bytes: Buffer, record: RecordView): void {
     this.#newestMs = record.storeTimestamp;
     const topic = this.#topicOf(bytes, record);
-    // A torn topic: the record is in no queue.
+    // A record whose topic is torn is in no queue.
     if (topic.role === 'invalid') return;
     const p = this.#properties;
     p.scan(bytes, record.propertiesStart, record.propertiesEnd);

@@ -6,17 +6,19 @@ import type { Fault } from './fault.ts';
 
 export interface Repair {
   moved: Array<{ from: string; to: string }>;
-  /** Faults that remain: in the log, or in files that can't be rebuilt from the log alone. */
+  /** These are the faults that remain: in the log, or in files that can't be rebuilt from the log alone. */
   left: Fault[];
 }
 
 /**
- * Moves what is damaged into `gantry/derived-damaged`. Nobody may have the store open. @throws GantryError IO.
+ * Moves what is damaged into `gantry/derived-damaged`. Nobody may have the store open.
+ * @throws GantryError IO.
  *
  *   a queue             its folder, with its ext units; a batch queue leaves an empty one, which says what kind it is
  *   the index           the files from the first damaged one on
  *   the timer's files   the wheel; the timer log only with the wheel. The checkpoint says what was delivered, and stays
- *   compaction logs     queue files whose log file is whole. A damaged record is mended when it is met, if the CommitLog still has it
+ *   compaction logs     queue files whose log file is whole. A damaged record is mended when it is met, if the
+ *                       CommitLog still has it
  */
 export function repairStore(
   fs: FileSystem,
@@ -49,7 +51,7 @@ export function repairStore(
   return repair;
 }
 
-/** Whether the next start rebuilds the faulty file. */
+/** Returns whether the next start rebuilds the faulty file. */
 function isRebuilt(root: string, { of, file }: Fault, faults: readonly Fault[]): boolean {
   // A RocksDB is not moved aside: it alone knows where queues go on whose messages have expired.
   if (of === 'queue') return ![true, false].some((isSeparate) => file === queueDatabasePath(root, isSeparate));
@@ -89,7 +91,7 @@ function moveQueues(fs: FileSystem, root: string, files: readonly string[], move
 
 function moveIndex(fs: FileSystem, root: string, first: string | undefined, move: Move): void {
   if (first === undefined) return;
-  // The newest first: a file behind a gap would be taken for the next one.
+  // The newest file goes first, because a file behind a gap would be taken for the next one.
   const files = fs
     .list(`${root}/index`)
     .filter((name) => /^\d{17}$/.test(name))

@@ -23,14 +23,14 @@ import { only } from './reading-disk.ts';
 const MAX_FILES = 16;
 
 export interface Replacements {
-  /** The damaged ranges, each within one file. */
+  /** These are the damaged ranges, each within one file. */
   readonly runs: ReadonlyArray<{ start: number; end: number }>;
   readonly records: readonly Placeholder[];
   bytesOf(record: Placeholder): Uint8Array;
 }
 
 /** Takes units from the queues' files, which may be damaged themselves. */
-class FileTrails extends GapFinder {
+class FileGapFinder extends GapFinder {
   readonly #queues: readonly QueueFiles[];
 
   constructor(queues: readonly QueueFiles[], from: number) {
@@ -65,13 +65,13 @@ export function planReplacements(
 ): Replacements {
   for (const { start, reason } of damage) log.rejected.set(start, reason);
   const runs = damage.flatMap((one) => runsOf(log, one));
-  const trails = new FileTrails(queues, log.start);
+  const gaps = new FileGapFinder(queues, log.start);
   const times = new Map<DamagedRun, number>();
   const cursor = new LogCursor(log);
   let propertyCrc = false;
   for (let time = 0; cursor.next(); time = cursor.record.storeTimestamp) {
     const { bytes, record } = cursor;
-    trails.pass(bytes, record);
+    gaps.pass(bytes, record);
     while (times.size < runs.length && runs[times.size]!.start < record.physicalOffset) {
       times.set(runs[times.size]!, time || record.storeTimestamp);
       propertyCrc ||= bytes.subarray(record.propertiesStart, record.propertiesEnd).includes(CRC_PROPERTY_NAME);
@@ -79,13 +79,13 @@ export function planReplacements(
   }
   return {
     runs,
-    records: placeholdersFor(runs, trails, (run) => times.get(run) ?? 0, propertyCrc),
+    records: placeholdersFor(runs, gaps, (run) => times.get(run) ?? 0, propertyCrc),
     bytesOf: (record) =>
       record.topic === undefined ? fillerBytes(record.size) : placeholderBytes(record, propertyCrc),
   };
 }
 
-/** The head of the filler that ends a file of the log. */
+/** Returns the head of the filler that ends a file of the log. */
 export function fillerBytes(size: number): Uint8Array {
   const head = Buffer.alloc(BLANK_BYTES);
   head.writeInt32BE(size, 0);
@@ -93,7 +93,7 @@ export function fillerBytes(size: number): Uint8Array {
   return head;
 }
 
-/** One run for each file that the damage touches. */
+/** Returns one run for each file that the damage touches. */
 function runsOf(log: LogFiles, { start, end, reason }: Damage): DamagedRun[] {
   if (end - start > MAX_FILES * log.fileBytes) {
     throw new GantryError(

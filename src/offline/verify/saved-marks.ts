@@ -1,4 +1,4 @@
-// The progress saved in a store's small files.
+// This is the progress saved in a store's small files.
 
 import { silentLogger, systemClock } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -12,10 +12,10 @@ import {
 } from '../../store/index.ts';
 
 export interface SavedMarks {
-  /** False while a broker runs, and after a crash. */
+  /** This is false while a broker runs, and after a crash. */
   readonly isClean: boolean;
   readonly checkpoint: StoreCheckpoint;
-  /** How far the log is synced; undefined if a Java broker wrote last. */
+  /** Says how far the log is synced, or undefined if a Java broker wrote last. */
   readonly flushed: number | undefined;
   /** The log has been at least so long. */
   readonly knownEnd: number;
@@ -23,7 +23,7 @@ export interface SavedMarks {
   readonly timer: TimerCheckpoint;
 }
 
-/** The bounds of the queues, as Gantry has saved them. */
+/** Returns the bounds of the queues, as Gantry has saved them. */
 export function readBounds(fs: FileSystem, root: string, marks: SavedMarks): QueueBounds {
   return loadQueueBounds({ fs, root, ...marks, isOurs: false, logger: silentLogger });
 }

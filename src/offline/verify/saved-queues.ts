@@ -1,4 +1,5 @@
-// The queues of a store that is not open: in files, in RocksDB, or in both. The directory tells which, so no setting is needed.
+// These are the queues of a store that is not open: in files, in RocksDB, or in both. The directory tells which, so no
+// setting is needed.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -23,7 +24,7 @@ export const STORE_TYPES = { file: 'default', rocksdb: 'defaultRocksDB' } as con
 
 const BLOCK_UNITS = 48;
 
-/** The folder of the queues' RocksDB, even if that is damaged. */
+/** Returns the folder of the queues' RocksDB, even if that is damaged. */
 function findDatabase(fs: FileSystem, root: string): string | undefined {
   const isDatabaseFile = (folder: string, name: string): boolean =>
     /^(CURRENT|\d+\.sst)$/.test(name) && fs.stat(`${folder}/${name}`)?.isDirectory === false;
@@ -37,20 +38,20 @@ export function hasRocksDbQueues(fs: FileSystem, root: string): boolean {
 }
 
 export class SavedQueues {
-  /** The kinds that the store has. */
+  /** These are the kinds that the store has. */
   readonly kinds: readonly QueueKind[];
-  /** The kind that the tools go by. The other one is its copy, or a leftover. */
+  /** This is the kind that the tools go by. The other one is its copy, or a leftover. */
   readonly main: QueueKind;
   readonly databasePath: string | undefined;
   /** Says what to install if the database cannot be opened here. No plain queue is known then. */
   readonly lacksLibrary: string | undefined;
-  /** Paths among the queues that are no part of one, as far as they were listed. */
+  /** These are the paths among the queues that are no part of one, as far as they were listed. */
   readonly foreign: Set<string> = new Set();
   readonly #fs: FileSystem;
   readonly #root: string;
   readonly #logStart: number;
   readonly #database: SavedRows | undefined;
-  /** Undefined if a Java broker wrote last. */
+  /** This is undefined if a Java broker wrote last. */
   readonly #sides: QueueSides | undefined;
   #filesReach: number | undefined;
 
@@ -77,14 +78,14 @@ export class SavedQueues {
     this.main = this.kinds.length === 2 ? this.#leader() : (this.kinds[0] ?? 'file');
   }
 
-  /** The queues of one topic or of all, each from the kind that counts for it. Batch queues are among them. */
+  /** Yields the queues of one topic or of all, each from the kind that counts for it. Batch queues are among them. */
   *list(topic?: string): Generator<QueueFiles> {
     for (const kind of this.lacksLibrary === undefined ? (['file', 'rocksdb'] as const) : [])
       yield* this.ofKind(kind, topic, (name) => this.kindOf(name) === kind);
     yield* listQueues(this.#fs, this.#root, { topic, folders: ['batchconsumequeue'], onForeign: this.#onForeign });
   }
 
-  /** The plain and light queues as one kind has them. */
+  /** Yields the plain and light queues as one kind has them. */
   *ofKind(kind: QueueKind, topic?: string, isWanted: (topic: string) => boolean = () => true): Generator<QueueFiles> {
     if (kind === 'file') {
       const options = { topic, isWanted, folders: ['consumequeue'], onForeign: this.#onForeign };
@@ -107,26 +108,31 @@ export class SavedQueues {
     return this.kindOf(topic) === 'file' ? this.#hasFolder(topic) : this.#database?.has(topic) === true;
   }
 
-  /** Also for a queue that does not exist. Undefined if it lies in a database that cannot be opened. */
+  /**
+   * Returns the units of a queue, even of one that does not exist. Returns undefined if it lies in a database that
+   * cannot be opened.
+   */
   unitsOf(topic: string, queueId: number): UnitBytes | undefined {
     if (this.kindOf(topic) === 'rocksdb') return this.#database?.unitsOf(topic, queueId);
     const folder = `${this.#root}/consumequeue/${topic}/${queueId}`;
     return new FileBytes(this.#fs, folder, CQ_UNIT_BYTES, BLOCK_UNITS * CQ_UNIT_BYTES);
   }
 
-  /** False if the queues that count lie in a database that cannot be opened. */
+  /** Returns false if the queues that count lie in a database that cannot be opened. */
   get isReadable(): boolean {
     return this.lacksLibrary === undefined && (this.main === 'file' || this.#database !== undefined);
   }
 
-  /** How far into the log a kind has come. RocksDB has all units before that; files may lack some after a crash. */
+  /**
+   * Returns how far into the log a kind has come. RocksDB has all units before that; files may lack some after a crash.
+   */
   reachOf(kind: QueueKind): number {
     if (kind === 'rocksdb') return this.#database?.dispatched ?? 0;
     this.#filesReach ??= [...this.ofKind(kind)].reduce((most, queue) => Math.max(most, queue.physicalEnd), 0);
     return this.#filesReach;
   }
 
-  /** Whether Gantry has noted that it no longer writes a kind. */
+  /** Returns whether Gantry has noted that it no longer writes a kind. */
   isLeftover(kind: QueueKind): boolean {
     const side = STORE_TYPES[kind];
     return (
@@ -141,7 +147,7 @@ export class SavedQueues {
     await this.#database?.close();
   }
 
-  /** Under Java, files lead whenever they are written. */
+  /** If a Java broker wrote last, the files lead whenever they are written. */
   #leader(): QueueKind {
     const { whole = [], inUse = [] } = this.#sides ?? {};
     const side = this.#database === undefined ? whole[0] : inUse[0];

@@ -1,4 +1,5 @@
-// Reads the queues in a RocksDB without opening the store. Their units look like those of files, so every tool reads both.
+// Reads the queues in a RocksDB without opening the store. Their units look like those of files, so every tool reads
+// both.
 
 import { errorText, peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -23,7 +24,7 @@ const BLOCK_UNITS = 32;
 /** Rows have no files. Rules that count in files take RocketMQ's default length. */
 const FILE_BYTES = 6_000_000;
 
-/** The queue offsets [first, end) of a queue. */
+/** This is the queue offsets [first, end) of a queue. */
 interface Bounds {
   first: number;
   end: number;
@@ -138,7 +139,7 @@ class RowBytes implements UnitBytes {
   readonly #scan: Scan;
   #block = Buffer.allocUnsafe(BLOCK_UNITS * ROW_UNIT_BYTES);
   view: DataView = viewOf(this.#block);
-  /** The queue offset at the block's beginning. */
+  /** This is the queue offset at the block's beginning. */
   #from = -1;
 
   constructor(folder: string, name: string, scan: Scan) {

@@ -33,12 +33,13 @@ import type { DamagedRuns, Fault } from './fault.ts';
 import { FileBytes } from './file-bytes.ts';
 import { compareWheel } from './wheel-check.ts';
 
-/** Faults that are named. */
+/** At most this many faults are named. */
 const MAX_FAULTS = 100;
 const RECORDS_BYTES = 256 * 1024;
 const SCAN_BYTES = 4096;
 /**
- * How far the timer may have been ahead of the newest record. A message for a past slot is delivered without a unit.
+ * Says how far the timer may have been ahead of the newest record. A message for a past slot is delivered without a
+ * unit.
  */
 const LATE_MS = 60_000;
 const INITIAL_BITS = 1 << 16;
@@ -46,46 +47,49 @@ const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
 const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
 
-/** Results of the CommitLog scan. */
+/** These are the results of the CommitLog scan. */
 export interface WalkedRecords {
   readonly folder: string;
   readonly start: number;
   readonly end: number;
-  /** Store time of the newest record, ms. */
+  /** This is the store time of the newest record, in ms. */
   readonly newestMs: number;
   readonly damaged: DamagedRuns;
-  /** Whether the last stop was orderly. */
+  /** Says whether the last stop was orderly. */
   readonly isClean: boolean;
 }
 
 export class TimerCheck {
   readonly faults: Fault[] = [];
   readonly notes: string[] = [];
-  /** Units that were compared, and slots of the wheel that are not done. */
+  /** These count the units that were compared, and the slots of the wheel that are not done. */
   units = 0;
   slots = 0;
   readonly #fs: FileSystem;
   readonly #root: string;
   readonly #precisionMs: number;
-  /** Undefined if the files are missing or inconsistent. */
+  /** This is undefined if the files are missing or inconsistent. */
   readonly #log: TimerLog | undefined;
   readonly #wheel: TimerWheel;
   /**
-   * From the checkpoint: the time before which slots are done, the timer log's valid length, and the queue's next
-   * message. Without a checkpoint, 0 and Infinity.
+   * These come from the checkpoint: the time before which slots are done, the timer log's valid length, and the queue's
+   * next message. Without a checkpoint they are 0 and Infinity.
    */
   #readMs = 0;
   #flushPos = Number.POSITIVE_INFINITY;
   #queueOffset = Number.POSITIVE_INFINITY;
   #masterOffset = Number.POSITIVE_INFINITY;
-  /** Waiting messages for which no unit was found yet: one bit for each queue offset from `#queue offsets` on. */
+  /**
+   * Marks the waiting messages for which no unit was found yet, with one bit for each queue offset from `#firstOffset`
+   * on.
+   */
   #waiting = new Uint8Array(INITIAL_BITS / 8);
   #firstOffset = -1;
-  /** Queue offset behind the last message. */
+  /** This is the queue offset behind the last message. */
   #max = 0;
-  /** End of the newest unit whose record was read. */
+  /** This is the end of the newest unit whose record was read. */
   #newest = -1;
-  /** Units that are invalid, or whose slot is unknown. */
+  /** These are the units that are invalid, or whose slot is unknown. */
   readonly #strays = new Set<number>();
   readonly #properties = new PropertyTable();
   readonly #record = new RecordView();
@@ -100,7 +104,7 @@ export class TimerCheck {
     this.#log = this.#open();
   }
 
-  /** Called for each record of the timer's topic. */
+  /** This is called for each record of the timer's topic. */
   record(bytes: Uint8Array, record: RecordView): void {
     if (record.queueId !== 0) return;
     const { queueOffset, propertiesStart, propertiesEnd } = record;
@@ -217,7 +221,7 @@ export class TimerCheck {
         },
       );
       if (stop >= log.end) break;
-      // The rest of a file, where no filler is.
+      // This is the rest of a file that has no filler.
       if (bad < 0) bad = stop;
       from = stop - (stop % log.fileSize) + log.fileSize;
     }
@@ -353,7 +357,7 @@ export class TimerCheck {
     }
     if (isClean && queueOffset > this.#max && this.#max > 0)
       this.#fault(path, 16, `lastTimerQueueOffset is ${queueOffset}; the log has messages up to ${this.#max}`);
-    // RocketMQ: a start goes back to it.
+    // A Java broker goes back to masterTimerQueueOffset when it starts.
     else if (this.#masterOffset < queueOffset)
       this.#fault(
         path,

@@ -1,16 +1,21 @@
-// What a record says of its unit in a queue.
+// This is what a record says of its unit in a queue.
 
-/** One object, reused for each record. */
+/** One such object is reused for each record. */
 export class UnitOf {
   offset = 0;
   size = 0;
   tagsCode = 0;
   storeTimestamp = 0;
-  /** True if the tagsCode is a delivery time. `tagsCode` is then computed from the current messageDelayLevel. */
+  /**
+   * This is true if the tagsCode is a delivery time. `tagsCode` is then computed from the current messageDelayLevel.
+   */
   isDelayed = false;
-  /** Delayed messages whose time differs, possibly because they were stored with other delay levels. */
+  /**
+   * This is the number of delayed messages whose time differs, possibly because they were stored with other delay
+   * levels.
+   */
   otherDelays = 0;
-  /** Queues that have taken a large read buffer. */
+  /** This is the number of queues that have taken a large read buffer. */
   longQueues = 0;
 }
 

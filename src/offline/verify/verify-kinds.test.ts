@@ -51,7 +51,10 @@ function put(store: MessageStore, topic: string, body: Uint8Array | string, prop
   assert.equal(result.status, PutMessageStatus.PUT_OK, result.reason);
 }
 
-/** A message of each kind in turn: plain with a light queue, delayed, a batch in one record, one of a topic that is compacted. */
+/**
+ * A message of each kind in turn: plain with a light queue, delayed, a batch in one record, one of a topic that is
+ * compacted.
+ */
 function putOne(store: MessageStore, i: number): void {
   const tag = `TAGS\u0001t${i}\u0002`;
   if (i % 4 === 0) put(store, 'T', `body ${i}`, `${tag}INNER_MULTI_DISPATCH\u0001%LMQ%a\u0002`);

@@ -17,25 +17,25 @@ import { readMarks, type SavedMarks } from './saved-marks.ts';
 import { SavedQueues } from './saved-queues.ts';
 
 export interface VerifyOptions extends LogOptions, IndexSizes {
-  /** The settings with which delayed messages and timers were stored. */
+  /** These are the settings with which delayed messages and timers were stored. */
   messageDelayLevel: string;
   timerPrecisionMs: number;
-  /** Whether a topic still exists, and so must have queues. By default only queues with files are compared. */
+  /** Says whether a topic still exists, and so must have queues. By default only queues with files are compared. */
   hasTopic?: (topic: string) => boolean;
   isBatchTopic?: (topic: string) => boolean | undefined;
   /** Also searches all the zeros behind the log's end for records. */
   thorough?: boolean;
-  /** Called periodically with the number of log bytes checked. */
+  /** This is called periodically with the number of log bytes checked. */
   progress?: (scanned: number, total: number) => void;
 }
 
 export interface StoreReport {
-  /** Of the log: files, sound records, first byte and end. */
+  /** These describe the log: the numbers of files and sound records, its first byte and its end. */
   readonly files: number;
   readonly records: number;
   readonly start: number;
   readonly end: number;
-  /** Plain, light and batch queues; their units, and ext units. */
+  /** These count the plain, light and batch queues, their units, and the extended units. */
   readonly queues: number;
   readonly units: number;
   readonly extUnits: number;
@@ -43,18 +43,18 @@ export interface StoreReport {
   readonly lag: number;
   readonly indexFiles: number;
   readonly indexUnits: number;
-  /** Messages with keys that lie before or behind the index. */
+  /** This is the number of messages with keys that lie before or behind the index. */
   readonly indexLag: number;
-  /** Units of the timer log, and slots of the wheel that are not done. */
+  /** These count the units of the timer log, and the slots of the wheel that are not done. */
   readonly timerUnits: number;
   readonly timerSlots: number;
-  /** Check points and acknowledgements of pop consumers. */
+  /** Counts the check points and acknowledgements of pop consumers. */
   readonly popRecords: number;
   readonly compactionRecords: number;
   readonly faults: readonly Fault[];
-  /** The damaged ranges of the log. Each is among the faults, too. */
+  /** These are the damaged ranges of the log. Each is among the faults, too. */
   readonly damage: readonly Damage[];
-  /** What was not compared, and why. */
+  /** Says what was not compared, and why. */
   readonly notes: readonly string[];
 }
 

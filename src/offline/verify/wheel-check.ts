@@ -5,11 +5,11 @@ import type { FileSystem } from '../../io/index.ts';
 import { SLOTS, type TimerLog, TimerSlot, TimerUnit, type TimerWheel, WHEEL_SLOT_BYTES } from '../../store/index.ts';
 
 const BLOCK_SLOTS = 8192;
-/** Faults that are named. */
+/** At most this many faults are named. */
 const MAX_FAULTS = 100;
 
 export interface ComparedWheel {
-  /** Slots that are not done. */
+  /** This is the number of slots that are not done. */
   slots: number;
   faults: Array<{ file: string; byte: number; reason: string }>;
 }
@@ -97,9 +97,9 @@ function differs(
 ): string {
   if (!isItsTime) return `its time is ${tick}`;
   if (lastPos !== wanted.lastPos) return `its newest unit is at ${lastPos}`;
-  // The files of older ones are gone.
+  // The files with the older units of this slot are gone.
   if (firstPos < logFirst) return '';
   if (firstPos !== wanted.firstPos) return `its first unit is at ${firstPos}`;
-  // RocketMQ: doesn't count the units that it adds again after a kill.
+  // A Java broker doesn't count the units that it adds again after a kill.
   return num > wanted.num || num < Math.min(0, wanted.num) ? `it counts ${num}` : '';
 }

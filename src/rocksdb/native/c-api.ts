@@ -1,9 +1,9 @@
-// The functions of rocksdb/c.h that Gantry calls, without their prefix `rocksdb_`.
+// These are the functions of rocksdb/c.h that Gantry calls, without their prefix `rocksdb_`.
 
 import type { ErrorCode, GantryError } from '../../common/index.ts';
 import { databaseError } from '../../database/index.ts';
 
-/** An address in the library's memory; 0 is null. */
+/** A pointer is an address in the library's memory, and 0 is null. */
 export type Pointer = number;
 
 export interface CFunction {
@@ -32,7 +32,7 @@ const TYPES: Record<string, string> = {
   strs: 'const char **',
 };
 
-/** The result, then the parameters. */
+/** Each signature gives the type of the result, then those of the parameters. */
 const SIGNATURES = {
   block_based_options_create: 'ptr',
   block_based_options_destroy: 'void ptr',
@@ -99,7 +99,7 @@ export function bind(file: SharedObject, name: string, signature: string): CFunc
   return file.func(name, result, parameters);
 }
 
-/** Room for a pointer or a size that a function hands back. */
+/** Returns room for a pointer or a size that a function hands back. */
 export function newSlot(): Buffer {
   return Buffer.allocUnsafe(8).fill(0);
 }

@@ -1,4 +1,5 @@
-// Flushes all column families as one step. Flushing one after another would let a crash leave them at different batches.
+// Flushes all column families as one step. Flushing one after another would let a crash leave them at different
+// batches.
 
 import {
   bind,
@@ -12,7 +13,7 @@ import {
   type SharedObject,
 } from './c-api.ts';
 
-/** A call that is ready to run, on or off the loop. */
+/** This is a call that is ready to run, on the event loop or in a thread. */
 export interface PreparedCall {
   fn: CFunction;
   args: unknown[];
@@ -38,7 +39,9 @@ export function bindFlushAll(api: CApi, koffi: Koffi, file: SharedObject): Flush
   }
 }
 
-/** `Status DBImpl::Flush(const FlushOptions&, const std::vector<ColumnFamilyHandle*>&)` */
+/**
+ * This is the linker's name for `Status DBImpl::Flush(const FlushOptions&, const std::vector<ColumnFamilyHandle*>&)`.
+ */
 const METHOD = '_ZN7rocksdb6DBImpl5FlushERKNS_12FlushOptionsERKSt6vectorIPNS_18ColumnFamilyHandleESaIS6_EE';
 
 /**

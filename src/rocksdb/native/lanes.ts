@@ -1,5 +1,5 @@
-// Calls off the loop run in libuv's small pool, which the CommitLog needs too. So all databases share three of its
-// four threads. Flushes and compactions are slow, and get only one each.
+// Calls outside the event loop run in libuv's small pool, which the CommitLog needs too. So all databases share three
+// of its four threads. Flushes and compactions are slow, and get only one each.
 
 import { Fifo } from '../../common/index.ts';
 import type { CFunction } from './c-api.ts';

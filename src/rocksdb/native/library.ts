@@ -10,7 +10,7 @@ const INSTALL =
   'install RocksDB 7.8 or newer (apt install librocksdb-dev, dnf install rocksdb, apk add rocksdb, brew install rocksdb), ' +
   'or set GANTRY_ROCKSDB_LIBRARY to its file';
 
-/** The library, and the objects that all databases share for the life of the process. */
+/** This is the library, and the objects that all databases share for the life of the process. */
 export class Library extends CApi {
   readonly flushAll: FlushAll;
   readonly readOptions: Pointer = this.c.readoptions_create();
@@ -56,7 +56,7 @@ export class Library extends CApi {
   }
 }
 
-/** The library, or what is missing. */
+/** This is the library, or what is missing. */
 let loaded: Library | string | undefined;
 
 export function hasRocksDbLibrary(): boolean {
@@ -98,7 +98,7 @@ function load(): Library | string {
   return `the RocksDB library with LZ4 and ZSTD, but ${problem ?? 'none was found'}; ${INSTALL}`;
 }
 
-/** The files to try, in order. Within a folder, the newest version comes first. */
+/** Returns the files to try, in order. Within a folder, the newest version comes first. */
 export function libraryFiles(env: Record<string, string | undefined>, list: (folder: string) => string[]): string[] {
   if (env['GANTRY_ROCKSDB_LIBRARY']) return [env['GANTRY_ROCKSDB_LIBRARY']];
   const prefixes = [env['CONDA_PREFIX'], env['HOMEBREW_PREFIX'], '/opt/homebrew', '/usr/local', '/usr'];

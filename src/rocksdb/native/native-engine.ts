@@ -1,4 +1,4 @@
-// A database of the system's librocksdb.
+// This is a database of the system's librocksdb.
 
 import { assert } from '../../common/index.ts';
 import {
@@ -27,7 +27,7 @@ export class NativeEngine implements Engine {
   readonly #library: Library;
   readonly #path: string;
   readonly #db: Pointer;
-  /** By the id of the family. */
+  /** The handles are kept by the id of their family. */
   readonly #handles = new Map<number, Pointer>();
   #write: NativeWrite | undefined;
 
@@ -127,7 +127,10 @@ export class NativeEngine implements Engine {
     for (const { fn, args, check } of this.#flushCalls()) check(fn(...args));
   }
 
-  /** Once RocksDB 7.8 has recovered from a full disk, its flushes report success without waiting. So we look for ourselves. */
+  /**
+   * Once RocksDB 7.8 has recovered from a full disk, its flushes report success without waiting. So we look for
+   * ourselves.
+   */
   *#flushCalls(): Generator<PreparedCall> {
     const library = this.#library;
     let unflushed = [...this.#handles.values()];

@@ -1,4 +1,4 @@
-// One write off the loop, which the loop can also wait for without turning.
+// Makes one write in a thread. If needed, the event loop can block until that write has ended.
 
 import { failure, newSlot, type Pointer, slotValue } from './c-api.ts';
 import { lanes, offLoop } from './lanes.ts';
@@ -34,7 +34,9 @@ export class NativeWrite {
     });
   }
 
-  /** Writes now, or waits for the thread that does. That thread either raises the sequence number or leaves an error. */
+  /**
+   * Writes now, or waits for the thread that does. That thread either raises the sequence number or leaves an error.
+   */
   finish(): void {
     const { c } = this.#library;
     if (!this.#hasBegun) c.write(this.#db, this.#options, this.#batch, this.#error);

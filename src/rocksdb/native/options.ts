@@ -1,10 +1,11 @@
-// How databases are set up. Whatever the library's version, Java's RocksDB 8.4.4 must be able to open what it writes.
+// Says how databases are set up. Whatever the library's version, Java's RocksDB 8.4.4 must be able to open what it
+// writes.
 
 import type { Compression, FamilyOptions } from '../../database/index.ts';
 import type { CApi, Pointer } from './c-api.ts';
 
 const MIB = 1 << 20;
-/** For all databases of the process together, with the tables' indexes. */
+/** All databases of the process share a cache of this size, which also holds the indexes of their tables. */
 const CACHE_BYTES = 64 * MIB;
 const FORMAT_VERSION = 5;
 const CRC32C = 1;
@@ -21,7 +22,10 @@ const COMPRESSIONS: Record<Compression, string> = {
 
 export type Settings = Record<string, string | number | boolean>;
 
-/** What an open does at a bad record of the WAL: it ends there, fails unless that is a torn last one, or goes on behind it. */
+/**
+ * This is what an open does at a bad record of the WAL: it ends there, fails unless that is a torn last one, or goes on
+ * behind it.
+ */
 export type WalRecovery = 'kPointInTimeRecovery' | 'kTolerateCorruptedTailRecords' | 'kSkipAnyCorruptedRecords';
 
 export function databaseSettings(readOnly: boolean, recovery: WalRecovery): Settings {
@@ -61,7 +65,7 @@ export function familySettings(family: FamilyOptions = {}): Settings {
   };
 }
 
-/** The options that all others start from. They carry the format of tables, and the cache. */
+/** Returns the options that all others start from. They carry the format of tables, and the cache. */
 export function createBaseOptions({ c }: CApi): Pointer {
   const cache = c.lru_cache_options_create();
   c.lru_cache_options_set_capacity(cache, CACHE_BYTES);

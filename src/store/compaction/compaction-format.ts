@@ -1,17 +1,17 @@
-// File formats of compaction topics: sizes, units, and how a file ends. See docs/formats/compaction.md.
+// These are the file formats of compaction topics: sizes, units, and how a file ends. See docs/formats/compaction.md.
 //
-//   compaction/compactionLog/<topic>/<queueId>/<20 digits>   records of the CommitLog; PHYSICALOFFSET is the position in this log
+//   compaction/compactionLog/<topic>/<queueId>/<20 digits>   records of the CommitLog, each with its position here
 //   compaction/compactionCq/<topic>/<queueId>/<same name>    one unit for each record of the log file of the same name
 //
 //   unit, 46 bytes: position i64 | size i32 | tagsCode i64 | store time i64 | queue offset i64 | 1 i16 | -1 i32 | 0 i32
 //   end unit:       -1 i64       | 0 i32    | 0 i64        | 0 i64          | 0 i64            | 0 i16 | -1 i32 | 0 i32
 //   end of a log file: number of bytes left i32 | CBD43194 | zeros
 //
-// RocketMQ: CompactionLog, SparseConsumeQueue.
+// RocketMQ calls this CompactionLog and SparseConsumeQueue.
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 
-/** Bytes per unit. */
+/** This is the length of a unit. */
 export const UNIT_BYTES = 46;
 /** A log file is at least as long as this many queue files. */
 const MIN_QUEUE_FILES = 5;
@@ -20,18 +20,18 @@ const MIN_QUEUE_FILES = 5;
 export const UNSYNCED_BYTES: number = 4 * 1024 * 1024;
 
 export const COMPACTION_FOLDER = 'compaction';
-/** Folder where a compaction writes its new files. RocketMQ: COMPACTING_SUB_FOLDER. */
+/** This is the folder where a compaction writes its new files. RocketMQ calls this COMPACTING_SUB_FOLDER. */
 export const COMPACTING_FOLDER = 'compacting';
-/** Suffix of a file that is being replaced and will be deleted. */
+/** This is the suffix of a file that is being replaced and will be deleted. */
 export const DELETE_SUFFIX = '.delete';
 
-/** Size in bytes of a log file and of a queue file. */
+/** This is the size in bytes of a log file and of a queue file. */
 export interface CompactionSizes {
   readonly log: number;
   readonly queue: number;
 }
 
-/** RocketMQ: CompactionLog#getCompactionLogSize. */
+/** RocketMQ does this in CompactionLog#getCompactionLogSize. */
 export function compactionSizes(compactionMappedFileSize: number, compactionCqMappedFileSize: number): CompactionSizes {
   const queue = Math.max(1, Math.floor(compactionCqMappedFileSize / UNIT_BYTES)) * UNIT_BYTES;
   const whole = Math.floor(compactionMappedFileSize / queue);
@@ -40,9 +40,9 @@ export function compactionSizes(compactionMappedFileSize: number, compactionCqMa
   return { log: rest > 0 && rest < queue >> 1 ? whole * queue : (whole + 1) * queue, queue };
 }
 
-/** A unit read from a queue file. Each reader has one object and fills it again for every unit. */
+/** This is a unit read from a queue file. Each reader has one object and fills it again for every unit. */
 export class CompactionUnit {
-  /** Position of the record in the compaction log. */
+  /** This is the position of the record in the compaction log. */
   position = 0;
   size = 0;
   tagsCode = 0;
@@ -79,7 +79,10 @@ export function writeUnit(
   view.setInt32(at + 42, 0);
 }
 
-/** The unit that ends a file which is closed before it is full. RocketMQ: SparseConsumeQueue#putEndPositionInfo. */
+/**
+ * This is the unit that ends a file which is closed before it is full. RocketMQ does this in
+ * SparseConsumeQueue#putEndPositionInfo.
+ */
 export const END_UNIT: Uint8Array = endUnit();
 
 function endUnit(): Uint8Array {

@@ -1,10 +1,11 @@
-// The compaction log of one queue. It copies records from the CommitLog, in the order of the ConsumeQueue, and answers pulls.
+// This is the compaction log of one queue. It copies records from the CommitLog, in the order of the ConsumeQueue, and
+// answers pulls.
 //
-//   ConsumeQueue unit ─► record in the CommitLog ─► has a key? ─► files here     `taken`: lower offsets are copied or skipped
-//                                                                   └─ sync      `durable`: and the result is on disk
+//   ConsumeQueue unit ─► record in the CommitLog ─► has a key? ─► files here     `taken`: copied or skipped
+//                                                                   └─ sync      `durable`: also on disk
 //
-// Sends and dispatch do no work for it. A pull copies new records that are still in memory; a background task copies the others.
-// RocketMQ: CompactionLog, fed by CommitLogDispatcherCompaction.
+// Sends and dispatch do no work for it. A pull copies new records that are still in memory; a background task copies
+// the others. RocketMQ calls this CompactionLog, and feeds it from CommitLogDispatcherCompaction.
 
 import { type Clock, errorText, GantryError, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
 import { RecordView, readRecord, Verify } from '../../message/index.ts';
@@ -19,23 +20,23 @@ import type { FilePair, PairList } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
 import { nextTurn } from './waits.ts';
 
-/** Number of ConsumeQueue units read at a time. */
+/** This is the number of ConsumeQueue units read at a time. */
 const STEP_UNITS = 128;
-/** How long a flush waits for records that are not copied yet. */
+/** Says how long a flush waits for records that are not copied yet. */
 const FLUSH_WAIT_MS = 1000;
-/** Bytes that one pull copies before it lets the event loop continue. */
+/** This is the number of bytes that one pull copies before it lets the event loop continue. */
 const SLICE_BYTES = 256 * 1024;
 
-/** What the compaction log needs from the ConsumeQueue and the CommitLog. */
+/** This is what the compaction log needs from the ConsumeQueue and the CommitLog. */
 export interface CompactionSource {
-  /** undefined: the queue doesn't exist. */
+  /** Returns the bounds of a queue, or undefined if it doesn't exist. */
   bounds(topic: string, queueId: number): { readonly minOffset: number; readonly maxOffset: number } | undefined;
   units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean;
   recordInMemory(offset: number, out: RecordView): Uint8Array | undefined;
   recordAt(offset: number): Promise<Uint8Array | undefined>;
-  /** First offset of the CommitLog. */
+  /** This is the first offset of the CommitLog. */
   readonly logMinimum: number;
-  /** Whether the topic was deleted so recently that files found for it may belong to the deleted topic. */
+  /** Returns whether the topic was deleted so recently that files found for it may belong to the deleted topic. */
   mayBeOfDeleted(topic: string): boolean;
   /** Makes the CommitLog durable below `offset`. @throws GantryError IO, DISK_FULL. */
   syncLog(offset: number): Promise<void>;
@@ -43,7 +44,7 @@ export interface CompactionSource {
   continueAt(topic: string, queueId: number, offset: number): void;
 }
 
-/** What all compaction logs of a store share. */
+/** This is what all compaction logs of a store share. */
 export interface CompactionHost {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -56,7 +57,7 @@ export interface CompactionHost {
   readonly inMemoryBytes: number;
 }
 
-/** The repairs that a log asks of the CompactionStore. */
+/** These are the repairs that a log asks of the CompactionStore. */
 export interface LogOwner {
   /** Tries a failed cut again. */
   retryCut(log: CompactionLog): void;
@@ -69,7 +70,7 @@ export interface LogOwner {
 export class CompactionLog {
   readonly topic: string;
   readonly queueId: number;
-  /** Key of this queue in `position-checkpoint`. */
+  /** This is the key of this queue in `position-checkpoint`. */
   readonly name: string;
   readonly list: PairList;
   readonly reads: CompactionReads;
@@ -77,11 +78,14 @@ export class CompactionLog {
   taken: number;
   /** Messages with a lower queue offset are copied or skipped, and the result is on disk. */
   durable: number;
-  /** End position, in the CommitLog, of the newest record that was copied. */
+  /** This is the end position, in the CommitLog, of the newest record that was copied. */
   takenEnd = 0;
-  /** Incremented by each cut. Work that began before a cut compares it and gives up. */
+  /** This is incremented by each cut. Work that began before a cut compares it and gives up. */
   cuts = 0;
-  /** Number of records skipped since the start: without a key, damaged in the CommitLog, or too long for a file. */
+  /**
+   * This is the number of records skipped since the start: without a key, damaged in the CommitLog, or too long for a
+   * file.
+   */
   readonly left = { noKey: 0, damaged: 0, tooLong: 0 };
   readonly host: CompactionHost;
   readonly #seldom: SeldomWarning;
@@ -95,7 +99,7 @@ export class CompactionLog {
   #closed = false;
   #flushing: Promise<boolean> = Promise.resolve(true);
   readonly #waiters: Ready[] = [];
-  /** Positions of damaged records that are already reported. */
+  /** These are the positions of damaged records that are already reported. */
   readonly #reported = new Set<number>();
   readonly #owner: LogOwner;
   /** Messages from this queue offset on must be cut, but the cut failed. Nothing is copied until it succeeds. */
@@ -123,13 +127,13 @@ export class CompactionLog {
     this.durable = this.taken;
   }
 
-  /** Number of dispatched messages that are not copied yet. */
+  /** Returns the number of dispatched messages that are not copied yet. */
   get behind(): number {
     const bounds = this.host.source.bounds(this.topic, this.queueId);
     return bounds === undefined ? 0 : Math.max(0, bounds.maxOffset - this.taken);
   }
 
-  /** As `MessageStore.select`; `result` is empty. */
+  /** Works as `MessageStore.select`. `result` must be empty. */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     const upToDate = this.takeFromMemory();
     if (!upToDate && request.offset >= this.reads.maxOffset) {
@@ -185,7 +189,9 @@ export class CompactionLog {
     return this.#behind;
   }
 
-  /** As `takeLater`, but waits at most FLUSH_WAIT_MS: building a log from scratch must not hold up other flushes. */
+  /**
+   * Works as `takeLater`, but waits at most FLUSH_WAIT_MS: building a log from scratch must not hold up other flushes.
+   */
   async #takeSoon(): Promise<void> {
     let timer: { cancel(): void } | undefined;
     const over = new Promise<void>((resolve) => {
@@ -239,7 +245,10 @@ export class CompactionLog {
     this.#writeOut();
   }
 
-  /** Copies `#record`, the message with queue offset `taken`. @throws GantryError IO, DISK_FULL; then nothing has changed. */
+  /**
+   * Copies `#record`, the message with queue offset `taken`.
+   * @throws GantryError IO, DISK_FULL; then nothing has changed.
+   */
   #take(bytes: Uint8Array): void {
     const record = this.#record;
     const { queueOffset, totalSize, storeTimestamp, propertiesEnd } = record;
@@ -302,7 +311,10 @@ export class CompactionLog {
 
   // --- Durability
 
-  /** Makes all dispatched messages durable; false on failure. Flushes run one at a time, as each marks all files as synced. */
+  /**
+   * Makes all dispatched messages durable; false on failure. Flushes run one at a time, as each marks all files as
+   * synced.
+   */
   flush(): Promise<boolean> {
     this.#flushing = this.#flushing.then(() => this.#flush());
     return this.#flushing;
@@ -316,7 +328,7 @@ export class CompactionLog {
     const { cuts, taken } = this;
     try {
       this.#writeOut();
-      // The CommitLog first: after a crash, no record may exist here that the CommitLog lacks.
+      // The CommitLog is synced first: after a crash, no record may exist here that the CommitLog lacks.
       await this.host.source.syncLog(this.takenEnd);
     } catch (error) {
       this.#tell(error);

@@ -1,6 +1,6 @@
-// How far each queue is compacted: the queue offset of the last message whose key the last compaction read. The file is
-// `compaction/position-checkpoint`, in RocketMQ's JSON. A position is saved after the files it describes. If one is lost, the
-// next compaction only reads more messages again. RocketMQ: CompactionPositionMgr.
+// Says how far each queue is compacted: the queue offset of the last message whose key the last compaction read. The
+// file is `compaction/position-checkpoint`, in RocketMQ's JSON. A position is saved after the files it describes. If
+// one is lost, the next compaction only reads more messages again. RocketMQ calls this CompactionPositionMgr.
 
 import {
   errorText,
@@ -43,7 +43,7 @@ export class CompactionPositions {
     }
   }
 
-  /** -1: nothing is compacted yet. */
+  /** Returns how far a queue is compacted, or -1 if nothing is compacted yet. */
   get(name: string): number {
     return this.#positions.get(name) ?? -1;
   }
@@ -55,7 +55,7 @@ export class CompactionPositions {
     this.#changes++;
   }
 
-  /** Whether there are changes that are not saved yet. */
+  /** Returns whether there are changes that are not saved yet. */
   get changed(): boolean {
     return this.#changes !== this.#saved;
   }
@@ -71,7 +71,10 @@ export class CompactionPositions {
     return saving;
   }
 
-  /** As `save`, but synchronous. Needed before files that a position describes are removed. @throws GantryError IO, DISK_FULL. */
+  /**
+   * Works as `save`, but synchronous. This is needed before files that a position describes are removed.
+   * @throws GantryError IO, DISK_FULL.
+   */
   saveNow(): void {
     makeDirectoryDurably(this.#fs, this.path.slice(0, this.path.lastIndexOf('/')));
     saveDurably(this.#fs, this.path, this.text());
@@ -79,7 +82,7 @@ export class CompactionPositions {
     void this.save().catch(() => {});
   }
 
-  /** Content of the file. */
+  /** Returns the content of the file. */
   text(): string {
     return [...prettyDocument(withKept(this.#document(), this.#kept))].join('');
   }

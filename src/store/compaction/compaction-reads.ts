@@ -1,6 +1,6 @@
-// Answers pulls of a compaction topic from the compaction log. If the message at an offset was compacted away, the pull continues
-// with the next one that exists. Tags are ignored, and no offset is too small. RocketMQ: CompactionLog#getMessage,
-// SparseConsumeQueue#iterateFromOrNext.
+// Answers pulls of a compaction topic from the compaction log. If the message at an offset was compacted away, the pull
+// continues with the next one that exists. Tags are ignored, and no offset is too small. RocketMQ does this in
+// CompactionLog#getMessage and SparseConsumeQueue#iterateFromOrNext.
 
 import { type GantryError, type QueueOffset, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
@@ -19,14 +19,14 @@ export interface CompactionReadsOptions {
   readonly cache: ReadCache;
   readonly config: MessageStoreConfig;
   readonly inMemoryBytes: number;
-  /** Called for each damaged record. */
+  /** This is called for each damaged record. */
   readonly onDamage: (pair: FilePair, position: number, reason: string) => void;
 }
 
 export class CompactionReads implements RecordsElsewhere {
-  /** Incremented when a compaction replaces files, because positions in older results are then wrong. */
+  /** This is incremented when a compaction replaces files, because positions in older results are then wrong. */
   generation = 0;
-  /** Queue offset after the last readable record. */
+  /** This is the queue offset after the last readable record. */
   maxOffset = 0;
   readonly #options: CompactionReadsOptions;
   readonly #unit = new CompactionUnit();
@@ -38,7 +38,7 @@ export class CompactionReads implements RecordsElsewhere {
     this.#options = options;
   }
 
-  /** As `MessageStore.select`; `result` is empty. */
+  /** Works as `MessageStore.select`. `result` must be empty. */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     const { list } = this.#options;
     const { offset } = request;
@@ -69,7 +69,10 @@ export class CompactionReads implements RecordsElsewhere {
     result.maxOffset = this.maxOffset as QueueOffset;
   }
 
-  /** Index of the first unit with a queue offset of `offset` or more; -1 if units must be read from disk first. */
+  /**
+   * Returns the index of the first unit with a queue offset of `offset` or more, or -1 if units must be read from disk
+   * first.
+   */
   #find(pair: FilePair, offset: number, ready: Ready): number {
     let low = 0;
     let high = pair.unitsWritten;
@@ -146,7 +149,7 @@ export class CompactionReads implements RecordsElsewhere {
     return answer(result, status, next);
   }
 
-  /** As `MessageStore.copyRecords`, but checks the CRC of each body, since this may be the only copy. */
+  /** Works as `MessageStore.copyRecords`, but checks the CRC of each body, since this may be the only copy. */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
     const { cache, list, onDamage } = this.#options;
     const { positions, sizes } = result;
@@ -189,10 +192,10 @@ export class CompactionReads implements RecordsElsewhere {
   }
 }
 
-/** The pair of files that contains a position of the log. */
+/** Returns the pair of files that contains a position of the log. */
 export function pairAt(pairs: readonly FilePair[], position: number): FilePair | undefined {
   return pairs.find(({ base, log }) => position >= base && position < base + log.size);
 }
 
-/** Like `Ready`, but always called exactly once, and later. */
+/** Works like `Ready`, but is always called exactly once, and never synchronously. */
 export type Waiter = (error?: GantryError) => void;

@@ -4,8 +4,8 @@
 //
 //   Kept are records after the last one whose key was read, and of the others, the newest of each key if it has a body.
 //
-// A record without a body deletes its key, and is removed with the older records. RocketMQ: CompactionLog#compactAndReplace,
-// #shouldRetainMsg.
+// A record without a body deletes its key, and is removed with the older records. RocketMQ does this in
+// CompactionLog#compactAndReplace and #shouldRetainMsg.
 
 import { COMPACTING_FOLDER } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
@@ -17,10 +17,10 @@ import { walkRecords } from './record-walk.ts';
 import { dropPlan, moveUp, type ReplacementPlan, removeOld, savePlan } from './replacement.ts';
 import { nextTurn } from './waits.ts';
 
-/** Interval between progress lines in the log. */
+/** This is the interval between progress lines in the log. */
 const LOG_EVERY_MS = 10_000;
 
-/** Result of one compaction, for the log and tests. */
+/** This is the result of one compaction, for the log and tests. */
 export interface CompactionOutcome {
   readonly records: number;
   readonly kept: number;
@@ -36,7 +36,7 @@ export class CompactionRun {
   readonly #maxKeys: number;
   /** Runs replacements one at a time in the whole store, because there is only one plan file. */
   readonly #alone: (work: () => Promise<void>) => Promise<void>;
-  /** A replacement of files that has begun and must be completed. */
+  /** This is a replacement of files that has begun and must be completed. */
   #begun: { plan: ReplacementPlan; old: FilePair[]; made: PairList } | undefined;
   #running: Promise<CompactionOutcome | undefined> | undefined;
 
@@ -55,12 +55,12 @@ export class CompactionRun {
     await this.#running?.catch(() => {});
   }
 
-  /** Whether a replacement is half done. It must be completed before any of its files is cut. */
+  /** Returns whether a replacement is half done. It must be completed before any of its files is cut. */
   get isBegun(): boolean {
     return this.#begun !== undefined;
   }
 
-  /** Queue offset after the last record of the files being replaced; 0 if there are none. */
+  /** Returns the queue offset after the last record of the files being replaced, or 0 if there are none. */
   get begunBelow(): number {
     return this.#begun === undefined ? 0 : this.#begun.old.at(-1)!.lastOffset + 1;
   }
@@ -76,7 +76,10 @@ export class CompactionRun {
     await this.#running;
   }
 
-  /** Compacts the log; undefined if there is nothing to compact. @throws GantryError IO, DISK_FULL; it may be tried again. */
+  /**
+   * Compacts the log. Returns undefined if there is nothing to compact.
+   * @throws GantryError IO, DISK_FULL; it may be tried again.
+   */
   run(): Promise<CompactionOutcome | undefined> {
     this.#running ??= this.#run().finally(() => {
       this.#running = undefined;
@@ -175,7 +178,7 @@ export class CompactionRun {
     return map;
   }
 
-  /** An empty list in the emptied `compacting` folders. */
+  /** Returns an empty list in the emptied `compacting` folders. */
   #freshList(): PairList {
     const { fs, logFolder, queueFolder, sizes } = this.#log.list;
     const folders = [logFolder, queueFolder].map((folder) => `${folder}/${COMPACTING_FOLDER}`);

@@ -1,9 +1,10 @@
-// All compaction logs of a store: which queues have one, and when each is filled, synced and compacted. RocketMQ:
-// CompactionStore, CompactionService.
+// Manages all compaction logs of a store: which queues have one, and when each is filled, synced and compacted.
+// RocketMQ calls this CompactionStore and CompactionService.
 //
 //   every second    copy newly dispatched messages, in the background
 //   every 30 s      create logs for new queues of compaction topics
-//   every compactionScheduleInternal to twice that (random for each log)    compact; at most compactionThreadNum at once
+//   every compactionScheduleInternal to twice that (random for each log)
+//                   compact, at most compactionThreadNum logs at once
 
 import { errorText, GantryError, type Logger, type Random, SeldomWarning } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
@@ -32,25 +33,25 @@ import { clearLog, cut, verifyLog } from './verify-log.ts';
 import { nextTurn, syncFolder } from './waits.ts';
 
 const TICK_MS = 1000;
-/** How long a shutdown waits for messages to be copied. */
+/** Says how long a shutdown waits for messages to be copied. */
 const CLOSE_MS = 2000;
-/** RocketMQ: scanInterval. */
+/** The store looks for new queues at this interval. RocketMQ calls it scanInterval. */
 const SCAN_MS = 30_000;
-/** RocketMQ: a log's interval is at least this much longer than the setting. */
+/** As in RocketMQ, a log's interval is at least this much longer than the setting. */
 const MIN_DELAY_MS = 1000;
-/** Longest interval that a Node.js timer supports. */
+/** This is the longest interval that a Node.js timer supports. */
 const MAX_PERIOD_MS = 2 ** 31 - 1;
-/** Number of queues checked before the event loop continues. */
+/** This is the number of queues checked before the event loop continues. */
 const QUEUES_PER_TURN = 512;
 
 export interface CompactionStoreOptions extends CompactionHost {
   readonly fs: FileSystem;
   readonly random: Random;
-  /** Whether a topic is compacted (attribute cleanup.policy). */
+  /** Says whether a topic is compacted (attribute cleanup.policy). */
   readonly isCompacted: (topic: string) => boolean;
-  /** All existing queues. */
+  /** These are all existing queues. */
   readonly queues: () => Iterable<{ topic: string; queueId: number }>;
-  /** Number of processors that compactions may use. */
+  /** This is the number of processors that compactions may use. */
   readonly processors: number;
 }
 
@@ -62,7 +63,7 @@ interface Entry {
 
 export class CompactionStore implements RetentionFloor {
   readonly name = 'compaction topics';
-  /** Compactions completed since the start. */
+  /** This is the number of compactions completed since the start. */
   compactions = 0;
   readonly #options: CompactionStoreOptions;
   readonly #sizes: CompactionSizes;
@@ -76,9 +77,9 @@ export class CompactionStore implements RetentionFloor {
   #timers: Array<{ cancel(): void }> = [];
   #isLoaded = false;
   #closed = false;
-  /** Logs that are being opened, or removed with their topic. Resolves to the error, if any. */
+  /** These are the logs that are being opened, or removed with their topic. Resolves to the error, if any. */
   readonly #busyWith = new Map<string, Promise<GantryError | undefined>>();
-  /** Logs of deleted topics whose files could not be removed. */
+  /** These are the logs of deleted topics whose files could not be removed. */
   readonly #left = new Set<string>();
 
   constructor(options: CompactionStoreOptions) {
@@ -89,17 +90,17 @@ export class CompactionStore implements RetentionFloor {
     this.#lanes = Math.min(processors, Math.max(1, config.compactionThreadNum));
   }
 
-  /** Whether pulls of a topic are answered here: it is a compaction topic and has a queue. */
+  /** Returns whether pulls of a topic are answered here: it is a compaction topic and has a queue. */
   has(topic: string): boolean {
     return this.#topics.has(topic);
   }
 
-  /** The log of a queue, if it exists. */
+  /** Returns the log of a queue, if it exists. */
   find(topic: string, queueId: number): CompactionLog | undefined {
     return this.#topics.get(topic)?.get(queueId)?.log;
   }
 
-  /** Queue offset up to which a queue is compacted; -1 if it never was. */
+  /** Returns the queue offset up to which a queue is compacted, or -1 if it never was. */
   compactedTo(topic: string, queueId: number): number {
     return this.#options.positions.get(`${topic}_${queueId}`);
   }
@@ -198,7 +199,7 @@ export class CompactionStore implements RetentionFloor {
     if (this.#options.positions.changed) void this.#options.positions.save().catch(() => {});
   }
 
-  /** Ensures that every queue of a compaction topic has an open log; false if one can't be opened. */
+  /** Ensures that every queue of a compaction topic has an open log. Returns false if one can't be opened. */
   async #allOpen(): Promise<boolean> {
     await Promise.all(this.#busyWith.values());
     await this.#scan();
@@ -225,12 +226,14 @@ export class CompactionStore implements RetentionFloor {
     }
   }
 
-  /** Called when a queue was created. */
+  /** This is called when a queue was created. */
   queueCreated(topic: string, queueId: number): void {
     if (this.#isLoaded && !this.#closed && this.#options.isCompacted(topic)) this.#findOrCreate(topic, queueId);
   }
 
-  /** The log of a queue, created if needed; undefined if the queue doesn't exist or its log is being opened. */
+  /**
+   * Returns the log of a queue, created if needed, or undefined if the queue doesn't exist or its log is being opened.
+   */
   #findOrCreate(topic: string, queueId: number): CompactionLog | undefined {
     const { fs, root, source, positions } = this.#options;
     const found = this.find(topic, queueId);
@@ -264,7 +267,10 @@ export class CompactionStore implements RetentionFloor {
     }
   }
 
-  /** Opens existing files: the topic was no compaction topic at the start, or a deleted topic of the same name left them. */
+  /**
+   * Opens existing files: the topic was no compaction topic at the start, or a deleted topic of the same name left
+   * them.
+   */
   #adopt(topic: string, queueId: number): void {
     const name = `${topic}_${queueId}`;
     const queues = this.#queuesOf(topic);
@@ -332,13 +338,13 @@ export class CompactionStore implements RetentionFloor {
     const run = new CompactionRun(log, mapEntries(config.maxOffsetMapSize / this.#lanes), (work) => this.#alone(work));
     const entry: Entry = { log, run, timer: undefined };
     this.#queuesOf(log.topic).set(log.queueId, entry);
-    // RocketMQ: each log has its own random interval, fixed when it is opened.
+    // As in RocketMQ, each log has its own random interval, fixed when it is opened.
     const interval = config.compactionScheduleInternal;
     const period = Math.min(MAX_PERIOD_MS, interval + MIN_DELAY_MS + random.int(Math.max(1, interval)));
     entry.timer = clock.every(period, () => void this.#compact(entry));
   }
 
-  /** As `MessageStore.select`, for a topic that it `has`. */
+  /** Works as `MessageStore.select`, for a topic that it `has`. */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     emptyResult(result);
     const { topic, queueId } = request;
@@ -417,19 +423,22 @@ export class CompactionStore implements RetentionFloor {
 
   // --- Durability, retention, cuts
 
-  /** Whether there is nothing to make durable. */
+  /** Returns whether there is nothing to make durable. */
   get isEmpty(): boolean {
     return this.#topics.size === 0;
   }
 
-  /** Makes all dispatched messages durable here; false if some could not be copied or written. */
+  /** Makes all dispatched messages durable here. Returns false if some could not be copied or written. */
   async flush(): Promise<boolean> {
     let whole = await this.#allOpen();
     for (const { log } of [...this.#entries()]) whole = (await log.flush()) && whole;
     return whole;
   }
 
-  /** RetentionFloor: number of messages that the CommitLog must keep because they are not durable here. */
+  /**
+   * Returns the number of messages that the CommitLog must keep, because they are not durable here. Retention asks
+   * this.
+   */
   needed(removal: Removal): number {
     if (removal.soon !== undefined) return 0;
     let count = 0;
@@ -442,7 +451,7 @@ export class CompactionStore implements RetentionFloor {
     return count;
   }
 
-  /** LogWatcher: the CommitLog and its queues were cut. */
+  /** The store calls this after the CommitLog and its queues were cut. */
   cut(offset: number): void {
     for (const { log, run } of this.#entries()) {
       log.cuts++;
@@ -478,7 +487,7 @@ export class CompactionStore implements RetentionFloor {
     this.#savePositions();
   }
 
-  /** LogWatcher: a topic was deleted; removes its compaction logs. */
+  /** Removes the compaction logs of a topic that was deleted. */
   topicDeleted(topic: string): void {
     const queues = this.#topics.get(topic);
     if (queues === undefined) return;
@@ -546,8 +555,8 @@ export class CompactionStore implements RetentionFloor {
   }
 
   /**
-   * Stops compactions, copies the remaining messages and syncs. False if some are missing: a Java broker must then dispatch them
-   * again.
+   * Stops compactions, copies the remaining messages and syncs. Returns false if some are missing: a Java broker must
+   * then dispatch them again.
    */
   async close(): Promise<boolean> {
     const { positions, fs, root, clock } = this.#options;

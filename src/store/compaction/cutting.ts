@@ -1,5 +1,5 @@
-// Cuts the end of a compaction log after the CommitLog was cut. What follows the cut is overwritten, so that it can't be read
-// after a restart.
+// Cuts the end of a compaction log after the CommitLog was cut. What follows the cut is overwritten, so that it can't
+// be read after a restart.
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import { type ReadCache, type SegmentFile, zeroBytes } from '../segment/index.ts';
@@ -9,8 +9,8 @@ import type { FilePair, PairList } from './pair-list.ts';
 const STEP_UNITS = 1424;
 
 /**
- * Removes all records with a queue offset of `keepBelow` or more, durably. Returns their number. @throws GantryError IO,
- * DISK_FULL.
+ * Removes all records with a queue offset of `keepBelow` or more, durably. Returns their number.
+ * @throws GantryError IO, DISK_FULL.
  */
 export function cutPairs(list: PairList, cache: ReadCache, keepBelow: number): number {
   if (list.maxOffset <= keepBelow) return 0;
@@ -34,7 +34,8 @@ export function cutPairs(list: PairList, cache: ReadCache, keepBelow: number): n
 }
 
 /**
- * Deletes the last pair of files. The queue file goes first, so that no unit is left without its record. @throws GantryError IO.
+ * Deletes the last pair of files. The queue file goes first, so that no unit is left without its record.
+ * @throws GantryError IO.
  */
 export function removePair(list: PairList, pair: FilePair, cache: ReadCache): void {
   for (const file of [pair.queue, pair.log]) {
@@ -53,7 +54,8 @@ export function removePair(list: PairList, pair: FilePair, cache: ReadCache): vo
 }
 
 /**
- * Ends a pair after its first `units` units, and invalidates the rest on disk. @throws GantryError IO, DISK_FULL: repeat it then.
+ * Ends a pair after its first `units` units, and invalidates the rest on disk.
+ * @throws GantryError IO, DISK_FULL: repeat it then.
  */
 export function endAt(pair: FilePair, units: number, cache: ReadCache): void {
   const unit = new CompactionUnit();
@@ -83,14 +85,14 @@ function zeroBehind(file: SegmentFile, from: number): void {
   handle.syncSync();
 }
 
-/** Reads a unit synchronously; false if it is invalid. */
+/** Reads a unit synchronously. Returns false if it is invalid. */
 export function readUnit(pair: FilePair, index: number, unit: CompactionUnit): boolean {
   const bytes = new Uint8Array(UNIT_BYTES);
   const got = pair.queue.handle().readSync(bytes, 0, UNIT_BYTES, index * UNIT_BYTES);
   return got === UNIT_BYTES && unit.read(viewOf(bytes), 0);
 }
 
-/** Number of a pair's units with a lower queue offset. */
+/** Returns the number of a pair's units with a lower queue offset. */
 export function unitsBelow(pair: FilePair, queueOffset: number): number {
   const unit = new CompactionUnit();
   let low = 0;
@@ -103,7 +105,9 @@ export function unitsBelow(pair: FilePair, queueOffset: number): number {
   return low;
 }
 
-/** Passes the units of a queue file to `visit`, from index `first` on, until a unit is invalid or `visit` returns false. */
+/**
+ * Passes the units of a queue file to `visit`, from index `first` on, until a unit is invalid or `visit` returns false.
+ */
 export function scanUnits(
   file: SegmentFile,
   first: number,

@@ -1,4 +1,5 @@
-// Finds the files of a compaction log at a start, and repairs what a crash of Gantry or of a Java broker left half done.
+// Finds the files of a compaction log at a start, and repairs what a crash of Gantry or of a Java broker left half
+// done.
 //
 //   our own plan file                       complete the replacement (replacement.ts)
 //   compacting/, no .delete files           an unfinished compaction: remove its files
@@ -7,7 +8,7 @@
 //   a log file without its queue file       build the queue file from the records
 //   a queue file without its log file       create an empty log file and copy its records from the CommitLog again
 //
-// RocketMQ: CompactionLog.TopicPartitionLog#init, which refuses to start in all cases but the first two.
+// RocketMQ does this in CompactionLog.TopicPartitionLog#init, and refuses to start in all cases but the first two.
 
 import { GantryError, type Logger, viewOf } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
@@ -36,7 +37,7 @@ export function queueFolderOf(root: string, topic: string, queueId: number): str
   return `${root}/${COMPACTION_FOLDER}/compactionCq/${topic}/${queueId}`;
 }
 
-/** Topics and queues that have folders of a compaction log. */
+/** Yields the topics and queues that have folders of a compaction log. */
 export function* compactionFolders(fs: FileSystem, root: string): Generator<{ topic: string; queueId: number }> {
   const seen = new Set<string>();
   for (const kind of ['compactionLog', 'compactionCq']) {
@@ -51,7 +52,7 @@ export function* compactionFolders(fs: FileSystem, root: string): Generator<{ to
   }
 }
 
-/** First positions of the files in a folder, in order. They are the files' names. */
+/** Returns the first positions of the files in a folder, in order. They are the files' names. */
 export function basesIn(fs: FileSystem, folder: string): number[] {
   return fs
     .list(folder)
@@ -137,8 +138,9 @@ export function settleFolders(fs: FileSystem, logger: Logger, logFolder: string,
 }
 
 /**
- * Opens the pairs of a log. `hollow`: pairs whose log file was missing. `asides`: number of pairs moved away because their
- * offsets overlapped with later files. @throws GantryError IO, DISK_FULL.
+ * Opens the pairs of a log. In the result, `hollow` are the pairs whose log file was missing, and `asides` counts the
+ * pairs that were moved away because their offsets overlapped with later files.
+ * @throws GantryError IO, DISK_FULL.
  */
 export function loadPairs(
   fs: FileSystem,
@@ -254,7 +256,7 @@ function setAside(list: PairList, pair: FilePair, root: string, name: string, lo
   list.pairs = list.pairs.filter((other) => other !== pair);
 }
 
-/** Whether the log file contains a valid record at this position that belongs there. */
+/** Returns whether the log file contains a valid record at this position that belongs there. */
 function hasRecordAt(pair: FilePair, at: number): boolean {
   const head = new Uint8Array(MIN_RECORD_BYTES);
   if (at + head.length > pair.log.size) return false;
@@ -272,7 +274,7 @@ function hasRecordAt(pair: FilePair, at: number): boolean {
   );
 }
 
-/** Extends a shortened file to its full size; false if the file is empty. */
+/** Extends a shortened file to its full size. Returns false if the file is empty. */
 function wholeLength(fs: FileSystem, logger: Logger, file: SegmentFile): boolean {
   const length = fs.stat(file.path)?.size ?? 0;
   if (length === 0 || length === file.size) return length > 0;
@@ -316,7 +318,7 @@ function readBounds(pair: FilePair): void {
   pair.logWritten = pair.logEnd;
 }
 
-/** As `readBounds`, but by binary search. Only safe after a clean stop. */
+/** Works as `readBounds`, but by binary search. This is only safe after a clean stop. */
 function findBounds(pair: FilePair): void {
   const unit = new CompactionUnit();
   let low = 0;

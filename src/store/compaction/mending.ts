@@ -1,5 +1,5 @@
-// Repairs damaged records of a compaction log: copies them from the CommitLog again, or else keeps the damaged bytes in a
-// separate file.
+// Repairs damaged records of a compaction log: copies them from the CommitLog again, or else keeps the damaged bytes in
+// a separate file.
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
@@ -12,13 +12,16 @@ import { scanUnits } from './cutting.ts';
 import type { FilePair } from './pair-list.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';
 
-/** A repaired record. */
+/** This is a repaired record. */
 export interface Mended {
   readonly bytes: Uint8Array;
   readonly record: RecordView;
 }
 
-/** The record with this queue offset in the CommitLog; undefined if it is no longer there. @throws GantryError IO. */
+/**
+ * Returns the record with this queue offset in the CommitLog, or undefined if it is no longer there.
+ * @throws GantryError IO.
+ */
 export async function originalOf(log: CompactionLog, queueOffset: number): Promise<Uint8Array | undefined> {
   const { source } = log.host;
   const bounds = source.bounds(log.topic, log.queueId);
@@ -36,8 +39,9 @@ export async function originalOf(log: CompactionLog, queueOffset: number): Promi
 }
 
 /**
- * Overwrites a damaged record with its original; undefined if the CommitLog no longer has it. With `aside`, the damaged bytes
- * are then saved in `gantry/compaction-damaged`, because their file is about to be deleted. @throws GantryError IO, DISK_FULL.
+ * Overwrites a damaged record with its original. Returns undefined if the CommitLog no longer has it. With `aside`, the
+ * damaged bytes are then saved in `gantry/compaction-damaged`, because their file is about to be deleted.
+ * @throws GantryError IO, DISK_FULL.
  */
 export async function mendRecord(
   log: CompactionLog,
@@ -79,7 +83,8 @@ export function mendUnits(log: CompactionLog, pair: FilePair): number {
   const record = new RecordView();
   const key = new KeyLook();
   let mended = 0;
-  // Records follow each other without gaps. `before` is the position of the last valid unit's record, -1 if there is none.
+  // Records follow each other without gaps. `before` is the position of the last valid unit's record, -1 if there is
+  // none.
   for (let next = 0, at = 0, before = -1; ; ) {
     scanUnits(pair.queue, next, (unit, index) => {
       if (unit.position !== pair.base + at || index >= pair.unitsWritten) return false;
@@ -112,7 +117,7 @@ export function mendUnits(log: CompactionLog, pair: FilePair): number {
   return mended;
 }
 
-/** The record at a position of the log file; undefined if there is no valid one. */
+/** Returns the record at a position of the log file, or undefined if there is no valid one. */
 function recordBytesAt(pair: FilePair, at: number): Uint8Array | undefined {
   const head = new Uint8Array(MIN_RECORD_BYTES);
   if (at + head.length > pair.logWritten) return undefined;

@@ -1,32 +1,32 @@
-// Maps each key to the queue offset of its newest message. An entry has 24 bytes: the MD5 of the KEYS text and the offset.
-// `maxOffsetMapSize` limits the size. RocketMQ: CompactionLog.OffsetMap. When the map is full, RocketMQ gives up, and fails again
-// each time. Here the remaining messages wait for the next compaction.
+// Maps each key to the queue offset of its newest message. An entry has 24 bytes: the MD5 of the KEYS text and the
+// offset. `maxOffsetMapSize` limits the size. RocketMQ calls this CompactionLog.OffsetMap. Unlike RocketMQ, which fails
+// again and again when the map is full, we leave the remaining messages for the next compaction.
 
 import { createHash } from 'node:crypto';
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 
-/** 16 bytes of MD5, then the queue offset + 1. 0 marks a free entry. */
+/** An entry has 16 bytes of MD5, then the queue offset + 1. A 0 there marks a free entry. */
 const ENTRY_BYTES = 24;
 const HASH_BYTES = 16;
-/** RocketMQ: a map has room for at least this many entries. */
+/** As in RocketMQ, a map has room for at least this many entries. */
 const MIN_ENTRIES = 100;
-/** Number of keys that fit into a map of this size. */
+/** Returns the number of keys that fit into a map of this size. */
 export function mapEntries(bytes: number): number {
   return Math.max(Math.floor(bytes / ENTRY_BYTES), MIN_ENTRIES);
 }
 
 export class OffsetMap {
-  /** Queue offset of the last message added; 0 if there is none. */
+  /** This is the queue offset of the last message added, or 0 if there is none. */
   lastOffset = 0;
-  /** Number of keys. */
+  /** This is the number of keys. */
   count = 0;
   readonly #maxKeys: number;
-  /** Number of slots; a quarter of them always stays free. */
+  /** This is the number of slots; a quarter of them always stays free. */
   readonly #slots: number;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
 
-  /** `most`: largest number of keys. `messages`: largest number of calls of `put`. */
+  /** The map holds at most `maxKeys` keys, and `put` is called at most `messages` times. */
   constructor(maxKeys: number, messages: number) {
     this.#maxKeys = Math.min(maxKeys, Math.max(1, messages));
     this.#slots = Math.ceil((this.#maxKeys * 4) / 3) + 1;
@@ -34,7 +34,7 @@ export class OffsetMap {
     this.#view = viewOf(this.#bytes);
   }
 
-  /** Adds a message, which must be newer than all before it; false if there is no room for its key. */
+  /** Adds a message, which must be newer than all before it. Returns false if there is no room for its key. */
   put(bytes: Uint8Array, keyStart: number, keyEnd: number, queueOffset: number): boolean {
     const hash = md5(bytes, keyStart, keyEnd);
     const at = this.#find(hash);
@@ -48,12 +48,12 @@ export class OffsetMap {
     return true;
   }
 
-  /** Queue offset of the newest message with this key; -1 if there is none. */
+  /** Returns the queue offset of the newest message with this key, or -1 if there is none. */
   get(bytes: Uint8Array, keyStart: number, keyEnd: number): number {
     return peekI64(this.#view, this.#find(md5(bytes, keyStart, keyEnd)) + HASH_BYTES) - 1;
   }
 
-  /** Slot of a hash, or the free slot where it belongs. */
+  /** Returns the slot of a hash, or the free slot where it belongs. */
   #find(hash: Uint8Array): number {
     let slot = viewOf(hash).getUint32(0) % this.#slots;
     for (;;) {

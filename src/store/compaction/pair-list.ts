@@ -1,5 +1,5 @@
-// The files of one compaction log. Each log file has a queue file with one unit per record. This class appends to them and syncs
-// them. RocketMQ: CompactionLog.TopicPartitionLog.
+// These are the files of one compaction log. Each log file has a queue file with one unit per record. This class
+// appends to them and syncs them. RocketMQ calls this CompactionLog.TopicPartitionLog.
 //
 //   append ─► in memory ─► writeOut (one write to each file of the last pair) ─► sync (log file, queue file, folders)
 //
@@ -15,25 +15,25 @@ import { syncFolder, syncSegment } from './waits.ts';
 
 const FIRST_BUFFER_BYTES = 16 * 1024;
 
-/** A log file and its queue file. */
+/** This is a log file and its queue file. */
 export class FilePair {
   readonly base: number;
   readonly log: SegmentFile;
   readonly queue: SegmentFile;
   /**
-   * End of the records in bytes, and number of units. The `Written` fields count only what is in the files, not what waits in
-   * memory.
+   * This is the end of the records in bytes, and the number of units. The `Written` fields count only what is in the
+   * files, not what waits in memory.
    */
   logEnd = 0;
   units = 0;
   logWritten = 0;
   unitsWritten = 0;
-  /** Queue offset of the first and the last record; -1 if there is none. */
+  /** This is the queue offset of the first and the last record, or -1 if there is none. */
   firstOffset = -1;
   lastOffset = -1;
   /** A closed pair accepts no more records. */
   isClosed = false;
-  /** Whether written data still has to be synced. */
+  /** Says whether written data still has to be synced. */
   dirty = false;
 
   constructor(fs: FileSystem, logFolder: string, queueFolder: string, base: number, sizes: CompactionSizes) {
@@ -58,9 +58,9 @@ export class PairList {
   #queue: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES);
   #logLength = 0;
   #queueLength = 0;
-  /** Bytes written since the last sync began. */
+  /** Counts the bytes that were written since the last sync began. */
   unsynced = 0;
-  /** Whether files were created or removed since the folders were last synced. */
+  /** Says whether files were created or removed since the folders were last synced. */
   #freshNames = false;
 
   constructor(fs: FileSystem, logFolder: string, queueFolder: string, sizes: CompactionSizes) {
@@ -74,7 +74,7 @@ export class PairList {
     return this.pairs.at(-1);
   }
 
-  /** Queue offset after the last record; 0 if there is none. */
+  /** Returns the queue offset after the last record, or 0 if there is none. */
   get maxOffset(): number {
     for (let i = this.pairs.length - 1; i >= 0; i--) {
       const { lastOffset } = this.pairs[i]!;
@@ -83,25 +83,26 @@ export class PairList {
     return 0;
   }
 
-  /** Queue offset of the first record. RocketMQ: -1 without a file. */
+  /** Returns the queue offset of the first record. As in RocketMQ, it is -1 if there is no file. */
   get minOffset(): number {
     return this.pairs[0]?.firstOffset ?? -1;
   }
 
-  /** Position in the log where the records of the last file end. */
+  /** Returns the position in the log where the records of the last file end. */
   get endPosition(): number {
     const { last } = this;
     return last === undefined ? 0 : last.base + last.logEnd;
   }
 
-  /** Number of bytes that `writeOut` would write. */
+  /** Returns the number of bytes that `writeOut` would write. */
   get waiting(): number {
     return this.#logLength + this.#queueLength;
   }
 
   /**
-   * Appends the record at `bytes[start, start + size)` in memory; false if it is too long for any file.
-   * @throws GantryError IO, DISK_FULL if it needs a new file and that, or writing the old one, fails. It may be repeated.
+   * Appends the record at `bytes[start, start + size)` in memory. Returns false if it is too long for any file.
+   * @throws GantryError IO, DISK_FULL if it needs a new file and that, or writing the old one, fails. It may be
+   * repeated.
    */
   append(
     bytes: Uint8Array,
@@ -167,7 +168,10 @@ export class PairList {
     return pair;
   }
 
-  /** Writes the appended records to the files. @throws GantryError IO, DISK_FULL; they stay in memory, so it may be repeated. */
+  /**
+   * Writes the appended records to the files.
+   * @throws GantryError IO, DISK_FULL; they stay in memory, so it may be repeated.
+   */
   writeOut(): void {
     const { last } = this;
     if (last === undefined || this.#queueLength === 0) return;
@@ -182,7 +186,8 @@ export class PairList {
   }
 
   /**
-   * Discards appended records that are not written yet. `lastWritten` returns the queue offset of the last written record, or -1.
+   * Discards appended records that are not written yet. `lastWritten` returns the queue offset of the last written
+   * record, or -1.
    */
   dropUnwritten(lastWritten: (pair: FilePair) => number): void {
     const { last } = this;

@@ -17,16 +17,16 @@ export function copyWithPosition(
   writeI64(viewOf(target), at + PHYSICAL_OFFSET_AT, position);
 }
 
-/** Key and tag of a record, filled by `look`. */
+/** This is the key and tag of a record, filled by `look`. */
 export class KeyLook {
-  /** Byte range of the KEYS text. */
+  /** This is the byte range of the KEYS text. */
   keyStart = 0;
   keyEnd = 0;
-  /** Java's hash of the whole TAGS text; 0 without tags. */
+  /** This is Java's hash of the whole TAGS text, or 0 without tags. */
   tagsCode = 0;
   readonly #properties = new RecordProperties();
 
-  /** Whether the record has a key. RocketMQ: StringUtils#isNotBlank of the whole KEYS text. */
+  /** Returns whether the record has a key. As in RocketMQ, it has one if the whole KEYS text is not blank. */
   look(bytes: Uint8Array, record: RecordView): boolean {
     const properties = this.#properties;
     properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
@@ -38,7 +38,7 @@ export class KeyLook {
   }
 }
 
-/** Whether a text is empty or consists of white space as defined by Java's Character#isWhitespace. */
+/** Returns whether a text is empty or consists of white space as defined by Java's Character#isWhitespace. */
 function isBlank(bytes: Uint8Array, start: number, end: number): boolean {
   for (let i = start; i < end; i++) {
     const byte = bytes[i]!;
@@ -53,14 +53,14 @@ function isBlankText(text: string): boolean {
   return true;
 }
 
-/** Unicode separators, except the non-breaking spaces. */
+/** Returns whether a character is a Unicode separator other than a non-breaking space. */
 function isSpace(code: number): boolean {
   if (code < 0x80) return (code >= 0x09 && code <= 0x0d) || (code >= 0x1c && code <= 0x20);
   if (code === 0x2007) return false;
   return (code >= 0x2000 && code <= 0x200a) || [0x1680, 0x2028, 0x2029, 0x205f, 0x3000].includes(code);
 }
 
-/** Whether a message has no usable key, so that a compaction topic must refuse it. */
+/** Returns whether a message has no usable key, so that a compaction topic must refuse it. */
 export function isBlankKey(keys: string | undefined): boolean {
   return keys === undefined || isBlankText(keys);
 }

@@ -1,4 +1,4 @@
-// Reads all records of a pair of files in the background, in order. Used to compact, verify and repair.
+// Reads all records of a pair of files in the background, in order. It is used to compact, verify and repair.
 
 import { type Clock, viewOf } from '../../common/index.ts';
 import type { DoneBytes } from '../../io/index.ts';
@@ -8,16 +8,16 @@ import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair } from './pair-list.ts';
 import { nextTurn } from './waits.ts';
 
-/** Bytes of records processed before the event loop continues. */
+/** This is the number of bytes of records processed before the event loop continues. */
 const CHUNK_BYTES = 64 * 1024;
 const CHUNK_UNITS = 512;
 
 /** Receives the records. The record of a unit is at `bytes[start, start + unit.size)`. */
 export interface WalkVisitor {
   record(bytes: Uint8Array, start: number, record: RecordView, unit: CompactionUnit): void;
-  /** Called for a unit whose record is damaged, and awaited before the walk continues. */
+  /** This is called for a unit whose record is damaged, and awaited before the walk continues. */
   damaged?(unit: CompactionUnit, reason: string): Promise<void> | void;
-  /** Called after each chunk; the walk ends if it returns false. */
+  /** This is called after each chunk; the walk ends if it returns false. */
   goesOn?(): boolean;
 }
 
@@ -78,7 +78,7 @@ export async function walkRecords(
   }
 }
 
-/** Why the record of a unit is damaged; undefined if it is valid. */
+/** Returns why the record of a unit is damaged, or undefined if it is valid. */
 export function faultOf(
   bytes: Uint8Array,
   view: DataView,

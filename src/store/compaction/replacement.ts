@@ -1,23 +1,24 @@
 // Replaces old files by new ones, so that a crash at any point leaves all old files or all new ones.
 //
-//   new files synced in compacting/ ─► plan file saved ─► old names get .delete ─► new files moved here ─► .delete files deleted
+//   new files synced in compacting/ ─► plan file saved ─► old renamed to .delete ─► new moved here ─► old deleted
 //                                          └ from here on, a start completes the replacement
 //
-// While .delete files exist, a Java broker refuses to start and so can't read a mixture. Its own interrupted replacement has the
-// same effect. RocketMQ: CompactionLog#replaceFiles, which has no plan file and can't start after a crash in the middle.
+// While .delete files exist, a Java broker refuses to start and so can't read a mixture. Its own interrupted
+// replacement has the same effect. Unlike this, RocketMQ's CompactionLog#replaceFiles has no plan file and can't start
+// after a crash in the middle.
 
 import { type FileSystem, readWhole } from '../../io/index.ts';
 import { segmentName } from '../segment/index.ts';
 import { COMPACTING_FOLDER, DELETE_SUFFIX } from './compaction-format.ts';
 import { done, saveLater, syncFolder } from './waits.ts';
 
-/** One replacement. Files are identified by their first position in the log. */
+/** This is one replacement. Files are identified by their first position in the log. */
 export interface ReplacementPlan {
   readonly topic: string;
   readonly queueId: number;
   readonly remove: readonly number[];
   readonly put: readonly number[];
-  /** Queue offset up to which the queue is compacted afterwards; -1: unknown. */
+  /** This is the queue offset up to which the queue is compacted afterwards, or -1 for unknown. */
   readonly position: number;
 }
 
@@ -32,7 +33,7 @@ export function savePlan(fs: FileSystem, root: string, plan: ReplacementPlan): P
   return saveLater(fs, planPath(root), JSON.stringify(plan), false);
 }
 
-/** The plan found at a start; undefined if there is none or it was not completely written. */
+/** Returns the plan found at a start, or undefined if there is none or it was not completely written. */
 export function loadPlan(fs: FileSystem, root: string): ReplacementPlan | undefined {
   const bytes = readWhole(fs, planPath(root));
   if (bytes === undefined) return undefined;
@@ -51,7 +52,8 @@ export async function dropPlan(fs: FileSystem, root: string): Promise<void> {
 }
 
 /**
- * Renames the old files to `.delete` and moves the new files to their places, durably. May be repeated. @throws GantryError IO.
+ * Renames the old files to `.delete` and moves the new files to their places, durably. May be repeated.
+ * @throws GantryError IO.
  */
 export async function moveUp(fs: FileSystem, folder: string, plan: ReplacementPlan): Promise<void> {
   const from = `${folder}/${COMPACTING_FOLDER}`;
@@ -69,7 +71,7 @@ export async function moveUp(fs: FileSystem, folder: string, plan: ReplacementPl
   await syncFolder(fs, folder);
 }
 
-/** Whether a folder contains an unfinished replacement. */
+/** Returns whether a folder contains an unfinished replacement. */
 export function isBeingReplaced(fs: FileSystem, folder: string): boolean {
   return fs.list(folder).some((name) => name === COMPACTING_FOLDER || name.endsWith(DELETE_SUFFIX));
 }

@@ -1,5 +1,5 @@
-// Checks the compaction logs of a store without changing anything; the store may be in use. Lists the files that a start would
-// use, and reports each damaged place with file, byte and reason.
+// Checks the compaction logs of a store without changing anything; the store may be in use. Lists the files that a
+// start would use, and reports each damaged place with file, byte and reason.
 
 import { viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -19,26 +19,26 @@ import { KeyLook } from './record-copy.ts';
 
 const STEP_UNITS = 1424;
 const WINDOW_BYTES = 256 * 1024;
-/** Offset of the tags code in a unit, after position and size. */
+/** This is the offset of the tags code in a unit, after position and size. */
 const TAGS_AT = 12;
 
-/** Summary of one pair of files. */
+/** This is the summary of one pair of files. */
 export interface CompactionFile {
   readonly name: string;
   readonly records: number;
-  /** Total size of the records. */
+  /** This is the total size of the records. */
   readonly bytes: number;
-  /** Queue offsets of the first and last record; -1 if there is none. */
+  /** These are the queue offsets of the first and the last record, or -1 if there is none. */
   readonly firstOffset: number;
   readonly lastOffset: number;
 }
 
-/** A damaged place. */
+/** This is a damaged place. */
 export interface CompactionFault {
   readonly file: string;
   readonly byte: number;
   readonly reason: string;
-  /** Left by an unfinished compaction; the next start repairs it. */
+  /** An unfinished compaction has left this, and the next start repairs it. */
   readonly isUnfinished?: true;
   /** Only the last unit is missing; the next start adds it. */
   readonly isLag?: true;
@@ -46,12 +46,12 @@ export interface CompactionFault {
   readonly isDetail?: true;
 }
 
-/** One queue's compaction log. */
+/** This is one queue's compaction log. */
 export interface CompactionReport {
   readonly topic: string;
   readonly queueId: number;
   readonly files: readonly CompactionFile[];
-  /** Queue offset up to which it is compacted; -1 if it never was. */
+  /** This is the queue offset up to which it is compacted, or -1 if it never was. */
   readonly compactedTo: number;
   readonly faults: readonly CompactionFault[];
 }
@@ -127,8 +127,8 @@ function lookAt(
       for (let i = 0; i + UNIT_BYTES <= got; i += UNIT_BYTES) {
         const at = from + i;
         if (!unit.read(unitsView, i)) {
-          // Normally an end unit or zeros follow the last unit. Other bytes are damage if their record exists, or else left by a
-          // power cut.
+          // Normally an end unit or zeros follow the last unit. Other bytes are damage if their record exists, or else
+          // left by a power cut.
           isTorn = unit.size !== 0 || (unit.position !== -1 && unit.position !== 0);
           break scan;
         }
@@ -182,7 +182,8 @@ class LogWindow {
   }
 
   /**
-   * Reads the record at a position of the file, whose first position in the log is `base`. Returns what is wrong with it, or ''.
+   * Reads the record at a position of the file, whose first position in the log is `base`. Returns what is wrong with
+   * it, or ''.
    */
   read(start: number, base: number, record: RecordView): string {
     const head = this.#at(start, MIN_RECORD_BYTES);
@@ -200,7 +201,7 @@ class LogWindow {
       : `the record contains the wrong position ${record.physicalOffset}`;
   }
 
-  /** Index in `bytes` of a position of the file; -1 if the file is too short. */
+  /** Returns the index in `bytes` of a position of the file, or -1 if the file is too short. */
   #at(start: number, length: number): number {
     if (start < 0 || start + length > this.#size) return -1;
     if (start < this.#start || start + length > this.#start + this.#count) {

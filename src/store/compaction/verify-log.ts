@@ -1,5 +1,5 @@
-// Compares a compaction log with the CommitLog when it is opened. Removes records that the CommitLog lost, and copies records
-// again that a power cut left half written.
+// Compares a compaction log with the CommitLog when it is opened. Removes records that the CommitLog lost, and copies
+// records again that a power cut left half written.
 
 import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, RecordView, readRecord, Verify } from '../../message/index.ts';
@@ -29,7 +29,8 @@ export async function verifyLog(log: CompactionLog, hollow: readonly FilePair[],
   const queueMax = bounds?.maxOffset ?? 0;
   if (list.maxOffset > queueMax) {
     if (queueMax === 0 && host.source.logMinimum > 0 && !host.source.mayBeOfDeleted(log.topic)) {
-      // Retention removed all messages and the queue. This log is the only copy, so new messages must continue after it.
+      // Retention removed all messages and the queue. This log is the only copy, so new messages must continue after
+      // it.
       host.source.continueAt(log.topic, log.queueId, list.maxOffset);
     } else cut(log, queueMax, `the ConsumeQueue ends at ${queueMax}`);
   }
@@ -81,8 +82,8 @@ async function cutForeignRecords(log: CompactionLog): Promise<void> {
 }
 
 /**
- * After a crash, a file may be missing although later ones exist. Cuts the log if a message with a key is missing between two
- * files, is not yet compacted, and is still in the CommitLog.
+ * After a crash, a file may be missing although later ones exist. Cuts the log if a message with a key is missing
+ * between two files, is not yet compacted, and is still in the CommitLog.
  */
 async function cutHoles(log: CompactionLog): Promise<void> {
   const { list, host, topic, queueId } = log;
@@ -101,7 +102,10 @@ async function cutHoles(log: CompactionLog): Promise<void> {
   }
 }
 
-/** Whether a record equals the original in the CommitLog. Also true for damaged records, which are repaired elsewhere. */
+/**
+ * Returns whether a record equals the original in the CommitLog. Also true for damaged records, which are repaired
+ * elsewhere.
+ */
 function isSame(pair: FilePair, unit: CompactionUnit, original: Uint8Array): boolean {
   if (unit.size !== original.length) return false;
   const bytes = new Uint8Array(unit.size);
@@ -111,14 +115,17 @@ function isSame(pair: FilePair, unit: CompactionUnit, original: Uint8Array): boo
   return isCopy(bytes, 0, original);
 }
 
-/** Whether the record at `bytes[start...]` equals the original in all but its position. */
+/** Returns whether the record at `bytes[start...]` equals the original in all but its position. */
 function isCopy(bytes: Uint8Array, start: number, original: Uint8Array): boolean {
   const placed = original.slice();
   placed.set(bytes.subarray(start + PHYSICAL_OFFSET_AT, start + PHYSICAL_OFFSET_AT + 8), PHYSICAL_OFFSET_AT);
   return Buffer.compare(placed, bytes.subarray(start, start + placed.length)) === 0;
 }
 
-/** Checks the last records, which may not have been synced. Cuts the log at the first damaged one that can be copied again. */
+/**
+ * Checks the last records, which may not have been synced. Cuts the log at the first damaged one that can be copied
+ * again.
+ */
 async function checkTail(log: CompactionLog): Promise<void> {
   const { list, host, topic, queueId } = log;
   const end = list.endPosition;
@@ -151,7 +158,7 @@ async function checkTail(log: CompactionLog): Promise<void> {
   }
 }
 
-/** Number of a pair's units whose records are before a position of the log. */
+/** Returns the number of a pair's units whose records are before a position of the log. */
 function unitsBefore(pair: FilePair, position: number): number {
   const unit = new CompactionUnit();
   let low = 0;

@@ -1,4 +1,4 @@
-// Disk operations as promises, for rare work such as syncs and small files.
+// Wraps disk operations in promises, for rare work such as syncs and small files.
 
 import type { Clock } from '../../common/index.ts';
 import type { Done, FileSystem } from '../../io/index.ts';
@@ -31,8 +31,8 @@ export function nextTurn(clock: Clock): Promise<void> {
 }
 
 /**
- * As `saveDurably`, but asynchronous: writes and syncs a new file, which then replaces the old one. `keepsOld` keeps that as
- * `.bak`.
+ * Works as `saveDurably`, but asynchronous: writes and syncs a new file, which then replaces the old one. `keepsOld`
+ * keeps that as `.bak`.
  */
 export async function saveLater(fs: FileSystem, path: string, text: string, keepsOld: boolean): Promise<void> {
   const bytes = Buffer.from(text, 'utf8');

@@ -1,8 +1,8 @@
 // With double writes, copies the units that the following side lacks from the leading side, while the store runs.
 // RocketMQ lets a side that joins late begin empty, so it is complete only when all older messages have expired.
 //
-// Rows need the store time, which only the log has. So the copy goes through the log once, a window at a time, and each queue
-// takes its units that point into the window.
+// Rows need the store time, which only the log has. So the copy goes through the log once, a window at a time, and each
+// queue takes its units that point into the window.
 
 import { type Clock, errorText, GantryError, type Logger, peekI64, SeldomWarning, viewOf } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
@@ -12,7 +12,7 @@ import type { QueueStore } from './queue-store.ts';
 import { StoreTimes } from './store-times.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from './unit.ts';
 
-/** Units that are read ahead: for one queue, and for all together. */
+/** These limit the units that are read ahead, for one queue and for all together. */
 const MAX_READ_UNITS = 2048;
 const ALL_READ_UNITS = 1024 * 1024;
 /** Other work gets a turn after this time. */
@@ -23,7 +23,7 @@ const PROGRESS_MS = 10_000;
 export interface FillProgress {
   queuesLeft: number;
   unitsLeft: number;
-  /** Whether the following side has everything, durably. A start may then let it lead. */
+  /** Says whether the following side has everything, durably. A start may then let it lead. */
   isComplete: boolean;
 }
 
@@ -34,7 +34,7 @@ export interface FillDependencies {
   askFlush: () => void;
 }
 
-/** Units of the leading queue, from `from` to `end`. */
+/** These are the units of the leading queue, from `from` to `end`. */
 interface ReadAhead {
   from: number;
   end: number;
@@ -46,12 +46,12 @@ export class BackFill {
   readonly #leading: QueueStore;
   readonly #following: QueueStore;
   readonly #needsTimes: boolean;
-  /** The queues whose twins lack units. */
+  /** These are the queues whose copies lack units. */
   readonly #behind = new Map<ConsumeQueue, ReadAhead | undefined>();
   #isComplete = true;
-  /** Grows whenever a twin falls behind. */
+  /** Grows whenever a copy falls behind. */
   #setbacks = 0;
-  /** undefined before the start and after the stop. */
+  /** This is undefined before the start and after the stop. */
   #deps: FillDependencies | undefined;
   #isRunning = false;
 
@@ -91,7 +91,7 @@ export class BackFill {
     this.#setbacks++;
   }
 
-  /** Empties the twin of a queue, and fills it again. */
+  /** Empties the copy of a queue, and fills it again. */
   again(queue: ConsumeQueue): void {
     if (this.#isComplete) this.#save?.(false);
     this.add(queue);
@@ -104,7 +104,7 @@ export class BackFill {
     if (this.#behind.has(queue)) this.#behind.set(queue, undefined);
   }
 
-  /** Flushes the following side. If it was level before, it is complete then. */
+  /** Flushes the following side. If it had all units before, it is complete then. */
   flush(done: Done): void {
     const levelAt = this.awaitsFlush ? this.#setbacks : -1;
     this.#following.flush((error) => {
@@ -211,7 +211,7 @@ export class BackFill {
     if (known !== undefined && from < known.end) return known;
     const count = Math.min(queue.maxOffset - from, MAX_READ_UNITS, Math.ceil(ALL_READ_UNITS / this.#behind.size));
     const bytes = new Uint8Array(count * CQ_UNIT_BYTES);
-    // Two reads, where the units on disk end and those of the tail begin.
+    // This takes two reads if the units lie partly on disk and partly in the tail.
     for (let got = 0; got < count; ) {
       got += Math.max(
         1,

@@ -1,18 +1,20 @@
-// Batch queues: the queues of topics whose records may hold many messages each (attribute queue.type = BatchCQ). A unit tells
-// where a record lies and which queue offsets its messages have. See docs/formats/consume-queue.md. RocketMQ: BatchConsumeQueue.
+// Batch queues are the queues of topics whose records may hold many messages each (attribute queue.type = BatchCQ). A
+// unit tells where a record lies and which queue offsets its messages have. See docs/formats/consume-queue.md. RocketMQ
+// calls this BatchConsumeQueue.
 //
 //   <root>/batchconsumequeue/<topic>/<queueId>/<20 digits>
-//   unit: physicalOffset i64 | size i32 | tagsCode i64 | store time i64 | base i64 | count i16 | compacted i32 = -1 | 0 i32       46 bytes
+//   unit, 46 bytes:  physicalOffset i64 | size i32 | tagsCode i64 | store time i64 | base i64 | count i16 |
+//                    compacted i32 = -1 | 0 i32
 //
-// `base` is the queue offset of the record's first message. Bases, store times and physical offsets only grow from unit to unit,
-// so a binary search finds the unit of a queue offset: the last one whose base is not higher.
+// `base` is the queue offset of the record's first message. Bases, store times and physical offsets only grow from unit
+// to unit, so a binary search finds the unit of a queue offset: the last one whose base is not higher.
 
 import { type Logger, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { Ready } from '../segment/index.ts';
 import { UnitPut } from './consume-queue.ts';
 import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
 
-/** Bytes of a unit. */
+/** This is the number of bytes of a unit. */
 export const BATCH_UNIT_BYTES = 46;
 const STEP_UNITS = 1424;
 
@@ -21,17 +23,17 @@ export class BatchQueue {
   readonly topic: string;
   readonly queueId: number;
   readonly stream: Stream;
-  /** First queue offset that can be read. */
+  /** This is the first queue offset that can be read. */
   minOffset = 0;
-  /** Queue offset behind the last dispatched message. */
+  /** This is the queue offset behind the last dispatched message. */
   maxOffset = 0;
-  /** Queue offset that the next stored message gets. */
+  /** This is the queue offset that the next stored message gets. */
   nextOffset = 0;
-  /** End of the newest unit's record in the log; -1 if there is none. */
+  /** This is the end of the newest unit's record in the log, or -1 if there is none. */
   maxPhysicalEnd = -1;
   /** Messages below this queue offset have durable units. */
   synced = 0;
-  /** Whether someone wants to know of new messages. */
+  /** Says whether someone wants to know of new messages. */
   watched = false;
 
   constructor(stream: Stream) {
@@ -40,27 +42,27 @@ export class BatchQueue {
     this.stream = stream;
   }
 
-  /** Index of the first unit. */
+  /** Returns the index of the first unit. */
   get firstUnit(): number {
     return this.stream.start / BATCH_UNIT_BYTES;
   }
 
-  /** Index behind the last unit. */
+  /** Returns the index behind the last unit. */
   get endUnit(): number {
     return this.stream.end / BATCH_UNIT_BYTES;
   }
 }
 
-/** A unit that was read. Each reader has one such object and reuses it. */
+/** This is a unit that was read. Each reader has one such object and reuses it. */
 export class BatchUnit {
   physicalOffset = 0;
   size = 0;
-  /** The low 32 bits of the tagsCode. */
+  /** These are the low 32 bits of the tagsCode. */
   tag = 0;
   storeTimestamp = 0;
   base = 0;
   count = 0;
-  /** Whether the last bytes read are a valid unit. */
+  /** Says whether the last bytes read are a valid unit. */
   isSound = false;
   readonly bytes: Uint8Array = new Uint8Array(BATCH_UNIT_BYTES);
   readonly #view = viewOf(this.bytes);
@@ -96,7 +98,7 @@ export class BatchQueueStore {
     return this.#topics.has(topic);
   }
 
-  /** Whether there are no batch queues. */
+  /** Returns whether there are no batch queues. */
   get isEmpty(): boolean {
     return this.#topics.size === 0;
   }
@@ -119,14 +121,14 @@ export class BatchQueueStore {
     for (const queues of this.#topics.values()) for (const queue of queues) if (queue !== undefined) yield queue;
   }
 
-  /** The queues of a topic. */
+  /** Returns the queues of a topic. */
   of(topic: string): readonly BatchQueue[] {
     return this.#topics.get(topic)?.filter((queue) => queue !== undefined) ?? [];
   }
 
   /**
-   * Stores the unit of a record whose messages have the queue offsets [base, base + count). RocketMQ:
-   * putBatchMessagePositionInfo, which checks the physical offset only and appends whatever the base is.
+   * Stores the unit of a record whose messages have the queue offsets [base, base + count). Unlike this, RocketMQ's
+   * putBatchMessagePositionInfo checks the physical offset only and appends whatever the base is.
    */
   put(
     queue: BatchQueue,
@@ -160,7 +162,10 @@ export class BatchQueueStore {
     return outcome;
   }
 
-  /** Reads the unit with this index into `unit`. False if its bytes must be fetched first; `ready` as in ReadCache.copy. */
+  /**
+   * Reads the unit with this index into `unit`. Returns false if its bytes must be fetched first. `ready` works as in
+   * ReadCache.copy.
+   */
   read(queue: BatchQueue, index: number, unit: BatchUnit, ready: Ready): boolean {
     if (!this.#streams.read(queue.stream, index * BATCH_UNIT_BYTES, BATCH_UNIT_BYTES, unit.bytes, ready)) return false;
     unit.isSound = unit.parse();
@@ -173,7 +178,7 @@ export class BatchQueueStore {
     return Math.floor(got / BATCH_UNIT_BYTES);
   }
 
-  /** As `read`, without waiting; for the start. Returns false if there is no such unit. */
+  /** Works as `read`, without waiting. It is meant for the start. Returns false if there is no such unit. */
   readSync(queue: BatchQueue, index: number, unit: BatchUnit): boolean {
     const got = this.#streams.readSync(queue.stream, index * BATCH_UNIT_BYTES, BATCH_UNIT_BYTES, unit.bytes);
     return got === BATCH_UNIT_BYTES && unit.parse();
@@ -221,7 +226,7 @@ export class BatchQueueStore {
     this.#streams.removeAll();
   }
 
-  /** Whether nothing waits to be written or synced. */
+  /** Returns whether nothing waits to be written or synced. */
   get isDurable(): boolean {
     return this.#streams.isDurable;
   }
@@ -238,8 +243,8 @@ export class BatchQueueStore {
   }
 
   /**
-   * Finds the end of a queue: it ends at the first invalid unit. What lies behind is cut. After an unclean stop the last three
-   * files are checked, otherwise the last one.
+   * Finds the end of a queue: it ends at the first invalid unit. What lies behind is cut. After an unclean stop the
+   * last three files are checked, otherwise the last one.
    */
   recoverEnd(queue: BatchQueue, clean: boolean): void {
     const { stream } = queue;
@@ -274,7 +279,10 @@ export class BatchQueueStore {
     queue.minOffset = Math.min(queue.minOffset, queue.maxOffset);
   }
 
-  /** Drops the unit of the record at `physicalOffset` and all later ones: the start is about to dispatch these records again. */
+  /**
+   * Drops the unit of the record at `physicalOffset` and all later ones: the start is about to dispatch these records
+   * again.
+   */
   rebuildFrom(queue: BatchQueue, physicalOffset: number): void {
     this.#cutUnits(queue, (unit) => unit.physicalOffset < physicalOffset);
   }
@@ -300,8 +308,9 @@ export class BatchQueueStore {
   }
 
   /**
-   * Where a queue begins if the log begins at `logMinimum`: the index of the first unit whose record is still there, and the
-   * queue offset of its first message. The queue's end if there is no such unit. RocketMQ: correctMinOffset.
+   * Returns where a queue begins if the log begins at `logMinimum`: the index of the first unit whose record is still
+   * there, and the queue offset of its first message. The queue's end if there is no such unit. RocketMQ calls this
+   * correctMinOffset.
    */
   minimumAt(queue: BatchQueue, logMinimum: number): { unit: number; queueOffset: number } {
     const unit = this.#unit;
@@ -329,9 +338,10 @@ export class BatchQueueStore {
 }
 
 /**
- * Binary search for the first index in [first, end) for which `isBefore` is false. It returns undefined for a damaged unit.
- * So that one damaged unit doesn't mislead the search, each step also asks both neighbours, and the majority decides; if only one
- * neighbour can answer, the unit itself decides. The result may be the damaged unit or the one behind it.
+ * Binary search for the first index in [first, end) for which `isBefore` is false. It returns undefined for a damaged
+ * unit. So that one damaged unit doesn't mislead the search, each step also asks both neighbours, and the majority
+ * decides; if only one neighbour can answer, the unit itself decides. The result may be the damaged unit or the one
+ * behind it.
  */
 export function vote(first: number, end: number, isBefore: (index: number) => boolean | undefined): number {
   let low = first;

@@ -1,7 +1,7 @@
-// Plain ConsumeQueues in files and in RocksDB at once. RocketMQ: CombineConsumeQueueStore.
+// Keeps plain ConsumeQueues in files and in RocksDB at once. RocketMQ calls this CombineConsumeQueueStore.
 //
-// Callers see the queues of the leading side. Each has a twin on the following side, which holds the same units or only the
-// older ones. A twin that is level gets each new unit at once. back-fill.ts brings the others up to that.
+// Callers see the queues of the leading side. Each has a copy on the following side, which holds the same units or only
+// the older ones. A copy that has all units so far gets each new one at once. back-fill.ts fills the others.
 
 import type { Done } from '../../io/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
@@ -22,10 +22,10 @@ export class CombinedQueues implements QueueStore {
   readonly #listeners: CreationListener[] = [];
   readonly #leading: QueueStore;
   readonly #following: QueueStore;
-  /** Whether light queues are on the following side only. They have no twins then. */
+  /** Says whether light queues are on the following side only. They have no copies then. */
   readonly #isLightApart: boolean;
 
-  /** Both sides are loaded. */
+  /** Both sides must be loaded already. */
   constructor(sides: CombinedQueues['sides'], { leader, reader, lightLeader }: QueueLayout) {
     this.sides = sides;
     this.leader = leader;
@@ -42,7 +42,7 @@ export class CombinedQueues implements QueueStore {
     return this.fill.progress;
   }
 
-  /** The queues that both sides should have. */
+  /** Yields the queues that both sides should have. */
   *pairs(): IterableIterator<Record<QueueSide, ConsumeQueue>> {
     for (const queue of this.#leading.all()) {
       const copy = followMinimum(queue, queue.copy!);
@@ -64,7 +64,7 @@ export class CombinedQueues implements QueueStore {
     return queue.copy === undefined ? this.#following : this.#leading;
   }
 
-  /** Changes a queue and its twin. */
+  /** Changes a queue and its copy. */
   #both(queue: ConsumeQueue, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
     change(this.#owner(queue), queue);
     if (queue.copy !== undefined) change(this.#following, queue.copy);
@@ -141,7 +141,7 @@ export class CombinedQueues implements QueueStore {
     this.sides.default.syncPages(leastPages, done);
   }
 
-  /** The follower comes last, so that it has all that the leader calls synced. */
+  /** The following side is flushed last, so that it has all that the leading side counts as synced. */
   flush(done: Done): void {
     this.#leading.flush((error) => {
       if (error !== undefined) return done(error);
@@ -190,7 +190,7 @@ export class CombinedQueues implements QueueStore {
     this.#shorten(queue, queueOffset, (store, each) => store.dropTail(each, queueOffset, maxPhysicalEnd));
   }
 
-  /** A twin may end before `queueOffset` already, or begin behind it. */
+  /** A copy may end before `queueOffset` already, or begin behind it. */
   #shorten(queue: ConsumeQueue, queueOffset: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
     this.#both(queue, (store, each) => {
       if (each !== queue && queueOffset < each.firstKept) {

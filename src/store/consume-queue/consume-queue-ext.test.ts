@@ -1,4 +1,5 @@
-// Ext units through the door of the store: what is written, what filters read through them, and what a start makes of lost or damaged ones.
+// Tests ext units through MessageStore: what is written, what filters read through them, and what a start makes of lost
+// or damaged ones.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -117,7 +118,10 @@ function bytesOf(files: Map<string, string>, folder: string): Buffer {
   return Buffer.from(found.map(([, hex]) => hex).join(''), 'hex');
 }
 
-/** Unit by unit: the addresses follow each other as Java gives them, and what lies there is the message's; behind the last one there is nothing. */
+/**
+ * Unit by unit: the addresses follow each other as Java gives them, and what lies there is the message's; behind the
+ * last one there is nothing.
+ */
 function assertUnits(files: Map<string, string>, queueId: number, count: number): void {
   const ext = bytesOf(files, `consumequeue_ext/${queueId}/`);
   const units = bytesOf(files, `consumequeue/${queueId}/`);
@@ -157,7 +161,8 @@ test('ext units are where and what Java writes, and a filter reads tags through 
   await store.close();
   assert.deepEqual(snapshot(b.fs), files, 'a start and a stop change nothing');
 
-  // Without the setting nothing can be told of a tag: every message passes, as in RocketMQ when an ext unit cannot be read.
+  // Without the setting nothing can be told of a tag: every message passes, as in RocketMQ when an ext unit cannot be
+  // read.
   store = await open(b, false);
   assert.equal((await tagged(store, 'a')).found, COUNT / 2);
   await store.close();

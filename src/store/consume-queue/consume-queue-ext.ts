@@ -1,13 +1,13 @@
-// Extended units (`enableConsumeQueueExt`): beside each unit of a ConsumeQueue, a unit with the store time and filter bits of the
-// message. The ConsumeQueue's own unit then has its address in place of the tagsCode. See docs/formats/consume-queue.md.
-// RocketMQ: ConsumeQueueExt.
+// With `enableConsumeQueueExt`, each unit of a ConsumeQueue has an extended unit (ext unit) beside it, with the store
+// time and filter bits of the message. The ConsumeQueue's own unit then has its address in place of the tagsCode. See
+// docs/formats/consume-queue.md. RocketMQ calls this ConsumeQueueExt.
 //
 //   ext unit:  size i16 | tagsCode i64 | store time i64 | m i16 | m bytes of filter bits     size = 20 + m
 //   address  = Long.MIN_VALUE + position in the queue's ext stream, at most -2147483649: no hash of a tag is that low
 //   a unit never crosses files: if it and four more bytes don't fit, an i16 of -1 ends the file
 //
-// The ext stream of a queue ends behind the unit that the queue's last address names. If an ext unit is lost, the queue is cut
-// there and built again from the log. Until then a tag filter lets its message pass, as in RocketMQ.
+// The ext stream of a queue ends behind the unit that the queue's last address names. If an ext unit is lost, the queue
+// is cut there and built again from the log. Until then a tag filter lets its message pass, as in RocketMQ.
 //
 // Filter bits (src/filter/bloom-filter.ts) are optional. For a unit without them, the filter reads the message itself.
 
@@ -18,25 +18,25 @@ import type { QueueStore } from './queue-store.ts';
 import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
 import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
-/** Bytes of an ext unit without filter bits. */
+/** This is the number of bytes of an ext unit without filter bits. */
 export const EXT_UNIT_BYTES = 20;
-/** RocketMQ: END_BLANK_DATA_LENGTH. So many bytes stay free at the end of a file. */
+/** This many bytes stay free at the end of a file. RocketMQ calls this END_BLANK_DATA_LENGTH. */
 const END_BYTES = 4;
-/** Bytes of the smallest file that can hold a unit. */
+/** This is the number of bytes of the smallest file that can hold a unit. */
 export const EXT_FILE_MIN_BYTES: number = EXT_UNIT_BYTES + END_BYTES;
 const END_MARK = -1;
 const TWO_31 = 0x8000_0000;
 const TWO_32 = 0x1_0000_0000;
 const STEP_UNITS = 3200;
-/** Number of newest units that are read first. A power cut may have torn any of them. */
+/** This is the number of newest units that are read first. A power cut may have torn any of them. */
 const NEWEST_UNITS = 64;
 const WALK_BYTES = 256 * 1024;
 const HEAD_BYTES = 10;
-/** The largest i16. */
+/** The size of a unit must fit into an i16. */
 const MAX_UNIT_BYTES = 32_767;
 const NO_BITS = new Uint8Array(0);
 
-/** Result of a lookup of an ext unit. */
+/** This is the result of a lookup of an ext unit. */
 export const ExtRead = {
   FOUND: 0,
   /** There is no such unit, or it is damaged. */
@@ -46,21 +46,21 @@ export const ExtRead = {
 } as const;
 export type ExtRead = (typeof ExtRead)[keyof typeof ExtRead];
 
-/** Whether the unit at `at` has an ext address as its tagsCode. */
+/** Returns whether the unit at `at` has an ext address as its tagsCode. */
 export function isExtAddress(view: DataView, at: number): boolean {
   const high = view.getInt32(at + 12);
   return high < -1 || (high === -1 && view.getInt32(at + 16) >= 0);
 }
 
-/** The position that the ext address of the unit at `at` names. */
+/** Returns the position that the ext address of the unit at `at` names. */
 export function extPosition(view: DataView, at: number): number {
   return (view.getUint32(at + 12) - TWO_31) * TWO_32 + view.getUint32(at + 16);
 }
 
 export class ConsumeQueueExt {
-  /** After FOUND: the low 32 bits of the tagsCode. Tag filters use no more. */
+  /** After FOUND, this holds the low 32 bits of the tagsCode. Tag filters use no more. */
   tag = 0;
-  /** After FOUND from `readBits`: the store time, and the filter bits at `bits[0, bitBytes)`. */
+  /** After FOUND from `readBits`, these hold the store time, and the filter bits at `bits[0, bitBytes)`. */
   storeTimestamp = 0;
   bits: Uint8Array = new Uint8Array(64);
   bitBytes = 0;
@@ -91,7 +91,10 @@ export class ConsumeQueueExt {
     for (const stream of this.#orphans.splice(0)) this.#streams.removeStream(stream);
   }
 
-  /** Creates an ext unit for the queue's newest unit, and puts its address there. Filter bits that are too long are left out. */
+  /**
+   * Creates an ext unit for the queue's newest unit, and puts its address there. Filter bits that are too long are left
+   * out.
+   */
   put(queue: ConsumeQueue, tagsCode: number, storeTimestamp: number, bits: Uint8Array = NO_BITS): void {
     queue.ext ??= this.#streams.findOrCreate(queue.topic, queue.queueId);
     const stream = queue.ext;
@@ -118,14 +121,14 @@ export class ConsumeQueueExt {
     queue.retag((high + TWO_31) | 0, (position - high * TWO_32) | 0);
   }
 
-  /** Reads the tag of the ext unit at `position`. WAIT and `ready` as in ReadCache.copy. */
+  /** Reads the tag of the ext unit at `position`. WAIT and `ready` work as in ReadCache.copy. */
   read(queue: ConsumeQueue, position: number, ready: Ready): ExtRead {
     const found = this.#readHead(queue, position, HEAD_BYTES, ready);
     if (found === ExtRead.FOUND) this.tag = this.#headView.getInt32(6);
     return found;
   }
 
-  /** Reads the store time and filter bits of the ext unit at `position`. WAIT and `ready` as in ReadCache.copy. */
+  /** Reads the store time and filter bits of the ext unit at `position`. WAIT and `ready` work as in ReadCache.copy. */
   readBits(queue: ConsumeQueue, position: number, ready: Ready): ExtRead {
     const found = this.#readHead(queue, position, EXT_UNIT_BYTES, ready);
     if (found !== ExtRead.FOUND) return found;
@@ -174,7 +177,7 @@ export class ConsumeQueueExt {
     this.#streams.flush(done);
   }
 
-  /** Whether nothing waits to be written or synced. */
+  /** Returns whether nothing waits to be written or synced. */
   get isDurable(): boolean {
     return this.#streams.isDurable;
   }
@@ -185,7 +188,10 @@ export class ConsumeQueueExt {
 
   // --- Called by QueueStore
 
-  /** Removes the ext units of the units from `queueOffset` on, before these are removed themselves. `durably`: on disk, too. */
+  /**
+   * Removes the ext units of the units from `queueOffset` on, before these are removed themselves. `durably`: on disk,
+   * too.
+   */
   beforeCut(queues: QueueStore, queue: ConsumeQueue, queueOffset: number, durably: boolean): void {
     const stream = queue.ext;
     if (stream === undefined) return;
@@ -195,7 +201,10 @@ export class ConsumeQueueExt {
     else if (position < stream.end) this.#streams.dropTail(stream, position);
   }
 
-  /** End of the ext units that belong to units before `queueOffset`; -1 if neither that unit nor the one before has an address. */
+  /**
+   * Returns the end of the ext units that belong to units before `queueOffset`, or -1 if neither that unit nor the one
+   * before has an address.
+   */
   #endBefore(queues: QueueStore, queue: ConsumeQueue, stream: Stream, queueOffset: number): number {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(unit);
@@ -223,9 +232,9 @@ export class ConsumeQueueExt {
   // --- Start and retention
 
   /**
-   * Finds the end of a queue's ext stream, and checks that it has what the queue's units refer to. Only records at or above
-   * `logMinimum` count. If an ext unit is missing, the queue is cut at the unit that refers to it, and must be built again from
-   * the log. Returns whether that happened.
+   * Finds the end of a queue's ext stream, and checks that it has what the queue's units refer to. Only records at or
+   * above `logMinimum` count. If an ext unit is missing, the queue is cut at the unit that refers to it, and must be
+   * built again from the log. Returns whether that happened.
    */
   recover(queues: QueueStore, queue: ConsumeQueue, logMinimum: number): boolean {
     const last = this.#lastAddress(queues, queue);
@@ -263,7 +272,10 @@ export class ConsumeQueueExt {
     return true;
   }
 
-  /** Removes ext files that only hold units of messages below `queue.minOffset`. RocketMQ: truncateByMinAddress. */
+  /**
+   * Removes ext files that only hold units of messages below `queue.minOffset`. RocketMQ calls this
+   * truncateByMinAddress.
+   */
   dropBelowMinimum(queues: QueueStore, queue: ConsumeQueue): void {
     const stream = queue.ext;
     if (stream === undefined || stream.files.length < 2 || queue.minOffset >= queue.maxOffset) return;
@@ -273,8 +285,8 @@ export class ConsumeQueueExt {
   }
 
   /**
-   * The highest position to which the newest units refer; -1 if none has an address. Addresses grow with the queue offsets, but the
-   * very newest unit may be torn, and then its address may be lower than the others.
+   * Returns the highest position to which the newest units refer, or -1 if none has an address. Addresses grow with the
+   * queue offsets, but the very newest unit may be torn, and then its address may be lower than the others.
    */
   #lastAddress(queues: QueueStore, queue: ConsumeQueue): number {
     const first = queue.firstKept;
@@ -301,8 +313,8 @@ export class ConsumeQueueExt {
   }
 
   /**
-   * Follows the sizes of the ext units up to the one at `last`. Returns the end of that one, or an earlier position at which the
-   * units are damaged.
+   * Follows the sizes of the ext units up to the one at `last`. Returns the end of that one, or an earlier position at
+   * which the units are damaged.
    */
   #walk(stream: Stream, last: number): number {
     const fileSize = this.#streams.fileSize;
@@ -344,8 +356,8 @@ export class ConsumeQueueExt {
   }
 
   /**
-   * The first queue offset whose record is in the log, but whose ext unit lies before the first file or not below `sound`; -1 if there
-   * is none.
+   * Returns the first queue offset whose record is in the log, but whose ext unit lies before the first file or not
+   * below `sound`, or -1 if there is none.
    */
   #firstLost(
     queues: QueueStore,

@@ -1,11 +1,11 @@
-// Plain ConsumeQueues in files: writes and syncs their units, reads them, and cuts them.
+// Keeps plain ConsumeQueues in files. It writes and syncs their units, reads them, and cuts them.
 //
-// Writing: `put` only changes memory. `sweep`, called once per turn of the event loop, writes a limited number of queues: those
-// with enough units for a write, and the oldest ones if the units of all queues together exceed a budget. Files are created at
-// the first write.
+// Writing: `put` only changes memory. `sweep`, called once per turn of the event loop, writes a limited number of
+// queues: those with enough units for a write, and the oldest ones if the units of all queues together exceed a budget.
+// Files are created at the first write.
 //
-// Syncing: `flush` writes every queue, then syncs all changed files and their folders, in slices. Only after that may the caller
-// save a position (I5).
+// Syncing: `flush` writes every queue, then syncs all changed files and their folders, in slices. Only after that may
+// the caller save a position (I5).
 
 import { assert, type Clock, Fifo, type GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -18,29 +18,29 @@ import { QueueTable } from './queue-table.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE } from './unit.ts';
 import { UnsyncedFiles } from './unsynced-files.ts';
 
-/** Number of waiting units that make a write worthwhile: 4 KiB. */
+/** A write is worthwhile once this many units wait, which is 4 KiB. */
 const WRITE_UNITS = Math.floor(4096 / CQ_UNIT_BYTES);
-/** The same for a queue whose file must be opened first. */
+/** If the queue's file must be opened first, a write is worthwhile only from this many units on. */
 const FAR_UNITS = 4 * WRITE_UNITS;
-/** Queues written in one sweep. A write to an open file takes 2 to 7 microseconds. */
+/** This is the number of queues written in one sweep. A write to an open file takes 2 to 7 microseconds. */
 const WRITES_PER_SWEEP = 32;
-/** Files created in one sweep. */
+/** This is the number of files created in one sweep. */
 const CREATES_PER_SWEEP = 8;
 /**
- * Budget for the waiting units of all queues. Beyond it, the oldest are written even if they fill less than 4 KiB: from 64 MiB
- * on, or with very many queues from up to 96 MiB on.
- * A write to a queue whose file is not open takes some 40 microseconds. The first one also creates folders and a file, and takes
- * 200.
+ * This is the budget for the waiting units of all queues. Beyond it, the oldest are written even if they fill less than
+ * 4 KiB: from 64 MiB on, or with very many queues from up to 96 MiB on. A write to a queue whose file is not open takes
+ * some 40 microseconds. The first one also creates folders and a file, and takes 200.
  */
 const MIN_BUDGET_UNITS = (64 * 1024 * 1024) / CQ_UNIT_BYTES;
 const MAX_BUDGET_UNITS = (96 * 1024 * 1024) / CQ_UNIT_BYTES;
 const BUDGET_UNITS_PER_QUEUE = 48;
-/** Number of files that stay open. */
+/** This is the number of files that stay open. */
 const MAX_OPEN = 256;
-/** Most units of one write. */
+/** One write takes at most this many units. */
 const WRITE_STEP_UNITS = 3200;
 /**
- * `flush` handles so many queues, or works for so many ms, before other work gets a turn. Creating a file takes 0.2 ms and more.
+ * `flush` handles this many queues, or works for this many ms, before other work gets a turn. Creating a file takes 0.2
+ * ms and more.
  */
 const FLUSH_SLICE = 64;
 const FLUSH_SLICE_MS = 1;
@@ -50,9 +50,9 @@ export interface ConsumeQueueStoreOptions {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  /** `<root>/consumequeue`. */
+  /** This is the folder `<root>/consumequeue`. */
   root: string;
-  /** Bytes of one file; rounded up to a multiple of 20. */
+  /** This is the length of one file, which is rounded up to a multiple of 20. */
   fileSize: number;
   cache: ReadCache;
 }
@@ -64,22 +64,31 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   readonly #fs: FileSystem;
   readonly unitsPerFile: number;
   readonly fileSize: number;
-  /** Number of syncs at the same time. It is low while the store runs, because others need the thread pool too. */
+  /**
+   * This is the number of syncs at the same time. It is low while the store runs, because others need the thread pool
+   * too.
+   */
   syncLanes = 2;
-  /** Queues with enough units for a write, oldest first. */
+  /** These are the queues with enough units for a write, oldest first. */
   readonly #full = new Fifo<ConsumeQueue>();
-  /** Queues with any unit to write, oldest first. Removed queues may be among them, with no units. */
+  /** These are the queues with any unit to write, oldest first. Removed queues may be among them, with no units. */
   readonly #waiting = new Fifo<ConsumeQueue>();
   #waitingUnits = 0;
   readonly #step = new Uint8Array(WRITE_STEP_UNITS * CQ_UNIT_BYTES);
   readonly #folders: QueueFolders;
   readonly #unsynced: UnsyncedFiles<ConsumeQueue>;
-  /** Queues found after an unclean stop and not written since. The names of their files and folders may not be durable. */
+  /**
+   * These are the queues found after an unclean stop and not written since. The names of their files and folders may
+   * not be durable.
+   */
   readonly #namesInDoubt = new Set<ConsumeQueue>();
-  /** Queues whose records are dispatched again after a start. Their files may hold old units up to this queue offset. */
+  /**
+   * These are the queues whose records are dispatched again after a start. Their files may hold old units up to this
+   * queue offset.
+   */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
   #created = 0;
-  /** Number of writes so far, and of queues that the running flush has still to write. */
+  /** This is the number of writes so far, and of queues that the running flush has still to write. */
   #writes = 0;
   #toWrite = 0;
 
@@ -146,8 +155,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Makes durable what was put before the call: writes every tail, syncs the changed files, then the folders of new files. `done`
-   * gets the first error. The next flush writes and syncs a file again whose sync failed.
+   * Makes durable what was put before the call: writes every tail, syncs the changed files, then the folders of new
+   * files. `done` gets the first error. The next flush writes and syncs a file again whose sync failed.
    */
   flush(done: (error: GantryError | undefined) => void): void {
     const queues = this.#waiting.drain();
@@ -180,10 +189,9 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Syncs open files that are full or have at least so many unsynced pages of 4 KiB. RocketMQ: MappedFile#isAbleToFlush. Units in
-   * the tails are not written for it.
-   * With more queues in use than files stay open, the closed files wait for `flush`: opening them would cost more than all other
-   * work for their messages.
+   * Syncs open files that are full or have at least so many unsynced pages of 4 KiB. RocketMQ does this in
+   * MappedFile#isAbleToFlush. Units in the tails are not written for it. With more queues in use than files stay open,
+   * the closed files wait for `flush`: opening them would cost more than all other work for their messages.
    */
   syncPages(leastPages: number, done: (error: GantryError | undefined) => void): void {
     const files: Array<[SegmentFile, ConsumeQueue]> = [];
@@ -253,8 +261,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Whether the oldest file of a queue holds only units that cannot be read any more. The last file always stays: it tells where
-   * the queue ends.
+   * Returns whether the oldest file of a queue holds only units that cannot be read any more. The last file always
+   * stays: it tells where the queue ends.
    */
   hasExpired(queue: ConsumeQueue): boolean {
     return queue.files.length > 1 && queue.files[0]!.end <= queue.minOffset * CQ_UNIT_BYTES;
@@ -288,14 +296,14 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     this.#folders.doubtNames(queue);
   }
 
-  /** As `doubtNames`, once the queue is written again. Most queues of a large store never are. */
+  /** Works as `doubtNames`, once the queue is written again. Most queues of a large store never are. */
   doubtNamesOnceWritten(queue: ConsumeQueue): void {
     this.#namesInDoubt.add(queue);
   }
 
   /**
-   * Removes the units from `queueOffset` on from memory and, durably, from disk. `force`: search the files even if no unit is known
-   * to be there.
+   * Removes the units from `queueOffset` on from memory and, durably, from disk. `force`: search the files even if no
+   * unit is known to be there.
    */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
     this.ext?.beforeCut(this, queue, queueOffset, true);
@@ -334,8 +342,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Lets a new queue begin at `queueOffset`, because its earlier messages are gone from the log. Fillers take the places before it,
-   * so that Java brokers begin there too. The next flush makes them durable.
+   * Lets a new queue begin at `queueOffset`, because its earlier messages are gone from the log. Fillers take the
+   * places before it, so that Java brokers begin there too. The next flush makes them durable.
    */
   beginAt(queue: ConsumeQueue, queueOffset: number): void {
     assert(queue.isFresh, 'a queue that holds something begins anew', this.#options.logger);
@@ -401,7 +409,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     this.#folders.close();
   }
 
-  /** Number of queues to write or of files to sync, whichever is larger. */
+  /** Returns the number of queues to write or of files to sync, whichever is larger. */
   get toFlush(): number {
     return Math.max(this.#waiting.length, this.#unsynced.all().size);
   }
@@ -414,7 +422,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     return this.#waitingUnits === 0 && this.#unsynced.all().size === 0 && this.#folders.dirty.size === 0;
   }
 
-  /** Number of open files, for tests and metrics. */
+  /** Returns the number of open files, for tests and metrics. */
   get openFiles(): number {
     return this.#folders.openFiles;
   }

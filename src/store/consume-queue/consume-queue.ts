@@ -1,5 +1,5 @@
-// One ConsumeQueue. For a topic and queueId, it tells where in the CommitLog each message lies: one unit of 20 bytes for each
-// queue offset. The file format is described in docs/formats/consume-queue.md. Comments here call a queue offset a queue offset.
+// This is one ConsumeQueue. For a topic and queueId, it tells where in the CommitLog each message lies: one unit of 20
+// bytes for each queue offset. The file format is described in docs/formats/consume-queue.md.
 //
 //   minOffset            synced      written                        maxOffset        nextOffset
 //   |---- files ---------|-----------|===== tail in memory =========|   (stored messages that are not dispatched yet)
@@ -16,7 +16,7 @@ import type { Stream } from './stream-store.ts';
 import { BLOCK_UNITS, NO_BLOCK, type TailBlocks } from './tail-blocks.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from './unit.ts';
 
-/** What `ConsumeQueue.put` did with a unit. */
+/** Says what `ConsumeQueue.put` did with a unit. */
 export const UnitPut = {
   APPENDED: 0,
   /** The queue has this unit already. It was skipped. */
@@ -28,54 +28,54 @@ export const UnitPut = {
 } as const;
 export type UnitPut = (typeof UnitPut)[keyof typeof UnitPut];
 
-/** What all queues of a store share. */
+/** This is what all queues of a store share. */
 export interface SharedByQueues {
-  /** `<root>/consumequeue`. */
+  /** This is the folder `<root>/consumequeue`. */
   readonly root: string;
   readonly unitsPerFile: number;
-  /** False: the units are rows of a database. */
+  /** If this is false, the units are rows of a database. */
   readonly inFiles: boolean;
   readonly blocks: TailBlocks;
 }
 
 export class ConsumeQueue {
-  // The fields that each put uses come first. With thousands of queues in use, every further cache line of the object costs a
-  // miss.
-  /** Queue offset that the next put gets. */
+  // The fields that each put uses come first. With thousands of queues in use, every further cache line of the object
+  // costs a miss.
+  /** This is the queue offset that the next put gets. */
   nextOffset = 0;
-  /** Queue offset behind the last dispatched unit. */
+  /** This is the queue offset behind the last dispatched unit. */
   maxOffset = 0;
   /** Units below this queue offset are in the files. */
   written = 0;
-  /** Queue offset of the tail's first unit. */
+  /** This is the queue offset of the tail's first unit. */
   tailStart = 0;
-  /** Block with the newest units of the tail. `#first` has the oldest. */
+  /** This block holds the newest units of the tail, and `#first` holds the oldest. */
   #last = NO_BLOCK;
-  /** End of the newest unit's record in the log; -1 if there is none. */
+  /** This is the end of the newest unit's record in the log, or -1 if there is none. */
   maxPhysicalEnd = -1;
-  /** Whether the store's list of queues to write has this one. */
+  /** Says whether the store's list of queues to write has this one. */
   listed = false;
-  /** Whether someone wants to know of new messages, such as a waiting pull. */
+  /** Says whether someone wants to know of new messages, such as a waiting pull. */
   watched = false;
   readonly #shared: SharedByQueues;
-  /** For a light queue: records below this physical offset belong to a deleted queue of the same name. */
+  /** Records of a light queue below this physical offset belong to a deleted queue of the same name. */
   deletedBelow = 0;
-  /** How many deletions dispatch had seen when it last looked up `deletedBelow`. */
+  /** Counts the changes of topics that dispatch had seen when it last looked up `deletedBelow`. */
   deletionsSeen = -1;
 
   #first = NO_BLOCK;
   readonly topic: string;
   readonly queueId: number;
   files: SegmentFile[] = [];
-  /** In RocksDB: the queue offset at which the queue's rows begin; -1 if the database does not know the queue. */
+  /** The queue's rows in RocksDB begin at this queue offset. It is -1 if the database does not know the queue. */
   firstRow = -1;
-  /** With double writes: the same queue on the side that follows. */
+  /** With double writes, this is the same queue on the following side. */
   copy: ConsumeQueue | undefined = undefined;
-  /** First queue offset that can be read. */
+  /** This is the first queue offset that can be read. */
   minOffset = 0;
-  /** The queue's extended units; undefined if it never had any. */
+  /** These are the queue's extended units, or undefined if it never had any. */
   ext: Stream | undefined = undefined;
-  /** Place in the log of the record at `minOffset`; -1 if it is not known. */
+  /** This is the place in the log of the record at `minOffset`, or -1 if it is not known. */
   minPhysicalOffset = -1;
   /** Units below this queue offset are durable. */
   synced = 0;
@@ -95,13 +95,13 @@ export class ConsumeQueue {
     return false;
   }
 
-  /** Queue offset of the first unit that is kept. It may be a filler, or expired. */
+  /** Returns the queue offset of the first unit that is kept. It may be a filler, or expired. */
   get firstKept(): number {
     if (this.files.length > 0) return this.files[0]!.base / CQ_UNIT_BYTES;
     return this.firstRow >= 0 ? this.firstRow : this.tailStart;
   }
 
-  /** Number of units in one file. */
+  /** Returns the number of units in one file. */
   get unitsPerFile(): number {
     return this.#shared.unitsPerFile;
   }
@@ -111,7 +111,8 @@ export class ConsumeQueue {
   }
 
   /**
-   * Ends the queue at `offset`, with nothing in memory: after loading, or for a new queue whose first message has that queue offset.
+   * Ends the queue at `offset`, with nothing in memory: after loading, or for a new queue whose first message has that
+   * queue offset.
    */
   resetTo(offset: number, maxPhysicalEnd: number): void {
     this.#freeAll();
@@ -123,7 +124,7 @@ export class ConsumeQueue {
     this.maxPhysicalEnd = maxPhysicalEnd;
   }
 
-  /** True if the queue never had a unit and has nothing on disk. */
+  /** Returns true if the queue never had a unit and has nothing on disk. */
   get isFresh(): boolean {
     return (
       this.maxPhysicalEnd === -1 && this.files.length === 0 && this.firstRow < 0 && this.maxOffset === this.tailStart
@@ -131,9 +132,9 @@ export class ConsumeQueue {
   }
 
   /**
-   * Stores the unit of a dispatched record at its queue offset. RocketMQ: ConsumeQueue#putMessagePositionInfo. If units are missing,
-   * it appends at the queue's end, which moves all later units; here fillers take the missing places (I2).
-   * Only queues in RocksDB keep `time`, the record's store time.
+   * Stores the unit of a dispatched record at its queue offset. If units are missing before it, fillers take their
+   * places (I2). Unlike this, RocketMQ's putMessagePositionInfo appends at the queue's end, which moves all later
+   * units. Only queues in RocksDB keep `time`, the record's store time.
    */
   put(physicalOffset: number, size: number, tagsCode: number, queueOffset: number, time = -1): UnitPut {
     if (physicalOffset + size <= this.maxPhysicalEnd) return UnitPut.REPEATED;
@@ -152,7 +153,7 @@ export class ConsumeQueue {
     return outcome;
   }
 
-  /** Whether a queue offset is in the tail. If not, it is in the files. */
+  /** Returns whether a queue offset is in the tail. If not, it is in the files. */
   inTail(queueOffset: number): boolean {
     return queueOffset >= this.tailStart;
   }
@@ -187,7 +188,7 @@ export class ConsumeQueue {
     }
   }
 
-  /** Place in the log of the record of a unit in the tail; -1 for a filler. */
+  /** Returns the place in the log of the record of a unit in the tail, or -1 for a filler. */
   physicalOffsetAt(queueOffset: number): number {
     const block = this.#blockOf(queueOffset);
     const view = this.#shared.blocks.viewOf(block);
@@ -195,7 +196,7 @@ export class ConsumeQueue {
     return unitSize(view, at) === FILLER_SIZE ? -1 : unitOffset(view, at);
   }
 
-  /** End of the record of a unit in the tail; -1 for a filler. */
+  /** Returns the end of the record of a unit in the tail, or -1 for a filler. */
   physicalEndAt(queueOffset: number): number {
     const start = this.physicalOffsetAt(queueOffset);
     const block = this.#blockOf(queueOffset);
@@ -233,7 +234,7 @@ export class ConsumeQueue {
     assert(maxOffset <= nextOffset, 'a queue would give out an offset twice', logger);
   }
 
-  /** Number of units that wait to be written. */
+  /** Returns the number of units that wait to be written. */
   get waiting(): number {
     return this.maxOffset - this.written;
   }
@@ -253,7 +254,10 @@ export class ConsumeQueue {
     this.maxPhysicalEnd = maxPhysicalEnd;
   }
 
-  /** RocketMQ: if the first queue offset of a new queue is not 0, fillers take the places before it in its first file. */
+  /**
+   * As in RocketMQ, if the first queue offset of a new queue is not 0, fillers take the places before it in its first
+   * file.
+   */
   #startAt(queueOffset: number): void {
     const first = this.#shared.inFiles ? queueOffset - (queueOffset % this.unitsPerFile) : queueOffset;
     this.maxOffset = first;
@@ -281,7 +285,7 @@ export class ConsumeQueue {
     this.maxOffset++;
   }
 
-  /** The block that holds a unit of the tail. */
+  /** Returns the block that holds a unit of the tail. */
   #blockOf(queueOffset: number): number {
     if (this.maxOffset - queueOffset <= ((this.maxOffset - this.tailStart - 1) & (BLOCK_UNITS - 1)) + 1)
       return this.#last;

@@ -18,8 +18,9 @@ import { canBeFolder } from './queue-table.ts';
 import { FILLER_SIZE, isUnit, unitOffset, unitSize } from './unit.ts';
 
 /**
- * `isOurs`: Gantry wrote the database last. Java writes `min` rows late or never, and drops expired units without a trace, so
- * its queues are searched. Returns the queues whose `min` row is wrong. @throws GantryError STORE_DAMAGED, IO.
+ * Loads the queues, and returns those whose `min` row is wrong. `isOurs` says that Gantry wrote the database last. Java
+ * writes `min` rows late or never, and drops expired units without a trace, so its queues are searched.
+ * @throws GantryError STORE_DAMAGED, IO.
  */
 export function loadRows(database: Database, store: QueueStore, logMinimum: number, isOurs: boolean): ConsumeQueue[] {
   const rows = new Map<ConsumeQueue | undefined, { max: BoundRow; min?: BoundRow }>();
@@ -52,7 +53,7 @@ export function loadRows(database: Database, store: QueueStore, logMinimum: numb
   return corrected;
 }
 
-/** The first unit whose record is in the log. A binary search, in which a missing row counts like the next one. */
+/** Returns the first unit whose record is in the log. In the binary search, a missing row counts like the next one. */
 function findFirst(database: Database, max: BoundRow, min: BoundRow | undefined, logMinimum: number): Place {
   let first = { queueOffset: max.queueOffset + 1, physicalOffset: -1 };
   let [low, high] = [min?.queueOffset ?? 0, first.queueOffset];
@@ -79,7 +80,7 @@ interface Unit extends Place {
   physicalEnd: number;
 }
 
-/** The first unit from `from` on that is no filler; with `reverse`, the last one. */
+/** Returns the first unit from `from` on that is no filler; with `reverse`, the last one. */
 function seekUnit(database: Database, max: BoundRow, from: number, reverse: boolean): Unit | undefined {
   let unit: Unit | undefined;
   const range = { ...unitRange(max.topic, max.queueId, from, max.queueOffset + 1), reverse };

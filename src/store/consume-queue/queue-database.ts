@@ -1,4 +1,4 @@
-// The RocksDB database of the ConsumeQueues. Its folder may also hold the topic folders of file queues.
+// This is the RocksDB database of the ConsumeQueues. Its folder may also hold the topic folders of file queues.
 
 import { type Clock, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -9,13 +9,13 @@ import { BOUND_FAMILY, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';
 
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
 
-/** By the names that RocksDB's Java binding has for them. As there, any other name means none. */
+/** The keys are the names in RocksDB's Java binding. As there, any other name means no compression. */
 const COMPRESSIONS = new Map<string, Compression>([
   ['z', 'zlib'],
   ...(['snappy', 'bzip2', 'lz4', 'lz4hc', 'zstd'] as const).map((name) => [name, name] as const),
 ]);
 
-/** Whether a topic's folder would have the name of one of the database's files. */
+/** Returns whether a topic's folder would have the name of one of the database's files. */
 export function clashesWithDatabase(topic: string): boolean {
   return /^(CURRENT|IDENTITY|LOCK|LOG|(MANIFEST|OPTIONS)-\d{6,})$/.test(topic);
 }
@@ -28,7 +28,7 @@ export function topicFolders(fs: FileSystem, path: string): string[] {
   return fs.list(path).filter((name) => fs.stat(`${path}/${name}`)?.isDirectory);
 }
 
-/** The database's folder. @throws GantryError CONFIG_VALUE if the settings name one that cannot be used. */
+/** Returns the database's folder. @throws GantryError CONFIG_VALUE if the settings name one that cannot be used. */
 export function checkedDatabasePath(fs: FileSystem, config: MessageStoreConfig): string {
   const { storePathRootDir: root, useSeparateStorePathForRocksdbCQ: isSeparate } = config;
   const [path, other] = [queueDatabasePath(root, isSeparate), queueDatabasePath(root, !isSeparate)];

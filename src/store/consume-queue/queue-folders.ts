@@ -1,5 +1,6 @@
-// Files and folders of queues on disk, `<root>/<topic>/<queueId>/<20 digits>`, for the stores of all kinds of queues. Finds,
-// creates, opens and removes them, keeps a limited number of files open, and knows which folders must still be synced.
+// Manages the files and folders of queues on disk, `<root>/<topic>/<queueId>/<20 digits>`, for the stores of all kinds
+// of queues. Finds, creates, opens and removes them, keeps a limited number of files open, and knows which folders must
+// still be synced.
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -9,20 +10,23 @@ export interface QueueFoldersOptions {
   fs: FileSystem;
   logger: Logger;
   root: string;
-  /** Bytes of one file, and the name of the setting that gives them. */
+  /** This is the number of bytes of one file, and the name of the setting that gives them. */
   fileSize: number;
   setting: string;
-  /** Bytes of one unit. A file whose length is no multiple of it is damaged, whatever the setting says. */
+  /** This is the length of one unit. A file whose length is no multiple of it is damaged, whatever the setting says. */
   unitBytes?: number;
   cache: ReadCache;
-  /** Files kept open, if the process may open many. */
+  /** At most this many files are kept open, and fewer if the process may not open many. */
   maxOpen: number;
 }
 
-/** Share of the files that the process may open. The rest is for the other stores, the log, settings and connections. */
+/**
+ * This is the share of the files that the process may open. The rest is for the other stores, the log, settings and
+ * connections.
+ */
 const OPEN_SHARE = 1 / 8;
 
-/** The part of a queue that is used here. */
+/** This is the part of a queue that is used here. */
 interface Folder {
   readonly topic: string;
   readonly folder: string;
@@ -30,10 +34,10 @@ interface Folder {
 }
 
 export class QueueFolders {
-  /** Folders that must be synced before the names in them are durable. */
+  /** These are the folders that must be synced before the names in them are durable. */
   readonly dirty: Set<string> = new Set();
   readonly #options: QueueFoldersOptions;
-  /** Open files, least recently used first. */
+  /** These are the open files, least recently used first. */
   readonly #open = new Map<SegmentFile, true>();
   readonly #maxOpen: number;
 
@@ -63,8 +67,8 @@ export class QueueFolders {
   }
 
   /**
-   * Whether any queue file has the length of the setting. Then a file of another length is damaged; otherwise the setting is
-   * wrong.
+   * Returns whether any queue file has the length of the setting. Then a file of another length is damaged; otherwise
+   * the setting is wrong.
    */
   #someFileFits(): boolean {
     const { fs, root, fileSize } = this.#options;
@@ -76,8 +80,8 @@ export class QueueFolders {
   }
 
   /**
-   * Creates the next file of a queue, which will hold `byte`, and its folders if needed. @throws GantryError IO, DISK_FULL,
-   * STORE_DAMAGED.
+   * Creates the next file of a queue, which will hold `byte`, and its folders if needed.
+   * @throws GantryError IO, DISK_FULL, STORE_DAMAGED.
    */
   create(queue: Folder, byte: number): SegmentFile {
     const { fs, fileSize } = this.#options;
@@ -122,7 +126,10 @@ export class QueueFolders {
     this.dirty.add(`${this.#options.root}/${topic}`);
   }
 
-  /** Removes the folder of a topic. If that fails, the next start recognizes the old files by the places of their records. */
+  /**
+   * Removes the folder of a topic. If that fails, the next start recognizes the old files by the places of their
+   * records.
+   */
   removeTopic(topic: string): void {
     const { fs, root, logger } = this.#options;
     const path = `${root}/${topic}`;
@@ -138,7 +145,7 @@ export class QueueFolders {
     this.dirty.add(root);
   }
 
-  /** The handle of a file, which is opened if necessary. @throws GantryError IO. */
+  /** Returns the handle of a file, which is opened if necessary. @throws GantryError IO. */
   handle(file: SegmentFile): FileHandle {
     this.opened(file);
     return file.handle();

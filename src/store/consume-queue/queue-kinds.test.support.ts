@@ -21,7 +21,10 @@ export class Bench {
   readonly config: Partial<MessageStoreConfig>;
   readonly #batchTopics: readonly string[] | undefined;
 
-  /** `batchTopics`: topics whose config says BatchCQ, all others having one that does not; undefined: no topic has a config. */
+  /**
+   * `batchTopics`: topics whose config says BatchCQ, all others having one that does not; undefined: no topic has a
+   * config.
+   */
   constructor(now: number, config: Partial<MessageStoreConfig> = {}, batchTopics?: readonly string[]) {
     this.clock = new FakeClock(now);
     this.config = config;

@@ -1,7 +1,7 @@
-// All kinds of queues behind one interface: plain ConsumeQueues with their extended units, and batch queues.
+// Puts all kinds of queues behind one interface: plain ConsumeQueues with their extended units, and batch queues.
 //
-// All queues of a topic are of the same kind. The topic's config says which (attribute queue.type). For a topic without a config,
-// its files decide, or its first record. Light queues (%LMQ%) are plain.
+// All queues of a topic are of the same kind. The topic's config says which (attribute queue.type). For a topic without
+// a config, its files decide, or its first record. Light queues (%LMQ%) are plain.
 
 import { GantryError, sameBytes } from '../../common/index.ts';
 import { isLightQueue, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
@@ -17,7 +17,10 @@ const LMQ_BYTES = Buffer.from(LIGHT_QUEUE_PREFIX);
 const COMMA = 0x2c;
 const SPACE = 0x20;
 
-/** Whether `bytes[start, end)`, a list of queue names, is just the name of one light queue, without spaces to trim. */
+/**
+ * Returns whether `bytes[start, end)`, a list of queue names, is just the name of one light queue, without spaces to
+ * trim.
+ */
 export function isOneLightName(bytes: Uint8Array, start: number, end: number): boolean {
   if (end - start < LMQ_BYTES.length || !sameBytes(bytes, start, LMQ_BYTES, 0, LMQ_BYTES.length)) return false;
   for (let i = start; i < end; i++) if (bytes[i] === COMMA || bytes[i]! <= SPACE) return false;
@@ -25,17 +28,17 @@ export function isOneLightName(bytes: Uint8Array, start: number, end: number): b
 }
 
 export class QueueKinds {
-  /** Whether a topic can have no queues, because the disk has no name for its folder. */
+  /** Says whether a topic can have no queues, because the disk has no name for its folder. */
   readonly isBlocked: (topic: string) => boolean;
-  /** The plain queues. */
+  /** These are the plain queues. */
   readonly queues: QueueStore;
-  /** Their side in files, if they have one. */
+  /** This is the side of the plain queues that lies in files, if they have one. */
   readonly files: ConsumeQueueStore | undefined;
   readonly batch: BatchQueueStore;
   readonly ext: ConsumeQueueExt | undefined;
   readonly #isBatchTopic: (topic: string) => boolean | undefined;
 
-  /** `isBatchTopic` tells what a topic's config says; undefined for a topic without a config. */
+  /** `isBatchTopic` tells what a topic's config says. It is undefined for a topic without a config. */
   constructor(
     queues: QueueStore,
     batch: BatchQueueStore,
@@ -53,7 +56,7 @@ export class QueueKinds {
     this.#isBatchTopic = isBatchTopic;
   }
 
-  /** Whether a topic has batch queues; undefined if nothing tells yet. */
+  /** Returns whether a topic has batch queues, or undefined if nothing tells yet. */
   isBatch(topic: string): boolean | undefined {
     if (isLightQueue(topic)) return false;
     const isBatch = this.#isBatchTopic(topic);
@@ -62,12 +65,12 @@ export class QueueKinds {
     return this.queues.has(topic) && this.queues.topic(topic).queues.length > 0 ? false : undefined;
   }
 
-  /** The queue, if it exists. */
+  /** Returns the queue, if it exists. */
   find(topic: string, queueId: number): AnyQueue | undefined {
     return this.queues.find(topic, queueId) ?? this.batch.find(topic, queueId);
   }
 
-  /** The queue, created if it does not exist. The topic must pass `canBeFolder`. */
+  /** Returns the queue, created if it does not exist. The topic must pass `canBeFolder`. */
   findOrCreate(topic: string, queueId: number): AnyQueue {
     const found = this.find(topic, queueId);
     if (found !== undefined) return found;
@@ -84,7 +87,7 @@ export class QueueKinds {
     yield* this.batch.all();
   }
 
-  /** The existing queues of a topic. */
+  /** Returns the existing queues of a topic. */
   of(topic: string): AnyQueue[] {
     if (this.batch.has(topic)) return [...this.batch.of(topic)];
     return this.queues.topic(topic).queues.filter((queue) => queue !== undefined);
@@ -92,8 +95,8 @@ export class QueueKinds {
 
   /**
    * Checks that the queue files of each topic are of the kind that its config says. RocketMQ refuses such a start, too.
-   * `mayBeLeft`: whether files may be left of a deleted topic with this name.
-   * `mayRebuild`: queues of the wrong kind are removed instead, and recovery builds them again.
+   * `mayBeLeft` says whether files may be left of a deleted topic with this name. `mayRebuild`: queues of the wrong
+   * kind are removed instead, and recovery builds them again.
    * @throws GantryError STORE_DAMAGED.
    */
   checkKinds(mayBeLeft: (topic: string) => boolean, mayRebuild: boolean): void {
@@ -123,7 +126,10 @@ export class QueueKinds {
     return this.queues.sweep() || batch || ext;
   }
 
-  /** Makes everything durable that was put before the call. Extended units come first, because the plain units refer to them. */
+  /**
+   * Makes everything durable that was put before the call. Extended units come first, because the plain units refer to
+   * them.
+   */
   flush(done: (error: GantryError | undefined) => void): void {
     const batch = (error: GantryError | undefined): void => {
       if (error !== undefined || this.batch.isEmpty) done(error);
@@ -137,22 +143,22 @@ export class QueueKinds {
     else this.ext.flush(plain);
   }
 
-  /** As QueueStore.syncPages. Batch queues and extended units wait for `flush`. */
+  /** Works as QueueStore.syncPages. Batch queues and extended units wait for `flush`. */
   syncPages(leastPages: number, done: (error: GantryError | undefined) => void): void {
     this.queues.syncPages(leastPages, done);
   }
 
-  /** As QueueStore.toFlush. The few other queues don't count. */
+  /** Works as QueueStore.toFlush. The few other queues don't count. */
   get toFlush(): number {
     return this.queues.toFlush;
   }
 
-  /** Whether nothing waits to be written or synced. */
+  /** Returns whether nothing waits to be written or synced. */
   get isDurable(): boolean {
     return this.queues.isDurable && this.batch.isDurable && (this.ext?.isDurable ?? true);
   }
 
-  /** Number of syncs at the same time. */
+  /** This is the number of syncs at the same time. */
   set syncLanes(lanes: number) {
     if (this.files !== undefined) this.files.syncLanes = lanes;
   }

@@ -1,9 +1,9 @@
-// What the settings say about where plain ConsumeQueues lie.
+// This is what the settings say about where plain ConsumeQueues lie.
 
 import { GantryError } from '../../common/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
-/** Files or RocksDB. RocketMQ: StoreType. */
+/** A side is where a copy of the queues lies: in files or in RocksDB. RocketMQ calls this StoreType. */
 export type QueueSide = 'default' | 'defaultRocksDB';
 export const FILES = 'default';
 export const ROCKSDB = 'defaultRocksDB';
@@ -11,12 +11,12 @@ export const QUEUE_SIDES: readonly QueueSide[] = [FILES, ROCKSDB];
 export const SIDE_NAMES: Record<QueueSide, string> = { default: 'files', defaultRocksDB: 'RocksDB' };
 
 export interface QueueLayout {
-  /** The sides that are written. */
+  /** These are the sides that are written. */
   sides: readonly QueueSide[];
-  /** Gives out queue offsets. */
+  /** This side gives out the queue offsets. */
   leader: QueueSide;
   reader: QueueSide;
-  /** Gives out the offsets of light queues. If it is not `leader`, no other side has them. */
+  /** This side gives out the offsets of light queues. If it is not `leader`, no other side has them. */
   lightLeader: QueueSide;
 }
 

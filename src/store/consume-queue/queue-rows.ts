@@ -1,9 +1,9 @@
-// The rows of ConsumeQueues in RocksDB (docs/formats/consume-queue.md). `name` is i32 length | 1 | topic | 1.
+// These are the rows of ConsumeQueues in RocksDB (docs/formats/consume-queue.md). `name` is i32 length | 1 | topic | 1.
 //
-//   family    key                                    value
-//   default   name | queueId i32 | 1 | queue offset i64   physicalOffset i64 | size i32 | tagsCode i64 | storeTimestamp i64
-//   offset    name | "min" or "max" | 1 | queueId    physicalOffset i64 | queue offset i64, of the first or the last unit
-//   offset    CHECKPOINT_KEY                         i64: all records that end by this offset have their units
+//   family    key                                        value
+//   default   name | queueId i32 | 1 | queueOffset i64   physicalOffset i64 | size i32 | tagsCode i64 | store time i64
+//   offset    name | "min" or "max" | 1 | queueId        physicalOffset i64 | queueOffset i64 of the first or last unit
+//   offset    CHECKPOINT_KEY                             i64: all records that end by this offset have their units
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import { CQ_UNIT_BYTES } from './unit.ts';
@@ -13,7 +13,7 @@ export const BOUND_FAMILY = 'offset';
 /** The value of a unit's row is the unit of a queue file, and then the store time. */
 export const ROW_UNIT_BYTES: number = CQ_UNIT_BYTES + 8;
 const BOUND_BYTES = 16;
-/** Bytes of a bound's key beside the topic. */
+/** This is the number of bytes of a bound's key beside the topic. */
 const BOUND_KEY_BYTES = 14;
 const TOPIC_AT = 5;
 const CHECKPOINT_TOPIC = 'CHECKPOINT_TOPIC';
@@ -26,12 +26,12 @@ export interface BoundRow {
   queueOffset: number;
 }
 
-/** The folder of the database. `isSeparate` is useSeparateStorePathForRocksdbCQ. */
+/** Returns the folder of the database. `isSeparate` is useSeparateStorePathForRocksdbCQ. */
 export function queueDatabasePath(root: string, isSeparate: boolean): string {
   return `${root}/${isSeparate ? 'consumequeue_rocksdb' : 'consumequeue'}`;
 }
 
-/** The topic's name and `more` bytes. All separators are in place. */
+/** Returns a key that holds the topic's name and has room for `more` bytes. All separators are in place. */
 function keyOf(topic: string, more: number): Buffer {
   const length = Buffer.byteLength(topic);
   const key = Buffer.allocUnsafe(TOPIC_AT + length + 1 + more).fill(1);
@@ -47,7 +47,7 @@ export function unitKey(topic: string, queueId: number, queueOffset: number): Bu
   return key;
 }
 
-/** The keys of the units [from, to) of a queue. */
+/** Returns the keys of the units [from, to) of a queue. */
 export function unitRange(
   topic: string,
   queueId: number,
@@ -61,7 +61,10 @@ export function queueOffsetOfKey(key: Buffer): number {
   return key.readInt32BE(key.length - 8) * 2 ** 32 + key.readUInt32BE(key.length - 4);
 }
 
-/** RocketMQ: clients may send to CHECKPOINT_TOPIC, whose `max` row is the checkpoint. Here that one bound is called `end`. */
+/**
+ * In RocketMQ, clients may send to CHECKPOINT_TOPIC, whose `max` row is the checkpoint. Unlike RocketMQ, we call that
+ * one bound `end`, so that it can't overwrite the checkpoint.
+ */
 export function boundKey(topic: string, queueId: number, bound: BoundRow['bound']): Buffer {
   return keyNamed(topic, queueId, topic === CHECKPOINT_TOPIC && queueId === 0 && bound === 'max' ? 'end' : bound);
 }
@@ -81,7 +84,7 @@ export function boundValue(physicalOffset: number, queueOffset: number): Buffer 
   return value;
 }
 
-/** Reads a row of the family `offset`; undefined for the checkpoint, and for what is no bound. */
+/** Reads a row of the family `offset`. Returns undefined for the checkpoint, and for what is no bound. */
 export function parseBoundRow(key: Buffer, value: Buffer): BoundRow | undefined {
   const length = key.length - BOUND_KEY_BYTES;
   if (length <= 0 || value.length !== BOUND_BYTES || key.readInt32BE(0) !== length) return undefined;
@@ -103,7 +106,7 @@ export function checkpointValue(physicalEnd: number): Buffer {
   return boundValue(physicalEnd, 0).subarray(0, 8);
 }
 
-/** 0 without the row. */
+/** Returns the offset in the checkpoint row, or 0 if there is no such row. */
 export function parseCheckpoint(value: Buffer | undefined): number {
   return value?.length === 8 ? peekI64(viewOf(value), 0) : 0;
 }

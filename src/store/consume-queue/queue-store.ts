@@ -1,15 +1,15 @@
-// What the store asks of its plain ConsumeQueues, wherever their units lie: in files (consume-queue-store.ts), in RocksDB
-// (rocksdb-queues.ts), or in both (combined-queues.ts). A queue itself knows its minimum, maximum and next offset, and holds its
-// newest units. RocketMQ: ConsumeQueueStoreInterface.
+// This is what the store asks of its plain ConsumeQueues, wherever their units lie: in files (consume-queue-store.ts),
+// in RocksDB (rocksdb-queues.ts), or in both (combined-queues.ts). A queue itself knows its minimum, maximum and next
+// offset, and holds its newest units. RocketMQ calls this ConsumeQueueStoreInterface.
 
 import type { Done } from '../../io/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 
-/** The queues of one topic. */
+/** These are the queues of one topic. */
 export interface TopicQueues {
   readonly topic: string;
-  /** By queueId, with holes. Emptied when the topic is removed. */
+  /** The index is the queueId, so there may be holes. The array is emptied when the topic is removed. */
   readonly queues: ConsumeQueue[];
 }
 
@@ -21,9 +21,11 @@ export interface QueueStore {
   find(topic: string, queueId: number): ConsumeQueue | undefined;
   /** A new queue is in memory only. The topic must pass `canBeFolder`. */
   findOrCreate(topic: string, queueId: number): ConsumeQueue;
-  /** All queues of a topic; an empty entry is created if there are none. */
+  /** Returns all queues of a topic; an empty entry is created if there are none. */
   topic(topic: string): TopicQueues;
-  /** The light queue with the name `bytes[start, end)`, if it exists. Only the first lookup creates a string. */
+  /**
+   * Returns the light queue with the name `bytes[start, end)`, if it exists. Only the first lookup creates a string.
+   */
   light(bytes: Uint8Array, start: number, end: number): ConsumeQueue | undefined;
   has(topic: string): boolean;
   /** The queues of a topic follow one another. */
@@ -44,30 +46,42 @@ export interface QueueStore {
   ): UnitPut;
   /** Lets a new queue begin at `queueOffset`, because its earlier messages are gone from the log. */
   beginAt(queue: ConsumeQueue, queueOffset: number): void;
-  /** Does a limited share of the writing. Call it in each turn that put something. True: another call would do more. */
+  /**
+   * Does a limited share of the writing. Call it in each turn that put something. Returns true if another call would do
+   * more.
+   */
   sweep(): boolean;
-  /** A promise if so many units wait that no more should be put before it is settled. It rejects if they cannot be written. */
+  /**
+   * Returns a promise if so many units wait that no more should be put before it is settled. It rejects if they cannot
+   * be written.
+   */
   backlog?(): Promise<void> | undefined;
   /** Does the cheap part of a flush. `leastPages` is flushConsumeQueueLeastPages. */
   syncPages(leastPages: number, done: Done): void;
-  /** Makes durable all changes before the call. Only one flush may run at a time. After an error, the next one tries again. */
+  /**
+   * Makes durable all changes before the call. Only one flush may run at a time. After an error, the next one tries
+   * again.
+   */
   flush(done: Done): void;
-  /** Whether nothing waits to be written or synced. */
+  /** Says whether nothing waits to be written or synced. */
   readonly isDurable: boolean;
-  /** The cost of a flush, as a number of files to sync. */
+  /** This is the cost of a flush, as a number of files to sync. */
   readonly toFlush: number;
-  /** Progress of a flush: `moved` grows with each write and sync, `left` counts what is still to do. */
+  /** This is the progress of a flush: `moved` grows with each write and sync, `left` counts what is still to do. */
   readonly flushState: { moved: number; left: number };
-  /** Bytes on disk. */
+  /** This is the number of bytes on disk. */
   readonly storedBytes: number;
 
   // --- Reading. Each copies up to `count` units of CQ_UNIT_BYTES to `target`, and returns their number.
 
-  /** -1 if a block must be fetched first (`ready` as in ReadCache.copy). Repeated calls always make progress. */
+  /**
+   * Returns -1 if a block must be fetched first, and then calls `ready` as ReadCache.copy does. Repeated calls always
+   * make progress.
+   */
   readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number;
   /** May block on the disk. */
   readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number;
-  /** Without the cache, for lookups that nobody repeats. @throws GantryError IO, STORE_DAMAGED. */
+  /** Reads past the cache, for lookups that nobody repeats. @throws GantryError IO, STORE_DAMAGED. */
   readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number>;
 
   // --- Cutting and removing
@@ -76,7 +90,7 @@ export interface QueueStore {
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void;
   /** Removes the units from `queueOffset` on from memory. They stay on disk until they are overwritten or cut. */
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void;
-  /** Whether `dropTail` left old units on disk that are still behind the queue's end. */
+  /** Returns whether `dropTail` left old units on disk that are still behind the queue's end. */
   hasOldUnits(queue: ConsumeQueue): boolean;
   /** Takes back the store's own claim that records from this physical offset on have their units. */
   doubtFrom?(physicalOffset: number): void;
@@ -84,7 +98,7 @@ export interface QueueStore {
   syncCuts?(): Promise<void>;
   /** Removes all units of a queue, which then begins at 0 again. */
   clear(queue: ConsumeQueue): void;
-  /** Whether `removeExpired` has work to do below the queue's minimum. */
+  /** Returns whether `removeExpired` has work to do below the queue's minimum. */
   hasExpired(queue: ConsumeQueue): boolean;
   /** Does one step of that work. Returns the number of files that went. @throws GantryError IO. */
   removeExpired(queue: ConsumeQueue): Promise<number>;

@@ -1,18 +1,21 @@
-// The part of a QueueStore that is in memory: its queues by name, and their tails.
+// This is the part of a QueueStore that is in memory: its queues by name, and their tails.
 
 import { assert, ByteTable, copyBytes } from '../../common/index.ts';
 import { ConsumeQueue, type SharedByQueues } from './consume-queue.ts';
 import type { CreationListener, TopicQueues } from './queue-store.ts';
 import { TailBlocks } from './tail-blocks.ts';
 
-/** Written units that each tail keeps for readers, as long as all tails together are not larger than KEEP_BYTES. */
+/**
+ * This is the number of written units that each tail keeps for readers, as long as all tails together are not larger
+ * than KEEP_BYTES.
+ */
 const KEEP_UNITS = 128;
 const KEEP_BYTES = 8 * 1024 * 1024;
-/** Longest file name that every file system takes, in bytes, and a number of characters that certainly fits into it. */
+/** Every file system takes a name of MAX_NAME_BYTES. A name of SHORT_NAME characters certainly fits into that. */
 const MAX_NAME_BYTES = 255;
 const SHORT_NAME = 85;
 
-/** Whether a topic's name can name a folder. Torn records may hold names that cannot. */
+/** Returns whether a topic's name can name a folder. Torn records may hold names that cannot. */
 export function canBeFolder(topic: string): boolean {
   if (topic.length > SHORT_NAME && Buffer.byteLength(topic) > MAX_NAME_BYTES) return false;
   return topic !== '' && topic !== '.' && topic !== '..' && !topic.includes('/') && !topic.includes('\0');
@@ -20,7 +23,7 @@ export function canBeFolder(topic: string): boolean {
 
 export abstract class QueueTable {
   readonly #topics = new Map<string, TopicQueues>();
-  /** Light queues that were looked up by the bytes of their names. */
+  /** These are the light queues that were looked up by the bytes of their names. */
   #names = new ByteTable<ConsumeQueue>();
   readonly #shared: SharedByQueues;
   readonly #listeners: CreationListener[] = [];
@@ -113,7 +116,7 @@ export abstract class QueueTable {
   }
 }
 
-/** End of the newest record that has a unit; 0 if there is none. */
+/** Returns the end of the newest record that has a unit, or 0 if there is none. */
 export function highestEnd(store: { all(): Iterable<ConsumeQueue> }): number {
   let end = 0;
   for (const queue of store.all()) end = Math.max(end, queue.maxPhysicalEnd);

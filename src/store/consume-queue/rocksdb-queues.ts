@@ -1,8 +1,8 @@
-// Plain ConsumeQueues in RocksDB. RocketMQ: RocksDBConsumeQueueStore.
+// Keeps plain ConsumeQueues in RocksDB. RocketMQ calls this RocksDBConsumeQueueStore.
 //
-// A queue has its rows from `firstRow` to `written`, and its newer units in its tail. Changes reach the database in the order in
-// which they were made (row-writer.ts). Expired rows are deleted by ranges: Java's compaction filter exists only in its own build
-// of RocksDB.
+// A queue has its rows from `firstRow` to `written`, and its newer units in its tail. Changes reach the database in the
+// order in which they were made (row-writer.ts). Expired rows are deleted by ranges: Java's compaction filter exists
+// only in its own build of RocksDB.
 
 import { assert, type Clock, errorText, GantryError, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
 import type { Done, FileSystem } from '../../io/index.ts';
@@ -31,16 +31,16 @@ export interface RocksDbQueuesOptions {
   clock: Clock;
   logger: Logger;
   config: MessageStoreConfig;
-  /** Called whenever the database turns out to be damaged. */
+  /** This is called whenever the database turns out to be damaged. */
   onDamage?: (error: GantryError) => void;
 }
 
 /** Call `load` if there is a database, and `beginWrites` before the first change. */
 export class RocksDbQueues extends QueueTable implements QueueStore {
   readonly path: string;
-  /** The checkpoint row: all records that end by this offset have their units. */
+  /** The checkpoint row says that all records that end by this offset have their units. */
   checkpoint = 0;
-  /** False while older units are still being copied here. The checkpoint row does not move then. */
+  /** This is false while older units are still being copied here. The checkpoint row does not move then. */
   isWhole = true;
   readonly #options: RocksDbQueuesOptions;
   readonly #seldom: SeldomWarning;
@@ -48,11 +48,14 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   #reader!: RowReader;
   #writer!: RowWriter;
   #corrected: ConsumeQueue[] = [];
-  /** Queues whose records are dispatched again after a start. The database may hold old units up to this queue offset. */
+  /**
+   * These are the queues whose records are dispatched again after a start. The database may hold old units up to this
+   * queue offset.
+   */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
-  /** Number of batches that are durable. */
+  /** This is the number of batches that are durable. */
   #flushed = 0;
-  /** What the flush under way will vouch for. */
+  /** The running flush will make this the checkpoint. */
   #nextCheckpoint = 0;
   #hasCuts = false;
   #isSweeping = false;
@@ -62,7 +65,8 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   constructor(options: RocksDbQueuesOptions) {
     const { config } = options;
     const path = queueDatabasePath(config.storePathRootDir, config.useSeparateStorePathForRocksdbCQ);
-    // Pulls stop at the end of a file, and no gap in a light queue may be longer than one. RocksDB has the usual length for that.
+    // Pulls stop at the end of a file, and no gap in a light queue may be longer than one. RocksDB has the usual length
+    // for that.
     super(path, 300_000, false);
     this.path = path;
     this.#options = options;
@@ -153,7 +157,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     return this.#writer.isFarBehind ? this.#writer.step().then(() => this.backlog()) : undefined;
   }
 
-  /** Nothing: a database has no cheap way to make a part durable. */
+  /** Does nothing, because a database has no cheap way to make a part durable. */
   syncPages(_leastPages: number, done: Done): void {
     done(undefined);
   }
@@ -234,7 +238,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
 
   // --- Cutting and removing
 
-  /** RocketMQ lowers only the `max` row, and the units behind it stay. */
+  /** Unlike RocketMQ, which lowers only the `max` row, this also deletes the units behind it. */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
     if (queueOffset === 0) return this.clear(queue);
     const first = Math.min(queueOffset, queue.firstKept);
@@ -335,7 +339,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 }
 
-/** How many of `count` units from `queueOffset` on are read from the database. */
+/** Returns how many of `count` units from `queueOffset` on are read from the database. */
 function rowsAt(queue: ConsumeQueue, queueOffset: number, count: number): number {
   return queue.inTail(queueOffset) || queueOffset < queue.firstKept
     ? 0

@@ -1,5 +1,5 @@
-// Any single bit of a batch queue's unit that flips on the medium: its record is left out at most, all others are read, in order and once, no
-// reader is led to another place, and none stands still.
+// Any single bit of a batch queue's unit that flips on the medium: its record is left out at most, all others are read,
+// in order and once, no reader is led to another place, and none stands still.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

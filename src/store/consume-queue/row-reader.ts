@@ -15,7 +15,7 @@ interface Block {
   readonly from: number;
   readonly end: number;
   readonly bytes: Uint8Array;
-  /** undefined once it is read. */
+  /** These wait for the block to be read. It is undefined once the block is there. */
   waiters: Ready[] | undefined;
 }
 
@@ -24,7 +24,7 @@ export class RowReader {
   readonly #family: Family;
   readonly #onError: (error: unknown) => void;
   readonly #maxBlocks: number;
-  /** By the numbers of queue and block; least recently used first. */
+  /** The key is made of the numbers of queue and block. The least recently used block comes first. */
   readonly #blocks = new Map<string, Block>();
   /** A queue gets a new number when it is cut. */
   readonly #numbers = new WeakMap<ConsumeQueue, number>();

@@ -1,7 +1,7 @@
-// Brings the units of queues from their tails into RocksDB, one batch at a time and off the loop.
+// Brings the units of queues from their tails into RocksDB, one batch at a time and outside the event loop.
 //
-// Units wait until each queue has a run of them: neighbouring keys are cheap to insert, and share one `max` row. There is no WAL.
-// So a crash loses the newest batches, and the start dispatches their records again.
+// Units wait until each queue has a run of them: neighbouring keys are cheap to insert, and share one `max` row. There
+// is no WAL. So a crash loses the newest batches, and the start dispatches their records again.
 
 import { Fifo, type Logger, viewOf, writeI64 } from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
@@ -28,24 +28,27 @@ const MAX_WAITING_UNITS = 2 * 1024 * 1024;
 const BACKLOG_UNITS = 512 * 1024;
 
 export class RowWriter {
-  /** Units in the tails that the database does not have yet. */
+  /** This is the number of units in the tails that the database does not have yet. */
   waitingUnits = 0;
-  /** Number of batches written so far. */
+  /** This is the number of batches written so far. */
   batches = 0;
   readonly #database: Database;
   readonly #logger: Logger;
   readonly #units: Family;
   readonly #bounds: Family;
   readonly #onWritten: (queue: ConsumeQueue) => void;
-  /** Queues with units to write, oldest first, and the number of those that have left this list. */
+  /** These are the queues with units to write, oldest first, and the number of those that have left this list. */
   readonly #waiting = new Fifo<ConsumeQueue>();
   #served = 0;
-  /** Where the run of the first queue ends, if one batch could not take it. A busy queue must not stay first for ever. */
+  /**
+   * Says where the run of the first queue ends, if one batch could not take it. A busy queue must not stay first for
+   * ever.
+   */
   #runEnd = Number.POSITIVE_INFINITY;
-  /** The next batch, and the one that is under way. That one is kept after a failure, and is tried first. */
+  /** This is the next batch, and the one that is under way. That one is kept after a failure, and is tried first. */
   #next = new WriteBatch();
   #sent = new WriteBatch();
-  /** How far `#sent` brings each of its queues. */
+  /** Says how far `#sent` brings each of its queues. */
   readonly #sentTo = new Map<ConsumeQueue, number>();
   #writing: Promise<void> | undefined;
   readonly #value = new Uint8Array(ROW_UNIT_BYTES);

@@ -8,7 +8,9 @@ import { segmentAt } from '../segment/index.ts';
 const WINDOW_BYTES = 16 * 1024 * 1024;
 /** These bytes of a record include its store time. */
 export const STORE_TIME_HEAD_BYTES = 76;
-/** Records so near the log's end were just written. They are read without a wait, or a busy queue would always be ahead. */
+/**
+ * Records so near the log's end were just written. They are read without a wait, or a busy queue would always be ahead.
+ */
 const RECENT_BYTES = 2 * WINDOW_BYTES;
 
 export class StoreTimes {
@@ -23,7 +25,10 @@ export class StoreTimes {
     this.#log = log;
   }
 
-  /** undefined: call `moveTo` first. 0 if no record can be there. @throws GantryError IO. */
+  /**
+   * Returns the store time of a record, or 0 if no record can be there. If it returns undefined, call `moveTo` first.
+   * @throws GantryError IO.
+   */
   at(offset: number): number | undefined {
     if (offset >= this.#start && offset + STORE_TIME_HEAD_BYTES <= this.#end)
       return storeTimeIn(this.#window, offset - this.#start);
@@ -52,7 +57,7 @@ export class StoreTimes {
   }
 }
 
-/** The store time of the record at `at`. */
+/** Returns the store time of the record at `at`. */
 export function storeTimeIn(view: DataView, at: number): number {
   return peekI64(view, at + (view.getInt32(at + 36) & SysFlag.BORNHOST_V6 ? 68 : 56));
 }

@@ -1,5 +1,6 @@
-// Streams of bytes on disk, each a row of segment files that is appended to at the end and cut. Batch queues and extended units
-// (ConsumeQueueExt) are stored in them. Plain ConsumeQueues have their own store, built for many queues and for the hot path.
+// Keeps streams of bytes on disk, each a row of segment files that is appended to at the end and cut. Batch queues and
+// extended units (ConsumeQueueExt) are stored in them. Plain ConsumeQueues have their own store, built for many queues
+// and for the hot path.
 //
 //   <root>/<topic>/<queueId>/<20 digits>
 //
@@ -7,7 +8,8 @@
 //   |-------- files --------|==== tail in memory =======|
 //                   tailStart ^ (written bytes stay in memory for a while, for readers)
 //
-// An idle stream has no open file. A tail is written when it has 4 KiB, when all tails together exceed a budget, and by `flush`.
+// An idle stream has no open file. A tail is written when it has 4 KiB, when all tails together exceed a budget, and by
+// `flush`.
 //
 // Invariants: written <= end; tailStart <= written; the files have no gaps and hold [start, written).
 
@@ -21,7 +23,7 @@ const EMPTY = new Uint8Array(0);
 const EMPTY_VIEW = new DataView(EMPTY.buffer);
 const FIRST_TAIL_BYTES = 512;
 const WRITE_BYTES = 4096;
-/** Written bytes of a tail that may stay in memory for readers. */
+/** This is the number of written bytes of a tail that may stay in memory for readers. */
 const KEEP_BYTES = 64 * 1024;
 const WRITES_PER_SWEEP = 32;
 const WAITING_BUDGET_BYTES = 4 * 1024 * 1024;
@@ -32,10 +34,10 @@ export interface StreamStoreOptions {
   clock: Clock;
   logger: Logger;
   root: string;
-  /** Bytes of one file, and the name of the setting that gives them. */
+  /** This is the number of bytes of one file, and the name of the setting that gives them. */
   fileSize: number;
   setting: string;
-  /** Bytes of one unit, if all units have the same length. */
+  /** This is the length of one unit, if all units have the same length. */
   unitBytes?: number;
   cache: ReadCache;
 }
@@ -45,14 +47,14 @@ export class Stream {
   readonly queueId: number;
   readonly folder: string;
   files: SegmentFile[] = [];
-  /** Position behind the last byte. */
+  /** This is the position behind the last byte. */
   end = 0;
   /** Bytes below this position are in the files. */
   written = 0;
   tailStart = 0;
   tail: Uint8Array = EMPTY;
   tailView: DataView = EMPTY_VIEW;
-  /** Whether the store's list of streams to write has this one. */
+  /** Says whether the store's list of streams to write has this one. */
   listed = false;
 
   constructor(topic: string, queueId: number, folder: string) {
@@ -61,7 +63,7 @@ export class Stream {
     this.folder = folder;
   }
 
-  /** Position of the first byte. */
+  /** Returns the position of the first byte. */
   get start(): number {
     return this.files[0]?.base ?? this.tailStart;
   }
@@ -73,7 +75,9 @@ export class Stream {
     this.tailStart = position;
   }
 
-  /** Makes room for `length` bytes at the end. Returns the place in `tail` to which the caller must write them at once. */
+  /**
+   * Makes room for `length` bytes at the end. Returns the place in `tail` to which the caller must write them at once.
+   */
   extend(length: number): number {
     let at = this.end - this.tailStart;
     if (at + length > this.tail.length) at = this.#makeRoom(length);
@@ -102,7 +106,7 @@ export class StreamStore {
   readonly #fs: FileSystem;
   readonly fileSize: number;
   readonly #topics = new Map<string, Stream[]>();
-  /** Streams with anything to write, oldest first. */
+  /** These are the streams with anything to write, oldest first. */
   #waiting: Stream[] = [];
   #waitingBytes = 0;
   readonly #folders: QueueFolders;
@@ -187,8 +191,8 @@ export class StreamStore {
   }
 
   /**
-   * Copies bytes that lie in one file or in memory to `target`. False if they must be fetched first; `ready` as in
-   * ReadCache.copy.
+   * Copies bytes that lie in one file or in memory to `target`. Returns false if they must be fetched first. `ready`
+   * works as in ReadCache.copy.
    */
   read(stream: Stream, position: number, length: number, target: Uint8Array, ready: Ready): boolean {
     if (this.#copyTail(stream, position, length, target)) return true;
@@ -203,7 +207,7 @@ export class StreamStore {
     return this.#options.cache.copy(file, position - file.base, length, limit, target, 0, ready) === length;
   }
 
-  /** As `read`, without waiting; for the start. Returns the number of bytes that are there. */
+  /** Works as `read`, without waiting. It is meant for the start. Returns the number of bytes that are there. */
   readSync(stream: Stream, position: number, length: number, target: Uint8Array): number {
     if (this.#copyTail(stream, position, length, target)) return length;
     const file = segmentAt(stream.files, position);
@@ -296,7 +300,7 @@ export class StreamStore {
     for (const topic of [...this.#topics.keys()]) this.remove(topic);
   }
 
-  /** Whether nothing waits to be written or synced. */
+  /** Returns whether nothing waits to be written or synced. */
   get isDurable(): boolean {
     return this.#waitingBytes === 0 && this.#unsynced.all().size === 0 && this.#folders.dirty.size === 0;
   }

@@ -1,15 +1,15 @@
-// The memory for the tails of all queues, in chained blocks of eight units. With very many queues, a growing array for each would
-// take several times the memory of its units, and some more objects.
+// This is the memory for the tails of all queues, in chained blocks of eight units. With very many queues, a growing
+// array for each would take several times the memory of its units, and some more objects.
 //
 //   slab   | block 0 | block 1 | ...            a queue's tail    first ─► block ─► block ─► last
 //            8 units                                                eight units each, from `tailStart` on
 //
-// A block's number is slab * 2048 + its place in the slab. Slabs are created when needed. One empty slab is kept, further ones
-// are freed.
+// A block's number is slab * 2048 + its place in the slab. Slabs are created when needed. One empty slab is kept,
+// further ones are freed.
 
 import { CQ_UNIT_BYTES } from './unit.ts';
 
-/** Units in a block; a power of two. */
+/** A block holds this many units, which must be a power of two. */
 export const BLOCK_UNITS = 8;
 const BLOCK_BYTES = BLOCK_UNITS * CQ_UNIT_BYTES;
 const SLAB_SHIFT = 11;
@@ -22,12 +22,13 @@ const NO_SLAB = -1;
 interface Slab {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** The store time of each unit, if times are kept. */
+  /** This is the store time of each unit, if times are kept. */
   readonly times: Float64Array;
-  /** For each block, the next one in its chain or in the list of free blocks. */
+  /** Holds for each block the next one in its chain, or in the list of free blocks. */
   readonly next: Int32Array;
   /**
-   * The first block of the free list. Blocks from `fresh` on were never used, so the system has not given memory for them yet.
+   * This is the first block of the free list. Blocks from `fresh` on were never used, so the system has not given
+   * memory for them yet.
    */
   free: number;
   fresh: number;
@@ -35,13 +36,13 @@ interface Slab {
 }
 
 export class TailBlocks {
-  /** Bytes of all blocks in use. */
+  /** This is the number of bytes of all blocks in use. */
   usedBytes = 0;
-  /** By number; null for a freed slab. */
+  /** The index is the number of the slab. A slab that was freed is null. */
   readonly #slabs: Array<Slab | null> = [];
   /** New blocks come from this slab. */
   #current = NO_SLAB;
-  /** Numbers of other slabs that may have free blocks. */
+  /** These are the numbers of other slabs that may have free blocks. */
   readonly #open: number[] = [];
   #empty = 0;
   readonly #keepsTimes: boolean;
@@ -80,7 +81,7 @@ export class TailBlocks {
     return next;
   }
 
-  /** The next block in a chain. */
+  /** Returns the next block in a chain. */
   after(block: number): number {
     return this.#slabs[block >> SLAB_SHIFT]!.next[block & SLAB_MASK]!;
   }
@@ -90,7 +91,7 @@ export class TailBlocks {
     this.#slabs[block >> SLAB_SHIFT]!.next[block & SLAB_MASK] = NO_BLOCK;
   }
 
-  /** Where the units of a block lie: at `startOf` in `viewOf` and in `bytesOf`. */
+  /** Returns where the units of a block lie: at `startOf` in `viewOf` and in `bytesOf`. */
   viewOf(block: number): DataView {
     return this.#slabs[block >> SLAB_SHIFT]!.view;
   }

@@ -4,12 +4,17 @@
 
 import { peekI64 } from '../../common/index.ts';
 
-/** Bytes of a unit. */
+/** This is the number of bytes of a unit. */
 export const CQ_UNIT_BYTES = 20;
-/** The size field of a filler. A filler takes the place of a message that is missing, at a queue's beginning or in a gap. */
+/**
+ * This is the size field of a filler. A filler takes the place of a message that is missing, at a queue's beginning or
+ * in a gap.
+ */
 export const FILLER_SIZE = 0x7fffffff;
 
-/** Whether the fields can be those of a unit. As in RocketMQ, a queue ends at the first unit that is invalid. */
+/**
+ * Returns whether the fields can be those of a unit. As in RocketMQ, a queue ends at the first unit that is invalid.
+ */
 export function isUnit(view: DataView, at: number): boolean {
   return view.getInt32(at + 8) > 0 && view.getInt32(at) >= 0;
 }
@@ -22,7 +27,7 @@ export function unitSize(view: DataView, at: number): number {
   return view.getInt32(at + 8);
 }
 
-/** The low 32 bits of the tagsCode. Tag filters use no more. */
+/** Returns the low 32 bits of the tagsCode. Tag filters use no more. */
 export function unitTag(view: DataView, at: number): number {
   return view.getInt32(at + 16);
 }

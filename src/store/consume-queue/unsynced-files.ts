@@ -1,9 +1,9 @@
-// Queue files that were written and not synced yet, for the stores of all kinds of queues. `sync` makes them durable, and then
-// the folders of new files.
+// Keeps track of the queue files that were written and not synced yet, for the stores of all kinds of queues. `sync`
+// makes them durable, and then the folders of new files.
 //
-// After a failed sync, the system considers the pages of the file clean, and the next sync would succeed without writing them. So
-// every byte of the file is written again at once, while the system still has it in memory. Until that succeeds, no sync of the
-// file counts.
+// After a failed sync, the system considers the pages of the file clean, and the next sync would succeed without
+// writing them. So every byte of the file is written again at once, while the system still has it in memory. Until that
+// succeeds, no sync of the file counts.
 
 import type { Clock, GantryError } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
@@ -16,18 +16,18 @@ export interface UnsyncedFilesOptions<Q> {
   fs: FileSystem;
   clock: Clock;
   folders: QueueFolders;
-  /** Called when a file was synced. `written` is how far its queue was written when the sync began. */
+  /** This is called when a file was synced. `written` is how far its queue was written when the sync began. */
   onSynced?: (queue: Q, file: SegmentFile, written: number) => void;
 }
 
 export class UnsyncedFiles<Q extends { readonly written: number }> {
   readonly #options: UnsyncedFilesOptions<Q>;
   readonly #files = new Map<SegmentFile, Q>();
-  /** Files whose sync has failed. */
+  /** These are the files whose sync has failed. */
   readonly #suspect = new Set<SegmentFile>();
-  /** Number of finished syncs, of files and of folders. */
+  /** This is the number of finished syncs, of files and of folders. */
   synced = 0;
-  /** Number of files and folders that the running call has still to sync. */
+  /** This is the number of files and folders that the running call has still to sync. */
   left = 0;
 
   constructor(options: UnsyncedFilesOptions<Q>) {
@@ -50,8 +50,8 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
   }
 
   /**
-   * Syncs files and the folders of new files, `lanes` at the same time, so that they share writes to the file system's journal.
-   * The next call tries again what fails.
+   * Syncs files and the folders of new files, `lanes` at the same time, so that they share writes to the file system's
+   * journal. The next call tries again what fails.
    */
   sync(files: ReadonlyArray<[SegmentFile, Q]>, lanes: number, done: Done): void {
     const { dirty } = this.#options.folders;

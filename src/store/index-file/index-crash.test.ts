@@ -1,5 +1,6 @@
-// What a kill, a power cut or a cut of the log does to the index: nothing is lost that the log still has, and nothing of what is gone comes back.
-// "Dispatching again" stands for what recovery does: every message from `durableOffset` on.
+// Tests what a kill, a power cut or a cut of the log does to the index: nothing is lost that the log still has, and
+// nothing of what is gone comes back. "Dispatching again" stands for what recovery does: every message from
+// `durableOffset` on.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -113,7 +114,8 @@ test('power cuts at any point: nothing is lost that was flushed, and dispatching
         index.durableOffset >= Math.max(0, promised - 1) * SIZE || messages === 0,
         `seed ${seed}: ${index.durableOffset} is below what was flushed (${promised})`,
       );
-      // The last message was dropped, since its keys may not all be there, and is put in again: until the next flush it is at risk.
+      // The last message was dropped, since its keys may not all be there, and is put in again: until the next flush it
+      // is at risk.
       promised = Math.min(promised, index.durableOffset / SIZE);
       assert.ok(index.durableOffset <= messages * SIZE);
     }
@@ -206,7 +208,8 @@ async function sameEnds(): Promise<Disk> {
 
 test('a file that ends in the same millisecond as the one the checkpoint names is not taken for durable', async () => {
   const b = await sameEnds();
-  // The power went before the second file was synced: a page of its units and its slots are missing, both ends are there.
+  // The power went before the second file was synced: a page of its units and its slots are missing, both ends are
+  // there.
   damage(b, 1, b.layout.slotPosition(0), new Uint8Array(8 * 4));
   damage(b, 1, unitAt(b, 10), new Uint8Array(20 * 10));
   const index = open(b, { lastExitClean: false, indexMsgTimestamp: T0, storeTimeOf: () => T0 });

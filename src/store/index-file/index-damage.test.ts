@@ -1,5 +1,5 @@
-// What damaged bytes, foreign files, a full disk or a failed sync do to the index: nothing is lost that the log still has, no lookup hangs, no
-// start fails.
+// Tests what damaged bytes, foreign files, a full disk or a failed sync do to the index: nothing is lost that the log
+// still has, no lookup hangs, no start fails.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -141,7 +141,8 @@ test('random bytes in a file: lookups end, the start works, and no key of the lo
 
     const index = open(b, { lastExitClean: false, indexMsgTimestamp: 0, storeTimeOf, maxPhysicalOffset: 60 * SIZE });
     dispatchAgain(index, 60);
-    // Damage can hit what a scan cannot judge: the hash of a unit that ends its chain, an offset that stays in order, a time.
+    // Damage can hit what a scan cannot judge: the hash of a unit that ends its chain, an offset that stays in order, a
+    // time.
     const found = await find(index, T, 'all');
     assert.ok(found.length >= 57, `seed ${seed}: ${found.length} of 60`);
   }

@@ -1,23 +1,23 @@
-// One index file, and the walk along a slot's chain. Older files are read from disk, the newest from its writer's
-// memory. A chain must lead to ever smaller unit numbers; otherwise the walk stops and reports damage.
+// This is one index file, and the walk along a slot's chain. Older files are read from disk, the newest from its
+// writer's memory. A chain must lead to ever smaller unit numbers; otherwise the walk stops and reports damage.
 
 import { type GantryError, peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { type IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 import type { IndexWriter } from './index-writer.ts';
 
-/** Units read at once on a walk: one key's messages often lie close together. */
+/** This is the number of units read at once on a walk: one key's messages often lie close together. */
 const BLOCK_UNITS = 204;
 
 export class IndexFile {
   readonly name: string;
   readonly path: string;
   readonly layout: IndexLayout;
-  /** Shared with the writer while there is one. */
+  /** The writer shares this object while there is one. */
   readonly header: IndexHeader;
-  /** Set while the file grows, and until it is completely written. */
+  /** This is set while the file grows, and until it is completely written. */
   writer: IndexWriter | undefined;
-  /** The slot table after a cut, when the one on disk is outdated and there is no writer. */
+  /** This is the slot table after a cut, when the one on disk is outdated and there is no writer. */
   slots: Int32Array | undefined;
   /** Damage was found and reported: `header` may be a guess, and no more keys go in. */
   damaged = false;
@@ -29,7 +29,10 @@ export class IndexFile {
     this.header = header;
   }
 
-  /** Whether a query for [begin, end] looks into this file: RocketMQ's test, which misses a window that touches only one edge. */
+  /**
+   * Returns whether a query for [begin, end] looks into this file. As in RocketMQ, the test misses a window that
+   * touches only one edge.
+   */
   matches(begin: number, end: number): boolean {
     const { beginTimestamp, endTimestamp } = this.header;
     return (
@@ -40,15 +43,15 @@ export class IndexFile {
   }
 }
 
-/** A unit whose hash is that of the key. */
+/** This is a unit whose hash is that of the key. */
 export interface IndexUnit {
   physicalOffset: number;
-  /** Store time in ms as the unit tells it: up to 999 ms before the real one. */
+  /** This is the store time in ms as the unit tells it: up to 999 ms before the real one. */
   storeTimestamp: number;
 }
 
 /**
- * The units of a key hash with times in [begin, end], newest first.
+ * Yields the units of a key hash with times in [begin, end], newest first.
  * @param onDamage called with the reason if the walk ends early.
  * @throws GantryError IO when the file cannot be read.
  */
@@ -115,7 +118,7 @@ class ChainReader {
     return this.view.getInt32(0);
   }
 
-  /** Whether a unit is available in `view`. A unit in the writer's memory is copied there first. */
+  /** Returns whether a unit is available in `view`. A unit in the writer's memory is copied there first. */
   has(unit: number): boolean {
     if (unit >= this.#first && unit < this.#first + this.#count) return true;
     if (this.#file.writer?.unitInMemory(unit, this.#bytes) !== true) return false;

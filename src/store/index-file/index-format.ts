@@ -1,9 +1,10 @@
-// The layout of an index file (docs/formats/index-file.md). All numbers are big-endian and signed.
+// This is the layout of an index file (docs/formats/index-file.md). All numbers are big-endian and signed.
 //
 //   header   0 beginTimestamp i64 | 8 endTimestamp i64 | 16 beginPhyOffset i64 | 24 endPhyOffset i64
 //           32 hashSlotCount i32 (slots in use) | 36 indexCount i32 (number of the next free unit, starts at 1)
 //   slot s  40 + 4 s             i32: number of the slot's newest unit, 0 = none
-//   unit n  40 + 4 S + 20 n      0 keyHash i32 | 4 phyOffset i64 | 12 timeDiff i32 (seconds) | 16 previous unit of the slot i32
+//   unit n  40 + 4 S + 20 n      0 keyHash i32 | 4 phyOffset i64 | 12 timeDiff i32 (seconds) |
+//                                16 previous unit of the slot i32
 //
 // S and N (units that there is space for; unit 0 is never used) are settings and not in the file.
 
@@ -12,16 +13,16 @@ import { assert, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 export const HEADER_BYTES = 40;
 export const SLOT_BYTES = 4;
 export const UNIT_BYTES = 20;
-/** Largest timeDiff that a unit holds. */
+/** This is the largest timeDiff that a unit holds. */
 export const MAX_TIME_DIFF = 0x7fffffff;
 
-/** The two settings that shape a file. RocketMQ: maxHashSlotNum, maxIndexNum. */
+/** These are the two settings that shape a file. RocketMQ calls them maxHashSlotNum and maxIndexNum. */
 export class IndexLayout {
-  /** Slots (S). */
+  /** This is the number of slots, S. */
   readonly slots: number;
-  /** Unit places (N), of which unit 0 stays unused. */
+  /** This is the number of places for units, N. Unit 0 stays unused. */
   readonly units: number;
-  /** Length of a file. */
+  /** This is the length of a file. */
   readonly fileBytes: number;
 
   constructor(slots: number, units: number) {
@@ -40,26 +41,26 @@ export class IndexLayout {
   }
 }
 
-/** The header's fields in memory. Times are store times in ms, offsets are physical. */
+/** These are the header's fields in memory. Times are store times in ms, offsets are physical. */
 export class IndexHeader {
-  /** Store time of unit 1. In a file without units, the end time of the previous file. */
+  /** This is the store time of unit 1. In a file without units, the end time of the previous file. */
   beginTimestamp = 0;
   endTimestamp = 0;
   beginPhyOffset = 0;
   endPhyOffset = 0;
-  /** Slots that are not empty. */
+  /** This is the number of slots that are not empty. */
   hashSlotCount = 0;
-  /** Number of the next free unit, at least 1. */
+  /** This is the number of the next free unit, at least 1. */
   indexCount = 1;
 
-  /** Units in use. */
+  /** Returns the number of units in use. */
   get unitCount(): number {
     return this.indexCount - 1;
   }
 
   /**
-   * The header of the next file: begin and end start at the previous file's end. RocketMQ: this makes the first unit's
-   * time look too late to readers. We keep the quirk to write the same bytes.
+   * Returns the header of the next file, whose begin and end start at the previous file's end. As in RocketMQ, this
+   * makes the first unit's time look too late to readers. We keep the quirk to write the same bytes.
    */
   static following(previous: IndexHeader): IndexHeader {
     const header = new IndexHeader();
@@ -98,7 +99,10 @@ export class IndexHeader {
   }
 }
 
-/** Seconds that a unit stores for a message: whole seconds after `beginTimestamp`, 0 while there is none, never negative. */
+/**
+ * Returns the number of seconds that a unit stores for a message: whole seconds after `beginTimestamp`, 0 while there
+ * is none, never negative.
+ */
 export function timeDiffSeconds(storeTimestamp: number, beginTimestamp: number): number {
   if (beginTimestamp <= 0) return 0;
   const diff = storeTimestamp - beginTimestamp;
@@ -106,8 +110,9 @@ export function timeDiffSeconds(storeTimestamp: number, beginTimestamp: number):
 }
 
 /**
- * Names a file after `timeMs` (yyyyMMddHHmmssSSS, local time), but always later than `previous`: names order the files.
- * RocketMQ: names collide within one millisecond, and a clock set back breaks their order.
+ * Names a file after `timeMs` (yyyyMMddHHmmssSSS, local time), but always later than `previous`, because names order
+ * the files. Unlike ours, RocketMQ's names collide within one millisecond, and a clock that is set back breaks their
+ * order.
  */
 export function indexFileName(timeMs: number, previous: string | undefined): string {
   const time = new Date(timeMs);

@@ -2,7 +2,8 @@
 // crash, files not known to be durable are scanned and cut to their valid units. The log is then indexed again from
 // `durableOffset`.
 //
-// RocketMQ: deletes the newest file after a crash and indexes only the recovered tail, so older keys are lost.
+// Unlike this, RocketMQ deletes the newest file after a crash and indexes only the recovered tail, which loses older
+// keys.
 
 import { type Clock, GantryError, type Logger, silentLogger } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
@@ -28,44 +29,46 @@ export interface IndexOptions {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  /** The index folder; need not exist. */
+  /** This is the index folder, which need not exist. */
   path: string;
   layout: IndexLayout;
-  /** False when `abort` was there. */
+  /** This is false when `abort` was there. */
   lastExitClean: boolean;
-  /** From the checkpoint: the first file that ends at this store time is durable, and so are those before it. */
+  /** The checkpoint says that the first file that ends at this store time is durable, and so are those before it. */
   indexMsgTimestamp: number;
   /** No record starts at or beyond this physical offset, as far as is known before recovery; default no limit. */
   maxPhysicalOffset?: number;
-  /** The saved progress of the last flush. It is used only if the files have not changed since. */
+  /** This is the saved progress of the last flush. It is used only if the files have not changed since. */
   progress?: IndexProgress | undefined;
-  /** A thread's scan result for the first file to scan (scanAhead). */
+  /** This is a thread's scan result for the first file to scan (scanAhead). */
   scanned?: ScannedAhead | undefined;
-  /** Store times of records, for headers that a crash left behind; optional. */
+  /** Looks up the store times of records, to mend headers that a crash left behind. */
   storeTimeOf?: StoreTimeOf;
-  /** Called in file order when a full file is durable, with its last store time (checkpoint.indexMsgTimestamp). */
+  /**
+   * This is called in file order when a full file is durable, with its last store time (checkpoint.indexMsgTimestamp).
+   */
   onSealed?: (endTimestamp: number) => void;
   /**
-   * Called before a sealed file changes, with the end time of the last unchanged file, or 0. Call `done` when the
-   * checkpoint holds that time durably; during the opening, call it synchronously.
+   * This is called before a sealed file changes, with the end time of the last unchanged file, or 0. Call `done` when
+   * the checkpoint holds that time durably; during the opening, call it synchronously.
    */
   onUnsealed?: (endTimestamp: number, done: Done) => void;
 }
 
-/** The durable offset of an index, and its contents at that time. */
+/** This is the durable offset of an index, and its contents at that time. */
 export interface IndexProgress {
   /** Every record that starts below this had its keys in the files. */
   durableOffset: number;
-  /** Name and units of the newest file that had any; an empty name and 0 if none had. */
+  /** This is the name and units of the newest file that had any; an empty name and 0 if none had. */
   file: string;
   units: number;
-  /** That file's checksum (indexSum), after a clean stop. */
+  /** This is that file's checksum (indexSum), after a clean stop. */
   crc?: number;
 }
 
-/** What opening found. */
+/** This is what opening found. */
 export interface LoadedIndex {
-  /** Oldest first. */
+  /** The oldest file comes first. */
   files: IndexFile[];
   /** Every record that starts below this has its keys in the files. */
   durableOffset: number;
@@ -101,7 +104,10 @@ function readHeaders(options: IndexOptions): { files: IndexFile[]; faults: Array
   return { files, faults };
 }
 
-/** The first file to scan after a crash, and the number of units in its header. Undefined if there is none. */
+/**
+ * Returns the first file to scan after a crash, and the number of units in its header. Returns undefined if there is
+ * none.
+ */
 export function firstDoubtful(
   options: IndexOptions,
 ): { path: string; units: number; minOffset: number; maxOffset: number; isReal: boolean } | undefined {
@@ -125,7 +131,7 @@ function validProgress({ progress }: IndexOptions, files: readonly IndexFile[]):
   return stands && !last?.damaged ? progress : undefined;
 }
 
-/** Names of index files, oldest first. Other entries of the folder are logged once and left alone. */
+/** Returns the names of index files, oldest first. Other entries of the folder are logged once and left alone. */
 function fileNames(options: IndexOptions): string[] {
   const { fs, path, logger } = options;
   const foreign: string[] = [];
@@ -243,8 +249,8 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
 }
 
 /**
- * How many of the oldest files are durable: up to the first that ends at the checkpoint's time. A later file may end in
- * the same millisecond without being synced. RocketMQ: trusts that one too.
+ * Returns how many of the oldest files are durable: up to the first that ends at the checkpoint's time. A later file
+ * may end in the same millisecond without being synced. Unlike this, RocketMQ trusts that one too.
  */
 function durableFiles(files: readonly IndexFile[], faults: readonly unknown[], indexMsgTimestamp: number): number {
   const named = files.findIndex((file) => isFull(file) && file.header.endTimestamp === indexMsgTimestamp);

@@ -1,4 +1,5 @@
-// What an index says of messages that left no key in it, across starts; and very many steps that wait for the disk at once.
+// Tests what an index says of messages that left no key in it, across starts; and very many steps that wait for the
+// disk at once.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -37,7 +38,7 @@ describe('messages without keys', () => {
       if (lastExitClean) await index.close();
       const again = open(b, { lastExitClean, progress });
       assert.equal(again.durableOffset, 501);
-      // The next life may add nothing: it says the same.
+      // The next run may add nothing: it says the same.
       assert.deepEqual(again.progress, progress);
       assert.equal(put(again, T, ['k'], 600, T0), true);
     });

@@ -7,11 +7,11 @@ import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { HEADER_BYTES, IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 
-/** Units read at once, about 1 MiB. */
+/** This is the number of units read at once, about 1 MiB. */
 const BLOCK_UNITS = 52_428;
 const SLOT_BLOCK = 65_536;
 
-/** Store time (ms) of the record at a physical offset; undefined if unknown. */
+/** Returns the store time in ms of the record at a physical offset, or undefined if it is unknown. */
 export type StoreTimeOf = (physicalOffset: number) => number | undefined;
 
 /** Fills `target` from `position`. Bytes beyond the file's end read as zeros. */
@@ -20,7 +20,7 @@ export function readOrZeros(file: FileHandle, target: Uint8Array, position: numb
   if (got < length) target.fill(0, got, length);
 }
 
-/** The header of a file; missing bytes count as zeros. */
+/** Returns the header of a file; missing bytes count as zeros. */
 export function readHeader(file: FileHandle): IndexHeader {
   const bytes = new Uint8Array(HEADER_BYTES);
   readOrZeros(file, bytes, 0, HEADER_BYTES);
@@ -83,18 +83,18 @@ export function headerFault(file: FileHandle, layout: IndexLayout, header: Index
   return undefined;
 }
 
-/** The valid units at the start of a file, and the slot table built from them. */
+/** These are the valid units at the start of a file, and the slot table built from them. */
 export interface UnitScan {
-  /** Number of valid units. They are numbered from 1. */
+  /** This is the number of valid units. They are numbered from 1. */
   units: number;
   usedSlots: number;
-  /** Physical offset of unit 1 and of the last sound unit; -1 without units. */
+  /** This is the physical offset of unit 1 and of the last sound unit, or -1 without units. */
   firstOffset: number;
   lastOffset: number;
-  /** Store time of the last valid unit, in seconds after the header's beginTimestamp. */
+  /** This is the store time of the last valid unit, in seconds after the header's beginTimestamp. */
   lastTimeDiff: number;
   slots: Int32Array;
-  /** Why the scan ended before the file did; empty if the units simply end. */
+  /** Says why the scan ended before the file did, or empty if the units simply end. */
   reason: string;
 }
 

@@ -1,5 +1,5 @@
-// The index of message keys: maps `topic#key` to physical offsets. They are only candidates, and the caller compares
-// the real key (I3). It can be rebuilt from the CommitLog (docs/formats/index-file.md).
+// The index of message keys maps `topic#key` to physical offsets. They are only candidates, and the caller compares the
+// real key (I3). It can be rebuilt from the CommitLog (docs/formats/index-file.md).
 //
 // Dispatch calls `beginMessage` for every record, then `putKey` for each key. Both touch only memory. A full file is
 // written and synced in the background.
@@ -15,7 +15,7 @@ import { compareSlots, cutFile, loadSlots, popUnits, removeNewestFirst, type Sto
 import { indexSum } from './index-sum.ts';
 import { IndexWriter } from './index-writer.ts';
 
-/** Limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
+/** This is the limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
 const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
 
 export class IndexService implements DerivedStore {
@@ -31,16 +31,16 @@ export class IndexService implements DerivedStore {
 
   /** Oldest first; never an empty writer in front of the last. */
   #files: IndexFile[];
-  /** The last file's writer. Undefined until the first key arrives, and when there is no file. */
+  /** This is the last file's writer. It is undefined until the first key arrives, and when there is no file. */
   #writer: IndexWriter | undefined;
-  /** Physical offset of the last message begun; -1 before the first. */
+  /** This is the physical offset of the last message begun, or -1 before the first. */
   #lastMessage: number;
   #durableOffset: number;
   #durable: IndexProgress | undefined;
-  /** Files that are full and not yet durable, oldest first. */
+  /** These are the files that are full and not yet durable, oldest first. */
   #sealing: Array<{ file: IndexFile; writer: IndexWriter; done: boolean }> = [];
   #whenSealed: Array<() => void> = [];
-  /** Why no more keys are taken until the next start; undefined while all is well. */
+  /** Says why no more keys are taken until the next start, or undefined while all is well. */
   #standstill: string | undefined;
 
   private constructor(options: IndexOptions, loaded: LoadedIndex) {
@@ -92,7 +92,10 @@ export class IndexService implements DerivedStore {
     }
   }
 
-  /** Store time (ms) and physical offset of the newest message in the index; 0 if there is none. RocketMQ: indexLastUpdate*. */
+  /**
+   * Returns the store time (ms) and physical offset of the newest message in the index, or 0 if there is none. RocketMQ
+   * calls this indexLastUpdate*.
+   */
   get lastUpdateTimestamp(): number {
     return this.#files.at(-1)?.header.endTimestamp ?? 0;
   }
@@ -100,18 +103,20 @@ export class IndexService implements DerivedStore {
     return this.#files.at(-1)?.header.endPhyOffset ?? 0;
   }
 
-  /** Why indexing has stopped; undefined if it has not. The next start adds the missing keys from the log. */
+  /**
+   * Returns why indexing has stopped, or undefined if it has not. The next start adds the missing keys from the log.
+   */
   get standstill(): string | undefined {
     return this.#standstill;
   }
 
-  /** Why new keys don't reach the disk now. */
+  /** Returns why new keys don't reach the disk now. */
   get trouble(): string | undefined {
     if (this.#standstill !== undefined) return `${this.#standstill}; it takes no keys until the next start`;
     return this.#writer?.troubled ? `the disk refuses writes to ${this.#writer.path}` : undefined;
   }
 
-  /** The files' headers, oldest first, for tools and health output. */
+  /** Returns the files' headers, oldest first, for tools and health output. */
   describe(): Array<{ name: string; header: Readonly<IndexHeader>; damaged: boolean }> {
     return this.#files.map(({ name, header, damaged }) => ({ name, header, damaged }));
   }
@@ -120,7 +125,7 @@ export class IndexService implements DerivedStore {
 
   /**
    * Call for each record in log order, also for those without keys. If it returns false (already indexed, or not taking
-   * keys), don't call `putKey`. RocketMQ: indexes the last record again at each recovery.
+   * keys), don't call `putKey`. Unlike this, RocketMQ indexes the last record again at each recovery.
    */
   beginMessage(phyOffset: number): boolean {
     if (phyOffset <= this.#lastMessage || this.#standstill !== undefined) return false;
@@ -177,7 +182,7 @@ export class IndexService implements DerivedStore {
     }
   }
 
-  // --- Life cycle
+  // --- Closing and cutting
 
   /** Makes the keys put so far durable, and advances `durableOffset`. The slot table is not written. */
   flush(done: Done): void {
@@ -197,7 +202,7 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Writes and syncs everything. Never fails: a file that can't be synced is removed, and rebuilt at the next start.
+   * Writes and syncs everything. It never fails: a file that can't be synced is removed, and rebuilt at the next start.
    */
   async close(): Promise<void> {
     const last = this.#files.at(-1);
@@ -222,7 +227,7 @@ export class IndexService implements DerivedStore {
    * @throws GantryError IO, DISK_FULL.
    */
   async truncateTo(physicalOffset: number): Promise<void> {
-    // Nothing to drop. Return at once, so writes that wait for a full disk don't block startup.
+    // There is nothing to drop. Returning at once keeps writes that wait for a full disk from blocking the start.
     if (this.#lastMessage < physicalOffset && this.#durableOffset <= physicalOffset) {
       const last = this.#files.at(-1)?.header.endPhyOffset ?? -1;
       if (last < physicalOffset) return;
@@ -246,7 +251,7 @@ export class IndexService implements DerivedStore {
     this.#lastMessage = Math.min(this.#lastMessage, physicalOffset - 1);
   }
 
-  /** Lengths of all files. */
+  /** Returns the sum of the lengths of all files. */
   get storedBytes(): number {
     return this.#files.length * this.#layout.fileBytes;
   }

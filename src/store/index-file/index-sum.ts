@@ -1,5 +1,5 @@
-// A checksum of the newest index file, saved at a clean stop. The next start uses it to detect damage, which would
-// otherwise silently hide messages from look-ups.
+// This is a checksum of the newest index file, saved at a clean stop. The next start uses it to detect damage, which
+// would otherwise silently hide messages from look-ups.
 
 import { crc32 } from 'node:zlib';
 import type { FileSystem } from '../../io/index.ts';
@@ -9,7 +9,10 @@ const STEP_BYTES = 1024 * 1024;
 /** The checksum covers this many of the newest units (32 MB), plus the header and all slots. */
 const COVERED_UNITS = 1_600_000;
 
-/** CRC-32 of the header, slots and newest COVERED_UNITS units. `units` is the number in use. @throws GantryError IO. */
+/**
+ * Returns the CRC-32 of the header, slots and newest COVERED_UNITS units. `units` is the number in use.
+ * @throws GantryError IO.
+ */
 export function indexSum(fs: FileSystem, path: string, layout: IndexLayout, units: number): number {
   const file = fs.open(path, 'read');
   try {

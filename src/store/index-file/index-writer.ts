@@ -17,29 +17,29 @@ import {
 } from './index-format.ts';
 
 const TWO_32 = 0x1_0000_0000;
-/** Units of one write buffer: just under 64 KiB. */
+/** This is the number of units of one write buffer: just under 64 KiB. */
 const BUFFER_UNITS = 3276;
 const PAGE_SHIFT = 12;
-/** Units that may wait to be linked. */
+/** This is the number of units that may wait to be linked. */
 const LINK_UNITS = 64;
-/** Bytes of slots written at once. */
+/** This is the number of bytes of slots written at once. */
 const SLOT_CHUNK = 64 * 4096;
 const RETRY_MS = 1000;
 const SPARE_BUFFERS = 4;
 /** When more bytes of units than this are waiting, they are written synchronously. */
 const RELIEVE_BYTES = 32 * 1024 * 1024;
 
-/** Units that wait for the disk, or are on their way. */
+/** These are the units that wait for the disk, or are on their way. */
 interface UnitBuffer {
   bytes: Uint8Array;
   view: DataView;
-  /** Number of the unit at byte 0. */
+  /** This is the number of the unit at byte 0. */
   firstUnit: number;
-  /** Units in use. */
+  /** This is the number of units in use. */
   count: number;
   /** The disk reads from `bytes` now. */
   inFlight: boolean;
-  /** True if it was written ahead of the queue; `bytes` is then released. */
+  /** This is true if it was written ahead of the queue; `bytes` is then released. */
   written: boolean;
 }
 
@@ -50,13 +50,13 @@ export interface IndexWriterOptions {
   clock: Clock;
   path: string;
   layout: IndexLayout;
-  /** Owned by the writer from here on. */
+  /** The writer owns the header from here on. */
   header: IndexHeader;
-  /** The slot table that belongs to `header`; owned by the writer. */
+  /** This is the slot table that belongs to `header`; owned by the writer. */
   slots: Int32Array;
-  /** False: the file is made at the first write. */
+  /** If this is false, the file is made at the first write. */
   exists: boolean;
-  /** The previous file's writer. That file must be created first, or a crash could leave a gap. */
+  /** This is the previous file's writer. That file must be created first, or a crash could leave a gap. */
   previous: IndexWriter | undefined;
   logger: Logger;
 }
@@ -65,34 +65,36 @@ export class IndexWriter {
   readonly path: string;
   readonly header: IndexHeader;
   readonly #slots: Int32Array;
-  /** Set when the file cannot be made durable any more. */
+  /** This is set when the file cannot be made durable any more. */
   fault: GantryError | undefined;
 
   readonly #fs: FileSystem;
   readonly #clock: Clock;
   readonly #layout: IndexLayout;
   readonly #logger: Logger;
-  /** One byte per 4 KiB of the file's head: 1 = holds slots that differ from the disk. */
+  /** Has one byte for each 4 KiB of the file's head. It is 1 if that page holds slots that differ from the disk. */
   readonly #dirtyPages: Uint8Array;
   readonly #slotCount: number;
   /** A put needs indexCount below this. */
   #limit: number;
 
-  /** indexCount when the last flush was asked for. */
+  /** This is what indexCount was when the last flush was asked for. */
   #flushedCount: number;
   #tail: UnitBuffer;
-  /** Number of units at the tail's start that are linked into their slots. The rest have no `previous` yet. */
+  /**
+   * This is the number of units at the tail's start that are linked into their slots. The rest have no `previous` yet.
+   */
   #tailLinked = 0;
-  /** Units at the tail's start that are in the queue already. */
+  /** This is the number of units at the tail's start that are in the queue already. */
   #tailQueued = 0;
-  /** Full buffers before the tail, oldest first. */
+  /** These are the full buffers before the tail, oldest first. */
   #pending: UnitBuffer[] = [];
   #spare: UnitBuffer[] = [];
 
   #file: FileHandle | undefined;
   #exists: boolean;
   #previous: IndexWriter | undefined;
-  /** Callbacks that run when this file is created, or its creation has failed for good. */
+  /** These are the callbacks that run when this file is created, or its creation has failed for good. */
   #afterCreation: Array<() => void> = [];
   #steps: Step[] = [];
   #busy = false;
@@ -130,17 +132,17 @@ export class IndexWriter {
     this.#limit = 0;
   }
 
-  /** Bytes of units that the disk has not taken yet. */
+  /** Returns the number of bytes of units that the disk has not taken yet. */
   get backlogBytes(): number {
     return this.#pending.length * BUFFER_UNITS * UNIT_BYTES;
   }
 
-  /** Whether writes are failing and being retried. */
+  /** Returns whether writes are failing and being retried. */
   get troubled(): boolean {
     return this.#troubled;
   }
 
-  /** Adds one unit; requires that the file is not `full`. Hot. */
+  /** Adds one unit. The file must not be `full`. This is on the hot path. */
   put(keyHash: number, phyOffset: number, storeTimestamp: number): void {
     const header = this.header;
     const tail = this.#tail;
@@ -164,7 +166,7 @@ export class IndexWriter {
     if (tail.count === BUFFER_UNITS) this.#nextBuffer();
   }
 
-  /** The slot table, up to date. */
+  /** Returns the slot table, up to date. */
   get slots(): Int32Array {
     this.#link();
     return this.#slots;
@@ -218,7 +220,8 @@ export class IndexWriter {
   }
 
   /**
-   * Writes everything that is missing (units, slots, header), syncs and closes. Puts have ended. `done` gets the fault, if any.
+   * Writes everything that is missing (units, slots, header), syncs and closes. Puts have ended. `done` gets the fault,
+   * if any.
    */
   seal(done: Done): void {
     this.#queueTail();
@@ -231,7 +234,7 @@ export class IndexWriter {
     });
   }
 
-  /** For shutdown: waiting steps get one last try, and failures are no longer retried. */
+  /** At a stop, waiting steps get one last try, and failures are no longer retried. */
   stopTrying(): void {
     this.#lastTry = true;
     if (this.#retry === undefined) return;
@@ -405,7 +408,8 @@ export class IndexWriter {
   }
 
   /**
-   * Writes waiting units synchronously. Needed during a rebuild at startup, and as back-pressure on a slow disk.
+   * Writes waiting units synchronously. This is needed during a rebuild at startup, and as back-pressure on a slow
+   * disk.
    */
   #relieve(): void {
     const creating = !this.#exists && this.#previous !== undefined && !this.#previous.#exists;

@@ -9,7 +9,7 @@ import type { UnitScan } from './index-scan.ts';
 /** With fewer units, scanning is faster than starting a thread. */
 const MIN_UNITS = 1_000_000;
 
-/** What the thread is told. */
+/** This is what the thread is told. */
 export interface ScanTask {
   path: string;
   slots: number;
@@ -18,7 +18,7 @@ export interface ScanTask {
   maxOffset: number;
 }
 
-/** The thread's result, which saves repeating the same scan. */
+/** This is the thread's result, which saves repeating the same scan. */
 export interface ScannedAhead {
   path: string;
   minOffset: number;
@@ -58,7 +58,7 @@ export class ScanAhead {
     }
   }
 
-  /** Waits for the thread's result; undefined if the thread failed. */
+  /** Waits for the thread's result. Returns undefined if the thread failed. */
   async end(): Promise<ScannedAhead | undefined> {
     const scanned = await this.#scanned;
     await this.close();

@@ -1,4 +1,4 @@
-// The program of the thread that scans one index file (scan-ahead.ts).
+// This is the program of the thread that scans one index file (scan-ahead.ts).
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { nodeFileSystem } from '../../io/index.ts';

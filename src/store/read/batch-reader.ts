@@ -1,4 +1,5 @@
-// Reads batch queues by queue offset and by time. RocketMQ: DefaultMessageStore#getMessage with a BatchConsumeQueue.
+// Reads batch queues by queue offset and by time. RocketMQ does this in DefaultMessageStore#getMessage with a
+// BatchConsumeQueue.
 //
 // A pull gets whole records. If its offset lies inside a record, clients skip the messages before it.
 
@@ -10,10 +11,10 @@ import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import { Look, type RecordLook } from './record-look.ts';
 import { answer, isFull, MAX_SLACK, NOBODY_WAITS, settled } from './select-rules.ts';
 
-/** If the unit that was found is doubtful, the scan begins so many units earlier. */
+/** If the unit that was found is doubtful, the scan begins this many units earlier. */
 const DOUBTED_UNITS = 3;
 
-/** Called for a unit that leads to no record or to a wrong one. */
+/** This is called for a unit that leads to no record or to a wrong one. */
 export type TellUnit = (queue: BatchQueue, queueOffset: number, position: number) => void;
 
 type BatchRecord = Pick<BatchUnit, 'base' | 'physicalOffset' | 'storeTimestamp'>;
@@ -175,7 +176,7 @@ export class BatchReader {
     return found < 0 ? -1 : Math.max(firstUnit, found - DOUBTED_UNITS);
   }
 
-  /** As `vote`, over the units of a queue; -1 if one must be read first. */
+  /** Works as `vote`, over the units of a queue. Returns -1 if one must be read first. */
   #vote(queue: BatchQueue, isBefore: (unit: BatchUnit) => boolean, ready: Ready): number {
     const unit = this.#unit;
     let waits = false;
@@ -186,7 +187,10 @@ export class BatchReader {
     return waits ? -1 : found;
   }
 
-  /** The record with the message at a queue offset within [minimum, maximum); undefined if its unit is damaged. */
+  /**
+   * Returns the record with the message at a queue offset within [minimum, maximum), or undefined if its unit is
+   * damaged.
+   */
   async recordOf(queue: BatchQueue, offset: number): Promise<BatchRecord | undefined> {
     const unit = this.#unit;
     let record: BatchRecord | undefined;
@@ -207,8 +211,9 @@ export class BatchReader {
   }
 
   /**
-   * LOWER: queue offset of the first unit stored at `timestamp` or later, or the maximum. UPPER: that of the last one stored by
-   * then, or the minimum. RocketMQ: one less than the maximum for LOWER; -1 for UPPER unless a unit has exactly this time.
+   * For LOWER, returns the queue offset of the first unit stored at `timestamp` or later, or the maximum. For UPPER,
+   * returns that of the last one stored by then, or the minimum. Unlike this, RocketMQ falls back to one less than the
+   * maximum for LOWER, and returns -1 for UPPER unless a unit has exactly this time.
    */
   async offsetByTime(queue: BatchQueue, timestamp: number, boundary: 'LOWER' | 'UPPER'): Promise<number> {
     const { minOffset, maxOffset } = queue;

@@ -5,12 +5,12 @@ import type { AnyQueue } from '../consume-queue/index.ts';
 
 export const NOT_NAMED = 'what lies there is not the record that its queue names';
 
-/** After so many places there are no more warnings. */
+/** After this many places there are no more warnings. */
 const MAX_WARNED = 1000;
 
 export class DamageNotes {
   readonly #logger: Logger;
-  /** Physical offsets. */
+  /** These physical offsets have been warned of. */
   readonly #noted = new Set<number>();
 
   constructor(logger: Logger) {

@@ -1,8 +1,8 @@
-// The request and the result of a read.
+// This is the request and the result of a read.
 
 import type { GantryError, QueueOffset } from '../../common/index.ts';
 
-/** RocketMQ: GetMessageStatus. */
+/** Says how a read has ended. The names are those of RocketMQ's GetMessageStatus. */
 export const GetMessageStatus = {
   FOUND: 0,
   NO_MATCHED_MESSAGE: 1,
@@ -18,85 +18,88 @@ export const GetMessageStatus = {
 export type GetMessageStatus = (typeof GetMessageStatus)[keyof typeof GetMessageStatus];
 
 const NAMES = Object.keys(GetMessageStatus) as Array<keyof typeof GetMessageStatus>;
-/** RocketMQ's name of a status, which is also the remark of a pull's answer. */
+/** Returns RocketMQ's name of a status, which is also the remark of a pull's answer. */
 export function getStatusName(status: GetMessageStatus): string {
   return NAMES[status]!;
 }
 
-/** A filter that looks at the record itself. */
+/** This is a filter that looks at the record itself. */
 export interface RecordFilter {
   /**
-   * Judges by the filter bits `bytes[at, at + length)` of a message's extended unit. False: the message surely does not match.
+   * Judges by the filter bits `bytes[at, at + length)` of a message's extended unit. Returns false if the message
+   * surely does not match.
    */
   mayMatch(storeTimestamp: number, bytes: Uint8Array, at: number, length: number): boolean;
-  /** Whether a record with the properties `bytes[start, end)` matches. */
+  /** Returns whether a record with the properties `bytes[start, end)` matches. */
   matches(bytes: Uint8Array, start: number, end: number): boolean;
 }
 
-/** A filter by tag. With `record`, that filter must match, too. */
+/** This is a filter by tag. With `record`, that filter must match, too. */
 export interface TagFilter {
-  /** True: everything matches. */
+  /** If this is true, everything matches. */
   readonly all: boolean;
-  /** Java string hashes of the wanted tags. */
+  /** These are the Java string hashes of the wanted tags. */
   readonly codes: ReadonlySet<number>;
   readonly record?: RecordFilter | undefined;
 }
 
-/** The request of a pull. */
+/** This is the request of a pull. */
 export interface GetRequest {
   topic: string;
   queueId: number;
-  /** Queue offset to begin at. */
+  /** This is the queue offset to begin at. */
   offset: number;
   maxMessages: number;
   maxBytes: number;
   filter: TagFilter;
 }
 
-/** A store of records outside the CommitLog. */
+/** This is a store of records outside the CommitLog. */
 export interface RecordsElsewhere {
   /** See `MessageStore.copyRecords`. */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: (error?: GantryError) => void): boolean;
 }
 
-/** A pull returns at most so many records. */
+/** A pull returns at most this many records. */
 const MAX_SELECTED = 256;
 
 /**
- * The records of one pull. `MessageStore.select` notes where they lie, and `MessageStore.copyRecords` copies them into the
- * answer. Callers keep one object and use it again.
+ * These are the records of one pull. `MessageStore.select` notes where they lie, and `MessageStore.copyRecords` copies
+ * them into the answer. Callers keep one object and use it again.
  */
 export class GetResult {
   status: GetMessageStatus = GetMessageStatus.NO_MATCHED_LOGIC_QUEUE;
   nextBeginOffset: QueueOffset = 0 as QueueOffset;
   minOffset: QueueOffset = 0 as QueueOffset;
   maxOffset: QueueOffset = 0 as QueueOffset;
-  /** Number of records in `positions` and `sizes`. */
+  /** This is the number of records in `positions` and `sizes`. */
   count = 0;
-  /** Number of messages beyond one for each record. Records of batch queues hold several. */
+  /** This is the number of messages beyond one for each record. Records of batch queues hold several. */
   batched = 0;
-  /** Physical offsets. */
+  /** These are the physical offsets of the records. */
   readonly positions: Float64Array = new Float64Array(MAX_SELECTED);
-  /** Queue offsets; for a batch record that of its first message. */
+  /** These are the queue offsets of the records. A batch record has that of its first message. */
   readonly queueOffsets: Float64Array = new Float64Array(MAX_SELECTED);
   /** @deprecated This is the former name of `queueOffsets`. */
   readonly ordinals: Float64Array = this.queueOffsets;
   readonly sizes: Int32Array = new Int32Array(MAX_SELECTED);
-  /** Sum of the sizes. */
+  /** This is the sum of the sizes. */
   totalBytes = 0;
   suggestPullingFromSlave = false;
-  /** Physical offset of the first unit that was looked at; -1 if there was none. */
+  /** This is the physical offset of the first unit that was looked at, or -1 if there was none. */
   firstPosition = -1;
-  /** With `coldDataFlowControlEnable`: how many of `totalBytes` are old. RocketMQ: coldDataSum. */
+  /** With `coldDataFlowControlEnable`, this says how many of `totalBytes` are old. RocketMQ calls this coldDataSum. */
   coldBytes = 0;
-  /** Progress of `copyRecords`, which may be called again: copied records, and copied bytes of the next one. */
+  /**
+   * This is the progress of `copyRecords`, which may be called again: copied records, and copied bytes of the next one.
+   */
   copied = 0;
   copiedPart = 0;
-  /** The plain queue that was read; undefined for a batch queue. */
+  /** This is the plain queue that was read, or undefined for a batch queue. */
   topic: string | undefined = undefined;
   queueId = 0;
-  /** Where the records lie; undefined: in the CommitLog. */
+  /** Says where the records lie. If it is undefined, they lie in the CommitLog. */
   elsewhere: RecordsElsewhere | undefined = undefined;
-  /** Generation of the files of `elsewhere` that `positions` refer to. */
+  /** This is the generation of the files of `elsewhere` that `positions` refer to. */
   generation = 0;
 }

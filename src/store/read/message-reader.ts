@@ -1,4 +1,5 @@
-// Reads messages by queue offset (the pull), physical offset, time and key. RocketMQ: DefaultMessageStore#getMessage.
+// Reads messages by queue offset (the pull), physical offset, time and key. RocketMQ does this in
+// DefaultMessageStore#getMessage.
 //
 // A pull copies its bytes once: `select` notes positions and sizes (queue-scan.ts), and `copyRecords` copies them into
 // the response (record-copy.ts). If a step needs the disk, it returns false and the caller repeats it later.
@@ -42,7 +43,7 @@ import { emptyResult } from './result-records.ts';
 import { answer, settled } from './select-rules.ts';
 import { firstSince, lastUntil, type TimedQueue } from './time-search.ts';
 
-/** Units looked at in one step. */
+/** This is the number of units looked at in one step. */
 const STEP_UNITS = 256;
 /** These bytes of a record include its size and physical offset, and no record is shorter. */
 const HEAD_BYTES = 68;
@@ -50,7 +51,7 @@ const HEAD_BYTES = 68;
 const INDEX_ROUNDING_MS = 999;
 
 export interface QueryResult {
-  /** Whole records as they lie in the log, oldest first. */
+  /** These are whole records as they lie in the log, oldest first. */
   records: Uint8Array[];
   indexLastUpdateTimestamp: number;
   indexLastUpdatePhyoffset: number;
@@ -67,7 +68,7 @@ export interface MessageReaderOptions {
 }
 
 export class MessageReader {
-  /** Records that look-ups by key have read, and those of them that had another key. */
+  /** These count the records that look-ups by key have read, and those of them that had another key. */
   keyReads = 0;
   keyStrangers = 0;
   readonly #log: CommitLog;
@@ -142,7 +143,7 @@ export class MessageReader {
     return true;
   }
 
-  /** See `MessageStore.isCold`. RocketMQ: checkInColdAreaByCommitOffset. */
+  /** See `MessageStore.isCold`. RocketMQ calls this checkInColdAreaByCommitOffset. */
   isCold(position: number): boolean {
     return position < this.#coldBelow;
   }
@@ -171,7 +172,7 @@ export class MessageReader {
     return undefined;
   }
 
-  /** Whether a record or a filler starts at `offset`. */
+  /** Returns whether a record or a filler starts at `offset`. */
   async isBoundary(offset: number): Promise<boolean> {
     if ((await this.recordAt(offset)) !== undefined) return true;
     const head = await this.#bytes(offset, BLANK_BYTES);
@@ -190,7 +191,7 @@ export class MessageReader {
     return outcome === RecordOutcome.RECORD && out.physicalOffset === offset ? chunk.bytes : undefined;
   }
 
-  /** Reads bytes of the log; undefined unless all of them are appended and lie in one file. */
+  /** Reads bytes of the log. Returns undefined unless all of them are appended and lie in one file. */
   #bytes(offset: number, length: number): Promise<Uint8Array | undefined> {
     const { fileSize, minimum, committed } = this.#log;
     const inOneFile = Math.floor(offset / fileSize) === Math.floor((offset + length - 1) / fileSize);
@@ -226,7 +227,7 @@ export class MessageReader {
     return { minOffset, maxOffset, placeAt, timeAt };
   }
 
-  /** The physical offset in a unit; -1 if it has no message. */
+  /** Returns the physical offset in a unit, or -1 if it has no message. */
   async #placeAt(queue: ConsumeQueue, offset: number): Promise<number> {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const read = (ready: Ready): boolean => this.#queues.readUnits(queue, offset, 1, unit, ready) >= 0;
@@ -288,7 +289,7 @@ export class MessageReader {
   }
 }
 
-/** Whether the record really has the key. RocketMQ: compares only hashes. */
+/** Returns whether the record really has the key. Unlike this, RocketMQ compares only hashes. */
 export function hasKey(bytes: Uint8Array, topic: string, key: string, type: IndexType): boolean {
   const record = new RecordView();
   readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record);

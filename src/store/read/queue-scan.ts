@@ -23,14 +23,14 @@ import { GetMessageStatus, type GetRequest, type GetResult, type TagFilter } fro
 import { Look, type RecordLook } from './record-look.ts';
 import { answer, isFull, MAX_SLACK, NOBODY_WAITS } from './select-rules.ts';
 
-/** Units read in one step. */
+/** This is the number of units read in one step. */
 const STEP_UNITS = 256;
 
-/** How a step of the scan ended. */
+/** Says how a step of the scan ended. */
 const Step = {
   /** All its units were looked at. */
   GO_ON: 0,
-  /** What was found so far is the answer. */
+  /** Says what was found so far is the answer. */
   END: 1,
   /** Nothing was looked at yet, and bytes must be read from disk first. */
   WAIT: 2,
@@ -44,7 +44,7 @@ export interface QueueScanOptions {
   config: MessageStoreConfig;
   recordLook: RecordLook;
   notes: DamageNotes;
-  /** Distance from the log's end within which a record counts as "in memory". */
+  /** This is the distance from the log's end within which a record counts as "in memory". */
   inMemoryBytes: number;
 }
 
@@ -60,17 +60,17 @@ export class QueueScan {
   readonly #units = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
   readonly #unitView = viewOf(this.#units);
 
-  // State of the current scan. Values are queue offsets unless noted.
+  // These hold the state of the current scan. Values are queue offsets unless noted.
   #next = 0;
   #end = 0;
-  /** End of the queue file that is read. */
+  /** This is the end of the queue file that is read. */
   #fileEnd = 0;
   #files = 0;
   /** The scan stops at this offset. */
   #scanEnd = 0;
   /** Records below this physical offset were removed from the log. */
   #skipBelow = 0;
-  /** Physical offset of the last unit. */
+  /** This is the physical offset of the last unit. */
   #newest = 0;
   #coldBelow = -1;
   #status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
@@ -128,7 +128,7 @@ export class QueueScan {
     this.#status = GetMessageStatus.NO_MATCHED_MESSAGE;
   }
 
-  /** Whether units are left. As in RocketMQ, the next queue file is read only if nothing has matched yet. */
+  /** Returns whether units are left. As in RocketMQ, the next queue file is read only if nothing has matched yet. */
   #hasUnits(queue: ConsumeQueue, result: GetResult): boolean {
     if (this.#next < this.#end) return true;
     const isAtFileEnd = this.#next === this.#fileEnd && this.#next < queue.maxOffset;
@@ -174,7 +174,10 @@ export class QueueScan {
     return Step.GO_ON;
   }
 
-  /** Whether a unit passes the filter: by its tag, then by the bits of its ext unit, then by the record's properties. */
+  /**
+   * Returns whether a unit passes the filter: by its tag, then by the bits of its ext unit, then by the record's
+   * properties.
+   */
   #matches(filter: TagFilter, queue: ConsumeQueue, at: number, ready: Ready): Look {
     const view = this.#unitView;
     const ext = isExtAddress(view, at) ? extPosition(view, at) : -1;

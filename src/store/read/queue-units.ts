@@ -1,13 +1,13 @@
-// A queue's units as they are, for callers that need each message's place and tagsCode. The delay levels do.
+// Holds a queue's units as they are, for callers such as the delay levels that need each message's place and tagsCode.
 
-/** At most so many units are read at once. */
+/** At most this many units are read at once. */
 const MAX_UNITS = 1024;
 
-/** Consecutive units. Callers keep one object and use it again. */
+/** Holds consecutive units. Callers keep one object and use it again. */
 export class QueueUnits {
   count = 0;
-  /** Physical offsets. */
+  /** These are the physical offsets of the records. */
   readonly positions: Float64Array = new Float64Array(MAX_UNITS);
-  /** The whole tagsCode; NaN if the unit has the address of an extended unit instead. */
+  /** This is the whole tagsCode, or NaN if the unit has the address of an extended unit instead. */
   readonly tags: Float64Array = new Float64Array(MAX_UNITS);
 }

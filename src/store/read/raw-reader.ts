@@ -1,10 +1,10 @@
-// Reads the log's bytes as they are, for replicas: from memory near the end, otherwise from disk. Disk reads share the budget of all
-// reads of old messages, so a replica that is far behind does not slow senders down.
+// Reads the log's bytes as they are, for replicas: from memory near the end, otherwise from disk. Disk reads share the
+// budget of all reads of old messages, so a replica that is far behind does not slow senders down.
 
 import { GantryError } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 
-/** Called with the number of bytes that were read from disk. */
+/** This is called with the number of bytes that were read from disk. */
 export type RawRead = (error: GantryError | undefined, length: number) => void;
 
 export class RawReader {

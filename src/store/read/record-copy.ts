@@ -26,7 +26,7 @@ const MIN_RECORD_BYTES = 68;
 export class RecordCopy {
   readonly #log: CommitLog;
   readonly #notes: DamageNotes;
-  /** Distance from the log's end within which a record counts as "in memory". */
+  /** This is the distance from the log's end within which a record counts as "in memory". */
   readonly #inMemoryBytes: number;
   readonly #record = new RecordView();
 
@@ -75,8 +75,8 @@ export class RecordCopy {
   }
 
   /**
-   * Copies records from `index` on, as long as they are hot, sound and in the cache block that was used last. Returns the
-   * index behind them. All are checked before one is copied, so that their misses of the CPU cache overlap.
+   * Copies records from `index` on, as long as they are recent, sound and in the cache block that was used last.
+   * Returns the index behind them. All are checked before one is copied, so that their misses of the CPU cache overlap.
    */
   #copyCached(result: GetResult, index: number, hotFrom: number, target: Uint8Array, at: number): number {
     const { lastBlock: block, lastStart } = this.#log.reads;
@@ -157,7 +157,7 @@ export class RecordCopy {
     return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes);
   }
 
-  /** Whether the bytes are the record that the unit points to. RocketMQ: sends them unchecked. */
+  /** Returns whether the bytes are the record that the unit points to. Unlike this, RocketMQ sends them unchecked. */
   #isWhole(bytes: Uint8Array, view: DataView, at: number, size: number, offset: number, verify: Verify): boolean {
     const record = this.#record;
     const outcome = readRecord(bytes, view, at, at + size, verify, record);
@@ -167,8 +167,8 @@ export class RecordCopy {
   }
 
   /**
-   * Whether `#record` belongs to this queue: a damaged unit may point to another queue's record. The queue offset is
-   * not compared, because RocketMQ shifts units after a gap.
+   * Returns whether `#record` belongs to this queue: a damaged unit may point to another queue's record. The queue
+   * offset is not compared, because RocketMQ shifts units after a gap.
    */
   #isOfQueue({ topic, queueId, positions }: GetResult, index: number, bytes: Uint8Array): boolean {
     const record = this.#record;
@@ -182,12 +182,12 @@ export class RecordCopy {
   }
 }
 
-/** Whether a chunk has a record of `size` bytes at `at`, as far as its first field says. */
+/** Returns whether a chunk has a record of `size` bytes at `at`, as far as its first field says. */
 function isRecordIn({ used, view }: Chunk, at: number, size: number): boolean {
   return at + size <= used && size >= MIN_RECORD_BYTES && view.getInt32(at) === size;
 }
 
-/** Whether the record at `at` has this physical offset and queue id. */
+/** Returns whether the record at `at` has this physical offset and queue id. */
 function isRecordOf(view: DataView, at: number, size: number, position: number, queueId: number): boolean {
   return (
     size >= MIN_RECORD_BYTES &&
@@ -208,7 +208,7 @@ function isTopic(topic: string, bytes: Uint8Array, { topicStart, topicEnd }: Rec
   return true;
 }
 
-/** Whether a record is also listed in light queues. Their topics differ from the record's. */
+/** Returns whether a record is also listed in light queues. Their topics differ from the record's. */
 function isInLightQueues(bytes: Uint8Array, { propertiesStart, propertiesEnd }: RecordView): boolean {
   return parsePropertyBytes(bytes, propertiesStart, propertiesEnd).has(PropertyName.INNER_MULTI_DISPATCH);
 }

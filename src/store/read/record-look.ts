@@ -1,5 +1,5 @@
-// Looks at single records for a pull, mostly for filters that need more than the tag. Of records on disk only the head and the
-// end are read, never the body.
+// Looks at single records for a pull, mostly for filters that need more than the tag. Of records on disk only the head
+// and the end are read, never the body.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import { bornHostBytes, MAGIC_V1, MAGIC_V2, SYS_FLAG_AT, storeHostBytes } from '../../message/index.ts';
@@ -7,7 +7,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { Ready } from '../segment/index.ts';
 import type { RecordFilter } from './get.ts';
 
-/** Result of a look at a record. */
+/** This is the result of a look at a record. */
 export const Look = {
   PASSES: 0,
   FAILS: 1,
@@ -23,7 +23,7 @@ const BORN_HOST_AT = 48;
 const HEAD_BYTES = BORN_HOST_AT + 20 + 8 + 20 + 16;
 /** A shorter record has no body length. */
 const MIN_BYTES = BORN_HOST_AT + 8 + 8 + 8 + 16;
-/** Most bytes behind the body: topic and properties with their lengths. */
+/** At most this many bytes follow the body: topic and properties with their lengths. */
 const END_BYTES = 2 + 32_767 + 2 + 32_767;
 
 export class RecordLook {
@@ -38,8 +38,8 @@ export class RecordLook {
   }
 
   /**
-   * Whether a record passes the filter; `ready` as in ReadCache.copy. Missing and damaged records pass, and `copyRecords`
-   * leaves them out.
+   * Returns whether a record passes the filter. `ready` works as in ReadCache.copy. Missing and damaged records pass,
+   * and `copyRecords` leaves them out.
    */
   at(filter: RecordFilter, position: number, size: number, ready: Ready): Look {
     const { committed, minimum } = this.#log;
@@ -63,7 +63,9 @@ export class RecordLook {
     return judge(filter, this.#end, this.#endView, 0, rest, this.#headView.getInt32(4));
   }
 
-  /** Whether the record at `position` has this size and this queue offset; `ready` as in ReadCache.copy. */
+  /**
+   * Returns whether the record at `position` has this size and this queue offset. `ready` works as in ReadCache.copy.
+   */
   queueOffsetAt(position: number, size: number, queueOffset: number, ready: Ready): Look {
     const { committed, minimum } = this.#log;
     if (size < MIN_BYTES || position < minimum || position + size > committed) return Look.FAILS;
@@ -77,7 +79,10 @@ export class RecordLook {
     return peekI64(this.#headView, QUEUE_OFFSET_AT) === queueOffset ? look : Look.FAILS;
   }
 
-  /** Whether the record at `position` has this size; `ready` as in ReadCache.copy. The log must be that long. */
+  /**
+   * Returns whether the record at `position` has this size. `ready` works as in ReadCache.copy. The log must be that
+   * long.
+   */
   sizeAt(position: number, size: number, ready: Ready): Look {
     if (!this.#log.isInOneFile(position, size)) return Look.FAILS;
     const chunk = this.#log.chunkAt(position);
@@ -88,7 +93,7 @@ export class RecordLook {
   }
 }
 
-/** End of the body of the record at `at`, relative to its start; -1 if there is no record. */
+/** Returns the end of the body of the record at `at`, relative to its start, or -1 if there is no record. */
 function bodyEndOf(view: DataView, at: number, size: number): number {
   const magic = view.getInt32(at + 4);
   if ((magic !== MAGIC_V1 && magic !== MAGIC_V2) || view.getInt32(at) !== size) return -1;

@@ -1,4 +1,4 @@
-// Small changes of a pull's result.
+// These functions make small changes to the result of a pull.
 
 import { GantryError } from '../../common/index.ts';
 import type { Ready } from '../segment/index.ts';

@@ -1,4 +1,4 @@
-// Rules that the scans of all kinds of queues share.
+// The scans of all kinds of queues share these rules.
 
 import { type GantryError, queueOffset } from '../../common/index.ts';
 import type { Ready } from '../segment/index.ts';
@@ -11,7 +11,10 @@ export const NOBODY_WAITS: Ready = () => {};
 /** If a unit's size exceeds maxMessageSize by more than this, the record's own size is compared first. */
 export const MAX_SLACK: number = 128 * 1024;
 
-/** Whether a record of `messages` messages is too much for the result. The first one always fits. RocketMQ: isTheBatchFull. */
+/**
+ * Returns whether a record of `messages` messages is too much for the result. The first one always fits. RocketMQ calls
+ * this isTheBatchFull.
+ */
 export function isFull(
   config: MessageStoreConfig,
   result: GetResult,
@@ -37,7 +40,10 @@ export function answer(result: GetResult, status: GetMessageStatus, next: number
   return true;
 }
 
-/** Runs a step that may wait for a read. True: it is done. False: repeat it. @throws GantryError if the read failed. */
+/**
+ * Runs a step that may wait for a read. Resolves to true if it is done, and to false if it must be repeated.
+ * @throws GantryError if the read failed.
+ */
 export function settled(step: (ready: Ready) => boolean): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const done = step((error?: GantryError) => (error === undefined ? resolve(false) : reject(error)));

@@ -1,20 +1,24 @@
-// Searches a queue by store time. Times rise within each stretch of the log (time-order.ts), so each gets a binary search.
+// Searches a queue by store time. Times rise within each stretch of the log (time-order.ts), so each gets a binary
+// search.
 
 import type { Stretch } from '../time-order/index.ts';
 
-/** In a stretch with slack, so many messages are compared one by one. Then the search settles for a few messages too many. */
+/**
+ * In a stretch with slack, so many messages are compared one by one. Then the search settles for a few messages too
+ * many.
+ */
 const MAX_SINGLE_STEPS = 1000;
 
-/** A queue as the search reads it. Both functions return -1 for an offset that has no message. */
+/** This is a queue as the search reads it. Both functions return -1 for an offset that has no message. */
 export interface TimedQueue {
   readonly minOffset: number;
   readonly maxOffset: number;
-  /** The physical offset of a message's record. */
+  /** Returns the physical offset of a message's record. */
   placeAt(offset: number): Promise<number>;
   timeAt(offset: number): Promise<number>;
 }
 
-/** Offset of the first message that was stored at `time` or later; the queue's end if there is none. */
+/** Returns the offset of the first message that was stored at `time` or later; the queue's end if there is none. */
 export async function firstSince(queue: TimedQueue, stretches: readonly Stretch[], time: number): Promise<number> {
   for (const [i, { newest, slack }] of stretches.entries()) {
     if (newest < time) continue;
@@ -28,7 +32,7 @@ export async function firstSince(queue: TimedQueue, stretches: readonly Stretch[
   return queue.maxOffset;
 }
 
-/** Offset of the last message that was stored by `time`; the queue's first offset if there is none. */
+/** Returns the offset of the last message that was stored by `time`; the queue's first offset if there is none. */
 export async function lastUntil(queue: TimedQueue, stretches: readonly Stretch[], time: number): Promise<number> {
   for (const [i, { oldest, slack }] of [...stretches.entries()].reverse()) {
     if (oldest > time) continue;
@@ -41,7 +45,7 @@ export async function lastUntil(queue: TimedQueue, stretches: readonly Stretch[]
   return queue.minOffset;
 }
 
-/** The queue offsets [start, end) of the messages in one stretch. */
+/** Returns the queue offsets [start, end) of the messages in one stretch. */
 async function offsetsOf(queue: TimedQueue, stretches: readonly Stretch[], i: number): Promise<[number, number]> {
   const { minOffset, maxOffset, placeAt } = queue;
   const next = stretches[i + 1];
@@ -49,7 +53,10 @@ async function offsetsOf(queue: TimedQueue, stretches: readonly Stretch[], i: nu
   return [start, next === undefined ? maxOffset : await firstReaching(placeAt, start, maxOffset, next.start)];
 }
 
-/** Binary search in [from, to) for the first offset with at least this value. An offset without a message counts as the next. */
+/**
+ * Binary search in [from, to) for the first offset with at least this value. An offset without a message counts as the
+ * next.
+ */
 async function firstReaching(
   valueAt: (offset: number) => Promise<number>,
   from: number,

@@ -1,4 +1,5 @@
-// The index of keys in the family `default` (docs/formats/index-file.md). RocketMQ: IndexRocksDBStore.
+// This is the index of keys in the family `default` (docs/formats/index-file.md). RocketMQ calls this
+// IndexRocksDBStore.
 
 import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
 import { copy, decodeMessages, type RecordView, SysFlag } from '../../message/index.ts';
@@ -12,7 +13,10 @@ const LAST_TIME = Buffer.from('lastStoreTimeStamp');
 const [AT, BLANK, KEY, TAG, UNIQUE] = [0x40, 0x20, 0x4b, 0x54, 0x55];
 /** Topic and properties are at most 32 KiB each. */
 const MAX_KEY_BYTES = 66 * 1024;
-/** Of the id in the row of a key or tag. Without a limit, one message with many keys could make 100 MB of rows. */
+/**
+ * This limits the message id in the row of a key or tag. Otherwise one message with many keys could make 100 MB of
+ * rows.
+ */
 const MAX_ID_BYTES = 128;
 const ROWS_PER_SCAN = 64;
 
@@ -22,14 +26,14 @@ export interface KeyQuery {
   readonly type: IndexType;
   readonly begin: number;
   readonly end: number;
-  /** The last row of the page before: `hour@topic@type@key@uniqKey@offset`. */
+  /** This is the last row of the page before: `hour@topic@type@key@uniqKey@offset`. */
   readonly lastKey: string | undefined;
 }
 
 export class IndexRows implements RowMaker {
   readonly lastEnd: number = Number.POSITIVE_INFINITY;
   readonly follower: LogFollower;
-  /** Start of the last record that has rows, or -1, and the newest store time. */
+  /** This is the start of the last record that has rows, or -1, and the newest store time. */
   lastOffset = -1;
   lastTime = 0;
   readonly #deps: RowDependencies;
@@ -105,7 +109,7 @@ export class IndexRows implements RowMaker {
     batch.put(this.#family, LAST_TIME, keyOf(this.lastTime));
   }
 
-  /** Offsets of the records that may have a key, in the order of the rows. @throws GantryError */
+  /** Yields the offsets of the records that may have a key, in the order of the rows. @throws GantryError */
   async *candidates({ topic, key, type, begin, end, lastKey }: KeyQuery): AsyncGenerator<number> {
     const middle = `@${topic}@${type}@${key}@`;
     let from = lastKey ? rowAfter(lastKey) : undefined;
@@ -127,7 +131,7 @@ export class IndexRows implements RowMaker {
     }
   }
 
-  /** Durably removes the rows of all records from `offset` on. The follower must stand still. */
+  /** Durably removes the rows of all records from `offset` on. The follower must be paused. */
   async cut(offset: number): Promise<void> {
     const { db, log } = this.#deps;
     this.follower.position = Math.min(this.follower.position, offset);

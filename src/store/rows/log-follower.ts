@@ -8,7 +8,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { LogWindow, type Records } from '../dispatch/log-window.ts';
 import { Found, LogReader } from '../scan/log-reader.ts';
 
-/** What index and transactions need of the store. */
+/** This is what index and transactions need of the store. */
 export interface RowDependencies {
   readonly db: Database;
   readonly clock: Clock;
@@ -43,7 +43,7 @@ export class LogFollower {
     this.#walk = new LogWalk(deps);
   }
 
-  /** Writes the rows of all that is dispatched now. False if the time ran out first. @throws GantryError */
+  /** Writes the rows of all that is dispatched now. Returns false if the time ran out first. @throws GantryError */
   async catchUp(maxMs: number = Number.POSITIVE_INFINITY): Promise<boolean> {
     const { clock, dispatched } = this.#deps;
     const [end, deadline] = [dispatched(), clock.monotonic() + maxMs];
@@ -102,7 +102,7 @@ export function syncLog(log: CommitLog, offset: number): Promise<void> {
   });
 }
 
-/** Store time of the first record in the file that begins at `base`; 0 if it has none. */
+/** Returns the store time of the first record in the file that begins at `base`, or 0 if it has none. */
 export async function timeOfFile(deps: RowDependencies, base: number): Promise<number> {
   let time = 0;
   if (base < deps.log.minimum || base >= deps.log.committed) return time;

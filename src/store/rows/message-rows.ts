@@ -1,4 +1,5 @@
-// Index, timed messages and open transactions in `rocksdbstore/` (`MessageStore.rows`). All rows derive from the log.
+// Keeps index, timed messages and open transactions in `rocksdbstore/` (`MessageStore.rows`). All rows derive from the
+// log.
 
 import { errorText, SeldomWarning, type Timer } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
@@ -14,7 +15,7 @@ import { TransRows } from './trans-rows.ts';
 
 /** A start that finds this file builds the database again. */
 export const DAMAGE_NOTE = 'gantry/rocksdbstore-damaged';
-/** Most ms that a search, and a stop, wait for rows that are behind the log. */
+/** A search, and a stop, wait at most this long for rows that are behind the log. */
 const PATIENCE_MS = 2000;
 
 export interface MessageRowsDependencies extends RowDependencies {
@@ -27,7 +28,7 @@ export class MessageRows {
   readonly index: IndexRows;
   readonly trans: TransRows;
   readonly timer: TimerRows;
-  /** Whether this start has replaced a damaged database. */
+  /** Says whether this start has replaced a damaged database. */
   readonly wasLost: boolean;
   readonly #deps: MessageRowsDependencies;
   readonly #seldom: SeldomWarning;
@@ -48,13 +49,13 @@ export class MessageRows {
     if (config.messageIndexEnable && config.indexRocksDBEnable) this.#followers.push(this.index.follower);
   }
 
-  /** Whether searches by key read the rows, and not the index files. */
+  /** Returns whether searches by key read the rows, and not the index files. */
   get answersQueries(): boolean {
     const { indexFileReadEnable, indexFileWriteEnable } = this.#deps.config;
     return this.#followers.includes(this.index.follower) && !(indexFileReadEnable && indexFileWriteEnable);
   }
 
-  /** Bytes of the log that have no rows yet. */
+  /** Returns the number of bytes of the log that have no rows yet. */
   get behind(): number {
     const { dispatched, log } = this.#deps;
     return Math.max(0, ...this.#followers.map(({ position }) => dispatched() - Math.max(position, log.minimum)));
@@ -95,7 +96,10 @@ export class MessageRows {
     return { records, indexLastUpdateTimestamp: lastTime, indexLastUpdatePhyoffset: Math.max(0, lastOffset) };
   }
 
-  /** RocketMQ: sorts a page by offset. Its last message then isn't its last row, and the next page repeats some. */
+  /**
+   * Unlike RocketMQ, this does not sort a page by offset. There the last message of a page then isn't its last row, and
+   * the next page repeats some.
+   */
   async #find(query: KeyQuery, maxCount: number): Promise<Uint8Array[]> {
     const records: Uint8Array[] = [];
     try {
@@ -139,7 +143,7 @@ export class MessageRows {
     if (this.#beat !== undefined) for (const follower of this.#followers) follower.resume();
   }
 
-  /** Called while the log is still open. */
+  /** This is called while the log is still open. */
   async close(): Promise<void> {
     this.#beat?.cancel();
     this.#beat = undefined;

@@ -1,4 +1,5 @@
-// Opens `rocksdbstore/` at a start. It is also opened after its settings were turned off, since messages may wait in it.
+// Opens `rocksdbstore/` at a start. It is also opened after its settings were turned off, since messages may wait in
+// it.
 
 import { GantryError } from '../../common/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
@@ -11,7 +12,10 @@ const SETTINGS = ['indexRocksDBEnable', 'timerRocksDBEnable', 'transRocksDBEnabl
 /** `isCleanStart` says whether the last run ended with an orderly stop. */
 type OpenDependencies = Omit<MessageRowsDependencies, 'db'> & { readonly isCleanStart: boolean };
 
-/** Returns undefined if the store has no use for the database. @throws GantryError IO, DISK_FULL, CONFIG_UNSUPPORTED. */
+/**
+ * Returns undefined if the store has no use for the database.
+ * @throws GantryError IO, DISK_FULL, CONFIG_UNSUPPORTED.
+ */
 export async function openRows(deps: OpenDependencies): Promise<MessageRows | undefined> {
   const setting = SETTINGS.find((name) => deps.config[name]);
   return await (setting === undefined ? loadLeftOver(deps) : loadOrReplace(deps, setting));

@@ -1,5 +1,5 @@
-// The database `rocksdbstore/`, and what its three families share. The key of a row begins with a time or an offset.
-// The key of a saved position is a word, so positions sort behind all rows.
+// This is the database `rocksdbstore/`, and what its three families share. The key of a row begins with a time or an
+// offset. The key of a saved position is a word, so positions sort behind all rows.
 
 import { type Clock, GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -7,7 +7,7 @@ import { type Database, type Family, openDatabase } from '../../rocksdb/index.ts
 
 export const ROWS_FOLDER = 'rocksdbstore';
 export const HOUR_MS = 3_600_000;
-/** Greater than the key of any row, and less than that of any position. */
+/** This is greater than the key of any row, and less than that of any position. */
 export const END_OF_ROWS: Uint8Array = Uint8Array.of(1);
 export const LAST_OFFSET: Uint8Array = Buffer.from('lastOffsetPy');
 
@@ -32,7 +32,7 @@ export function openRowDatabase(
   });
 }
 
-/** An i64, followed by a text. */
+/** Returns a key that consists of an i64 and a text. */
 export function keyOf(number: number, text = ''): Buffer {
   const bytes = Buffer.allocUnsafe(8 + Buffer.byteLength(text));
   writeI64(viewOf(bytes), 0, number);

@@ -1,4 +1,4 @@
-// For offline tools: which messages of the timer's topic wait in RocksDB, and so have no place in the wheel.
+// Tells offline tools which messages of the timer's topic wait in RocksDB, and so have no place in the wheel.
 
 import type { Clock } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -7,12 +7,15 @@ import { holdsRows, openRowDatabase } from './row-database.ts';
 import { offsetInRow } from './timer-rows.ts';
 
 export interface TimedInRows {
-  /** Whether a row names the message, or a later copy of it. */
+  /** Returns whether a row names the message, or a later copy of it. */
   has(message: StoredMessage): boolean;
   close(): Promise<void>;
 }
 
-/** Changes nothing. Undefined if the store has no rows. @throws GantryError CONFIG_UNSUPPORTED, STORE_DAMAGED, IO. */
+/**
+ * Changes nothing. Returns undefined if the store has no rows.
+ * @throws GantryError CONFIG_UNSUPPORTED, STORE_DAMAGED, IO.
+ */
 export function openTimedInRows(deps: { fs: FileSystem; clock: Clock }, root: string): TimedInRows | undefined {
   if (!holdsRows(deps.fs, root)) return undefined;
   const db = openRowDatabase(deps, root, 'the folder rocksdbstore', true);

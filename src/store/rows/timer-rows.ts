@@ -1,5 +1,5 @@
-// Timed messages in the family `timer` (docs/formats/timer.md). Changes wait in memory until the log has synced their
-// records: a recall or a newer copy that a power cut takes away must not have taken the row with it.
+// Keeps timed messages in the family `timer` (docs/formats/timer.md). Changes wait in memory until the log has synced
+// their records: a recall or a newer copy that a power cut takes away must not have taken the row with it.
 
 import { viewOf, writeI64 } from '../../common/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
@@ -13,7 +13,7 @@ const DONE_MS = Buffer.from('timeline_checkpoint');
 const VALUE_BYTES = 12;
 /** Delivered rows stay so long, as in RocketMQ. A slave's timer may be set back by a new master. */
 const KEPT_MS = 1_800_000;
-/** Ms for which a file that is needed is not counted again. */
+/** A file that was found to be needed is not counted again for this long. */
 const COUNT_MS = 60_000;
 
 export interface RecordPlace {
@@ -33,13 +33,13 @@ interface Change {
 
 export class TimerRows implements RetentionFloor {
   readonly name = 'timer messages';
-  /** As saved: the messages of the timer's queue before this offset are in the rows or in the wheel. */
+  /** By the saved state, the messages of the timer's queue before this offset are in the rows or in the wheel. */
   queueOffset: number | undefined;
-  /** How far the last run has read the queue, even if it must be read again. */
+  /** Says how far the last run has read the queue, even if it must be read again. */
   knownOffset = 0;
-  /** As saved: the rows before this time are delivered. */
+  /** By the saved state, the rows before this time are delivered. */
   doneMs: number | undefined;
-  /** Number of waiting rows for each time, when they were loaded. */
+  /** Holds the number of rows that waited for each time when they were loaded. */
   counts: Map<number, number> = new Map();
   readonly #deps: RowDependencies;
   readonly #family: Family;
@@ -55,7 +55,7 @@ export class TimerRows implements RetentionFloor {
     this.#family = deps.db.family('timer');
   }
 
-  /** Whether a timer has ever used the family. */
+  /** Returns whether a timer has ever used the family. */
   get isUsed(): boolean {
     return this.queueOffset !== undefined || this.doneMs !== undefined;
   }
@@ -82,7 +82,7 @@ export class TimerRows implements RetentionFloor {
     await db.write(lost.put(this.#family, QUEUE_OFFSET, keyOf(0)), 'synced');
   }
 
-  /** The physical offset in a row; -1 if there is none. It may wait for the disk. */
+  /** Returns the physical offset in a row, or -1 if there is none. It may wait for the disk. */
   find(timeMs: number, id: string): number {
     const change = this.#changes.get(`${timeMs} ${id}`);
     return change?.offset ?? offsetInRow(this.#deps.db, timeMs, id);

@@ -1,5 +1,5 @@
-// Open transactions in the family `trans` (docs/formats/transactions.md). A half message adds a row, and the record of
-// its end removes it. The rows are in memory too. RocketMQ: TransMessageRocksDBStore.
+// Keeps open transactions in the family `trans` (docs/formats/transactions.md). A half message adds a row, and the
+// record of its end removes it. The rows are in memory too. RocketMQ calls this TransMessageRocksDBStore.
 
 import { sameBytes } from '../../common/index.ts';
 import { decodeMessages, nameBytes, PropertyName, PropertyTable, type RecordView } from '../../message/index.ts';
@@ -14,12 +14,15 @@ const OP_BYTES = Buffer.from(ROCKSDB_TRANS_OP_HALF_TOPIC);
 const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const TRANSACTION_ID = nameBytes(PropertyName.TRANSACTION_ID);
 const TRANS_OFFSET = nameBytes(PropertyName.TRANS_OFFSET);
-/** The last record that was taken. These lie in the family `default`, since Java reads all of `trans` as rows. */
+/**
+ * These keys name the last record that was taken. They lie in the family `default`, since Java reads all of `trans` as
+ * rows.
+ */
 const TAKEN_OFFSET = Buffer.from('gantryTransOffset');
 const TAKEN_TIME = Buffer.from('gantryTransTimestamp');
 
 export interface TransRow {
-  /** The key behind the offset. */
+  /** This is the key behind the offset. */
   readonly name: string;
   readonly size: number;
   checks: number;
@@ -28,9 +31,9 @@ export interface TransRow {
 export class TransRows implements RowMaker, RetentionFloor {
   readonly name = 'open transactions';
   readonly follower: LogFollower;
-  /** By the physical offset of the half message, oldest first. */
+  /** The key is the physical offset of the half message. The oldest comes first. */
   readonly open: Map<number, TransRow> = new Map();
-  /** Called with the offset of a half message when the record of its end is taken. */
+  /** This is called with the offset of a half message when the record of its end is taken. */
   onEnd: (offset: number) => void = () => {};
   readonly #deps: RowDependencies;
   readonly #endOf: (topic: string) => number;
@@ -41,7 +44,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   #takenOffset = -1;
   #takenTime = 0;
 
-  /** @param endOf where the last dispatched record of a topic ends in the log */
+  /** `endOf` returns where the last dispatched record of a topic ends in the log. */
   constructor(deps: RowDependencies, endOf: (topic: string) => number) {
     this.#deps = deps;
     this.#endOf = endOf;
@@ -71,7 +74,7 @@ export class TransRows implements RowMaker, RetentionFloor {
     });
   }
 
-  /** Undefined if the log has lost the last record that was taken. */
+  /** Returns undefined if the log has lost the last record that was taken. */
   async #savedPosition(wasClean: boolean): Promise<number | undefined> {
     const { db, log, recordAt } = this.#deps;
     const taken = readPosition(db, this.#own, TAKEN_OFFSET) ?? -1;
@@ -117,7 +120,10 @@ export class TransRows implements RowMaker, RetentionFloor {
     return this.#deps.db.write(this.#remove(new WriteBatch(), offset), 'wal');
   }
 
-  /** Ends that are cut open their transactions again, so all rows are made anew. The follower must stand still. */
+  /**
+   * A cut may remove the record that ended a transaction, which is then open again. So all rows are made anew. The
+   * follower must be paused.
+   */
   async cut(offset: number): Promise<void> {
     this.follower.position = Math.min(this.follower.position, offset);
     if (this.#takenOffset >= offset) await this.#clear();

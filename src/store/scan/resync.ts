@@ -6,23 +6,23 @@ import type { SegmentFile } from '../segment/index.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from './log-reader.ts';
 
 const STEP_BYTES = 1024 * 1024;
-/** The magic of a filler. */
+/** This is the magic of a filler. */
 const BLANK: Buffer = Buffer.from([0xcb, 0xd4, 0x31, 0x94]);
 
-/** Damaged bytes in one file of the log, up to the next sound record. */
+/** These are the damaged bytes in one file of the log, up to the next sound record. */
 export interface DamagedRun {
   file: SegmentFile;
-  /** Physical offsets. */
+  /** `start` and `end` are physical offsets. */
   start: number;
   end: number;
-  /** Whether it is a single record, whose size field is credible. */
+  /** Says whether it is a single record, whose size field is credible. */
   isOne: boolean;
   reason: string;
 }
 
 /**
- * Finds the end of the damaged bytes that begin at `start`: the next sound record or filler, but at most `limit` (a known
- * boundary) or the file's end. If the size of the bad record leads to another record, that is the end.
+ * Finds the end of the damaged bytes that begin at `start`: the next sound record or filler, but at most `limit` (a
+ * known boundary) or the file's end. If the size of the bad record leads to another record, that is the end.
  */
 export function damagedRun(
   file: SegmentFile,
@@ -40,7 +40,7 @@ export function damagedRun(
   return { file, start, end: nextSound(file, start + 1, stop, verify), isOne: false, reason };
 }
 
-/** Start of the next sound record or filler in [from, stop); `stop` if there is none. */
+/** Returns the start of the next sound record or filler in [from, stop); `stop` if there is none. */
 export function nextSound(file: SegmentFile, from: number, stop: number, verify: Verify): number {
   const step = Buffer.alloc(Math.min(STEP_BYTES, Math.max(0, stop - from)) + RECORD_HEAD_BYTES);
   let found = stop;
@@ -60,8 +60,8 @@ export function nextSound(file: SegmentFile, from: number, stop: number, verify:
 }
 
 /**
- * The record at an offset, if its fields are consistent and it names this offset. With the default `verify`, CRCs are not
- * checked.
+ * Returns the record at an offset, if its fields are consistent and it names this offset. With the default `verify`,
+ * CRCs are not checked.
  */
 export function recordLike(
   file: SegmentFile,
@@ -72,7 +72,7 @@ export function recordLike(
   return found !== undefined && found.bytes.length <= file.end - offset - BLANK_BYTES ? found : undefined;
 }
 
-/** The sound record or DLedger entry that begins at an offset, if there is one. */
+/** Returns the sound record or DLedger entry that begins at an offset, if there is one. */
 export function frameAt(
   file: SegmentFile,
   offset: number,
@@ -90,7 +90,7 @@ export function frameAt(
   return undefined;
 }
 
-/** Reads [offset, offset + length); undefined if the file ends before. */
+/** Reads [offset, offset + length). Returns undefined if the file ends before. */
 export function bytesAt(file: SegmentFile, offset: number, length: number): Uint8Array | undefined {
   if (offset + length > file.end) return undefined;
   const bytes = new Uint8Array(length);
@@ -104,7 +104,7 @@ export function isFiller(file: SegmentFile, offset: number): boolean {
   return isFillerAt(view, 0) && frameSizeAt(view, 0) === file.end - offset;
 }
 
-/** Whether the head of a record lies at an offset. The rest of the record may be damaged. */
+/** Returns whether the head of a record lies at an offset. The rest of the record may be damaged. */
 function hasRecordHead(file: SegmentFile, offset: number): boolean {
   const head = bytesAt(file, offset, RECORD_HEAD_BYTES);
   return head !== undefined && [...recordStarts(head, offset)].length > 0;

@@ -10,42 +10,45 @@ import { SharesScan } from './scan-shares.ts';
 import type { ShareParser } from './share-parser.ts';
 import { looksTorn, propertyCrcHolds } from './torn-records.ts';
 
-/** Bytes read at once. */
+/** This is the number of bytes read at once. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
-/** Room in front of a window for a record that began in the previous one. */
+/** This is the room in front of a window for a record that began in the previous one. */
 const CARRY_BYTES = 512 * 1024;
 const PROGRESS_EVERY_MS = 1000;
-/** After so many bytes other work gets a turn, such as writing the index that was collected so far. */
+/** After this many bytes other work gets a turn, such as writing the index that was collected so far. */
 const SLICE_BYTES = 16 * 1024 * 1024;
 
-/** Where a scan ended and why. */
+/** Says where a scan ended and why. */
 export interface ScanResult {
-  /** End of the sound data. */
+  /** This is the end of the sound data. */
   end: number;
-  /** Start of the last sound record; -1 if there is none. */
+  /** This is the start of the last sound record, or -1 if there is none. */
   lastRecord: number;
-  /** Records seen. */
+  /** Counts the records that were visited. */
   records: number;
-  /** Bytes read. */
+  /** Counts the bytes that were read. */
   scannedBytes: number;
-  /** `end`, or the end of the filler that stands there with no file behind it. */
+  /** This equals `end`, unless a filler lies there with no file behind it. Then it is the end of that filler. */
   fillerEnd: number;
-  /** undefined: the log simply ends here (zeros, or no file behind a filler). Otherwise what is wrong with the bytes at `end`. */
+  /**
+   * Says what is wrong with the bytes at `end`. It is undefined if the log simply ends there, with zeros or with a
+   * filler that no file follows.
+   */
   damage: string | undefined;
 }
 
 export interface ScanOptions {
   files: readonly SegmentFile[];
-  /** Index of the file to begin with. */
+  /** This is the index of the file to begin with. */
   first: number;
-  /** Physical offset in that file to begin at, where a record starts; by default its first byte. */
+  /** This is the physical offset in that file to begin at, where a record starts; by default its first byte. */
   from?: number;
   /** The scan ends at the first record that starts here or behind. */
   to?: number;
   verify: Verify;
   /**
-   * After an unclean stop: treat the last record as torn if its topic or properties contain zeros, because no CRC covers these
-   * bytes. RocketMQ keeps such a record, without its keys and tag.
+   * Set this after an unclean stop. The last record then counts as torn if its topic or properties contain zeros,
+   * because no CRC covers these bytes. Unlike this, RocketMQ keeps such a record, without its keys and tag.
    */
   tornTail?: boolean;
   /** Records below this offset were synced and can't be torn. */
@@ -53,18 +56,22 @@ export interface ScanOptions {
   /** The bodies of records below this offset have been checked already. */
   checkedTo?: number;
   /**
-   * Called for each sound record, in order. If it returns false, the scan ends before that record. Bytes and view are reused
-   * after the call.
+   * This is called for each sound record, in order. If it returns false, the scan ends before that record. Bytes and
+   * view are reused after the call.
    */
   visit: (bytes: Uint8Array, record: RecordView) => unknown;
-  /** Called after each window with the number of bytes read so far. The scan continues when the promise resolves. */
+  /**
+   * This is called after each window with the number of bytes read so far. The scan continues when the promise
+   * resolves.
+   */
   progress?: (scannedBytes: number) => Promise<void> | undefined;
-  /** Threads that parse the log if there is much to read. */
+  /** These are the threads that parse the log if there is much to read. */
   parser?: ShareParser | undefined;
 }
 
 /**
- * Creates a `ScanOptions.progress` function: it logs the progress once a second, and gives other work a turn from time to time.
+ * Creates a `ScanOptions.progress` function: it logs the progress once a second, and gives other work a turn from time
+ * to time.
  */
 export function scanProgress(
   clock: Clock,
@@ -116,7 +123,7 @@ function addTo(progress: NonNullable<ScanOptions['progress']>, bytes: number): N
   return (scanned) => progress(bytes + scanned);
 }
 
-/** Why the loop over a window stops. */
+/** Says why the loop over a window stops. */
 const Pause = { WINDOW_ENDS: 0, FILE_ENDS: 1, LOG_ENDS: 2 } as const;
 type Pause = (typeof Pause)[keyof typeof Pause];
 
@@ -126,12 +133,15 @@ class LogScan {
   readonly #reader = new LogReader();
   #fileIndex: number;
   #file: SegmentFile;
-  /** The running read of the bytes behind the window. It puts them into `#aheadBytes`, behind `CARRY_BYTES` of room. */
+  /**
+   * This is the running read of the bytes behind the window. It puts them into `#aheadBytes`, behind `CARRY_BYTES` of
+   * room.
+   */
   #ahead: Promise<number> | undefined;
   #aheadBytes: Uint8Array = new Uint8Array(0);
 
   #record: RecordView = new RecordView();
-  /** A record that was read but not visited yet. What stands behind it decides whether it may be torn. */
+  /** This is a record that was read but not visited yet. What stands behind it decides whether it may be torn. */
   #pending: RecordView = new RecordView();
   #isPending = false;
 
@@ -293,7 +303,9 @@ class LogScan {
   }
 }
 
-/** Whether a sound record lies at a physical offset in `files[index]`. Behind a filler, the next file is asked. */
+/**
+ * Returns whether a sound record lies at a physical offset in `files[index]`. Behind a filler, the next file is asked.
+ */
 function soundFollows(files: readonly SegmentFile[], index: number, offset: number, verify: Verify): boolean {
   const next = files[index + 1];
   if (!isFiller(files[index]!, offset)) return frameAt(files[index]!, offset, verify) !== undefined;

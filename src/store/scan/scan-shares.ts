@@ -1,6 +1,6 @@
-// Scans the log with the help of threads. They parse it in shares of some MiB, and the records are visited here, in log order.
-// The scan stops before the first thing that is not a plain sound record. It also leaves the last record before that to
-// `LogScan`, because what stands behind a record decides whether it may be torn.
+// Scans the log with the help of threads. They parse it in shares of some MiB, and the records are visited here, in log
+// order. The scan stops before the first thing that is not a plain sound record. It also leaves the last record before
+// that to `LogScan`, because what stands behind a record decides whether it may be torn.
 //
 //   |== share ==|== share ==|== share ==|= sound =|X bad ...
 //    visited     visited     parsed       parsed    ^ `at`: the record before
@@ -11,12 +11,12 @@ import type { ScanOptions } from './scan-log.ts';
 import { Share } from './share.ts';
 import type { ShareParser } from './share-parser.ts';
 
-/** Number of shares that are parsed, or wait for it, while one is visited. */
+/** This is the number of shares that are parsed, or wait for it, while one is visited. */
 const AHEAD = 3;
 
-/** How far the scan has come. */
+/** Says how far the scan has come. */
 export interface SharesResult {
-  /** The first record that was not visited: index of its file, and its physical offset. */
+  /** These name the first record that was not visited: the index of its file, and its physical offset. */
   first: number;
   at: number;
   records: number;
@@ -38,7 +38,7 @@ export class SharesScan {
   readonly #result: SharesResult;
   readonly #record = new RecordView();
   readonly #free: Share[] = [];
-  /** File and position at which the next share begins; undefined if there will be no more. */
+  /** This is the file and position at which the next share begins, or undefined if there will be no more. */
   #file: number | undefined;
   #position: number;
 
@@ -55,7 +55,7 @@ export class SharesScan {
   async run(): Promise<SharesResult> {
     const result = this.#result;
     const ahead: Ahead[] = [];
-    /** The previous share. Its last record has not been visited yet. */
+    /** This is the previous share. Its last record has not been visited yet. */
     let before: Ahead | undefined;
     for (;;) {
       while (ahead.length < AHEAD) {
@@ -141,8 +141,9 @@ function read(file: SegmentFile, share: Share, position: number): number {
 }
 
 /**
- * Follows the size fields of the records. Returns the bytes of all whole records, whether a filler follows up to the file's end,
- * and the size of the next record if it doesn't fit; 0 if no record follows, or if it lies at or behind `to`.
+ * Follows the size fields of the records. Returns the bytes of all whole records, whether a filler follows up to the
+ * file's end, and the size of the next record if it doesn't fit. Returns 0 if no record follows, or if it lies at or
+ * behind `to`.
  */
 function hop(
   file: SegmentFile,

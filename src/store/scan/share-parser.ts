@@ -1,5 +1,6 @@
-// Threads that parse the log if much of it must be scanned (RocketMQ: enableBuildConsumeQueueConcurrently). They are created with
-// the first share and end with the start of the store. If a thread can't be created, or dies, its shares are parsed here instead.
+// These threads parse the log if much of it must be scanned (RocketMQ calls this enableBuildConsumeQueueConcurrently).
+// They are created with the first share and end with the start of the store. If a thread can't be created, or dies, its
+// shares are parsed here instead.
 
 import { SHARE_ENV, Worker } from 'node:worker_threads';
 import { errorText, type Logger } from '../../common/index.ts';
@@ -32,7 +33,7 @@ export class ShareParser {
   readonly shareBytes: number;
   /** Shorter scans do without threads. */
   readonly minBytes: number;
-  /** Number of shares that threads have parsed. */
+  /** This is the number of shares that threads have parsed. */
   parsed = 0;
   readonly #logger: Logger;
   readonly #workers: Array<Worker | undefined> = [];
@@ -45,7 +46,7 @@ export class ShareParser {
     this.minBytes = minBytes;
   }
 
-  /** Resolves when the share is parsed. Never fails. */
+  /** Resolves when the share is parsed. It never fails. */
   parse(share: Share): Promise<void> {
     const id = this.#next++;
     const thread = id % THREADS;

@@ -1,4 +1,4 @@
-// The program of a thread that parses shares of the log, one at a time.
+// This is the program of a thread that parses shares of the log, one at a time.
 
 import { parentPort } from 'node:worker_threads';
 import { Share } from './share.ts';

@@ -1,5 +1,5 @@
-// A share: some 4 MiB of whole records that a thread parses, and the results as plain numbers. The memory is shared between the
-// threads, so nothing is copied.
+// A share is some 4 MiB of whole records that a thread parses, and the results as plain numbers. The memory is shared
+// between the threads, so nothing is copied.
 //
 //   bytes   |-- record --|-- record --|-- record --|          `length` bytes; bytes[0] lies at `base` of the log
 //   ints    12 for each record: where its parts lie in `bytes`, and its small fields
@@ -13,7 +13,7 @@ export const SHARE_BYTES: number = 4 * 1024 * 1024;
 const INTS = 12;
 const FLOATS = 4;
 
-/** The memory of a share. */
+/** This is the memory of a share. */
 export interface ShareMemory {
   bytes: SharedArrayBuffer;
   ints: SharedArrayBuffer;
@@ -24,11 +24,11 @@ export class Share {
   readonly memory: ShareMemory;
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Physical offset of the first byte, and number of bytes that are in use. */
+  /** This is the physical offset of the first byte, and the number of bytes that are in use. */
   base = 0;
   length = 0;
   verify: Verify = 0;
-  /** Number of sound records, counted from the beginning. */
+  /** This is the number of sound records, counted from the beginning. */
   count = 0;
   readonly #ints: Int32Array;
   readonly #floats: Float64Array;
@@ -51,19 +51,19 @@ export class Share {
     while (reader.next(this.verify, record) === Found.RECORD) this.#note(record);
   }
 
-  /** Whether all records are sound. */
+  /** Returns whether all records are sound. */
   get isSound(): boolean {
     return this.count > 0 && this.startOf(this.count - 1) + this.#ints[(this.count - 1) * INTS]! === this.length;
   }
 
-  /** Where a record begins in `bytes`. */
+  /** Returns where a record begins in `bytes`. */
   startOf(index: number): number {
     return this.#floats[index * FLOATS + 1]! - this.base;
   }
 
   /**
-   * Copies the fields of a record to `out`, as `readRecord` does. Left out are hosts, body CRC and prepared offset, which
-   * dispatch doesn't use.
+   * Copies the fields of a record to `out`, as `readRecord` does. Left out are hosts, body CRC and prepared offset,
+   * which dispatch doesn't use.
    */
   take(index: number, out: RecordView): void {
     const ints = this.#ints;

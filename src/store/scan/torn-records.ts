@@ -1,5 +1,5 @@
-// Recognizes records that have lost bytes of their topic or properties in a crash. Unless enabledAppendPropCRC is on, no CRC
-// covers these bytes, so all that shows the loss is zeros in their place.
+// Recognizes records that have lost bytes of their topic or properties in a crash. Unless enabledAppendPropCRC is on,
+// no CRC covers these bytes, so all that shows the loss is zeros in their place.
 
 import { viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
@@ -10,9 +10,9 @@ const SECTOR_BYTES = 512;
 const MIN_LOST_BYTES = 8;
 
 /**
- * Whether the record that begins at `bytes[start]`, at byte `position` of its file, has lost bytes of its topic or properties in
- * a power cut. Bytes that did not reach the disk are zeros: whole sectors, or everything up to the record's end. A single byte 0
- * among others was sent by the client.
+ * Returns whether the record that begins at `bytes[start]`, at byte `position` of its file, has lost bytes of its topic
+ * or properties in a power cut. Bytes that did not reach the disk are zeros: whole sectors, or everything up to the
+ * record's end. A single byte 0 among others was sent by the client.
  */
 export function looksTorn(bytes: Uint8Array, record: RecordView, start: number, position: number): boolean {
   const { propertiesStart, propertiesEnd } = record;
@@ -33,8 +33,9 @@ export function looksTorn(bytes: Uint8Array, record: RecordView, start: number, 
 }
 
 /**
- * As `looksTorn`, for a record anywhere in the part of the log that was not synced. It asks for more zeros, because a wrong verdict
- * would cost the records behind it, too. Lost bytes reach to the end of a sector or of the record.
+ * Works as `looksTorn`, for a record anywhere in the part of the log that was not synced. It asks for more zeros,
+ * because a wrong verdict would cost the records behind it, too. Lost bytes reach to the end of a sector or of the
+ * record.
  */
 export function hasLostBytes(bytes: Uint8Array, record: RecordView, fileBytes: number): boolean {
   if (hasTornTopic(bytes, record)) return true;
@@ -59,7 +60,7 @@ function hasTornTopic(bytes: Uint8Array, { topicStart, topicEnd }: RecordView): 
   return false;
 }
 
-/** Whether the record at `at` ends with a correct property CRC. */
+/** Returns whether the record at `at` ends with a correct property CRC. */
 export function propertyCrcHolds(bytes: Uint8Array, view: DataView, at: number, end: number): boolean {
   return readRecord(bytes, view, at, end, Verify.PROPERTY_CRC, new RecordView()) === RecordOutcome.RECORD;
 }

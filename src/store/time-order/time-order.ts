@@ -1,6 +1,6 @@
-// Knows where store times step back in the log: a clock was set back, or a master with an earlier clock took over. A binary search
-// by time, which is all that RocketMQ does, skips messages there. So the log is divided into stretches in which the times rise,
-// and a search looks at each stretch by itself.
+// Knows where store times step back in the log: a clock was set back, or a master with an earlier clock took over. A
+// binary search by time, which is all that RocketMQ does, skips messages there. So the log is divided into stretches in
+// which the times rise, and a search looks at each stretch by itself.
 //
 //   time   ╱      ╱        ╱
 //         ╱     ╱│       ╱
@@ -8,25 +8,28 @@
 //      ╱ │  ╱    │   ╱
 //   ─────┴───────┴──────── log
 //
-// The number of stretches is limited. Beyond the limit, a step stays inside its stretch and adds to the stretch's `slack`.
+// The number of stretches is limited. Beyond the limit, a step stays inside its stretch and adds to the stretch's
+// `slack`.
 
-/** Steps of up to a second can be very many: a Java broker with DLedger takes the time before it takes the log's lock. */
+/**
+ * Steps of up to a second can be very many: a Java broker with DLedger takes the time before it takes the log's lock.
+ */
 const SMALL_STEP_MS = 1000;
 const MAX_STRETCHES_FOR_SMALL_STEPS = 64;
 const MAX_STRETCHES = 256;
 
-/** A part of the log. It ends where the next one starts. */
+/** This is a part of the log. It ends where the next one starts. */
 export interface Stretch {
-  /** Physical offset of its first record. */
+  /** This is the physical offset of its first record. */
   start: number;
   /** No record in it has a store time outside of these two. */
   oldest: number;
   newest: number;
-  /** No record in it is older than an earlier one by more than so many milliseconds. */
+  /** No record in it is older than an earlier one by more than this many milliseconds. */
   slack: number;
 }
 
-/** The form in `gantry/queue-bounds.json`. */
+/** This is the form in `gantry/queue-bounds.json`. */
 export interface SavedTimeOrder {
   from: number;
   to: number;
@@ -36,10 +39,10 @@ export interface SavedTimeOrder {
 export class TimeOrder {
   /** The records from this physical offset on are known. Older ones were stored while nobody kept track. */
   from = 0;
-  /** Physical offset of the last record that is known. */
+  /** This is the physical offset of the last record that is known. */
   #to = -1;
   #stretches: Stretch[] = [];
-  /** The last stretch; undefined if the next record starts a new one. */
+  /** This is the last stretch, or undefined if the next record starts a new one. */
   #open: Stretch | undefined;
 
   constructor(saved?: SavedTimeOrder) {
@@ -111,7 +114,10 @@ export class TimeOrder {
     while (this.#stretches.length > 1 && this.#stretches[1]!.start <= minimum) this.#stretches.shift();
   }
 
-  /** The stretches of a log that begins at `minimum`. The part that is not known counts as one, with rising times. */
+  /**
+   * Returns the stretches of a log that begins at `minimum`. The part that is not known counts as one, with rising
+   * times.
+   */
   stretches(minimum: number): Stretch[] {
     this.dropBelow(minimum);
     const known = this.#stretches.map((stretch) => ({ ...stretch }));
@@ -119,7 +125,7 @@ export class TimeOrder {
     return [{ start: minimum, oldest: 0, newest: Number.POSITIVE_INFINITY, slack: 0 }, ...known];
   }
 
-  /** No known record is older than an earlier one by more than so many milliseconds. */
+  /** No known record is older than an earlier one by more than this many milliseconds. */
   get longestStep(): number {
     let newest = 0;
     let longest = 0;

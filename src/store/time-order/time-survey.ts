@@ -1,6 +1,6 @@
-// Finds the steps of store times in the part of the log that Gantry has not dispatched itself, such as the log of a Java broker.
-// That means reading it once, so it is done only when somebody searches by time. It goes from the newest file to the oldest, and
-// what it has found is saved with the queues' bounds.
+// Finds the steps of store times in the part of the log that Gantry has not dispatched itself, such as the log of a
+// Java broker. That means reading it once, so it is done only when somebody searches by time. It goes from the newest
+// file to the oldest, and what it has found is saved with the queues' bounds.
 
 import { bytesText, type Clock, GantryError, type Logger, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, frameSizeAt, headBytesAt, isFillerAt, MIN_RECORD_BYTES } from '../../message/index.ts';
@@ -17,7 +17,7 @@ export class TimeSurvey {
   readonly #log: CommitLog;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** Set while a survey runs. It resolves when searches need not wait any longer. */
+  /** This is set while a survey runs. It resolves when searches need not wait any longer. */
   #waited: Promise<void> | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
@@ -30,8 +30,8 @@ export class TimeSurvey {
   }
 
   /**
-   * The order of store times. With `isNeeded`, that of the whole log; but a survey that takes long goes on in the background, and
-   * the order is known only in part until it ends.
+   * Returns the order of store times. With `isNeeded`, that of the whole log; but a survey that takes long goes on in
+   * the background, and the order is known only in part until it ends.
    */
   async order(isNeeded: boolean): Promise<TimeOrder> {
     if (!isNeeded) return this.#order;
@@ -96,7 +96,10 @@ export class TimeSurvey {
   }
 }
 
-/** Notes the records whose heads are in the view. Returns how far the next one lies; Infinity if the file has no more. */
+/**
+ * Notes the records whose heads are in the view. Returns how far the next one lies. Returns Infinity if the file has no
+ * more.
+ */
 function noteHeads(order: TimeOrder, view: DataView, position: number): number {
   let at = 0;
   do {

@@ -1,5 +1,6 @@
 // config/timercheck: the timer's saved progress (docs/formats/timer.md). All fields lie in one sector, so a power cut
-// leaves the old or the new values. Set a field only after syncing what it describes. RocketMQ: TimerCheckpoint.
+// leaves the old or the new values. Set a field only after syncing what it describes. RocketMQ calls this
+// TimerCheckpoint.
 //
 //   0 lastReadTimeMs | 8 lastTimerLogFlushPos | 16 lastTimerQueueOffset | 24 masterTimerQueueOffset
 //   32 stateVersion | 40 timestamp | 48 counter                   each i64, big-endian
@@ -13,11 +14,11 @@ const FILE_BYTES = 4096;
 const NETWORK_BYTES = 56;
 
 export class TimerCheckpoint {
-  /** Ms: slots before this one are done. */
+  /** The slots before this time, in ms, are done. */
   lastReadTimeMs = 0;
   /** The other fields rely on the timer log up to this position. */
   lastTimerLogFlushPos = 0;
-  /** Next message of the timer's topic. */
+  /** This is the next message of the timer's topic. */
   lastTimerQueueOffset = 0;
   masterTimerQueueOffset = 0;
   stateVersion = 0;
@@ -25,7 +26,7 @@ export class TimerCheckpoint {
   counter = 0;
   readonly path: string;
   readonly #fs: FileSystem;
-  /** The file as it was read, so that the bytes after the fields are preserved. */
+  /** This is the file as it was read, so that the bytes after the fields are preserved. */
   readonly #page = new Uint8Array(FILE_BYTES);
 
   constructor(fs: FileSystem, root: string) {
@@ -53,7 +54,7 @@ export class TimerCheckpoint {
     return true;
   }
 
-  /** The form that a slave is answered. */
+  /** Returns the bytes that a slave gets when it asks for the checkpoint. */
   encode(): Uint8Array {
     const bytes = new Uint8Array(NETWORK_BYTES);
     const view = viewOf(bytes);

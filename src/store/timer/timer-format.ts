@@ -1,10 +1,11 @@
-// The layout of the timer's files (docs/formats/timer.md): constants and the codec of a timer log unit. All big-endian.
+// This is the layout of the timer's files (docs/formats/timer.md): constants and the codec of a timer log unit. All
+// big-endian.
 //
-//   unit    0 size i32 = 52 | 4 prevPos i64 | 12 magic i32 | 16 writeTime i64 | 24 delay i32 | 28 offsetPy i64 | 36 sizePy i32
-//           40 topicHash i32 | 44 reserved i64 = 0
+//   unit    0 size i32 = 52 | 4 prevPos i64 | 12 magic i32 | 16 writeTime i64 | 24 delay i32 | 28 offsetPy i64
+//           36 sizePy i32 | 40 topicHash i32 | 44 reserved i64 = 0
 //   filler  0 bytes left in the file i32 | 4 zero i64 | 12 magic i32 = CBD43194
 //
-// RocketMQ: TimerLog, TimerMessageStore#doEnqueue.
+// RocketMQ does this in TimerLog and TimerMessageStore#doEnqueue.
 
 import { peekI64, writeI64 } from '../../common/index.ts';
 
@@ -12,25 +13,25 @@ export const UNIT_BYTES = 52;
 export const FILLER_BYTES = 16;
 export const FILLER_MAGIC: number = 0xcbd43194 | 0;
 
-/** Bits of a unit's magic. These reach the disk: never renumber them. */
+/** These are the bits of a unit's magic. These reach the disk: never renumber them. */
 export const TimerMagic = { DEFAULT: 1, ROLL: 2, DELETE: 4 } as const;
 
-/** A unit. The object is reused for each read and write. */
+/** One such object is reused for each unit that is read or written. */
 export class TimerUnit {
-  /** Position of the previous unit of the same slot; -1: none. */
+  /** This is the position of the previous unit of the same slot, or -1 for none. */
   prevPos = -1;
   magic = 0;
-  /** Ms: the wheel's time when it was written. */
+  /** This was the wheel's time, in ms, when the unit was written. */
   writeTime = 0;
-  /** Ms from there to the slot. */
+  /** The unit's slot lies this many ms behind `writeTime`. */
   delay = 0;
-  /** Physical offset and bytes of the record in the timer's topic. */
+  /** This is the physical offset and bytes of the record in the timer's topic. */
   offset = 0;
   size = 0;
-  /** Java hash of the real topic's name. */
+  /** This is the Java hash of the real topic's name. */
   topicHash = 0;
 
-  /** Ms of the slot that it is chained in. */
+  /** Returns the time, in ms, of the slot in whose chain the unit is. */
   get slotTime(): number {
     return this.writeTime + this.delay;
   }
@@ -48,7 +49,7 @@ export function writeUnit(view: DataView, at: number, unit: TimerUnit): void {
   writeI64(view, at + 44, 0);
 }
 
-/** False if what lies there is no unit. */
+/** Reads a unit. Returns false if what lies there is no unit. */
 export function readUnit(view: DataView, at: number, unit: TimerUnit): boolean {
   unit.magic = view.getInt32(at + 12);
   if (view.getInt32(at) !== UNIT_BYTES || (unit.magic & ~0xf) !== 0) return false;
@@ -61,7 +62,7 @@ export function readUnit(view: DataView, at: number, unit: TimerUnit): boolean {
   return unit.offset >= 0 && unit.size > 0 && Number.isSafeInteger(unit.offset) && Number.isSafeInteger(unit.writeTime);
 }
 
-/** Whether a filler lies there: the rest of the file holds nothing. */
+/** Returns whether a filler lies there: the rest of the file holds nothing. */
 export function isFiller(view: DataView, at: number): boolean {
   return view.getInt32(at + 12) === FILLER_MAGIC;
 }

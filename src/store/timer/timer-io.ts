@@ -1,4 +1,4 @@
-// Promise wrappers for file callbacks, used for writes that happen once a second.
+// Wraps file callbacks in promises, for writes that happen once a second.
 
 import type { FileHandle } from '../../io/index.ts';
 

@@ -1,7 +1,8 @@
 // The timer log has one unit for each waiting message, in arrival order. Each slot's units are chained backwards
 // (docs/formats/timer.md). Files have equal length, and end with a filler where no unit fits.
 //
-// New units stay in memory until `flush`. After a crash they are rebuilt from the timer's queue. RocketMQ: TimerLog.
+// New units stay in memory until `flush`. After a crash they are rebuilt from the timer's queue. RocketMQ calls this
+// TimerLog.
 
 import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
@@ -10,23 +11,23 @@ import { syncFile, writeAt } from './timer-io.ts';
 
 const NAME_DIGITS = 20;
 const ZERO_CHUNK = 64 * 1024;
-/** Block size for reading a unit. The block includes earlier units, since chains run backwards. */
+/** This is the block size for reading a unit. The block includes earlier units, since chains run backwards. */
 const BLOCK_BYTES = 4096;
-/** Units that a scan reads and visits before it yields to the event loop: about 0.3 ms. */
+/** This is the number of units that a scan reads and visits before it yields to the event loop: about 0.3 ms. */
 const UNITS_PER_TURN = 4096;
 const FIRST_TAIL_BYTES = 64 * 1024;
 
 export class TimerLog {
   readonly folder: string;
   readonly fileSize: number;
-  /** Position of the next unit, fillers aside. */
+  /** This is the position of the next unit, fillers aside. */
   end = 0;
   readonly #fs: FileSystem;
-  /** Start of the oldest file. */
+  /** This is the start of the oldest file. */
   #first = 0;
-  /** End of the newest file. */
+  /** This is the end of the newest file. */
   #last = 0;
-  /** Units that are not written: the bytes [#tailStart, end). */
+  /** These are the units that are not written: the bytes [#tailStart, end). */
   #tail: Uint8Array = new Uint8Array(FIRST_TAIL_BYTES);
   #tailView = viewOf(this.#tail);
   #tailStart = 0;
@@ -46,7 +47,7 @@ export class TimerLog {
     return this.#first;
   }
 
-  /** End of the last file. */
+  /** Returns the end of the last file. */
   get last(): number {
     return this.#last;
   }
@@ -88,7 +89,7 @@ export class TimerLog {
     this.#tailStart = this.#last;
   }
 
-  /** Position of the last unit of the full file that begins at `start`. */
+  /** Returns the position of the last unit of the full file that begins at `start`. */
   lastUnitOf(start: number): number {
     return start + this.fileSize - ((this.fileSize - FILLER_BYTES) % UNIT_BYTES) - FILLER_BYTES - UNIT_BYTES;
   }
@@ -111,7 +112,7 @@ export class TimerLog {
     return position;
   }
 
-  /** The unit at a position; false if there is none. @throws GantryError IO. */
+  /** Reads the unit at a position. Returns false if there is none. @throws GantryError IO. */
   read(position: number, unit: TimerUnit): boolean {
     if (position < this.#first || position + UNIT_BYTES > this.end || !Number.isSafeInteger(position)) return false;
     if (position >= this.#tailStart) return readUnit(this.#tailView, position - this.#tailStart, unit);
@@ -150,8 +151,8 @@ export class TimerLog {
   }
 
   /**
-   * Like `scan`, but pauses regularly; the log may grow or lose old files meanwhile. A pause that returns false ends
-   * the scan. Returns the position for `scanOn`.
+   * Works like `scan`, but pauses regularly. The log may grow or lose old files meanwhile. A pause that returns false
+   * ends the scan. Returns the position for `scanOn`.
    * @throws GantryError IO.
    */
   async scanInTurns(
@@ -175,12 +176,12 @@ export class TimerLog {
     }
   }
 
-  /** As `scan`, from exactly where an earlier one has stopped. @throws GantryError IO. */
+  /** Works as `scan`, from exactly where an earlier one has stopped. @throws GantryError IO. */
   scanOn(from: number, visit: (position: number, unit: TimerUnit) => boolean, unit: TimerUnit): number {
     return this.#scanFrom(Math.max(from, this.#first), visit, unit);
   }
 
-  /** Start of the existing file that holds a position. */
+  /** Returns the start of the existing file that holds a position. */
   #fileOf(position: number): number {
     return Math.max(this.#first, position - (position % this.fileSize));
   }
@@ -347,7 +348,7 @@ export class TimerLog {
     this.#closeReader();
   }
 
-  /** Whether nothing was ever written where the next unit goes. */
+  /** Returns whether nothing was ever written where the next unit goes. */
   #isZero(position: number, base: number): boolean {
     const bytes = new Uint8Array(Math.min(UNIT_BYTES, base + this.fileSize - position));
     this.#open(base).readSync(bytes, 0, bytes.length, position - base);

@@ -1,12 +1,14 @@
 // Checks timer wheel and timer log at startup against the CommitLog, the timer's queue and the checkpoint. Whatever is
 // missing is rebuilt from the queue.
 //
-//   log      ends at what the checkpoint relies on; earlier where a unit is damaged or names a record that the CommitLog has not
-//   wheel    slots that name units beyond that end go back along their chains; a snapshot gets what came after it, and without a usable
-//            wheel it is built, from the log
-//   queue    goes on behind the message of the last unit, or where the checkpoint says, whichever comes first
+//   log      It ends where the checkpoint says. It ends earlier at a unit that is damaged, or whose record the
+//            CommitLog lacks.
+//   wheel    Slots that name units behind that end go back along their chains. A snapshot gets the units that came
+//            after it. Without a usable wheel, one is built from the timer log.
+//   queue    Reading goes on behind the message of the last unit, or where the checkpoint says if that is earlier.
 //
-// RocketMQ: TimerMessageStore#recover. It trusts the saved offset when the log is empty, and goes back seven days at most.
+// Unlike this, RocketMQ's TimerMessageStore#recover trusts the saved offset when the log is empty, and goes back seven
+// days at most.
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -26,15 +28,15 @@ export interface TimerOptions {
   readonly logFileBytes: number;
 }
 
-/** What recovery asks the store. */
+/** This is what recovery asks the store. */
 export interface TimerTruth {
-  /** End of the CommitLog. */
+  /** This is the end of the CommitLog. */
   readonly logEnd: number;
-  /** Bounds of the queue of the timer's topic. */
+  /** These are the bounds of the queue of the timer's topic. */
   readonly queueMin: number;
   readonly queueMax: number;
   readonly nowMs: number;
-  /** Queue offset of the timer message whose record lies there; undefined if there is none. */
+  /** Returns the queue offset of the timer message whose record lies there, or undefined if there is none. */
   ordinalOf(offset: number, size: number): Promise<number | undefined>;
 }
 
@@ -42,13 +44,13 @@ export interface RecoveredTimer {
   readonly wheel: TimerWheel;
   readonly log: TimerLog;
   readonly checkpoint: TimerCheckpoint;
-  /** Next message of the queue to look at. */
+  /** This is the next message of the queue to look at. */
   readonly queueOffset: number;
   /** Messages before this one were handled by an earlier run, if they were due before `readMs`. */
   readonly knownOffset: number;
-  /** Ms: first slot that is not done. */
+  /** This is the time, in ms, of the first slot that is not done. */
   readonly readMs: number;
-  /** Whether the timer log has all units that the checkpoint relies on. */
+  /** Says whether the timer log has all units that the checkpoint relies on. */
   readonly isWhole: boolean;
   /** The disk was full: the checkpoint has to be written before anything is appended to the log on the disk. */
   readonly checkpointWaits: boolean;
@@ -64,12 +66,12 @@ export function checkTimerFiles(fs: FileSystem, root: string, logFileBytes: numb
   new TimerLog(fs, root, logFileBytes).load(checkpoint.lastTimerLogFlushPos);
 }
 
-/** The waiting messages in the files of a disabled timer. Reading them changes nothing. */
+/** These are the waiting messages in the files of a disabled timer. Reading them changes nothing. */
 export interface IdleTimer {
   readonly log: TimerLog;
   /** Messages of the queue before this one are in the log. */
   readonly queueOffset: number;
-  /** Ms: first slot that is not done. */
+  /** This is the time, in ms, of the first slot that is not done. */
   readonly readMs: number;
 }
 
@@ -234,7 +236,7 @@ function shortenSlots(wheel: TimerWheel, log: TimerLog, end: number, readMs: num
   return count === 0 || slotsFit(wheel, log, readMs, count, oldest);
 }
 
-/** Whether each slot's newest unit belongs to that slot. Units whose file was removed are no longer due. */
+/** Returns whether each slot's newest unit belongs to that slot. Units whose file was removed are no longer due. */
 function slotsFit(wheel: TimerWheel, log: TimerLog, readMs: number, count: number, oldest: number): boolean {
   const slot = new TimerSlot();
   const unit = new TimerUnit();

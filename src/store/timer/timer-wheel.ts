@@ -1,21 +1,23 @@
-// The timer wheel: for each tick of 14 days one slot that names the first and the newest unit of the timer log due then
-// (docs/formats/timer.md). The slot of a time t is (t / precision) mod slots; it counts only if its own time is t / precision.
+// This is the timer wheel: for each tick of 14 days one slot that names the first and the newest unit of the timer log
+// due then (docs/formats/timer.md). The slot of a time t is (t / precision) mod slots; it counts only if its own time
+// is t / precision.
 //
 //   slot    0 time / precision i64 | 8 firstPos i64 | 16 lastPos i64 | 24 num i32 | 28 magic i32
 //
 // With timerWheelSnapshotFlush, each flush writes a new file timerwheel.POSITION. It covers the timer log up to that
 // position. The two newest are kept.
 //
-// Memory is allocated in pages of 4096 bytes on first use, and `flush` writes the changed ones. RocketMQ: TimerWheel.
+// Memory is allocated in pages of 4096 bytes on first use, and `flush` writes the changed ones. RocketMQ calls this
+// TimerWheel.
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { syncFile, writeAt } from './timer-io.ts';
 
 export const SLOT_BYTES = 32;
-/** One slot a second for seven days. The wheel has twice as many. */
+/** This is one slot a second for seven days. The wheel has twice as many. */
 export const WHEEL_SLOTS_TOTAL: number = 7 * 86_400;
-/** A margin of slots that new messages don't use, so they can't collide with an unread slot. */
+/** This is a margin of slots that new messages don't use, so they can't collide with an unread slot. */
 export const BLANK_SLOTS = 60;
 export const SLOTS: number = WHEEL_SLOTS_TOTAL * 2;
 const WHEEL_BYTES = SLOTS * SLOT_BYTES;
@@ -25,15 +27,15 @@ const PAGES = WHEEL_BYTES / PAGE_BYTES;
 const READ_PAGES = 256;
 const KEPT_SNAPSHOTS = 2;
 
-/** A slot, filled anew by `read`. */
+/** This is a slot, filled anew by `read`. */
 export class TimerSlot {
   firstPos = -1;
   lastPos = -1;
-  /** Number of messages minus number of delete orders. */
+  /** This is the number of messages minus the number of delete orders. */
   num = 0;
 }
 
-/** A copy of the pages that were to be written. */
+/** This is a copy of the pages that were to be written. */
 export type WheelPages = ReadonlyMap<number, Uint8Array>;
 
 export class TimerWheel {
@@ -41,7 +43,7 @@ export class TimerWheel {
   readonly precisionMs: number;
   readonly #fs: FileSystem;
   readonly #pages: Array<DataView | undefined> = new Array(PAGES);
-  /** The timer log position that the loaded snapshot covers. */
+  /** This is the timer log position that the loaded snapshot covers. */
   loadedTo: number | undefined;
   readonly #dirty = new Set<number>();
   #onDisk = false;
@@ -53,7 +55,7 @@ export class TimerWheel {
   }
 
   /**
-   * Reads the file or the newest snapshot, whichever is later. False if it is missing or has a wrong length.
+   * Reads the file or the newest snapshot, whichever is later. Returns false if it is missing or has a wrong length.
    */
   load(): boolean {
     const source = this.source();
@@ -64,7 +66,10 @@ export class TimerWheel {
     return true;
   }
 
-  /** The file that `load` reads, with its position if it is a snapshot. Undefined if none has the right length. */
+  /**
+   * Returns the file that `load` reads, with its position if it is a snapshot. Returns undefined if none has the right
+   * length.
+   */
   source(): { path: string; position: number | undefined } | undefined {
     const [newest] = this.#snapshots();
     const modified = (path: string): number => this.#fs.stat(path)?.modifiedMs ?? Number.NEGATIVE_INFINITY;
@@ -79,7 +84,7 @@ export class TimerWheel {
     return stat !== undefined && !stat.isDirectory && stat.size === WHEEL_BYTES;
   }
 
-  /** Newest first. RocketMQ: getMaxSnapshotFlag. */
+  /** Returns the snapshots, newest first. RocketMQ does this in getMaxSnapshotFlag. */
   #snapshots(): Array<{ path: string; position: number }> {
     const folder = folderOf(this.path);
     return this.#fs
@@ -164,7 +169,7 @@ export class TimerWheel {
     this.#dirty.add(number);
   }
 
-  /** The time now stored in the slot for `timeMs`; -1 if the slot was never written. */
+  /** Returns the time now stored in the slot for `timeMs`, or -1 if the slot was never written. */
   occupant(timeMs: number): number {
     const index = Math.floor(timeMs / this.precisionMs) % SLOTS;
     const page = this.#pages[Math.floor(index / PAGE_SLOTS)];
@@ -173,7 +178,7 @@ export class TimerWheel {
     return tick === 0 ? -1 : tick * this.precisionMs;
   }
 
-  /** The first time in [fromMs, toMs) at which something is due; -1 if there is none. */
+  /** Returns the first time in [fromMs, toMs) at which something is due, or -1 if there is none. */
   next(fromMs: number, toMs: number): number {
     const end = Math.min(Math.floor(toMs / this.precisionMs), Math.floor(fromMs / this.precisionMs) + SLOTS);
     let tick = Math.floor(fromMs / this.precisionMs);
@@ -192,7 +197,7 @@ export class TimerWheel {
     return -1;
   }
 
-  /** Every slot of a time from `fromMs` on, in no order. */
+  /** Yields every slot of a time from `fromMs` on, in no order. */
   *from(fromMs: number): Generator<number> {
     const from = Math.max(1, Math.floor(fromMs / this.precisionMs));
     for (const page of this.#pages) {
@@ -204,7 +209,7 @@ export class TimerWheel {
     }
   }
 
-  /** Messages due from `fromMs` on. RocketMQ: getAllNum. */
+  /** Returns the number of messages due from `fromMs` on. RocketMQ calls this getAllNum. */
   countFrom(fromMs: number): number {
     const slot = new TimerSlot();
     let count = 0;
@@ -212,7 +217,7 @@ export class TimerWheel {
     return count;
   }
 
-  /** The pages that changed since the last call, as they are now. */
+  /** Returns the pages that changed since the last call, as they are now. */
   takeDirty(): WheelPages {
     const pages = new Map<number, Uint8Array>();
     if (!this.#onDisk) for (let i = 0; i < PAGES; i++) if (this.#pages[i] !== undefined) this.#dirty.add(i);
@@ -262,7 +267,7 @@ export class TimerWheel {
     this.#fs.rename(unfinished, path);
   }
 
-  /** All pages, as they are now. */
+  /** Returns all pages, as they are now. */
   takeAll(): WheelPages {
     const pages = new Map<number, Uint8Array>();
     for (const [number, page] of this.#pages.entries()) {

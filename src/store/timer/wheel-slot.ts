@@ -1,14 +1,16 @@
-// Which slot of the wheel a message takes. RocketMQ: TimerMessageStore#doEnqueue.
+// Says which slot of the wheel a message takes. RocketMQ does this in TimerMessageStore#doEnqueue.
 
 import { BLANK_SLOTS, WHEEL_SLOTS_TOTAL } from './timer-wheel.ts';
 
-/** A message due more than this many ms ahead is rolled: stored again later. RocketMQ: timerRollWindowSlots. */
+/**
+ * A message due more than this many ms ahead is rolled: stored again later. RocketMQ calls this timerRollWindowSlots.
+ */
 export function rollWindow(timerRollWindowSlot: number, precisionMs: number): number {
   const maxSlots = WHEEL_SLOTS_TOTAL - BLANK_SLOTS;
   return (timerRollWindowSlot > maxSlots || timerRollWindowSlot < 2 ? maxSlots : timerRollWindowSlot) * precisionMs;
 }
 
-/** The intermediate slot for a message that is due beyond the window; -1 if it can go to its own slot. */
+/** Returns the intermediate slot for a message that is due beyond the window, or -1 if it can go to its own slot. */
 export function rollSlot(dueMs: number, writeMs: number, windowMs: number, precisionMs: number): number {
   const beyond = dueMs - writeMs - windowMs;
   if (beyond < 0) return -1;
