@@ -1,18 +1,18 @@
-// Checks what a program hands to a public function. Types don't do that: much is plain JavaScript, or comes from `any`.
+// Checks what a program hands to a public function. Types can't do that, since many callers are plain JavaScript.
 //
-// A wrong value is refused with the field's name and what is allowed. A slip whose meaning is clear, such as '3000' for 3000,
-// is mended with a warning. So is a field that nobody reads.
+// A wrong value is refused with the field's name and what is allowed. A slip whose meaning is clear, such as '3000' for
+// 3000, is mended with a warning. A field that nobody reads gets a warning, too.
 
 import { types } from 'node:util';
 import { type ErrorCode, GantryError } from './errors.ts';
 import { nearestName } from './nearest.ts';
 
-/** What a value must be. */
+/** A rule says what a value must be. */
 export interface Rule {
-  /** Completes "it must be ...". */
+  /** This text completes the sentence "it must be ...". */
   readonly allowed: string;
   passes(value: unknown): boolean;
-  /** The value that was probably meant. It is used with a warning if it passes. */
+  /** Returns the value that was probably meant. It is used with a warning if it passes. */
   mend?(value: unknown): unknown;
   /** A value that neither passes nor can be mended is left out with a warning, instead of being refused. */
   readonly isHarmless?: boolean;
@@ -20,7 +20,7 @@ export interface Rule {
   readonly isRequired?: boolean;
 }
 
-/** A rule for each field of T, so that the compiler notices a field that has none. */
+/** Has a rule for each field of T, so that the compiler notices a field that has none. */
 export type Rules<T> = { readonly [Name in keyof T]-?: Rule };
 
 export type Warn = (text: string) => void;
@@ -28,7 +28,7 @@ export type Warn = (text: string) => void;
 /** A text in an error is cut after so many characters. */
 const MAX_SHOWN = 60;
 
-/** A short description of any value. It never shows what is inside an object, which may be large or secret. */
+/** Returns a short description of any value. It never shows what is inside an object, which may be large or secret. */
 export function shown(value: unknown): string {
   if (typeof value === 'string')
     return JSON.stringify(value.length > MAX_SHOWN ? `${value.slice(0, MAX_SHOWN)}...` : value);
@@ -40,7 +40,10 @@ export function shown(value: unknown): string {
   return kind === 'Object' ? 'an object' : `${/^[AEIO]/.test(kind) ? 'an' : 'a'} ${kind}`;
 }
 
-/** Whether a value is an object with fields. Arrays, maps, bytes and promises are not. It works across Jest's realms. */
+/**
+ * Tells whether a value is an object with fields. Arrays, maps, bytes and promises are not. It works across Jest's
+ * realms.
+ */
 export function isRecord(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || ArrayBuffer.isView(value)) return false;
   return !(types.isMap(value) || types.isSet(value) || types.isPromise(value) || types.isAnyArrayBuffer(value));
@@ -51,7 +54,7 @@ function numberIn(value: unknown): unknown {
   return typeof value === 'bigint' || (typeof value === 'string' && value.trim() !== '') ? Number(value) : value;
 }
 
-/** The usual rules. */
+/** These are the rules that most arguments need. */
 export const is = {
   text: { allowed: 'a string', passes: (value: unknown): boolean => typeof value === 'string' } as Rule,
   function: { allowed: 'a function', passes: (value: unknown): boolean => typeof value === 'function' } as Rule,
@@ -66,14 +69,14 @@ export const is = {
     isHarmless: true,
   } as Rule,
   /** Fractions and Infinity pass. */
-  number: (least: number = Number.NEGATIVE_INFINITY): Rule => ({
-    allowed: least === Number.NEGATIVE_INFINITY ? 'a number' : `a number, at least ${least}`,
-    passes: (value) => typeof value === 'number' && value >= least,
+  number: (min: number = Number.NEGATIVE_INFINITY): Rule => ({
+    allowed: min === Number.NEGATIVE_INFINITY ? 'a number' : `a number, at least ${min}`,
+    passes: (value) => typeof value === 'number' && value >= min,
     mend: numberIn,
   }),
-  whole: (least: number, most: number = Number.MAX_SAFE_INTEGER): Rule => ({
-    allowed: `a whole number${most === Number.MAX_SAFE_INTEGER ? `, at least ${least}` : ` from ${least} to ${most}`}`,
-    passes: (value) => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
+  whole: (min: number, max: number = Number.MAX_SAFE_INTEGER): Rule => ({
+    allowed: `a whole number${max === Number.MAX_SAFE_INTEGER ? `, at least ${min}` : ` from ${min} to ${max}`}`,
+    passes: (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max,
     mend: numberIn,
   }),
   oneOf: (...names: string[]): Rule => ({
@@ -84,7 +87,7 @@ export const is = {
     allowed: `an array, each item ${item.allowed}`,
     passes: (value) => Array.isArray(value) && Array.from(value).every((one) => item.passes(one)),
   }),
-  /** An object that has all these methods. */
+  /** Accepts an object that has all these methods. */
   having: (what: string, ...methods: string[]): Rule => ({
     allowed: `${what}: an object with the methods ${methods.join(', ')}`,
     passes: (value) => methods.every((name) => typeof (value as Record<string, unknown> | null)?.[name] === 'function'),
@@ -97,10 +100,7 @@ export const is = {
   harmless: (rule: Rule): Rule => ({ ...rule, isHarmless: true }),
 };
 
-/**
- * Returns an argument that keeps its rule. With `warn`, a slip is mended.
- * @throws GantryError with `code`
- */
+/** Returns the argument if it passes its rule. With `warn`, a slip is mended. @throws GantryError with `code` */
 export function checkArgument<T>(name: string, value: T, rule: Rule, warn?: Warn, code: ErrorCode = 'CONFIG_VALUE'): T {
   if (rule.passes(value)) return value;
   const complaint = `${name} is ${value === undefined ? 'missing' : shown(value)}; it must be ${rule.allowed}`;
@@ -115,12 +115,12 @@ export function checkArgument<T>(name: string, value: T, rule: Rule, warn?: Warn
 }
 
 export interface FieldCheck {
-  /** The object's name in messages: "the options of a Producer". */
+  /** Names the object in messages, such as "the options of a Producer". */
   readonly what: string;
   readonly warn: Warn;
-  /** Default CONFIG_VALUE. */
+  /** The default is CONFIG_VALUE. */
   readonly code?: ErrorCode;
-  /** What to say about a field that has no rule. Default: the nearest name that has one. */
+  /** Returns what to say about a field that has no rule. By default, the nearest name that has one is suggested. */
   readonly hint?: (name: string) => string | undefined;
 }
 

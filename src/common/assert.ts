@@ -1,4 +1,5 @@
-// Assertions, and what happens when one fails. They are on in production. Bytes from a disk or a peer never reach one.
+// This file has the assertions, and decides what happens when one fails. They are on in production. Bytes from a disk
+// or a peer never reach one.
 //
 // A broken invariant means that Gantry's own state is wrong, so going on could damage the files. Each server, and each
 // broker, store or client inside a host program, has one FailStop. It travels with the logger, which every part has.
@@ -7,14 +8,14 @@
 //                                     ▲                                                 │
 //                                     └──── reported again, and dropped ◄─── guarded callback of the event loop
 //
-// The owner has failed before anything is thrown, so a catch block on the way can hide nothing. The throw only ends
-// the work at hand. An assertion in code without a logger counts when its error reaches `reportBroken` or `guarded`.
+// The owner has failed before anything is thrown, so a catch block on the way can hide nothing. The throw only ends the
+// work at hand. An assertion in code without a logger counts when its error reaches `reportBroken` or `guarded`.
 
 import type { Clock } from './clock.ts';
 import { GantryError } from './errors.ts';
 import { extendLogger, type Logger } from './logger.ts';
 
-/** Is thrown when Gantry finds its own state wrong. */
+/** This error is thrown when Gantry finds its own state wrong. */
 export class InvariantError extends Error {
   override name = 'InvariantError';
 }
@@ -38,7 +39,9 @@ export class FailStop {
     this.#logger = logger;
   }
 
-  /** Adds a listener. It is called in the middle of the work that failed, so it should do little more than set flags. */
+  /**
+   * Adds a listener. It is called in the middle of the work that failed, so it should do little more than set flags.
+   */
   onFailure(listener: (failure: GantryError) => void): void {
     if (this.failure === undefined) this.#listeners.push(listener);
     else listener(this.failure);
@@ -58,7 +61,9 @@ export function withFailStop(logger: Logger): Logger & { readonly failStop: Fail
   return extendLogger(logger, { failStop: logger.failStop ?? new FailStop(logger) });
 }
 
-/** If `error` is a broken invariant, fails the owner of `logger` and returns true. Without an owner, it is thrown on. */
+/**
+ * If `error` is a broken invariant, fails the owner of `logger` and returns true. Without an owner, it is thrown on.
+ */
 export function reportBroken(logger: Logger, error: unknown): boolean {
   if (!(error instanceof InvariantError)) return false;
   if (logger.failStop === undefined) throw error;

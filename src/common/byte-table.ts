@@ -1,4 +1,4 @@
-// A hash table keyed by byte ranges. The hot path uses it to look up topic names without creating strings.
+// This hash table is keyed by byte ranges. The hot path uses it to look up topic names without creating strings.
 //
 // With thousands of topics, look-ups miss the CPU cache. So a search touches only a few small arrays:
 //
@@ -11,19 +11,19 @@ import { javaHashUtf8 } from './java-hash.ts';
 
 const FIRST_SLOTS = 16;
 
-/** A table keyed by bytes. The most recent entry is checked first, because traffic comes in runs. */
+/** A look-up checks the most recent entry first, because messages of one topic come in runs. */
 export class ByteTable<T> {
   readonly #entries: T[] = [];
   #slots = new Int32Array(2 * FIRST_SLOTS);
   #starts = new Int32Array(FIRST_SLOTS + 1);
   #names = new Uint8Array(FIRST_SLOTS * 16);
-  /** The last entry, and where its bytes lie. */
+  /** These fields hold the last entry, and where its bytes lie. */
   #last: T | undefined;
   #lastBytes: Uint8Array = this.#names;
   #lastStart = 0;
   #lastLength = 0;
 
-  /** The entry whose bytes equal `bytes[start, end)`. */
+  /** Returns the entry whose bytes equal `bytes[start, end)`. */
   find(bytes: Uint8Array, start: number, end: number): T | undefined {
     const length = end - start;
     // Names usually differ at their end.
@@ -72,7 +72,7 @@ export class ByteTable<T> {
     this.#lastLength = length;
   }
 
-  /** All entries that were added. */
+  /** Returns all entries that were added. */
   values(): Iterable<T> {
     return this.#entries;
   }
@@ -100,7 +100,7 @@ function grown<A extends Int32Array | Uint8Array>(old: A, length: number): A {
   return fresh;
 }
 
-/** The name's Java hash, mixed so that its low bits depend on all of it. */
+/** Returns the name's Java hash, mixed so that its low bits depend on all of it. */
 function hashOf(bytes: Uint8Array, start: number, end: number): number {
   const hash = Math.imul(javaHashUtf8(bytes, start, end), 0x9e3779b1 | 0);
   return hash ^ (hash >>> 15);

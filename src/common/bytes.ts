@@ -1,5 +1,5 @@
-// 64-bit fields as numbers: two 32-bit accesses through a DataView, which is several times faster than bigint
-// (docs/design/store.md). All of the store and the protocol is big-endian and signed.
+// Reads and writes 64-bit fields as numbers. That takes two 32-bit accesses through a DataView, and is several times
+// faster than bigint (docs/design/store.md). All fields of the store and the protocol are big-endian and signed.
 
 import { GantryError } from './errors.ts';
 
@@ -8,7 +8,8 @@ const ZERO = 0x30;
 
 /**
  * Reads a signed big-endian 64-bit field as a number.
- * @throws GantryError `NUMBER_RANGE` when the value is outside +-(2^53 - 1): such bytes come from a damaged file or peer.
+ * @throws GantryError `NUMBER_RANGE` when the value is outside +-(2^53 - 1): such bytes come from a damaged file or
+ * peer.
  */
 export function readI64(view: DataView, position: number): number {
   const value = view.getInt32(position) * TWO_32 + view.getUint32(position + 4);
@@ -18,7 +19,7 @@ export function readI64(view: DataView, position: number): number {
   return value;
 }
 
-/** As `readI64`, but a value outside the safe range comes back rounded; for scans that judge the value themselves. */
+/** Works like `readI64`, but rounds a value outside the safe range. It serves scans that judge the value themselves. */
 export function peekI64(view: DataView, position: number): number {
   return view.getInt32(position) * TWO_32 + view.getUint32(position + 4);
 }
@@ -30,24 +31,24 @@ export function writeI64(view: DataView, position: number, value: number): void 
   view.setInt32(position + 4, (value - high * TWO_32) | 0);
 }
 
-/** A Buffer over the same bytes. */
+/** Returns a Buffer over the same bytes. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** A DataView over exactly the bytes of an array. */
+/** Returns a DataView over exactly the bytes of an array. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** A copy of `bytes[start, end)`. (A Buffer's own `slice` shares its memory, whatever the type says.) */
+/** Returns a copy of `bytes[start, end)`. (A Buffer's own `slice` shares its memory, whatever the type says.) */
 export function copyBytes(bytes: Uint8Array, start: number, end: number): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes, start, end);
 }
 
 const { set } = Uint8Array.prototype;
 
-/** `target.set(source, at)` for hot paths. On a Buffer, V8 looks that method up again at each call. */
+/** Does `target.set(source, at)` for hot paths. On a Buffer, V8 looks that method up again at each call. */
 export function setBytes(target: Uint8Array, source: Uint8Array, at: number): void {
   set.call(target, source, at);
 }
@@ -67,7 +68,10 @@ export function writeDigits(value: number, target: Uint8Array, at: number): numb
   return end;
 }
 
-/** Whether two ranges hold the same bytes. For short ranges (names, keys): a loop beats a native call below some 100 bytes. */
+/**
+ * Tells whether two ranges hold the same bytes. It is meant for names and keys: below some 100 bytes a loop is faster
+ * than a native call.
+ */
 export function sameBytes(a: Uint8Array, aStart: number, b: Uint8Array, bStart: number, length: number): boolean {
   for (let i = 0; i < length; i++) {
     if (a[aStart + i] !== b[bStart + i]) return false;
@@ -75,10 +79,13 @@ export function sameBytes(a: Uint8Array, aStart: number, b: Uint8Array, bStart: 
   return true;
 }
 
-/** Position of the first `byte` in [start, end), or `end`. Faster than the native call for short ranges. */
+/**
+ * Returns the position of the first `byte` in [start, end), or `end`. For short ranges it is faster than the native
+ * call.
+ */
 export function indexOfByte(bytes: Uint8Array, byte: number, start: number, end: number): number {
   let i = start;
-  // Unrolled to four bytes, because the loop overhead costs as much as several bytes.
+  // Each round takes four bytes, because the loop itself costs as much as several bytes.
   for (const last = end - 4; i <= last; i += 4) {
     if (bytes[i] === byte) return i;
     if (bytes[i + 1] === byte) return i + 1;
@@ -91,7 +98,7 @@ export function indexOfByte(bytes: Uint8Array, byte: number, start: number, end:
 
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).toUpperCase().padStart(2, '0'));
 
-/** Upper-case hex text, as RocketMQ writes ids. */
+/** Returns upper-case hex text, as RocketMQ writes ids. */
 export function toHex(bytes: Uint8Array): string {
   let text = '';
   for (let i = 0; i < bytes.length; i++) text += HEX[bytes[i]!]!;

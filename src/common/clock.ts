@@ -5,16 +5,16 @@ import nodeTimers from 'node:timers';
 import { runInNewContext } from 'node:vm';
 import { checkArgument, is } from './arguments.ts';
 
-/** A timer that was started; `cancel` after it fired does nothing. */
+/** Stands for a timer that was started. After it has fired, `cancel` does nothing. */
 export interface Timer {
   cancel(): void;
 }
 
-/** Wall clock, monotonic clock and the event loop's own turns. All times are milliseconds. */
+/** Gives the wall time and a monotonic time, and runs timers. All times are milliseconds. */
 export interface Clock {
-  /** Milliseconds since the Unix epoch. */
+  /** Returns the milliseconds since the Unix epoch. */
   now(): number;
-  /** A monotonic time with a fraction; only differences mean something. */
+  /** Returns a monotonic time with a fraction; only differences mean something. */
   monotonic(): number;
   /** Runs `fn` once after `delayMs`. */
   after(delayMs: number, fn: () => void): Timer;
@@ -24,15 +24,15 @@ export interface Clock {
   soon(fn: () => void): void;
 }
 
-/** The wall time, in whole ms, of a moment known by `monotonic()`. */
+/** Returns the wall time, in whole ms, of a moment known by `monotonic()`. */
 export function wallTimeOf(clock: Clock, monotonic: number): number {
   return Math.round(clock.now() - (clock.monotonic() - monotonic));
 }
 
-/** Node's longest timer delay. With a longer one, a timer fires at once and an interval fires continuously. */
+/** This is Node's longest timer delay. With a longer one, a timer fires at once and an interval fires continuously. */
 const MAX_MS = 2 ** 31 - 1;
 
-/** A clock with the timers of `timers` and the wall time of `wall`. */
+/** Returns a clock with the timers of `timers` and the wall time of `wall`. */
 export function withWallTime(timers: Clock, wall: Clock): Clock {
   if (timers === wall) return wall;
   return {
@@ -44,13 +44,14 @@ export function withWallTime(timers: Clock, wall: Clock): Clock {
   };
 }
 
-// A test runner's fake timers replace the global functions, and would stop a broker or client in that process. So the real
-// ones are taken from Node's modules, once. If Date is faked already, which shows by its `clock`, a new realm has a real one.
+// A test runner's fake timers replace the global functions, and would stop a broker or client in that process. So the
+// real ones are taken from Node's modules, once. If Date is faked already, which shows by its `clock`, a new realm has
+// a real one.
 const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = nodeTimers;
 const realDate: DateConstructor = 'clock' in Date ? runInNewContext('Date') : Date;
 const dateNow = realDate.now;
 
-/** Node's timers, which take at most `MAX_MS`. */
+/** This clock uses Node's timers directly, and so takes delays up to `MAX_MS` only. */
 const nodeClock: Clock = {
   now: () => dateNow(),
   monotonic: performance.now.bind(performance),
@@ -104,12 +105,12 @@ interface Pending {
 }
 
 /**
- * A clock that stands still until it is told to move. `soon` runs at the next real loop turn unless `manual` is set,
- * in which case `runSoon` runs what waits (the simulation orders everything itself).
+ * This clock stands still until it is told to move. `soon` runs at the next real loop turn unless `manual` is set, in
+ * which case `runSoon` runs what waits (the simulation orders everything itself).
  */
 export class FakeClock implements Clock {
   #now: number;
-  /** Ms by which the wall clock is ahead of elapsed time. */
+  /** The wall clock is this many milliseconds ahead of elapsed time. */
   #ahead = 0;
   #order = 0;
   #pending: Pending[] = [];
@@ -148,7 +149,7 @@ export class FakeClock implements Clock {
     else setImmediate(fn);
   }
 
-  /** Runs what `soon` collected (manual mode); true if there was anything. */
+  /** Runs what `soon` has collected in manual mode. Returns true if there was anything. */
   runSoon(): boolean {
     if (this.#soon.length === 0) return false;
     const due = this.#soon;
@@ -157,7 +158,10 @@ export class FakeClock implements Clock {
     return true;
   }
 
-  /** Ms until the next timer that fires once and was set for at least `leastDelay` ms; Infinity if there is none. */
+  /**
+   * Returns the milliseconds until the next timer that fires once and was set for at least `leastDelay` ms, or Infinity
+   * if there is none.
+   */
   nextMs(leastDelay = 0): number {
     checkArgument('leastDelay', leastDelay, is.number());
     let next = Number.POSITIVE_INFINITY;

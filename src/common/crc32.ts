@@ -1,5 +1,5 @@
-// CRC-32 (IEEE), masked to 31 bits as RocketMQ stores it (UtilAll#crc32). Slicing by 16 in plain JavaScript wins below
-// about 512 bytes, where a native call costs more than the work; above, zlib's own.
+// Computes CRC-32 (IEEE), masked to 31 bits as RocketMQ stores it. Below about 512 bytes a native call costs more than
+// the work, so plain JavaScript does it, 16 bytes at a time. Longer ranges go to zlib.
 
 import { crc32 as nativeCrc32 } from 'node:zlib';
 
@@ -28,7 +28,7 @@ export function crc32On(running: number, bytes: Uint8Array): number {
   return nativeCrc32(bytes, running);
 }
 
-/** CRC-32 & 0x7FFFFFFF of `bytes[start, end)`. */
+/** Returns the CRC-32 of `bytes[start, end)`, masked with 0x7fffffff. */
 export function crc32(bytes: Uint8Array, start = 0, end: number = bytes.length): number {
   if (end - start >= NATIVE_FROM) {
     return nativeCrc32(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end)) & 0x7fffffff;
@@ -60,7 +60,7 @@ export function crc32(bytes: Uint8Array, start = 0, end: number = bytes.length):
   return (crc ^ -1) & 0x7fffffff;
 }
 
-/** Longest range for `copyWithCrc32`. Above it, two native calls are faster. */
+/** This is the longest range for `copyWithCrc32`. Above it, two native calls are faster. */
 export const COPY_WITH_CRC_LIMIT: number = NATIVE_FROM - 1;
 
 /** Copies `source[start, end)` to `target[at...]` and returns its `crc32`, in one pass. */

@@ -1,7 +1,7 @@
 // Operating failures are one family with stable codes; match on `code`, never on the text.
 // Expected outcomes (a put refused, nothing to pull) are values, and broken invariants are assertions (assert.ts).
 
-/** Every code that a GantryError can carry, with what it means. */
+/** Lists every code that a GantryError can carry, with what it means. */
 export const ErrorCode = {
   NUMBER_RANGE: 'a 64-bit value is outside the exact range of a number',
   IO: 'the operating system refused a file operation',
@@ -35,7 +35,7 @@ export const ErrorCode = {
 
 export type ErrorCode = keyof typeof ErrorCode;
 
-/** An operating failure. `code` is stable; `responseCode` is what a remoting client is answered, when it matters. */
+/** Reports an operating failure. `code` is stable. If `responseCode` is set, a remoting client is answered with it. */
 export class GantryError extends Error {
   readonly code: ErrorCode;
   readonly responseCode: number | undefined;
@@ -48,7 +48,7 @@ export class GantryError extends Error {
   }
 }
 
-/** The text of anything that was thrown, for one log line. */
+/** Returns the text of anything that was thrown, for one log line. */
 export function errorText(error: unknown): string {
   if (error instanceof Error) return error.message;
   try {

@@ -1,6 +1,6 @@
-// A FIFO queue. It avoids `shift`, which may move all remaining elements of a long array.
+// This first-in, first-out queue avoids the array's `shift`, which may move all remaining elements of a long array.
 
-/** Most consumed slots tolerated at the head of the array. */
+/** The array is compacted only when more slots than this are used up at its head. */
 const MAX_TAKEN = 1024;
 
 export class Fifo<T> {
@@ -15,7 +15,7 @@ export class Fifo<T> {
     this.#items.push(item);
   }
 
-  /** The oldest; undefined if there is none. */
+  /** Returns the oldest item, if there is one. */
   peek(): T | undefined {
     return this.#items[this.#head];
   }
@@ -30,7 +30,7 @@ export class Fifo<T> {
     return this.length === 0 ? undefined : this.#items.pop();
   }
 
-  /** Takes the oldest out. */
+  /** Takes the oldest item out. */
   shift(): T | undefined {
     if (this.length === 0) return undefined;
     const item = this.#items[this.#head];
@@ -45,7 +45,7 @@ export class Fifo<T> {
     return item;
   }
 
-  /** Takes all out, the oldest first. */
+  /** Takes all items out, the oldest first. */
   drain(): T[] {
     const all = this.#items.slice(this.#head) as T[];
     this.#items = [];

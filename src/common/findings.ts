@@ -1,21 +1,22 @@
-// Standing findings: bad states that a part of a server knows about, and that a look from outside would miss.
+// A standing finding is a bad state that a part of a server knows about, and that a look from outside would miss.
 //
-// They travel with the logger, because every part has one. A finding is logged when it is raised and when it is cleared. In
-// between it stands in the broker's snapshot, from where `gantry doctor`, the metrics and the dashboard take it.
+// Findings travel with the logger, because every part has one. A finding is logged when it is raised and when it is
+// cleared. In between it stands in the broker's snapshot, from where `gantry doctor`, the metrics and the dashboard
+// take it.
 
 import type { Clock } from './clock.ts';
 import { extendLogger, type Logger } from './logger.ts';
 
 export interface StandingFinding {
-  /** The kind of trouble, such as `table-not-copied`. docs/monitoring.md lists them all. */
+  /** Names the kind of trouble, such as `table-not-copied`. docs/monitoring.md lists them all. */
   readonly id: string;
-  /** What it is about, such as a table, group or peer. One finding stands for each id and subject. */
+  /** Names what it is about, such as a table, group or peer. One finding stands for each id and subject. */
   readonly subject?: string;
   /** An error stops messages now, and a warning delays or endangers them. With only notes a server is healthy. */
   readonly severity: 'error' | 'warning' | 'note';
-  /** What is wrong and why, as whole sentences. */
+  /** Says what is wrong and why, in whole sentences. */
   readonly text: string;
-  /** The command or setting that helps, as whole sentences. */
+  /** Names the command or setting that helps, in whole sentences. */
   readonly advice: string;
   /** The finding ends by itself this long after it was last raised. Without this, it stands until it is cleared. */
   readonly forMs?: number;
@@ -25,7 +26,7 @@ export interface StandingFinding {
 export const MAX_SUBJECTS = 100;
 const LEVELS = { error: 'error', warning: 'warn', note: 'info' } as const;
 
-/** The findings that stand in one server. */
+/** Keeps the findings that stand in one server. */
 export class StandingFindings {
   readonly #byId = new Map<string, Map<string, { finding: StandingFinding; endsAtMs: number }>>();
   readonly #logger: Logger;

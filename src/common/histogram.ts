@@ -1,9 +1,9 @@
-// A histogram of durations from 1 µs to over an hour, in logarithmic buckets. Its size is fixed at 256 bytes a step.
+// Counts durations from 1 µs to over an hour in logarithmic buckets. It takes a fixed 256 bytes for each step.
 
 const SMALLEST_MS = 0.001;
 const DOUBLINGS = 32;
 
-/** A histogram of milliseconds. */
+/** All durations are in milliseconds. */
 export class Histogram {
   readonly #steps: number;
   readonly #counts: Float64Array;
@@ -11,7 +11,7 @@ export class Histogram {
   sumMs = 0;
   maxMs = 0;
 
-  /** `steps`: buckets for each doubling. With 8, a bucket is 9 % wide; with 64, 1.1 %. */
+  /** `steps` is the number of buckets for each doubling. With 8, a bucket is 9 % wide, and with 64 it is 1.1 % wide. */
   constructor(steps = 8) {
     this.#steps = steps;
     this.#counts = new Float64Array(steps * DOUBLINGS);
@@ -25,7 +25,7 @@ export class Histogram {
     if (ms > this.maxMs) this.maxMs = ms;
   }
 
-  /** Number of samples below `ms`, accurate to one bucket. */
+  /** Returns the number of samples below `ms`, accurate to one bucket. */
   below(ms: number): number {
     let sum = 0;
     for (let i = 0; i < this.#counts.length && SMALLEST_MS * 2 ** ((i + 1) / this.#steps) <= ms; i++) {
@@ -34,7 +34,7 @@ export class Histogram {
     return sum;
   }
 
-  /** The `fraction` quantile in ms, rounded up to its bucket's end; 0 without samples. */
+  /** Returns the `fraction` quantile in ms, rounded up to its bucket's end, or 0 without samples. */
   quantile(fraction: number): number {
     let left = Math.ceil(this.count * fraction);
     for (let i = 0; i < this.#counts.length && this.count > 0; i++) {

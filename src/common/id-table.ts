@@ -1,12 +1,12 @@
-// Open requests by their rising ids. A Map would do, but under constant `set` and `delete` it keeps replacing its table.
-// The old tables keep finished requests alive until a full garbage collection.
+// Holds open requests by their rising ids. A Map would do, but under constant `set` and `delete` it keeps replacing its
+// table. The old tables keep finished requests alive until a full garbage collection.
 
 const SLOTS = 512;
 
 export class IdTable<T extends { readonly id: number }> {
   size = 0;
   readonly #slots = new Array<T | undefined>(SLOTS).fill(undefined);
-  /** Entries that were still open when a later id needed their slot. */
+  /** These entries were still open when a later id needed their slot. */
   readonly #displaced = new Map<number, T>();
 
   /** The id must not be in the table. */
@@ -30,7 +30,7 @@ export class IdTable<T extends { readonly id: number }> {
     this.size--;
   }
 
-  /** A copy, in the order of the ids. */
+  /** Returns a copy of the entries, in the order of their ids. */
   values(): T[] {
     const entries = [...this.#displaced.values(), ...this.#slots.filter((entry) => entry !== undefined)];
     return entries.sort((a, b) => a.id - b.id);

@@ -1,6 +1,6 @@
-// Java's String.hashCode. RocketMQ uses it for tags, index keys and HashMap order.
+// Computes Java's String.hashCode. RocketMQ uses it for tags, index keys and HashMap order.
 
-/** Java string hash, signed 32-bit. */
+/** Returns Java's hash of a string, as a signed 32-bit integer. */
 export function javaStringHash(text: string): number {
   let hash = 0;
   for (let i = 0; i < text.length; i++) hash = (Math.imul(hash, 31) + text.charCodeAt(i)) | 0;
@@ -8,13 +8,14 @@ export function javaStringHash(text: string): number {
 }
 
 /**
- * Continues a Java string hash over UTF-8 bytes, decoding to UTF-16 units on the way.
- * Malformed sequences count as U+FFFD per Java's decoder for the common case of a stray byte.
+ * Continues a Java string hash over UTF-8 bytes, decoding to UTF-16 units on the way. A stray byte counts as U+FFFD, as
+ * it does in Java's decoder.
  */
 export function javaHashUtf8(bytes: Uint8Array, start: number, end: number, seed = 0): number {
   let hash = seed;
   let i = start;
-  // Four bytes a round, so that the multiplications need not wait for each other: h * 31^4 + a * 31^3 + b * 31^2 + c * 31 + d.
+  // Each round takes four bytes, so that the multiplications need not wait for each other: h * 31^4 + a * 31^3 + b *
+  // 31^2 + c * 31 + d.
   for (const last = end - 4; i <= last; i += 4) {
     const a = bytes[i]!;
     const b = bytes[i + 1]!;

@@ -1,16 +1,16 @@
-// How far a consumer group is behind, in one queue or in many.
+// Describes how far a consumer group is behind, in one queue or in many.
 
-/** Messages that a group has not finished. Filters are not applied. */
+/** Counts the messages that a group has not finished. Filters are not applied. */
 export interface Lag {
-  /** `ready + inFlight`. */
+  /** This is the sum of `ready` and `inFlight`. */
   readonly lag: number;
-  /** Not delivered yet. */
+  /** These messages are not delivered yet. */
   readonly ready: number;
-  /** Delivered, but not committed or acknowledged. */
+  /** These messages are delivered, but not committed or acknowledged. */
   readonly inFlight: number;
-  /** Age of the message at the consumer offset; 0 without lag. */
+  /** This is the age of the message at the consumer offset, or 0 without lag. */
   readonly lagMs: number | undefined;
-  /** Age of the oldest ready message; 0 if there is none. */
+  /** This is the age of the oldest ready message, or 0 if there is none. */
   readonly readyMs: number | undefined;
 }
 

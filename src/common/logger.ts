@@ -1,15 +1,15 @@
-// What the engine needs of a logger. The command line hands in pino; tests hand in a collecting one.
+// Defines what Gantry needs of a logger. The command line passes in pino, and a host program can pass its own.
 
 import type { FailStop } from './assert.ts';
 import type { StandingFindings } from './findings.ts';
 
-/** One line per call; `fields` are for machines, the text is for a person. */
+/** Each call writes one line. The text is for a person, and `fields` are for machines. */
 export interface Logger {
   debug(text: string, fields?: object): void;
   info(text: string, fields?: object): void;
   warn(text: string, fields?: object): void;
   error(text: string, fields?: object): void;
-  /** The logger of a server keeps the findings that stand in it. See `raiseFinding`. */
+  /** The logger of a server keeps the findings that stand in it. `raiseFinding` adds one. */
   readonly findings?: StandingFindings | undefined;
   /** Receives the broken invariants of the server, broker, store or client that writes to this logger. */
   readonly failStop?: FailStop | undefined;
@@ -17,7 +17,7 @@ export interface Logger {
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Keeps every line in memory, for tests that check the log. */
+/** Keeps every line in memory, for a caller that wants to look at what was logged. */
 export class CollectingLogger implements Logger {
   readonly lines: Array<{ level: string; text: string; fields: object | undefined }> = [];
   debug(text: string, fields?: object): void {
@@ -32,7 +32,7 @@ export class CollectingLogger implements Logger {
   error(text: string, fields?: object): void {
     this.lines.push({ level: 'error', text, fields });
   }
-  /** All texts of one level, or of all levels. */
+  /** Returns all texts of one level, or of all levels. */
   texts(level?: string): string[] {
     return this.lines.filter((line) => level === undefined || line.level === level).map((line) => line.text);
   }

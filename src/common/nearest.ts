@@ -1,6 +1,8 @@
-// The known name that a misspelt one most likely meant.
+// Finds the known name that a misspelt one most likely meant.
 
-/** Edit distance, ignoring case. An edit inserts, deletes or replaces a character, or swaps two neighbours. */
+/**
+ * Returns the edit distance, ignoring case. An edit inserts, deletes or replaces a character, or swaps two neighbours.
+ */
 export function editDistance(from: string, to: string): number {
   const a = from.toLowerCase();
   const b = to.toLowerCase();
@@ -20,7 +22,7 @@ export function editDistance(from: string, to: string): number {
   return previous[b.length]!;
 }
 
-/** The nearest of `names`, or undefined if none is near: at most a third of the name may differ. */
+/** Returns the nearest of `names`, or undefined if none is near: at most a third of the name may differ. */
 export function nearestName(name: string, names: Iterable<string>): string | undefined {
   let best: string | undefined;
   let bestDistance = Math.floor(name.length / 3) + 1;

@@ -1,10 +1,10 @@
-// Positions in the store, as branded numbers: a physical offset and a queue offset never mix by accident.
+// Positions in the store are branded numbers, so that a physical offset and a queue offset never mix by accident.
 // Numbers are exact to 2^53 - 1, which is 8 PiB of log in one broker; `bytes.ts` checks that on decode.
 
-/** A byte position in the CommitLog's whole address space (not in one file). */
+/** This is a byte position in the CommitLog's whole address space (not in one file). */
 export type PhysicalOffset = number & { readonly __brand: 'PhysicalOffset' };
 
-/** The ordinal of a message inside one topic and queue; a `maxOffset` is exclusive. */
+/** This is the number of a message in its queue. A `maxOffset` is one more than that of the last message. */
 export type QueueOffset = number & { readonly __brand: 'QueueOffset' };
 
 /** Marks a number as a position in the CommitLog. */
@@ -12,7 +12,7 @@ export function physicalOffset(value: number): PhysicalOffset {
   return value as PhysicalOffset;
 }
 
-/** Marks a number as an ordinal in a queue. */
+/** Marks a number as a queue offset. */
 export function queueOffset(value: number): QueueOffset {
   return value as QueueOffset;
 }

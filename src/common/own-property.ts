@@ -1,4 +1,4 @@
-// Objects that are filled from a peer's bytes: a field may be called `__proto__`, and must then be a field like any other.
+// An object that is filled from a peer's bytes may get a field called `__proto__`. That must be a field like any other.
 
 const PROTO = '__proto__';
 

@@ -1,10 +1,9 @@
 // Randomness is passed in, so that a seed can reproduce a failure.
 
-/** A source of random numbers. */
 export interface Random {
-  /** A whole number in [0, bound). */
+  /** Returns a whole number in [0, bound). */
   int(bound: number): number;
-  /** A fraction in [0, 1). */
+  /** Returns a fraction in [0, 1). */
   fraction(): number;
 }
 
@@ -13,7 +12,7 @@ export const systemRandom: Random = {
   fraction: () => Math.random(),
 };
 
-/** A small seeded generator (mulberry32): the same seed gives the same sequence on every machine. */
+/** This small generator (mulberry32) gives the same sequence for the same seed on every machine. */
 export class SeededRandom implements Random {
   #state: number;
 

@@ -9,7 +9,7 @@ const QUIET_MS = 60_000;
 export class SeldomWarning {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #toldAt = new Map<string, number>();
+  readonly #warnedAt = new Map<string, number>();
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
@@ -19,9 +19,9 @@ export class SeldomWarning {
   /** `condition` is the key for the rate limit. The text may differ each time. */
   warn(condition: string, text: string): void {
     const now = this.#clock.monotonic();
-    const last = this.#toldAt.get(condition);
+    const last = this.#warnedAt.get(condition);
     if (last !== undefined && now - last < QUIET_MS) return;
-    this.#toldAt.set(condition, now);
+    this.#warnedAt.set(condition, now);
     this.#logger.warn(text);
   }
 }

@@ -2,7 +2,7 @@
 
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
-/** Bytes that `textEncoding` looks at. */
+/** `textEncoding` looks at this many bytes. */
 export const ENCODING_BYTES = 4;
 
 /** Detects the encoding from the first bytes. A `TextDecoder` for the result strips a byte order mark. */
@@ -16,7 +16,7 @@ export function textEncoding(start: Uint8Array): TextEncoding {
   return 'utf-8';
 }
 
-/** Whether two units of 16 bits have a character in their byte `low` and zero in their byte `high`. */
+/** Tells whether two units of 16 bits have a character in their byte `low` and zero in their byte `high`. */
 function isAsciiPair(start: Uint8Array, low: number, high: number): boolean {
   if (start.length < ENCODING_BYTES) return false;
   return start[low] !== 0 && start[high] === 0 && start[2 + low] !== 0 && start[2 + high] === 0;

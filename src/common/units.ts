@@ -1,8 +1,8 @@
-// Numbers as people read them. An unknown value is a dash.
+// Formats numbers as people read them. An unknown value is a dash.
 
 const UNKNOWN = '-';
 
-/** 1536 is "1.5 KiB". */
+/** Formats 1536 as "1.5 KiB". */
 export function bytesText(bytes: number | undefined): string {
   if (bytes === undefined) return UNKNOWN;
   if (bytes < 1024) return `${Math.round(bytes)} B`;
@@ -10,28 +10,28 @@ export function bytesText(bytes: number | undefined): string {
   return `${(bytes / 1024 ** step).toFixed(1)} ${'KMGTPE'[step - 1]}iB`;
 }
 
-/** 1234567 is "1,234,567". */
+/** Formats 1234567 as "1,234,567". */
 export function countText(count: number | undefined): string {
   return count === undefined ? UNKNOWN : String(Math.round(count)).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
-/** "1 file", "2 files". */
+/** Returns a text such as "1 file" or "2 files". */
 export function countOf(count: number, noun: string): string {
   return `${countText(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-/** "0.4/s", "1,200/s". */
+/** Returns a text such as "0.4/s" or "1,200/s". */
 export function rateText(perSecond: number | undefined): string {
   if (perSecond === undefined) return UNKNOWN;
   return `${perSecond > 0 && perSecond < 10 ? perSecond.toFixed(1) : countText(perSecond)}/s`;
 }
 
-/** 0.853 is "85%". */
+/** Formats 0.853 as "85%". */
 export function percentText(fraction: number | undefined): string {
   return fraction === undefined ? UNKNOWN : `${Math.round(fraction * 100)}%`;
 }
 
-/** "0.25 ms", "1.5 s", "3 min 20 s", "2 d 4 h". */
+/** Returns a text such as "0.25 ms", "1.5 s", "3 min 20 s" or "2 d 4 h". */
 export function durationText(ms: number | undefined): string {
   if (ms === undefined) return UNKNOWN;
   if (ms < 1000) return `${Number(ms.toFixed(ms < 10 ? 2 : 0))} ms`;
@@ -45,7 +45,7 @@ function twoUnits(amount: number, step: number, large: string, small: string): s
   return `${countText(Math.floor(amount / step))} ${large}${rest === 0 ? '' : ` ${rest} ${small}`}`;
 }
 
-/** In UTC: "2026-01-31T08:15:00.250Z". A number that is no time is printed as it is. */
+/** Formats a time in UTC, such as "2026-01-31T08:15:00.250Z". A number that is no time is printed as it is. */
 export function timeText(ms: number | undefined): string {
   if (ms === undefined) return UNKNOWN;
   const date = new Date(ms);

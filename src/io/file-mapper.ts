@@ -1,10 +1,13 @@
-// The interface for memory-mapped files. mmap.ts implements it by FFI, and memory-file-system.ts simulates it. Without
-// it the store uses buffered segments.
+// This is the interface for memory-mapped files. mmap.ts implements it by FFI, and memory-file-system.ts simulates it.
+// Without it the store uses buffered segments.
 
 import type { GantryError } from '../common/index.ts';
 import type { FileHandle } from './file-system.ts';
 
-/** A range of a file as memory. What is written to `bytes` is in the file at once, and durable after a sync of the file. */
+/**
+ * Shows a range of a file as memory. What is written to `bytes` is in the file at once, and durable after a sync of the
+ * file.
+ */
 export interface Mapping {
   readonly bytes: Uint8Array;
   /** Unmaps the range, so `bytes` no longer shows the file. Call it once, when the bytes are no longer in use. */
@@ -23,7 +26,7 @@ export interface MapOptions {
 export type DoneMapping = (error: GantryError | undefined, mapping: Mapping | undefined) => void;
 
 export interface FileMapper {
-  /** Bytes of a page: mappings begin at a multiple of it. */
+  /** Mappings begin at a multiple of this many bytes. */
   readonly pageBytes: number;
   /**
    * Reserves disk blocks for a range inside the file and maps it, in the background. DISK_FULL can occur here, but not

@@ -1,8 +1,8 @@
 // The store reaches the disk only through these two interfaces. So tests can use a disk in memory that loses, tears,
 // reorders, fails, fills up or delays (memory-file-system.ts).
 //
-// Durability, as the engine assumes it of a real disk:
-//   - bytes written are readable at once by every handle of the same file, and safe only after `sync` called back without error;
+// The store assumes this of a real disk:
+//   - bytes written are readable at once by every handle of the file, and safe only after `sync` has succeeded;
 //   - a file's name and a rename are safe only after `syncDirectory` of its folder;
 //   - `truncate` to a larger length gives zeros and uses no blocks (sparse).
 // Failures are GantryError: DISK_FULL when there is no space, IO for all else; both name the path.
@@ -12,12 +12,12 @@ import type { DatabaseOptions, Engine } from '../database/index.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { NameRules } from './name-rules.ts';
 
-/** Called exactly once; `error` is undefined on success. */
+/** This is called exactly once. On success, `error` is undefined. */
 export type Done = (error: GantryError | undefined) => void;
-/** As Done, with the number of bytes moved. */
+/** Works like `Done`, and also gets the number of bytes that were read or written. */
 export type DoneBytes = (error: GantryError | undefined, bytes: number) => void;
 
-/** An open file. Positions are file-relative bytes. Reads past the end give fewer bytes. */
+/** Stands for an open file. Positions count bytes from its start. Reads past the end give fewer bytes. */
 export interface FileHandle {
   readonly path: string;
   readSync(target: Uint8Array, targetStart: number, length: number, position: number): number;
@@ -26,7 +26,7 @@ export interface FileHandle {
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void;
   /** Writes all bytes or fails. The source must not change before `done`. */
   write(source: Uint8Array, sourceStart: number, length: number, position: number, done: Done): void;
-  /** Makes the data (and length) durable: fdatasync. What was written before the call is covered, nothing later. */
+  /** Makes data and length durable, with fdatasync. It covers what was written before the call, and nothing later. */
   sync(done: Done): void;
   syncSync(): void;
   truncateSync(length: number): void;
@@ -37,14 +37,14 @@ export interface FileHandle {
   readNoMore(): void;
 
   size(): number;
-  /** The descriptor on a real disk, -1 elsewhere. */
+  /** This is the descriptor on a real disk, -1 elsewhere. */
   readonly fd: number;
   close(): void;
 }
 
 /** Syncs files one at a time, separately from all other disk work. */
 export interface SyncLane {
-  /** As `FileHandle.sync`; the handle stays open until `done`. */
+  /** Works like `FileHandle.sync`. The handle must stay open until `done`. */
   sync(file: FileHandle, done: Done): void;
   /** Closes the lane once the pending syncs have finished. */
   close(): Promise<void>;
@@ -56,49 +56,57 @@ export interface FileStat {
   modifiedMs: number;
   /** Identifies a file for as long as it exists. A copy has a different id. */
   id: number;
-  /** When the file was made, if the system tells. Unlike `id`, it is not used again after the file is removed. */
+  /**
+   * This is the time at which the file was made, if the system tells. Unlike `id`, it is not used again after the file
+   * is removed.
+   */
   bornMs?: number;
 }
 
-/** `read`: must exist, read only. `write`: must exist, read and write. `create`: read and write, made if absent. */
+/** With `read` and `write` the file must exist, and `create` makes it if it is absent. `read` allows no writes. */
 export type OpenMode = 'read' | 'write' | 'create';
 
 export interface FileSystem {
   open(path: string, mode: OpenMode): FileHandle;
-  /** undefined if there is nothing at that path. */
+  /** Returns undefined if there is nothing at that path. */
   stat(path: string): FileStat | undefined;
-  /** Names in a folder, unsorted; empty if the folder does not exist. */
+  /** Returns the names in a folder, unsorted. A folder that does not exist has none. */
   list(path: string): string[];
   makeDirectory(path: string): void;
   /** Removes one file; nothing happens if it is not there. */
   remove(path: string): void;
-  /** As `remove`, off the loop (the blocks of a large file take time to free), and durable when `done` runs without an error. */
+  /**
+   * Works like `remove`, but off the event loop, since the blocks of a large file take time to free. The removal is
+   * durable when `done` runs without an error.
+   */
   removeLater(path: string, done: Done): void;
   /** Removes a folder and all below it; nothing happens if it is not there. */
   removeTree(path: string): void;
   rename(from: string, to: string): void;
   /** Makes names in this folder durable. */
   syncDirectory(path: string): void;
-  /** As `syncDirectory`, off the loop. A removed folder is not an error: its parent's sync covers the removal. */
+  /**
+   * Works like `syncDirectory`, off the loop. A removed folder is not an error: its parent's sync covers the removal.
+   */
   syncDirectoryLater(path: string, done: Done): void;
   /** Creates a sparse file of `length` zero bytes off the loop, and makes its name durable. */
   createSized(path: string, length: number, done: Done): void;
-  /** An id of the machine's current boot; undefined if the system has none. */
+  /** Returns an id of the machine's current boot, or undefined if the system has none. */
   bootId(): string | undefined;
-  /** How many files and sockets this process may have open; Infinity if the system does not tell. */
+  /** Tells how many files and sockets this process may have open. It is Infinity if the system does not tell. */
   openLimit(): number;
   /** Opens a lane for syncs that callers wait for. Logs one line if it has to use a fallback. */
   openSyncLane(logger: Logger): SyncLane;
-  /** Fraction of the partition in use, 0 to 1; -1 if the system does not tell. */
+  /** Returns the used fraction of the partition, from 0 to 1, or -1 if the system does not tell. */
   usedFraction(path: string): number;
-  /** Bytes of the whole partition; -1 if the system does not tell. */
+  /** Returns the bytes of the whole partition, or -1 if the system does not tell. */
   partitionBytes(path: string): number;
   /**
-   * Which names the disk can hold in a folder, which need not exist yet. With `mayWrite`, a file is made and removed again to find
-   * out. A disk without this method holds every name.
+   * Tells which names the disk can hold in a folder, which need not exist yet. With `mayWrite`, a file is made and
+   * removed again to find out. A disk without this method holds every name.
    */
   nameRules?(folder: string, mayWrite: boolean): NameRules;
-  /** Maps files into memory; absent where that is unsupported. Each access returns a new mapper. */
+  /** Maps files into memory. It is absent where that is not supported. Each access returns a new mapper. */
   readonly mapper?: FileMapper | undefined;
   /**
    * Opens a database on a disk that RocksDB's library can't reach, such as the one in memory. The machine's disk has no

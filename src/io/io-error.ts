@@ -1,8 +1,8 @@
-// Failures of the real disk as GantryError.
+// Turns failures of the real disk into a GantryError.
 
 import { GantryError } from '../common/index.ts';
 
-/** DISK_FULL when there is no space, IO for all else; `action` and `path` name what failed. */
+/** The code is DISK_FULL when there is no space, and IO for all else. `action` and `path` name what failed. */
 export function ioError(error: unknown, action: string, path: string): GantryError {
   const code = (error as NodeJS.ErrnoException).code;
   if (code === 'ENOSPC' || code === 'EDQUOT') {

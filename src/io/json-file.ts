@@ -1,4 +1,4 @@
-// Small JSON files that RocketMQ keeps and people edit, and the `.bak` beside each.
+// Reads the small JSON files that RocketMQ keeps and people edit, and the `.bak` beside each.
 
 import {
   errorText,
@@ -21,7 +21,7 @@ export type TakeJson = (json: JsonObject) => PrettyDocument | undefined;
 
 export interface Loaded {
   readonly source: 'file' | 'backup' | 'none';
-  /** The parts of the file that were not loaded, and must be preserved. */
+  /** Holds the parts of the file that were not loaded, and must be preserved. */
   readonly kept?: Kept | undefined;
 }
 
@@ -42,7 +42,7 @@ export function loadSaved(fs: FileSystem, logger: Logger, path: string, take: Ta
   return found;
 }
 
-/** As `loadSaved`, without a change on disk. */
+/** Works like `loadSaved`, without a change on disk. */
 export function findSaved(fs: FileSystem, logger: Logger, path: string, take: TakeJson): Loaded {
   const main = read(fs, logger, path, take);
   if (typeof main === 'object') return { source: 'file', ...main };
@@ -60,7 +60,7 @@ export function findSaved(fs: FileSystem, logger: Logger, path: string, take: Ta
 }
 
 const ABSENT = 'does not exist';
-/** Most unknown fields listed in one log line. */
+/** One log line names at most this many unknown fields. */
 const NAMED = 3;
 
 /** Returns a file's preserved parts, or the reason why it is unreadable. */
@@ -101,7 +101,7 @@ function takeText(text: string, take: TakeJson, notes: string[]): Kept | undefin
   }
 }
 
-/** UTF-8, or UTF-16 where a byte-order mark or the zero bytes of its first letter say so. */
+/** Decodes UTF-8, or UTF-16 where a byte-order mark or the zero bytes of its first letter say so. */
 function decodeText(bytes: Uint8Array): string {
   const [first, second] = bytes;
   let encoding = 'utf-8';

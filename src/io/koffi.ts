@@ -1,9 +1,11 @@
 import { createRequire } from 'node:module';
 
-/** What a thread gets on most systems at least. With koffi's own 128 KiB, a deep call into RocksDB could overrun it. */
+/**
+ * On most systems a thread gets at least this much stack. A deep call into RocksDB could overrun koffi's own 128 KiB.
+ */
 const ASYNC_STACK_BYTES = 1 << 20;
 
-/** The optional package koffi, which calls C functions. @throws if it is not installed. */
+/** Loads the optional package koffi, which calls C functions. @throws if it is not installed. */
 export function loadKoffi(): unknown {
   const koffi = createRequire(import.meta.url)('koffi') as { config(settings: object): void };
   try {

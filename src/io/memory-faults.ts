@@ -1,6 +1,6 @@
-// Fault injection for the in-memory disk: rules that make operations fail or wait, by operation and path.
+// Injects faults into the in-memory disk. Rules make operations fail or wait, by operation and path.
 
-/** A disk operation. An `open` that creates the file also counts as `create`. */
+/** Names a disk operation. An `open` that creates the file also counts as `create`. */
 export type Operation =
   | 'open'
   | 'create'
@@ -17,30 +17,30 @@ export type Operation =
 
 export interface FaultRule {
   operation: Operation;
-  /** A part of the path, or a pattern; without it, every path. */
+  /** The path must contain this text or match this pattern. Without it, every path matches. */
   path?: string | RegExp;
-  /** Lets so many matching operations pass first; default 0. */
+  /** Lets so many matching operations pass first. The default is 0. */
   skip?: number;
-  /** How many operations fail; default 1, `Infinity` until cleared. */
+  /** So many operations fail. The default is 1, and `Infinity` lasts until the rule is cleared. */
   times?: number;
-  /** Default IO. */
+  /** The default is IO. */
   code?: 'IO' | 'DISK_FULL';
-  /** Number of bytes that a failing write still writes; default 0. */
+  /** A failing write still writes this many bytes. The default is 0. */
   keepBytes?: number;
   /** The write or sync still reports success. This simulates an unnoticed torn write or lost sync. */
   silent?: boolean;
 }
 
-/** A rule in force. */
+/** Stands for a rule that is in force. */
 export interface InjectedFault {
-  /** Operations that it has struck. */
+  /** Counts the operations that the rule has made fail. */
   readonly hits: number;
   clear(): void;
 }
 
-/** Completions held back. */
+/** Holds back the completions of operations. */
 export interface Hold {
-  /** Completions that wait now. */
+  /** So many completions wait now. */
   readonly waiting: number;
   /** Lets the oldest `count` complete (default all); later ones are still held. */
   release(count?: number): void;
@@ -104,7 +104,7 @@ class ActiveHold implements Hold {
   }
 }
 
-/** All rules of one disk. */
+/** Keeps all rules of one disk. */
 export class Faults {
   #faults: ActiveFault[] = [];
   #holds: ActiveHold[] = [];
@@ -121,13 +121,13 @@ export class Faults {
     return hold;
   }
 
-  /** The first rule that makes this operation fail. */
+  /** Returns the first rule that makes this operation fail. */
   strike(operation: Operation, path: string): FaultRule | undefined {
     for (const fault of this.#faults) if (fault.strike(operation, path)) return fault.rule;
     return undefined;
   }
 
-  /** True if a hold has taken the completion. */
+  /** Returns true if a hold has taken the completion. */
   held(operation: Operation, path: string, task: () => void): boolean {
     for (const hold of this.#holds) {
       if (hold.active && hold.operation === operation && matches(hold.path, path)) {

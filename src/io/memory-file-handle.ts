@@ -1,4 +1,4 @@
-// A file handle of the in-memory disk. It checks that an operation is allowed, and delegates it to the disk.
+// This is a file handle of the in-memory disk. It checks that an operation is allowed, and delegates it to the disk.
 
 import { GantryError } from '../common/index.ts';
 import type { Done, DoneBytes, FileHandle } from './file-system.ts';
@@ -10,7 +10,7 @@ export class MemoryFileHandle implements FileHandle {
   readonly path: string;
   readonly fd = -1;
   readonly node: FileNode;
-  /** The simulated descriptor. `fd` stays -1, so that it is never passed to the real system. */
+  /** This is the simulated descriptor. `fd` stays -1, so that it is never passed to the real system. */
   readonly number: number;
   readonly #disk: MemoryFileSystem;
   readonly #epoch: number;
@@ -42,7 +42,7 @@ export class MemoryFileHandle implements FileHandle {
 
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void {
     this.#require('write', true);
-    // A copy even of a Buffer, whose `slice` would share its memory.
+    // The bytes are copied even from a Buffer, whose `slice` would share its memory.
     this.#disk.writeNow(this, new Uint8Array(source.subarray(sourceStart, sourceStart + length)), position);
   }
 

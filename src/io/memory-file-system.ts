@@ -1,9 +1,10 @@
-// An in-memory disk that can lose or tear unsynced data, fail, fill up and be slow. Visible and durable state are kept
+// This in-memory disk can lose or tear unsynced data, fail, fill up and be slow. Visible and durable state are kept
 // apart (names in memory-tree.ts, content in memory-node.ts). In `powerCut`, a seed decides which unsynced changes
 // survive. Asynchronous completions go through an injected scheduler, so a seed can order them too.
 //
-// It is as strict as POSIX allows: a file's sync does not make its name durable, a folder's sync does not make the folder's
-// own name durable, an asynchronous write is seen when it completes and not before, and a failed sync loses what it covered.
+// It is as strict as POSIX allows: a file's sync does not make its name durable, a folder's sync does not make the
+// folder's own name durable, an asynchronous write is seen when it completes and not before, and a failed sync loses
+// what it covered.
 
 import { assert, type Clock, GantryError, type Random, systemClock } from '../common/index.ts';
 import type { DoneMapping, FileMapper, Mapping } from './file-mapper.ts';
@@ -18,13 +19,13 @@ import { ANY_NAME, type NameRules } from './name-rules.ts';
 const PAGE = 4096;
 
 export interface MemoryFileSystemOptions {
-  /** Runs each asynchronous completion, sooner or later. Default: `clock.soon`. */
+  /** Runs each asynchronous completion, sooner or later. The default is `clock.soon`. */
   schedule?: (task: () => void) => void;
-  /** For modification times and the default schedule; default the real clock. */
+  /** Gives modification times and the default schedule. The default is the real clock. */
   clock?: Clock;
   /** Decides what a failed sync kept; without it, nothing is kept. */
   random?: Random;
-  /** Folders that exist, durably, from the start. */
+  /** These folders exist, durably, from the start. */
   directories?: readonly string[];
   /** Lets the disk treat names as those of macOS or Windows do. By default it holds every name. */
   names?: NameRules;
@@ -34,11 +35,11 @@ export interface MemoryFileSystemOptions {
 type Leave = ((random: Random) => void) | undefined;
 
 export class MemoryFileSystem implements FileSystem {
-  /** True: file syncs report success and do nothing, as a disk with a lying cache. Directory syncs still work. */
+  /** If true, file syncs report success and do nothing, like a disk with a lying cache. Directory syncs still work. */
   syncLies = false;
   /** If true, a write interrupted by a kill or power cut may be partly applied. Otherwise it is lost completely. */
   tearsInterrupted = false;
-  /** Called before each operation that is attempted, for tests that count. */
+  /** This is called before each operation that is attempted, for tests that count. */
   onOperation: ((operation: Operation, path: string) => void) | undefined;
   /** Maps files of this disk. */
   readonly mapper: FileMapper = {
@@ -46,9 +47,9 @@ export class MemoryFileSystem implements FileSystem {
     map: (handle, position, length, _options, done) => this.#map(handle, position, length, done),
   };
   readonly openDatabase: FileSystem['openDatabase'] = (fs, path, options) => new SimulatedEngine(fs, path, options);
-  /** The result of `usedFraction` while no capacity is set. */
+  /** This is the result of `usedFraction` while no capacity is set. */
   reportedUsedFraction = 0;
-  /** The result of `partitionBytes` while no capacity is set. */
+  /** This is the result of `partitionBytes` while no capacity is set. */
   reportedBytes = -1;
 
   #tree: MemoryTree;
@@ -57,7 +58,7 @@ export class MemoryFileSystem implements FileSystem {
   #lastId = 0;
   #epoch = 0;
   #openHandles = 0;
-  /** Open handles by descriptor number; the lowest free number goes to the next one, as POSIX has it. */
+  /** Holds the open handles by descriptor number; the lowest free number goes to the next one, as POSIX has it. */
   #descriptors: Array<MemoryFileHandle | undefined> = [];
   #capacityPages: number | undefined;
   #operationsLeft = Number.POSITIVE_INFINITY;
@@ -113,7 +114,7 @@ export class MemoryFileSystem implements FileSystem {
     const node = this.#tree.find(path);
     if (node === undefined) return [];
     if (node instanceof FileNode) throw ioError('list', path, 'ENOTDIR');
-    // Reversed, so that nobody relies on an order that a real directory does not promise.
+    // The order is reversed, so that nobody relies on an order that a real directory does not promise.
     return [...node.seen.keys()].reverse();
   }
 
@@ -298,12 +299,12 @@ export class MemoryFileSystem implements FileSystem {
     this.#operationsLeft = operations;
   }
 
-  /** The power is off since the count of `powerOffAfter` ran out. */
+  /** Tells whether the count of `powerOffAfter` has run out. */
   get isDown(): boolean {
     return this.#down;
   }
 
-  /** Handles that are open; a power cut or kill closes all. */
+  /** Returns the number of open handles. A power cut or kill closes all. */
   get openHandles(): number {
     return this.#openHandles;
   }
@@ -331,14 +332,14 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /**
-   * Fails the operations that the last kill or power cut has interrupted. Otherwise they never end, and code that is still in this
-   * process and waits for them can't be stopped.
+   * Fails the operations that the last kill or power cut has interrupted. Otherwise they never end, and code that is
+   * still in this process and waits for them can't be stopped.
    */
   failInterrupted(): void {
     for (const { fail } of this.#interrupted.splice(0)) this.#schedule(fail);
   }
 
-  /** An independent copy of the disk, with all content durable and no faults. */
+  /** Returns an independent copy of the disk, with all content durable and no faults. */
   clone(options: Omit<MemoryFileSystemOptions, 'directories'> = {}): MemoryFileSystem {
     this.#absorb();
     const copy = new MemoryFileSystem({ clock: this.#clock, ...options });
@@ -348,7 +349,7 @@ export class MemoryFileSystem implements FileSystem {
 
   // --- For MemoryFileHandle
 
-  /** The number of power cuts and kills so far; a handle from before is dead. */
+  /** Returns the number of power cuts and kills so far. A handle from before the last one is dead. */
   get epoch(): number {
     return this.#epoch;
   }
@@ -468,7 +469,7 @@ export class MemoryFileSystem implements FileSystem {
 
   // --- Inside
 
-  /** How much of a write there is room for. */
+  /** Returns how many bytes of a write there is room for. */
   #fitting(node: FileNode, length: number, position: number): number {
     if (this.#capacityPages === undefined) return length;
     return node.seen.fitting(length, position, this.#capacityPages - this.#tree.usedPages);
@@ -572,7 +573,7 @@ export class MemoryFileSystem implements FileSystem {
     if (!this.#down) for (const mapping of this.#mappings) mapping.absorb();
   }
 
-  /** The process is gone, and its memory. */
+  /** Drops all mappings, because the process and its memory are gone. */
   #unmap(): void {
     for (const mapping of this.#mappings) mapping.end();
     this.#mappings.clear();
@@ -588,7 +589,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 }
 
-/** What a fault does to one operation. */
+/** Describes what a fault does to one operation. */
 interface Struck {
   error: GantryError;
   keepBytes: number;

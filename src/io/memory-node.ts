@@ -1,5 +1,5 @@
-// The parts of the in-memory disk (memory-file-system.ts): sparse byte arrays, and files and directories that track
-// their unsynced changes.
+// These are the parts of the in-memory disk (memory-file-system.ts): sparse byte arrays, and files and directories that
+// track their unsynced changes.
 //
 // A file is held twice: `seen` is what programs read, `durable` is what a power cut leaves for certain. Between the two
 // lies `unsynced`, the list of writes and length changes since the last sync, in order.
@@ -7,10 +7,10 @@
 import { assert, type Random } from '../common/index.ts';
 
 const PAGE = 4096;
-/** The unit that a disk writes whole, except for the one that it was writing when the power went. */
+/** A disk writes a sector whole, except for the one that it was writing when the power went. */
 export const SECTOR = 512;
 
-/** Bytes in pages of 4 KiB; a page that was never written takes no memory and reads as zeros. */
+/** Holds bytes in pages of 4 KiB. A page that was never written takes no memory and reads as zeros. */
 export class SparseBytes {
   length = 0;
   readonly #pages = new Map<number, Uint8Array>();
@@ -74,12 +74,12 @@ export class SparseBytes {
     return true;
   }
 
-  /** Whether the page at a position is allocated. */
+  /** Tells whether the page at a position is allocated. */
   hasPage(position: number): boolean {
     return this.#pages.has(Math.floor(position / PAGE));
   }
 
-  /** How many bytes of a write at `position` fit when only `freePages` more pages may be taken. */
+  /** Tells how many bytes of a write at `position` fit when only `freePages` more pages may be taken. */
   fitting(length: number, position: number, freePages: number): number {
     let free = freePages;
     for (let number = Math.floor(position / PAGE); number * PAGE < position + length; number++) {
@@ -98,18 +98,17 @@ export class SparseBytes {
   }
 }
 
-/** A write (`bytes`) or, without bytes, a change of the length to `position`. */
+/** This is a write (`bytes`) or, without bytes, a change of the length to `position`. */
 interface Change {
   order: number;
   position: number;
   bytes: Uint8Array | undefined;
 }
 
-/** A file's content, whatever its names are. */
+/** Holds a file's content, whatever its names are. */
 export class FileNode {
   seen: SparseBytes = new SparseBytes();
   modifiedMs: number;
-  /** The file's memory mappings. */
   readonly mappings: Set<MemoryMapping> = new Set();
   #durable = new SparseBytes();
   #unsynced: Change[] = [];
@@ -119,13 +118,9 @@ export class FileNode {
     this.modifiedMs = modifiedMs;
   }
 
-  /** The ordinal that the next change will get; a sync started now covers the changes below it. */
+  /** Returns the number that the next change will get. A sync that starts now covers the changes below it. */
   get order(): number {
     return this.#order;
-  }
-
-  get unsyncedCount(): number {
-    return this.#unsynced.length;
   }
 
   /** Takes ownership of `bytes`. */
@@ -166,14 +161,14 @@ export class FileNode {
     if (random !== undefined) keepSome(this.#durable, covered, random);
   }
 
-  /** The power is gone: of what was unsynced, some reached the disk. */
+  /** Simulates a power cut, in which some of the unsynced changes have reached the disk. */
   powerCut(random: Random, unit?: number): void {
     keepSome(this.#durable, this.#unsynced, random, unit);
     this.#unsynced = [];
     this.seen = this.#durable.clone();
   }
 
-  /** A copy of what programs see, all of it durable. */
+  /** Returns a copy of what programs see, all of it durable. */
   clone(): FileNode {
     const copy = new FileNode(this.modifiedMs);
     copy.seen = this.seen.clone();
@@ -189,7 +184,7 @@ export class FileNode {
 }
 
 /**
- * A simulated mapping. Each disk operation looks for changed pages. After a power cut, each unsynced page may be in any
+ * Simulates a mapping. Each disk operation looks for changed pages. After a power cut, each unsynced page may be in any
  * state that was seen.
  */
 export class MemoryMapping {
@@ -314,7 +309,7 @@ function tear(target: SparseBytes, change: Change, random: Random, unit?: number
   }
 }
 
-/** Names of a folder, as seen and as durable. */
+/** Holds the names in a folder, both as programs see them and as they are durable. */
 export class DirectoryNode {
   seen: Map<string, MemoryNode> = new Map();
   durable: Map<string, MemoryNode> = new Map();
@@ -324,7 +319,7 @@ export class DirectoryNode {
     this.modifiedMs = modifiedMs;
   }
 
-  /** A copy of what programs see, all of it durable. */
+  /** Returns a copy of what programs see, all of it durable. */
   clone(): DirectoryNode {
     const copy = new DirectoryNode(this.modifiedMs);
     for (const [name, node] of this.seen) copy.seen.set(name, node.clone());
@@ -335,7 +330,10 @@ export class DirectoryNode {
 
 export type MemoryNode = FileNode | DirectoryNode;
 
-/** One step that changes names: a creation, a removal, or the two halves of a rename, which survive together or not at all. */
+/**
+ * This is one step that changes names: a creation, a removal, or the two halves of a rename, which survive together or
+ * not at all.
+ */
 export type NameChange = ReadonlyArray<{ directory: DirectoryNode; name: string; node: MemoryNode | undefined }>;
 
 /** Makes one step durable. */

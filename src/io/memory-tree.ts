@@ -1,4 +1,4 @@
-// The in-memory disk's directory tree: the visible names, and the name changes that are not synced yet.
+// Holds the in-memory disk's directory tree: the visible names, and the name changes that are not synced yet.
 
 import { type Clock, GantryError, type Random } from '../common/index.ts';
 import {
@@ -32,14 +32,17 @@ export class MemoryTree {
     return node;
   }
 
-  /** The name that a folder has for `name`. A disk that ignores case keeps the spelling with which a file was made. */
+  /**
+   * Returns the name that a folder has for `name`. A disk that ignores case keeps the spelling with which a file was
+   * made.
+   */
   #spelling(directory: DirectoryNode, name: string): string {
     if (!this.rules.ignoresCase || directory.seen.has(name)) return name;
     const folded = foldName(this.rules, name);
     return [...directory.seen.keys()].find((other) => foldName(this.rules, other) === folded) ?? name;
   }
 
-  /** The folder that a path lies in, and its name there. @throws GantryError IO. */
+  /** Returns the folder that a path lies in, and its name there. @throws GantryError IO. */
   place(path: string, action: string): { directory: DirectoryNode; name: string } {
     const names = split(path);
     const name = names.pop();
@@ -93,7 +96,7 @@ export class MemoryTree {
     }
   }
 
-  /** Changes so far that are not durable. */
+  /** Returns the changes that are not durable yet. */
   get changes(): readonly NameChange[] {
     return this.#changes;
   }
@@ -129,7 +132,7 @@ export class MemoryTree {
     walk(this.#root);
   }
 
-  /** An independent copy of the tree, with all content durable. */
+  /** Returns an independent copy of the tree, with all content durable. */
   clone(clock: Clock, rules: NameRules): MemoryTree {
     return new MemoryTree(clock, rules, this.#root.clone());
   }

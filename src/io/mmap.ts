@@ -1,4 +1,5 @@
-// mmap by FFI (koffi, optional), Linux with 64 bits. Everything that can wait for a disk runs in libuv's pool:
+// Calls mmap through the optional package koffi, on 64-bit Linux. Everything that can wait for a disk runs in libuv's
+// pool:
 //
 //   posix_fallocate ─► mmap over a range of addresses that is ours (MAP_FIXED) ─► madvise populates it ─► mlock
 //   end: anonymous memory is mapped over it, so that a stale reference reads zeros and never faults
@@ -6,7 +7,8 @@
 // Address ranges are reused together with their ArrayBuffer, because a buffer over foreign memory can't be revoked.
 // Callers must check the file's length regularly: touching a page of a truncated file kills the process (SIGBUS).
 //
-//   PROT_NONE 0  PROT_READ 1  PROT_WRITE 2     MAP_SHARED 1  MAP_PRIVATE 2  MAP_FIXED 0x10  MAP_ANONYMOUS 0x20  MAP_NORESERVE 0x4000
+//   PROT_NONE 0  PROT_READ 1  PROT_WRITE 2
+//   MAP_SHARED 1  MAP_PRIVATE 2  MAP_FIXED 0x10  MAP_ANONYMOUS 0x20  MAP_NORESERVE 0x4000
 //   MADV_POPULATE_READ 22  MADV_POPULATE_WRITE 23 (Linux 5.14; before that, pages are fetched when they are touched)
 
 import { GantryError } from '../common/index.ts';
@@ -41,13 +43,13 @@ interface System {
   fallocate: Native<[number, number, number], number>;
 }
 
-/** An address range that stays reserved for the life of the process. */
+/** This address range stays reserved until the process ends. */
 interface Slot {
   address: Address;
   buffer: ArrayBuffer;
 }
 
-/** mmap of this system; undefined where koffi is not installed or the system is not known to behave. */
+/** Returns this system's mapper, or undefined where koffi is not installed or the system is not supported. */
 export function loadFileMapper(): FileMapper | undefined {
   if (process.platform !== 'linux' || !SIXTY_FOUR_BIT.includes(process.arch)) return undefined;
   try {

@@ -1,4 +1,4 @@
-// The real disk: node:fs behind the FileSystem interface. Synchronous calls are for small work on warm pages and for the
+// Implements FileSystem on the real disk, with node:fs. Synchronous calls are for small work on warm pages and for the
 // start; everything that can wait for a disk has a callback form that runs in libuv's pool.
 
 import * as fs from 'node:fs';

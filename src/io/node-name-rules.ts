@@ -1,15 +1,15 @@
-// Finds out which names a real disk can hold. The system does not tell: a Mac can have a disk that heeds case, and Linux one that
-// does not. So the disk is tried.
+// Finds out which names a real disk can hold. The system does not tell: a Mac can have a disk that heeds case, and
+// Linux one that does not. So the disk is tried.
 
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';
 import type { NameRules } from './name-rules.ts';
 
 const PROBE = 'gantry-probe';
-/** What a disk answers to a name that it cannot hold. */
+/** This is what a disk answers to a name that it cannot hold. */
 const BAD_NAME = ['EINVAL', 'ENOENT', 'EILSEQ'];
 
-/** See `FileSystem.nameRules`. */
+/** `FileSystem.nameRules` describes this. */
 export function probeNameRules(folder: string, mayWrite: boolean): NameRules {
   let existing = folder;
   while (!fs.existsSync(existing) && dirname(existing) !== existing) existing = dirname(existing);
@@ -20,7 +20,9 @@ export function probeNameRules(folder: string, mayWrite: boolean): NameRules {
   };
 }
 
-/** Asks for a file of the folder in another spelling. An empty folder gets a file for that, or else its parent is asked. */
+/**
+ * Asks for a file of the folder in another spelling. An empty folder gets a file for that, or else its parent is asked.
+ */
 function ignoresCase(folder: string, mayWrite: boolean): boolean {
   try {
     const names = new Set(fs.readdirSync(folder));

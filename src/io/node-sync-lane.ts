@@ -29,7 +29,7 @@ export class NodeSyncLane implements SyncLane {
   #closing = false;
   readonly #whenEnded: Array<() => void> = [];
 
-  /** `script` is the thread's program; another one is for tests. */
+  /** `script` is the thread's program. Tests pass one that fails. */
   constructor(logger: Logger, script: URL = new URL('./sync-lane-worker.js', import.meta.url)) {
     this.#logger = logger;
     try {
@@ -67,7 +67,7 @@ export class NodeSyncLane implements SyncLane {
     });
   }
 
-  /** Whether syncs go through the thread now. */
+  /** Tells whether syncs go through the thread now. */
   get hasThread(): boolean {
     return this.#online;
   }
@@ -113,7 +113,7 @@ export class NodeSyncLane implements SyncLane {
     done(failure === null ? undefined : ioError({ code: failure }, 'sync', file.path));
   }
 
-  /** The thread has gone, or never came. */
+  /** Goes on without the thread, which has died or never started. */
   #lost(cause: unknown): void {
     const text = cause instanceof Error ? cause.message : String(cause);
     this.#logger.warn(

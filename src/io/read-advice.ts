@@ -21,7 +21,7 @@ function load(): Advise | undefined {
   }
 }
 
-/** Turns the system's reading ahead off for an open file; nothing happens where that cannot be said. */
+/** Turns the system's read-ahead off for an open file. Where that is not possible, nothing happens. */
 export function adviseRandom(fd: number): void {
   if (!isLoaded) {
     isLoaded = true;

@@ -1,4 +1,4 @@
-// What a sync lane and its thread share: three 32-bit words.
+// A sync lane and its thread share three 32-bit words.
 //
 //   0 REQUEST     number of the last request, from 1 up; below 0: end. The thread sleeps on it
 //   1 DESCRIPTOR  file descriptor of that request

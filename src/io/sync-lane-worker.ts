@@ -1,4 +1,4 @@
-// The thread of node-sync-lane.ts: waits for a file descriptor, syncs it, and reports the result.
+// This is the thread of node-sync-lane.ts. It waits for a file descriptor, syncs it, and reports the result.
 
 import * as fs from 'node:fs';
 import { parentPort, workerData } from 'node:worker_threads';

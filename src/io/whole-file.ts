@@ -4,7 +4,7 @@
 import { GantryError } from '../common/index.ts';
 import type { FileSystem } from './file-system.ts';
 
-/** The whole content; undefined if there is no such file. */
+/** Returns the whole content, or undefined if there is no such file. */
 export function readWhole(fs: FileSystem, path: string): Uint8Array | undefined {
   const stat = fs.stat(path);
   if (stat === undefined) return undefined;
@@ -57,9 +57,9 @@ function parentOf(path: string): string {
 }
 
 /**
- * Saves `content` so that after a power cut at any point either the old or the new content is found by `loadSaved`:
- * new file, fsync, old file renamed to `.bak`, new file renamed into place, fsync of the folder.
- * RocketMQ: renames the old file first and writes in place afterwards, so that between the two only `.bak` exists.
+ * Saves `content` so that `loadSaved` finds either the old or the new content after a power cut at any point. It writes
+ * and syncs a new file, renames the old one to `.bak`, renames the new one into place, and syncs the folder. RocketMQ
+ * instead renames the old file first and then writes in place, so that for a while only `.bak` exists.
  */
 export function saveDurably(fs: FileSystem, path: string, content: Uint8Array | string): void {
   const folder = parentOf(path);

@@ -38,7 +38,7 @@ export interface LogWatcher {
   topicDeleted?(topic: string): void;
 }
 
-/** The figures that metrics and `gantry doctor` read from the store. */
+/** Metrics and `gantry doctor` read these figures from the store. */
 export interface StoreFigures {
   readonly logFolder: string;
   readonly logFiles: number;
@@ -177,7 +177,10 @@ export class Engine {
     });
   }
 
-  /** Brings what else is derived from the log up to its end, and starts all timers. @throws GantryError IO, DISK_FULL. */
+  /**
+   * Brings what else is derived from the log up to its end, and starts all timers.
+   * @throws GantryError IO, DISK_FULL.
+   */
   async start(): Promise<void> {
     const { compaction } = this;
     const { fs, clock, logger, config, report, dispatcher } = this.#deps;
@@ -272,7 +275,9 @@ export class Engine {
     this.acks.abandon(this.log.committed, reason);
   }
 
-  /** Nothing more is written, dispatched or saved. `abort` stays, so the next start checks everything against the log. */
+  /**
+   * Nothing more is written, dispatched or saved. `abort` stays, so the next start checks everything against the log.
+   */
   #invariantBroken(failure: GantryError): void {
     this.derived.stop();
     void this.#stopTimers();

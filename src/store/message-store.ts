@@ -1,5 +1,5 @@
-// The store as its callers see it: store and read messages, ask for offsets, open and close. The classes in the folders beside
-// this file do the work, and engine.ts connects them.
+// This is the store as its callers see it. They open and close it, store and read messages, and ask for offsets. The
+// classes in the folders beside this file do the work, and engine.ts connects them.
 
 import {
   type GantryError,
@@ -15,7 +15,7 @@ import type { RecordView } from '../message/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
 import type { CompactionStore } from './compaction/index.ts';
 import { type ConsumeQueue, canBeFolder, FILES, type QueueKinds, queueLayout } from './consume-queue/index.ts';
-import type { ArrivalListener, DispatchObserver, LogDispatcher } from './dispatch/dispatcher.ts';
+import type { ArrivalListener, DispatchObserver } from './dispatch/dispatcher.ts';
 import { Engine, type LogWatcher, type StoreFigures } from './engine.ts';
 import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
 import type { PutGuard } from './flush/put-guard.ts';
@@ -45,14 +45,14 @@ import type { MessageRows } from './rows/index.ts';
 import type { Ready } from './segment/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
 
-/** How far the log has come. All are physical offsets, each the end of what its name says. */
+/** The watermarks say how far the log has come. All are physical offsets, each the end of what its name says. */
 export interface Watermarks {
-  /** Start of the oldest file. */
+  /** This is the start of the oldest file. */
   minimum: number;
   wrote: number;
   committed: number;
   flushed: number;
-  /** The end of what dispatch and consumers may see. */
+  /** This is the end of what dispatch and consumers may see. */
   confirmed: number;
   dispatched: number;
   indexed: number;
@@ -60,24 +60,24 @@ export interface Watermarks {
 
 export class MessageStore {
   readonly config: MessageStoreConfig;
-  /** What recovery found and did when the store was opened. */
+  /** Says what recovery found and did when the store was opened. */
   readonly recovery: RecoveryReport;
   /** Removes old files. Others register here what they still need, and their listener for removals. */
   readonly retention: Retention;
-  /** How long appends, syncs, dispatch and waking take. */
+  /** Measures how long appends, syncs, dispatch and waking take. */
   readonly times: StageTimes;
-  /** The confirm offset, and what else masters and slaves need. */
+  /** Offers the confirm offset, and what else masters and slaves need. */
   readonly replication: Replication;
   /**
-   * Which names the disk can hold. The store itself takes every name and keeps all apart, but a Java broker could not. So a broker
-   * asks here before it accepts a new one.
+   * Tells which names the disk can hold. The store itself takes every name and keeps all apart, but a Java broker could
+   * not. So a broker asks here before it accepts a new one.
    */
   readonly names: QueueNames;
 
-  /** The logs of topics that are compacted by key; undefined if enableCompaction is off. */
+  /** These are the logs of topics that are compacted by key. There are none if enableCompaction is off. */
   readonly compaction: CompactionStore | undefined;
 
-  /** The log as DLedger entries; undefined without enableDLegerCommitLog. */
+  /** Shows the log as DLedger entries. It is undefined without enableDLegerCommitLog. */
   readonly ledger: Ledger | undefined;
 
   /** Resolves if the store finds one of its invariants broken. It then refuses messages, and saves nothing more. */
@@ -88,7 +88,6 @@ export class MessageStore {
   readonly #syncFlush: boolean;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
-  readonly #dispatcher: LogDispatcher;
   readonly #acks: AckQueue;
   readonly #appender: MessageAppender;
   readonly #rawAppender: RawAppender;
@@ -114,7 +113,6 @@ export class MessageStore {
     this.#syncFlush = deps.config.flushDiskType === 'SYNC_FLUSH';
     this.#log = engine.log;
     this.#kinds = deps.kinds;
-    this.#dispatcher = deps.dispatcher;
     this.#acks = engine.acks;
     this.#appender = engine.appender;
     this.#rawAppender = new RawAppender(engine.log, deps.kinds, engine.appender);
@@ -126,10 +124,10 @@ export class MessageStore {
   }
 
   /**
-   * Opens a store directory written by Gantry or by a Java broker, recovers it and starts its timers. `config` is completed with
-   * RocketMQ's defaults.
-   * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, STORE_UNWRITABLE, IO, CONFIG_VALUE; the first two leave the disk
-   * unchanged.
+   * Opens a store directory written by Gantry or by a Java broker, recovers it and starts its timers. `config` is
+   * completed with RocketMQ's defaults.
+   * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, STORE_UNWRITABLE, IO, CONFIG_VALUE; the first two leave the
+   * disk unchanged.
    * @example const store = await MessageStore.open({ storePathRootDir: '/var/rocketmq/store' });
    */
   static async open(
@@ -150,7 +148,7 @@ export class MessageStore {
     return store;
   }
 
-  /** Both sides of the queues; undefined without double writes. */
+  /** Returns both copies of the queues, or undefined if they are stored only once. */
   get doubleWrite(): Engine['doubleWrite'] {
     return this.#engine.doubleWrite;
   }
@@ -162,45 +160,49 @@ export class MessageStore {
       committed: this.#log.committed,
       flushed: this.#log.flushed,
       confirmed: this.#turns.confirmed,
-      dispatched: this.#dispatcher.dispatched,
-      indexed: this.#dispatcher.indexed,
+      dispatched: this.#deps.dispatcher.dispatched,
+      indexed: this.#deps.dispatcher.indexed,
     };
   }
 
   /**
-   * Number of queue names and offsets in message properties that dispatch ignored since the start, because they made no sense.
+   * Returns the number of queue names and offsets in message properties that dispatch ignored since the start, because
+   * they made no sense.
    */
   get oddities(): number {
-    return this.#dispatcher.ignoredProperties;
+    return this.#deps.dispatcher.ignoredProperties;
   }
 
   /**
-   * How far dispatch is behind the appended messages: in bytes, and in milliseconds between the newest record and the last
-   * dispatched one. RocketMQ: dispatchBehindBytes, dispatchBehindMilliseconds.
+   * Tells how far dispatch is behind the appended messages: in bytes, and in milliseconds between the newest record and
+   * the last dispatched one. RocketMQ calls them dispatchBehindBytes and dispatchBehindMilliseconds.
    */
   get dispatchBehind(): { bytes: number; ms: number } {
-    const bytes = this.#log.wrote - this.#dispatcher.doneOffset;
+    const bytes = this.#log.wrote - this.#deps.dispatcher.doneOffset;
     if (bytes <= 0) return { bytes: 0, ms: 0 };
-    return { bytes, ms: Math.max(0, this.#appender.lastStoreTimestamp - this.#dispatcher.lastStoreTimestamp) };
+    return { bytes, ms: Math.max(0, this.#appender.lastStoreTimestamp - this.#deps.dispatcher.lastStoreTimestamp) };
   }
 
-  /** Why the store refuses messages now, as text; undefined while it accepts them. */
+  /** Tells why the store refuses messages now, as text. It is undefined while it accepts them. */
   get unwritableReason(): string | undefined {
     return this.#guard.unwritableReason;
   }
 
-  /** Number of refused messages and failed answers since the start, by cause. Invalid messages are not counted. */
+  /**
+   * Returns the number of refused messages and failed answers since the start, by cause. Invalid messages are not
+   * counted.
+   */
   get refusals(): ReadonlyMap<string, number> {
     return new Map([...this.refusalCounters].filter(([, count]) => count > 0));
   }
 
-  /** The same as `refusals`, with a 0 for each cause that has not occurred. */
+  /** Returns the same as `refusals`, with a 0 for each cause that has not occurred. */
   get refusalCounters(): ReadonlyMap<string, number> {
     const { timedOut, unsynced, abandoned, unreplicated } = this.#acks;
     return new Map([...this.#guard.refusals, ...Object.entries({ timedOut, unsynced, abandoned, unreplicated })]);
   }
 
-  /** Index, timed messages and open transactions in RocksDB; undefined if the store has none. */
+  /** Returns the index, timed messages and open transactions in RocksDB, or undefined if the store has none. */
   get rows(): MessageRows | undefined {
     return this.#engine.rows;
   }
@@ -209,41 +211,46 @@ export class MessageStore {
     return this.#engine.figures;
   }
 
-  /** Whether the transient store pool is on. */
+  /** Tells whether the transient store pool is on. */
   get hasPool(): boolean {
     return this.#engine.pool !== undefined;
   }
 
-  /** Free buffers of the transient store pool. Without a pool, RocketMQ reports the largest int, and so does this. */
+  /**
+   * Returns the number of free buffers in the transient store pool. Without a pool, RocketMQ reports the largest int,
+   * and so does this.
+   */
   get remainTransientStoreBufferNumbs(): number {
     return this.#engine.pool?.free ?? 2_147_483_647;
   }
 
   /**
-   * Whether the disk or dispatch lags behind. Heavy senders should then pause until `onProgress` fires, or waiting messages fill
-   * the memory. False while the store refuses messages, since a refused sender need not wait.
+   * Tells whether the disk or dispatch lags behind. Heavy senders should then pause until `onProgress` fires, or
+   * waiting messages fill the memory. It is false while the store refuses messages, since a refused sender need not
+   * wait.
    */
   get pressed(): boolean {
     return this.#guard.pressed;
   }
 
-  /** What lags behind, with figures, for the answer to a refused sender. */
+  /** Returns what lags behind, with figures, for the answer to a refused sender. */
   get pressedBy(): string {
     return this.#guard.pressedBy;
   }
 
   /**
-   * Calls `fn` whenever the log has grown or `pressed` may have become false: about once in each busy turn of the event loop. There can be
-   * any number of listeners. The returned function removes this one.
+   * Calls `fn` whenever the log has grown or `pressed` may have become false: about once in each busy turn of the event
+   * loop. There can be any number of listeners. The returned function removes this one.
    */
   onProgress(fn: () => void): () => void {
     return this.#turns.onProgress(fn);
   }
 
   /**
-   * Appends one message, or all messages of a batch, in memory. `result` is complete on return. PUT_OK means that the message has
-   * its final place; before answering a client, wait with `park` or `whenDurable`. With any other status nothing was appended.
-   * RocketMQ: DefaultMessageStore#asyncPutMessage, after the hook checkBeforePutMessage and with its order of checks.
+   * Appends one message, or all messages of a batch, in memory. `result` is complete on return. PUT_OK means that the
+   * message has its final place; before answering a client, wait with `park` or `whenDurable`. With any other status
+   * nothing was appended. RocketMQ calls this asyncPutMessage, and makes the same checks in the same order in
+   * checkBeforePutMessage.
    */
   put(request: PutRequest, result: PutResult): void {
     const refusal = this.#guard.check(request, result, this.#turns.asked);
@@ -258,8 +265,8 @@ export class MessageStore {
   }
 
   /**
-   * Begins a batch that is too long for one turn of the event loop: call `step` on the result until it is done, then `putBatch`.
-   * The request and its bytes must not change until then.
+   * Begins a batch that is too long for one turn of the event loop: call `step` on the result until it is done, then
+   * `putBatch`. The request and its bytes must not change until then.
    */
   beginBatch(request: PutRequest): LongBatch {
     const batch = new LongBatch(request, new BatchEncoder(this.config), this.#log);
@@ -269,7 +276,10 @@ export class MessageStore {
     return batch;
   }
 
-  /** As `put`, for a batch whose steps are done. The batch is stored whole or not at all, and cannot be used again. */
+  /**
+   * Works like `put`, for a batch whose steps are done. The batch is stored whole or not at all, and cannot be used
+   * again.
+   */
   putBatch(batch: LongBatch, result: PutResult): void {
     result.status = batch.status;
     result.reason = batch.reason;
@@ -283,9 +293,10 @@ export class MessageStore {
   }
 
   /**
-   * Appends the log's bytes as a master sends them, in pieces of any length. `offset` is their place in the log: behind the last
-   * piece, or `watermarks.wrote` to begin again behind the last whole record. Returns why the bytes were refused; undefined if they
-   * were taken. Whole records before wrong bytes stay. RocketMQ: appendToCommitLog.
+   * Appends the log's bytes as a master sends them, in pieces of any length. `offset` is their place in the log: behind
+   * the last piece, or `watermarks.wrote` to begin again behind the last whole record. Returns why the bytes were
+   * refused, or undefined if they were taken. Whole records before wrong bytes stay. RocketMQ calls this
+   * appendToCommitLog.
    */
   appendRaw(offset: number, bytes: Uint8Array): string | undefined {
     const refusal = this.#guard.unwritableReason ?? this.#rawAppender.append(offset, bytes);
@@ -293,7 +304,9 @@ export class MessageStore {
     return refusal;
   }
 
-  /** The plain queues of a topic by queueId, kept up to date. Once the topic is deleted, the array stays empty. */
+  /**
+   * Returns the plain queues of a topic by queueId, kept up to date. Once the topic is deleted, the array stays empty.
+   */
   queuesOf(topic: string): readonly ConsumeQueue[] {
     return this.#kinds.queues.topic(topic).queues;
   }
@@ -311,16 +324,16 @@ export class MessageStore {
     this.#acks.replicated(offsets);
   }
 
-  /** As `park`, with a function in place of an object; not for the hot path. */
+  /** Works like `park`, with a function in place of an object. It is not meant for the hot path. */
   whenDurable(offset: number, flush: boolean, done: (status: PutMessageStatus, reason: string) => void): void {
     this.park(offset, flush, { settle: done });
     this.#turns.ask();
   }
 
   /**
-   * Resolves when the records below `offset` are in their queues and in the index. The transient store pool writes them at once
-   * for this. It also resolves if they are cut off, or the store closes. It has no time limit: in a replicated log it waits for
-   * the replicas.
+   * Resolves when the records below `offset` are in their queues and in the index. The transient store pool writes them
+   * at once for this. It also resolves if they are cut off, or the store closes. It has no time limit: in a replicated
+   * log it waits for the replicas.
    */
   whenDispatched(offset: number): Promise<void> {
     return this.#turns.whenDispatched(offset);
@@ -342,8 +355,8 @@ export class MessageStore {
   }
 
   /**
-   * Calls `visit` for every record stored at `since` or later, in log order. Records of deleted topics are left out. Bytes and
-   * view are reused after each call. Only for a start: nothing may be stored meanwhile.
+   * Calls `visit` for every record stored at `since` or later, in log order. Records of deleted topics are left out.
+   * Bytes and view are reused after each call. It is meant for a start only, since nothing may be stored meanwhile.
    */
   async scanSince(since: number, visit: (bytes: Uint8Array, record: RecordView) => void): Promise<void> {
     await scanSince({ ...this.#deps, end: this.#log.committed, since, visit });
@@ -360,7 +373,9 @@ export class MessageStore {
     return queueOffset(this.#kinds.find(topic, queueId)?.minOffset ?? 0);
   }
 
-  /** End of the dispatched messages, or, without `committed`, the offset that the next stored message gets. */
+  /**
+   * Returns the end of the dispatched messages, or, without `committed`, the offset that the next stored message gets.
+   */
   maxOffsetInQueue(topic: string, queueId: number, committed = true): QueueOffset {
     const queue = this.#kinds.find(topic, queueId);
     if (queue === undefined) return queueOffset(0);
@@ -368,8 +383,8 @@ export class MessageStore {
   }
 
   /**
-   * RocketMQ: getOffsetInQueueByTime. LOWER finds the first message stored at `timestamp` or later, UPPER the last one stored by
-   * then. Unlike in RocketMQ, that also holds where store times step back.
+   * RocketMQ calls this getOffsetInQueueByTime. LOWER finds the first message stored at `timestamp` or later, UPPER the
+   * last one stored by then. Unlike in RocketMQ, that also holds where store times step back.
    */
   offsetInQueueByTime(
     topic: string,
@@ -380,19 +395,19 @@ export class MessageStore {
     return this.#reader.offsetByTime(topic, queueId, timestamp, boundary);
   }
 
-  /** Store time of the message at a queue offset; -1 if there is none. */
+  /** Returns the store time of the message at a queue offset, or -1 if there is none. */
   messageStoreTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
     return this.#reader.storeTimestamp(topic, queueId, offset);
   }
 
-  /** Store time of the queue's first message; -1 if there is none. */
+  /** Returns the store time of the queue's first message, or -1 if there is none. */
   earliestMessageTime(topic: string, queueId: number): Promise<number> {
     return this.#reader.storeTimestamp(topic, queueId, this.minOffsetInQueue(topic, queueId));
   }
 
   /**
-   * Chooses the records of one pull. False if bytes must be read from disk first: ignore `result` then, and repeat the call when
-   * `ready` runs. `ready` runs once, with an error if the read failed.
+   * Chooses the records of one pull. Returns false if bytes must be read from disk first: ignore `result` then, and
+   * repeat the call when `ready` runs. `ready` runs once, with an error if the read failed.
    */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     const { compaction } = this;
@@ -401,51 +416,59 @@ export class MessageStore {
   }
 
   /**
-   * Copies the chosen records to `target` from `at` on. False and `ready` as in `select`; repeat the call with the same result
-   * and target, and it continues where it stopped.
-   * A record that turns out to be damaged is removed from the result, whose `count` and `totalBytes` shrink. If none is left, the
-   * status becomes MESSAGE_WAS_REMOVING, and the reader continues at `nextBeginOffset`.
+   * Copies the chosen records to `target` from `at` on. It returns false and calls `ready` as `select` does. Repeat the
+   * call with the same result and target, and it continues where it stopped. A record that turns out to be damaged is
+   * removed from the result, whose `count` and `totalBytes` shrink. If none is left, the status becomes
+   * MESSAGE_WAS_REMOVING, and the reader continues at `nextBeginOffset`.
    */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
     if (result.elsewhere !== undefined) return result.elsewhere.copyRecords(result, target, at, ready);
     return this.#reader.copyRecords(result, target, at, ready);
   }
 
-  /** Reads up to `count` units of a plain queue, from `offset` on. False and `ready` as in `select`. */
+  /**
+   * Reads up to `count` units of a plain queue, from `offset` on. It returns false and calls `ready` as `select` does.
+   */
   unitsOf(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
     return this.#reader.units(topic, queueId, offset, count, units, ready);
   }
 
-  /** Whether a physical offset lies so far back that its data counts as old (`accessMessageInMemoryHotRatio`). */
+  /** Tells whether a physical offset lies so far back that its data counts as old (`accessMessageInMemoryHotRatio`). */
   isCold(offset: number): boolean {
     return this.#reader.isCold(offset);
   }
 
-  /** The whole record that starts at a physical offset, even if it is not in the file yet; undefined if none does. */
+  /**
+   * Returns the whole record that starts at a physical offset, even if it is not in the file yet, or undefined if none
+   * does.
+   */
   recordAt(offset: number): Promise<Uint8Array | undefined> {
     return this.#reader.recordAt(offset);
   }
 
   /**
-   * The record that starts at a physical offset, if it is still in the log's memory; otherwise undefined, and `recordAt` may find
-   * it. `out` tells where the record lies in the returned bytes. They belong to the log: don't change them, and don't keep them
-   * after the call.
+   * Returns the record that starts at a physical offset, if it is still in the log's memory; otherwise undefined, and
+   * `recordAt` may find it. `out` tells where the record lies in the returned bytes. They belong to the log: don't
+   * change them, and don't keep them after the call.
    */
   recordInMemory(offset: number, out: RecordView): Uint8Array | undefined {
     return this.#reader.recordInMemory(offset, out);
   }
 
   /**
-   * Copies the log's bytes from `offset` on to `target`, for a replica. Returns their number: as many as fit, are written and lie in
-   * memory; 0 if there is nothing new. -1: they must be read from disk, and `done` gets their number. Leave `target` alone until then.
-   * `done` gets the error REMOVED if the log begins later, or was cut meanwhile.
-   * `isPaced`: the read keeps to `gantryColdReadBytesPerSecond`.
+   * Copies the log's bytes from `offset` on to `target`, for a replica. It copies as many as fit, are written and lie
+   * in memory, and returns their number, which is 0 if there is nothing new. If they must be read from disk, it returns
+   * -1, and `done` gets their number later. Leave `target` alone until then. `done` gets the error REMOVED if the log
+   * begins later, or was cut meanwhile. With `isPaced`, the read keeps to `gantryColdReadBytesPerSecond`.
    */
   readRaw(offset: number, target: Uint8Array, done: RawRead, isPaced = true): number {
     return this.#raw.read(offset, target, done, isPaced);
   }
 
-  /** RocketMQ: queryMessage. `indexType` is K, U or T. The key itself is compared; RocketMQ compares only its hash. */
+  /**
+   * Finds messages by key. `indexType` is K, U or T. Unlike RocketMQ, which compares only hashes, it compares the key
+   * itself.
+   */
   queryMessage(
     topic: string,
     key: string,
@@ -466,29 +489,32 @@ export class MessageStore {
     return this.#kinds.find(topic, queueId) !== undefined;
   }
 
-  /** Topic and queueId of every queue. */
+  /** Yields the topic and queueId of every queue. */
   *queues(): IterableIterator<{ topic: string; queueId: number }> {
     for (const { topic, queueId } of this.#kinds.all()) yield { topic, queueId };
   }
 
   /**
-   * Removes the queues of topics for good. Their messages stay in the log until retention removes them, but no later start brings
-   * them back, and a new topic of the same name begins at offset 0. RocketMQ: deleteTopics, which leaves no such record.
-   * Meanwhile, messages to these topics are refused. `shouldDelete` is asked once for each topic, at the moment that fixes its end.
-   * @throws GantryError IO, DISK_FULL: the topics still exist, but after a failed sync the next start may find them deleted.
+   * Removes the queues of topics for good. Their messages stay in the log until retention removes them, but no later
+   * start brings them back, and a new topic of the same name begins at offset 0. Unlike RocketMQ, the store keeps a
+   * note of the deletion for that. Meanwhile, messages to these topics are refused. `shouldDelete` is asked once for
+   * each topic, at the moment that fixes its end.
+   * @throws GantryError IO, DISK_FULL: the topics still exist, but after a failed sync the next start may find them
+   * deleted.
    */
   deleteTopics(topics: readonly string[], shouldDelete?: (topic: string) => boolean): Promise<void> {
     return this.#engine.deletion.delete(topics, shouldDelete);
   }
 
-  /** Records of a topic below this physical offset belong to a deleted topic of the same name; 0 if there was none. */
+  /** Returns the physical offset below which records belong to a deleted topic of this name, or 0 if there was none. */
   deletedBelow(topic: string): number {
     return this.#deps.deleted.endOf(topic);
   }
 
   /**
-   * Cuts the log where a record or the filler of a file starts, with everything derived from it, durably. Returns false and
-   * changes nothing if `offset` is no such place. Nothing may be stored meanwhile. RocketMQ: truncateFiles.
+   * Cuts the log where a record or the filler of a file starts, with everything derived from it, durably. Returns false
+   * and changes nothing if `offset` is no such place. Nothing may be stored meanwhile. RocketMQ calls this
+   * truncateFiles.
    * @throws GantryError IO, DISK_FULL: part of the log's end may be gone.
    */
   truncateTo(offset: number): Promise<boolean> {
@@ -496,8 +522,8 @@ export class MessageStore {
   }
 
   /**
-   * Progress of a `close`: `moved` changes whenever something was done, `filesLeft` counts queue files and folders still to be
-   * synced.
+   * Returns the progress of a `close`. `moved` changes whenever something was done, and `filesLeft` counts queue files
+   * and folders still to be synced.
    */
   get closeState(): { moved: number; filesLeft: number } {
     const { committed, flushed, dispatched, indexed } = this.watermarks;
@@ -511,8 +537,9 @@ export class MessageStore {
   }
 
   /**
-   * Writes what this turn of the event loop has appended, and releases the answers that waited for it. A server calls this at the
-   * end of a turn, before it writes to its sockets. Otherwise it happens a little later, together with dispatch.
+   * Writes what this turn of the event loop has appended, and releases the answers that waited for it. A server calls
+   * this at the end of a turn, before it writes to its sockets. Otherwise it happens a little later, together with
+   * dispatch.
    */
   endTurn(): void {
     this.#turns.endTurn();

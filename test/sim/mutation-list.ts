@@ -69,9 +69,9 @@ export const MUTATIONS: readonly Mutation[] = [
     changes: [
       {
         file: TURNS,
-        find: 'this.#committedTimestamp = this.#appender.lastStoreTimestamp;\n        if',
+        find: 'this.#committedTimestamp = this.#deps.appender.lastStoreTimestamp;\n        if',
         replace:
-          'this.#checkpoint.physicMsgTimestamp = this.#committedTimestamp = this.#appender.lastStoreTimestamp;\n        if',
+          'this.#deps.checkpoint.physicMsgTimestamp = this.#committedTimestamp = this.#deps.appender.lastStoreTimestamp;\n        if',
       },
     ],
   },

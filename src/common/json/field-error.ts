@@ -1,4 +1,4 @@
-// The error for an invalid JSON field. It holds the enclosing object, so a caller with the text can find the line.
+// This error reports an invalid JSON field. It holds the enclosing object, so a caller with the text can find the line.
 
 import { GantryError } from '../errors.ts';
 import { type JsonObject, JsonPlaces, type JsonValue, lineAt, parseJson } from './parse.ts';
@@ -7,14 +7,14 @@ export class FieldError extends GantryError {
   readonly object: object;
   readonly field: string;
 
-  /** @param expected what the field should have been: "a list" */
+  /** `expected` says what the field should have been, such as "a list". */
   constructor(object: object, field: string, expected: string) {
     super('CONFIG_FILE', `field "${field}" is not ${expected}`, { responseCode: 1 });
     this.object = object;
     this.field = field;
   }
 
-  /** The line of the field in `text`, which `root` was read from. */
+  /** Returns the line of the field in `text`, which `root` was read from. */
   lineIn(text: string, root: JsonObject): number | undefined {
     const path = pathTo(this.object, root);
     if (path === undefined) return undefined;
@@ -26,7 +26,7 @@ export class FieldError extends GantryError {
   }
 }
 
-/** The names that lead from `root` to an object in it. */
+/** Returns the names that lead from `root` to an object in it. */
 function pathTo(wanted: object, root: object): string[] | undefined {
   if (root === wanted) return [];
   for (const [name, value] of Object.entries(root)) {

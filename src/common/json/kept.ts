@@ -5,17 +5,17 @@ import type { JsonObject, JsonValue } from './parse.ts';
 import { type PrettyBean, type PrettyDocument, PrettyTable, type PrettyValue, prettyJson } from './pretty.ts';
 
 export interface Kept {
-  /** The original number or word, and the value that it was read as. */
+  /** Holds the original number or word, and the value that it was read as. */
   readonly value?: { readonly stood: bigint | string; readonly taken: PrettyValue };
-  /** Fields that have no place here. */
+  /** Holds the fields that this version doesn't know. */
   readonly unknown?: PrettyBean;
-  /** Preserved parts of children: fields and entries by name, list elements by their text. */
+  /** Holds the preserved parts of children: fields and entries by their name, and list elements by their text. */
   readonly inner?: Map<string, Kept>;
 }
 
 type Written = PrettyValue | PrettyTable | PrettyDocument;
 
-/** Returns the parts of `source` that `written` would lose; undefined if there are none. */
+/** Returns the parts of `source` that `written` would lose, or undefined if there are none. */
 export function keptOf(source: JsonValue | undefined, written: Written): Kept | undefined {
   const isTaken =
     (typeof source === 'bigint' && typeof written === 'number') ||
@@ -58,7 +58,7 @@ export function withKept<T extends Written>(value: T, kept: Kept | undefined): T
   return kept === undefined ? value : (merged(value, kept) as T);
 }
 
-/** Paths of the fields that this version doesn't know. */
+/** Yields the paths of the fields that this version doesn't know. */
 export function* unknownFields({ unknown, inner }: Kept, path = ''): Generator<string> {
   for (const name of Object.keys(unknown ?? {})) yield `${path}${name}`;
   for (const [name, kept] of inner ?? []) yield* unknownFields(kept, `${path}${name}.`);

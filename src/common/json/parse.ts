@@ -1,16 +1,18 @@
-// JSON as RocketMQ's peers write it. Java's bodies hold what JSON.parse refuses: bare numeric keys ({0:"a"}), objects as keys
-// ({{"topic":"T"}:1}), references to an object that occurred before ({"$ref":"$.a.b"}, fastjson 1), longs beyond 2^53. Plain text
-// goes through JSON.parse; only what it refuses, or cannot hold, takes the parser here.
+// Parses JSON as RocketMQ's peers write it. Java's bodies hold what JSON.parse refuses: bare numeric keys ({0:"a"}),
+// objects as keys ({{"topic":"T"}:1}), references to an object that occurred before ({"$ref":"$.a.b"}, fastjson 1),
+// longs beyond 2^53. Plain text goes through JSON.parse; only what it refuses, or cannot hold, takes the parser here.
 
 import { GantryError } from '../errors.ts';
 import { setOwn } from '../own-property.ts';
 import { resolveReferences } from './references.ts';
 
-/** An object with string keys. */
 export interface JsonObject {
   [key: string]: JsonValue;
 }
-/** Parsed JSON. An object with object keys becomes a Map. On request, an integer beyond 2^53 becomes a bigint. */
+/**
+ * This is the result of parsing. An object with object keys becomes a Map. On request, an integer beyond 2^53 becomes a
+ * bigint.
+ */
 export type JsonValue =
   | null
   | boolean
@@ -22,19 +24,19 @@ export type JsonValue =
   | Map<JsonValue, JsonValue>;
 
 export interface ParseJsonOptions {
-  /** Whole numbers beyond 2^53 - 1 become bigint instead of being rounded. Default false. */
+  /** Whole numbers beyond 2^53 - 1 become bigint instead of being rounded. The default is false. */
   exactLongs?: boolean;
-  /** Never tries JSON.parse. Default false. */
+  /** With this, JSON.parse is never tried. The default is false. */
   lenientOnly?: boolean;
-  /** Whether references are replaced by what they name. Default true. */
+  /** Tells whether references are replaced by what they name. The default is true. */
   references?: boolean;
   /** Receives the position at which each field name ends. */
   places?: JsonPlaces;
-  /** Called with the name and line of each duplicate field. The last one wins. */
+  /** This is called with the name and line of each duplicate field. The last one wins. */
   repeated?: (field: string, line: number) => void;
 }
 
-/** Where each field of a text's objects begins. */
+/** Remembers where each field of a text's objects begins. */
 export class JsonPlaces {
   readonly #places = new Map<object, Map<string, number>>();
 
@@ -52,7 +54,7 @@ export class JsonPlaces {
   }
 }
 
-/** The line of a place in a text; the first one is 1. */
+/** Returns the line of a place in a text; the first one is 1. */
 export function lineAt(text: string, place: number): number {
   let line = 1;
   for (let at = text.indexOf('\n'); at >= 0 && at < place; at = text.indexOf('\n', at + 1)) line++;
@@ -89,7 +91,7 @@ function parseText(text: string, options: ParseJsonOptions): JsonValue {
   return new LenientParser(text, options).parse();
 }
 
-/** White space and comments. */
+/** Matches white space and comments. */
 const SPACE = /(?:[\s\uFEFF]|\/\/.*|\/\*[\s\S]*?\*\/)*/y;
 const BARE_KEY = /[-+\w.$]+/y;
 const NUMBER = /(-?(?:0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?)L?/y;
@@ -164,7 +166,7 @@ class LenientParser {
     return map ?? object;
   }
 
-  /** A string, a bare number or word, or an object. */
+  /** Reads a key, which is a string, a bare number or word, or an object. */
   #key(): JsonValue {
     this.#skipSpace();
     const char = this.#text[this.#at];
@@ -232,7 +234,7 @@ class LenientParser {
     return value;
   }
 
-  /** Moves to the next entry; false at the end. fastjson accepts missing commas and a trailing comma. */
+  /** Moves to the next entry, and returns false at the end. fastjson accepts missing commas and a trailing comma. */
   #more(close: string): boolean {
     this.#skipSpace();
     if (this.#text[this.#at] === ',') this.#at++;

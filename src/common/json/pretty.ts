@@ -3,10 +3,10 @@
 //   one TAB a level, `"name":value` without a blank behind the colon, no newline at the end
 //   a bean's fields in alphabetical order, null and undefined left out          (here: a plain object)
 //   a map's entries in the map's own order, integer keys bare                   (here: a Map; empty is `{}`)
-//   a list of texts or beans with one element a line, a long[] on one line      (here: a string or object array, a number array)
+//   a list of texts or beans with one element a line, a long[] on one line      (here: arrays)
 //   an empty list of beans or texts as a line that holds only its TABs
 
-/** What can be written. */
+/** These values can be written. */
 export type PrettyValue =
   | string
   | number
@@ -25,7 +25,7 @@ export interface PrettyBean {
   readonly [field: string]: PrettyValue;
 }
 
-/** `value` as fastjson2 writes it when it stands `depth` levels inside a document. */
+/** Returns `value` as fastjson2 writes it when it stands `depth` levels inside a document. */
 export function prettyJson(value: PrettyValue, depth = 0): string {
   if (typeof value === 'string') return quote(value);
   if (typeof value !== 'object' || value === null) return String(value ?? null);
@@ -38,9 +38,7 @@ export function prettyEntry(key: string | number, value: PrettyValue, depth: num
   return `${typeof key === 'number' ? key : quote(key)}:${prettyJson(value, depth)}`;
 }
 
-/**
- * A large table that is formatted entry by entry. An undefined entry writes nothing, and lets the caller pause.
- */
+/** Formats a large table entry by entry. An undefined entry writes nothing, and lets the caller pause. */
 export class PrettyTable {
   readonly entries: Iterable<readonly [string, unknown] | undefined>;
   readonly toValue: (entry: unknown, key: string) => PrettyValue;
@@ -58,7 +56,7 @@ export class PrettyTable {
   }
 }
 
-/** What a file holds, by field. */
+/** Holds the content of a file, by field. */
 export interface PrettyDocument {
   readonly [field: string]: PrettyValue | PrettyTable;
 }
@@ -92,7 +90,7 @@ function* tablePieces(name: string, { entries, toValue }: PrettyTable): Generato
   yield first ? '}' : `\n${indent(1)}}`;
 }
 
-/** The TABs that begin a line `depth` levels inside a document. */
+/** Returns the TABs that begin a line `depth` levels inside a document. */
 function indent(depth: number): string {
   return '\t'.repeat(depth);
 }

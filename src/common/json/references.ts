@@ -6,7 +6,9 @@ import type { JsonObject, JsonValue } from './parse.ts';
 
 /** Values nested deeper than this are left unchanged. */
 const MAX_DEPTH = 256;
-/** Values that the references of one document may repeat; a name server's answer for 20,000 topics repeats fewer. */
+/**
+ * The references of one document may repeat this many values. A name server's answer for 20,000 topics repeats fewer.
+ */
 const MAX_REPEATED = 1_000_000;
 
 /**
@@ -19,7 +21,7 @@ export function resolveReferences(root: JsonValue): JsonValue {
 
 class References {
   readonly #root: JsonValue;
-  /** Complete objects and lists, with how many values they hold, references followed. */
+  /** Maps each complete object and list to the number of values that it holds, with references followed. */
   readonly #complete = new Map<object, number>();
   #repeated = 0;
 
@@ -77,7 +79,7 @@ function referenceOf(value: object): string | undefined {
   return typeof path === 'string' && Object.keys(value).length === 1 ? path : undefined;
 }
 
-/** What lies at `$.a.b[0]`. Paths that name a parent (`@`, `..`) lead nowhere. */
+/** Returns what lies at `$.a.b[0]`. Paths that name a parent (`@`, `..`) lead nowhere. */
 function follow(path: string, root: JsonValue): JsonValue | undefined {
   if (!path.startsWith('$')) return undefined;
   let at: JsonValue | undefined = root;
@@ -90,7 +92,7 @@ function follow(path: string, root: JsonValue): JsonValue | undefined {
   return at;
 }
 
-/** `.a.b\.c[3]` as a, b.c, 3. A backslash keeps the next character from being a separator. */
+/** Splits `.a.b\.c[3]` into a, b.c, 3. A backslash keeps the next character from being a separator. */
 function stepsOf(path: string): string[] {
   const steps: string[] = [];
   for (const match of path.matchAll(/\.((?:\\[\s\S]|[^.[\\])+)|\[([^\]]*)\]/g)) {

@@ -1,9 +1,11 @@
-// JSON as Java's peers write and read it: compact, fields in alphabetical order, absent for null, and objects as map keys left
-// raw ({{"brokerName":"b",...}:1}), which no JSON library would write and the 5.5 client insists on.
+// Writes JSON as Java's peers do: it is compact, its fields are in alphabetical order, and null fields are left out.
+// Objects that are keys of a map stay raw ({{"brokerName":"b",...}:1}). No JSON library would write that, but the 5.5
+// client insists on it.
 
 /**
- * The text of a value. Fields of objects come in alphabetical order, null and undefined ones are left out; a Map keeps its order
- * and writes object keys raw, all other keys as strings; a bigint becomes its digits, NaN and infinities become null.
+ * Returns the text of a value. Fields of objects come in alphabetical order, null and undefined ones are left out; a
+ * Map keeps its order and writes object keys raw, all other keys as strings; a bigint becomes its digits, NaN and
+ * infinities become null.
  */
 export function toJson(value: unknown): string {
   switch (typeof value) {
@@ -21,7 +23,7 @@ export function toJson(value: unknown): string {
   }
 }
 
-/** The UTF-8 bytes of `toJson`, which is what a body is. */
+/** Returns the UTF-8 bytes of `toJson`, as the body of a request or answer holds them. */
 export function toJsonBytes(value: unknown): Buffer {
   return Buffer.from(toJson(value));
 }

@@ -1,5 +1,5 @@
-// The CommitLog: one log for all topics. This file keeps its bytes and positions. docs/formats/commit-log.md describes the
-// files.
+// The CommitLog is one log for all topics. This file keeps its bytes and positions. docs/formats/commit-log.md
+// describes the files.
 //
 //         files on disk                                   chunks in memory
 //    |-- file --|-- file --|-- file (active) --------|    [ chunk ][ chunk ][ chunk, filling ]
@@ -9,9 +9,9 @@
 //    commit   writes the new bytes of the chunks to the file            committed moves
 //    flush    syncs the file in a thread, one sync at a time            flushed   moves
 //
-// Invariants: flushed <= committed <= wrote. A record lies in one chunk and in one file. A filler of at least 8 bytes closes
-// each file. Only its first 8 bytes are written; the rest of the file stays empty.
-// Written and dispatched chunks stay in memory for readers, within a budget.
+// At all times, flushed <= committed <= wrote (I4). A record lies in one chunk and in one file. A filler of at least 8
+// bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty. Written and dispatched
+// chunks stay in memory for readers, within a budget.
 
 import { assert, type Clock, type GantryError, guarded, type Logger } from '../../common/index.ts';
 import type { FileSystem, SyncLane } from '../../io/index.ts';
@@ -37,64 +37,68 @@ import { Tail } from './tail.ts';
 const SLOW_WRITE_MS = 25;
 const ASYNC_AFTER_SLOW_MS = 10_000;
 
-export interface CommitLogOptions {
+export interface CommitLogDependencies {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
   folder: string;
-  /** Where new files get their length before they are moved into the folder; see `NewFilesOptions`. */
+  /** A new file gets its length at this path, before it is moved into the folder. new-files.ts explains why. */
   draftPath?: string | undefined;
-  /** Bytes of each file. */
+  /** Each file has this many bytes. */
   fileSize: number;
   files: SegmentFile[];
-  /** End of the log after recovery. */
+  /** This is the end of the log after recovery. */
   end: number;
   cache: ReadCache;
   reads: ReadLane;
-  /** Runs the syncs; undefined: the pool of all disk work does. */
+  /** Runs the syncs. Without it, they share the thread pool with all other disk work. */
   lane?: SyncLane | undefined;
-  /** Where appended bytes lie until they are written; default: the memory of the process. */
+  /** Holds appended bytes until they are written. The default is the memory of the process. */
   memory?: SegmentMemory;
   /** Writes zeros into files that are made ahead, so that appends find their blocks. */
   warm?: WarmFiles | undefined;
   /**
-   * Given with the transient store pool, whose senders have their answers before the write. A failed write is then reported
-   * here and repeated at the next commit. Without it see `onWriteFailed`.
+   * This is given with the transient store pool, whose senders have their answers before the write. A failed write is
+   * then reported here and repeated at the next commit. Without it, a failed write goes to `onWriteFailed`.
    */
   onWriteDelayed?: ((error: GantryError) => void) | undefined;
-  /** Whether the log may continue in the file that begins at `base`. After false the next commit asks again. */
+  /** Tells whether the log may continue in the file that begins at `base`. After false the next commit asks again. */
   mayCommitInto: (base: number) => boolean;
   /** These are called from the event loop, never within an append. */
   onCommitted: () => void;
   onFlushed: () => void;
-  /** A write failed: everything above `committed` will be dropped, and nothing of it stays on disk. Called before that. */
+  /**
+   * This is called after a failed write, just before everything above `committed` is dropped. None of that stays on
+   * disk.
+   */
   onWriteFailed: (error: GantryError) => void;
-  /** A sync failed: nothing above `flushed` will ever count as durable. */
+  /** This is called after a failed sync. Nothing above `flushed` will ever count as durable. */
   onSyncFailed: (error: GantryError) => void;
 }
 
 export class CommitLog {
-  /** End of the appended bytes. */
+  /** This is the end of the appended bytes. */
   wrote: number;
-  /** End of the bytes written to the files. They may not be durable. */
+  /** This is the end of the bytes written to the files. They may not be durable. */
   committed: number;
   /** Chunks above this offset must stay in memory, since dispatch needs them. */
   dispatched: number;
-  /** Time of the oldest append that is not written yet; 0 if all are. */
+  /** This is the time of the oldest append that is not written yet, or 0 if all are. */
   uncommittedSince = 0;
-  /** How long the last written bytes had waited since the first append, in ms; -1 once that was noted. */
+  /**
+   * The bytes that were written last had waited this many ms since their first append. It is -1 once that was noted.
+   */
   appendMs = -1;
-  /** Whether a client's message is among the bytes to be written. Set by the appender. */
+  /** Tells whether a client's message is among the bytes to be written. A put sets it. */
   hasSends = false;
 
   /** From this offset on the log consists of DLedger entries. */
   entriesFrom: number = Number.POSITIVE_INFINITY;
 
-  /** Number of cuts since the start. */
+  /** Counts the cuts since the start. */
   cuts = 0;
 
-  readonly #options: CommitLogOptions;
-  readonly #fs: FileSystem;
+  readonly #deps: CommitLogDependencies;
   readonly #clock: Clock;
   readonly fileSize: number;
   readonly files: SegmentFile[];
@@ -110,53 +114,52 @@ export class CommitLog {
   readonly #sync: LogSync;
   #ownFrom: number;
 
-  constructor(options: CommitLogOptions) {
-    this.#options = options;
-    this.#fs = options.fs;
-    this.#clock = options.clock;
-    this.#memory = options.memory ?? new BufferedMemory();
+  constructor(deps: CommitLogDependencies) {
+    this.#deps = deps;
+    this.#clock = deps.clock;
+    this.#memory = deps.memory ?? new BufferedMemory();
     this.#tail = new Tail(this.#memory);
-    this.fileSize = options.fileSize;
-    this.files = options.files;
-    this.#newFiles = new NewFiles(
-      options,
-      guarded(options.logger, () => this.#fileIsReady()),
-    );
-    this.wrote = options.end;
-    this.committed = options.end;
-    this.#sync = new LogSync(options, this);
-    this.reads = new LogReads(options, this);
-    this.dispatched = options.end;
-    this.#ownFrom = options.end;
+    this.fileSize = deps.fileSize;
+    this.files = deps.files;
+    const onReady = guarded(deps.logger, () => this.#fileIsReady());
+    this.#newFiles = new NewFiles(deps, onReady);
+    this.wrote = deps.end;
+    this.committed = deps.end;
+    this.#sync = new LogSync(deps, this);
+    this.reads = new LogReads(deps, this);
+    this.dispatched = deps.end;
+    this.#ownFrom = deps.end;
     if (this.files.length === 0) {
-      const base = options.end - (options.end % this.fileSize);
+      const base = deps.end - (deps.end % this.fileSize);
       this.#addFile(base);
-    } else if (this.#last().end === options.end) {
-      this.#addFile(options.end);
+    } else if (this.#last().end === deps.end) {
+      this.#addFile(deps.end);
     }
     this.#newFiles.prepare(this.#last().end);
     this.#memory.advance(this.#active(), this.wrote, this.#fileBehind(this.#active()));
   }
 
   /**
-   * From here on the files hold what this object wrote. After a failed sync nothing does, since the system may drop unwritten
-   * pages.
+   * From here on the files hold what this object wrote. After a failed sync nothing does, since the system may drop
+   * unwritten pages.
    */
   get ownFrom(): number {
     return this.#sync.failure === undefined ? this.#ownFrom : Number.POSITIVE_INFINITY;
   }
 
-  /** Start of the oldest file. */
+  /** Returns the start of the oldest file. */
   get minimum(): number {
     return this.files[0]?.base ?? this.wrote;
   }
 
-  /** Set after a failed sync. The log then takes nothing more. */
+  /** Returns the error of a failed sync, after which the log takes nothing more. */
   get syncFailure(): GantryError | undefined {
     return this.#sync.failure;
   }
 
-  /** True: another program shortened a mapped file, and bytes that were not dispatched are lost until the next start. */
+  /**
+   * Tells whether another program has shortened a mapped file. Undispatched bytes are then lost until the next start.
+   */
   get isCut(): boolean {
     return this.#isCut;
   }
@@ -165,25 +168,25 @@ export class CommitLog {
     return this.#closed;
   }
 
-  /** Why the last write failed, if it will be repeated (see `onWriteDelayed`). */
+  /** Tells why the last write failed, if it will be repeated (see `onWriteDelayed`). */
   get writeDelayed(): GantryError | undefined {
     return this.#delayed;
   }
 
-  /** Number of files with bytes that are not written yet. */
+  /** Returns the number of files with bytes that are not written yet. */
   get uncommittedFiles(): number {
     if (this.committed === this.wrote) return 0;
     return Math.floor((this.wrote - 1) / this.fileSize) - Math.floor(this.committed / this.fileSize) + 1;
   }
 
-  /** Whether a file is long enough for a record of `size` bytes. */
+  /** Tells whether a file is long enough for a record of `size` bytes. */
   fits(size: number): boolean {
     return size + BLANK_BYTES <= this.fileSize;
   }
 
   /**
-   * Makes room for `size` bytes at `wrote`. If they don't fit into the active file, a filler closes it. The caller writes to
-   * `chunk.bytes` at `chunk.used`, and then calls `appended`. Requires `fits(size)`.
+   * Makes room for `size` bytes at `wrote`. If they don't fit into the active file, a filler closes it. The caller
+   * writes to `chunk.bytes` at `chunk.used`, and then calls `appended`. `fits(size)` must be true.
    */
   reserve(size: number): Chunk {
     const file = this.#active();
@@ -196,14 +199,14 @@ export class CommitLog {
     return this.#chunkFor(file, size);
   }
 
-  /** Whether a record can lie there: no record spans two files. */
+  /** Tells whether a record can lie there: no record spans two files. */
   isInOneFile(offset: number, length: number): boolean {
     return Math.floor(offset / this.fileSize) === Math.floor((offset + length - 1) / this.fileSize);
   }
 
   /**
-   * A buffer for at least `size` bytes of records without a place; it holds old bytes. End its use with `adopt` or
-   * `giveBuffer`.
+   * Returns an uncleared buffer for at least `size` bytes of records that have no place yet. End its use with `adopt`
+   * or `giveBuffer`.
    */
   takeBuffer(size: number): Uint8Array {
     return this.#memory.takeBuffer(size);
@@ -214,7 +217,7 @@ export class CommitLog {
     this.#memory.giveBuffer(bytes);
   }
 
-  /** As `reserve`, for bytes that lie in a buffer already. Returns their place. */
+  /** Works like `reserve`, for bytes that lie in a buffer already. Returns their place. */
   makeRoom(size: number): number {
     const file = this.#active();
     if (size + BLANK_BYTES > file.end - this.wrote) this.#fill(file);
@@ -229,11 +232,9 @@ export class CommitLog {
   /** Appends the first `size` bytes of a buffer from `takeBuffer`, without a copy. `makeRoom` has given their place. */
   adopt(bytes: Uint8Array, size: number): void {
     const file = this.#active();
-    assert(
+    this.#assert(
       size <= bytes.length && size + BLANK_BYTES <= file.end - this.wrote,
-      'bytes are adopted without room',
-      this.#options.logger,
-    );
+      'bytes are adopted without room');
     const view = new DataView(bytes.buffer);
     this.appended(this.#tail.add({ start: this.wrote, used: 0, bytes, view, file, mapped: false }), size);
   }
@@ -245,16 +246,19 @@ export class CommitLog {
     if (this.uncommittedSince === 0) this.uncommittedSince = this.#clock.monotonic();
   }
 
-  /** The chunk that holds `offset`; undefined if it is not in memory. A chunk covers [chunk.start, chunk.start + used). */
+  /**
+   * Returns the chunk that holds `offset`, or undefined if it is not in memory. A chunk covers [chunk.start,
+   * chunk.start + used).
+   */
   chunkAt(offset: number): Chunk | undefined {
     return this.#tail.at(offset);
   }
 
-  /** Writes new bytes to the files. Called once in each turn of the event loop that appended something. */
+  /** Writes new bytes to the files. It is called once in each turn of the event loop that appended something. */
   commit(): void {
     while (!this.#writing && this.committed < this.wrote && !this.isHalted) {
       const chunk = this.#chunkToCommit();
-      if (chunk === undefined || !chunk.file.ready || !this.#options.mayCommitInto(chunk.file.base)) return;
+      if (chunk === undefined || !chunk.file.ready || !this.#deps.mayCommitInto(chunk.file.base)) return;
       const from = this.committed - chunk.start;
       const length = chunk.used - from;
       const position = this.committed - chunk.file.base;
@@ -264,9 +268,9 @@ export class CommitLog {
         continue;
       }
       const started = this.#clock.monotonic();
-      if (this.hasSends) this.#options.reads.wroteAt = started;
+      if (this.hasSends) this.#deps.reads.wroteAt = started;
       this.hasSends = false;
-      if (this.#options.onWriteDelayed !== undefined || started < this.#asyncUntil) {
+      if (this.#deps.onWriteDelayed !== undefined || started < this.#asyncUntil) {
         this.#writing = true;
         const written = (error: GantryError | undefined): void => {
           this.#writing = false;
@@ -277,9 +281,9 @@ export class CommitLog {
           this.#advanceCommitted(chunk, from + length);
           this.commit();
           if (this.#sync.isWaitedFor) this.flush();
-          this.#options.onCommitted();
+          this.#deps.onCommitted();
         };
-        chunk.file.handle().write(chunk.bytes, from, length, position, guarded(this.#options.logger, written));
+        chunk.file.handle().write(chunk.bytes, from, length, position, guarded(this.#deps.logger, written));
         return;
       }
       try {
@@ -292,23 +296,23 @@ export class CommitLog {
     }
   }
 
-  /** Whether no write is running and none was slow lately. */
+  /** Tells whether no write is running and none was slow lately. */
   get mayWrite(): boolean {
     return !this.#writing && this.#clock.monotonic() >= this.#asyncUntil;
   }
 
-  /** Called after a write that began at `started`. */
+  /** This is called after a write that began at `started`. */
   noteSlow(started: number): void {
     const now = this.#clock.monotonic();
     if (now - started > SLOW_WRITE_MS) this.#asyncUntil = now + ASYNC_AFTER_SLOW_MS;
   }
 
-  /** End of the durable bytes. */
+  /** Returns the end of the durable bytes. */
   get flushed(): number {
     return this.#sync.flushed;
   }
 
-  /** Number of written bytes that are not known to be durable. */
+  /** Returns the number of written bytes that are not known to be durable. */
   get unflushed(): number {
     return this.committed - this.#sync.flushed;
   }
@@ -317,7 +321,7 @@ export class CommitLog {
     return this.#sync.isUnderWay;
   }
 
-  /** Duration of the last sync in ms, and the number of bytes that it covered. */
+  /** These return the duration of the last sync in ms, and the number of bytes that it covered. */
   get lastSyncMs(): number {
     return this.#sync.lastMs;
   }
@@ -343,20 +347,17 @@ export class CommitLog {
   }
 
   /**
-   * Cuts the log at a record boundary. On return the bytes behind `offset` are zeros on disk, durably. Requires that everything
-   * is written and no write or sync is running.
+   * Cuts the log at a record boundary. On return the bytes behind `offset` are zeros on disk, durably. Everything must
+   * be written, and no write or sync may be running.
    */
   truncateTo(offset: number): void {
-    assert(
-      !this.#writing && !this.#sync.isUnderWay && this.committed === this.wrote,
-      'the log is cut while it is being written',
-      this.#options.logger,
-    );
-    for (const file of this.files) if (file.end > offset) this.#options.cache.forget(file);
+    const isQuiet = !this.#writing && !this.#sync.isUnderWay && this.committed === this.wrote;
+    this.#assert(isQuiet, 'the log is cut while it is being written');
+    for (const file of this.files) if (file.end > offset) this.#deps.cache.forget(file);
     this.#tail.cutTo(offset);
     for (const file of this.files) if (file.end > offset) this.#memory.forget(file);
     this.#newFiles.drop();
-    cutSegments(this.#fs, this.#options.folder, this.files, offset, true);
+    cutSegments(this.#deps.fs, this.#deps.folder, this.files, offset, true);
     if (this.files.length === 0 || this.#last().end === offset) this.#addFile(offset - (offset % this.fileSize));
     this.cuts++;
     this.wrote = offset;
@@ -367,24 +368,24 @@ export class CommitLog {
     this.#newFiles.prepare(this.#last().end);
   }
 
-  /** Whether a file is still being made. */
+  /** Tells whether a file is still being made. */
   get makesFiles(): boolean {
     return this.#newFiles.isBusy;
   }
 
   /** Lets an empty log begin at `base`. Its file is renamed, so that no crash leaves the store without one. */
   moveTo(base: number): void {
-    assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use', this.#options.logger);
-    const { folder, cache } = this.#options;
+    this.#assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use');
+    const { folder, cache } = this.#deps;
     this.#newFiles.drop();
-    cutSegments(this.#fs, folder, this.files, this.wrote, true);
+    cutSegments(this.#deps.fs, folder, this.files, this.wrote, true);
     const old = this.#last();
-    const file = new SegmentFile(this.#fs, folder, base, this.fileSize, true);
+    const file = new SegmentFile(this.#deps.fs, folder, base, this.fileSize, true);
     this.#tail.cutTo(0);
     this.#memory.forget(old);
     cache.forget(old);
     old.close();
-    this.#fs.rename(old.path, file.path);
+    this.#deps.fs.rename(old.path, file.path);
     this.files[0] = file;
     this.cuts++;
     this.wrote = base;
@@ -392,7 +393,7 @@ export class CommitLog {
     this.dispatched = base;
     this.#ownFrom = base;
     this.#sync.flushed = base;
-    this.#fs.syncDirectory(folder);
+    this.#deps.fs.syncDirectory(folder);
     this.#newFiles.prepare(file.end);
   }
 
@@ -402,7 +403,7 @@ export class CommitLog {
     this.#clock.soon(() => this.#sync.fail(failure));
   }
 
-  /** Whether an invariant of the store is broken. */
+  /** Tells whether an invariant of the store is broken. */
   get isHalted(): boolean {
     return this.#sync.failure?.code === 'INVARIANT';
   }
@@ -410,21 +411,19 @@ export class CommitLog {
   /** Ends all appends, as a failed sync does. */
   fail(error: GantryError): void {
     this.#sync.fail(error);
-    this.#options.onSyncFailed(error);
+    this.#deps.onSyncFailed(error);
   }
 
   /**
-   * Takes the oldest file out of the log. The caller removes it from disk. Everything in it must be durable, and another file
-   * must follow.
+   * Takes the oldest file out of the log. The caller removes it from disk. Everything in it must be durable, and
+   * another file must follow.
    */
   dropFirst(): SegmentFile {
     const file = this.files[0]!;
-    assert(
+    this.#assert(
       this.files.length > 1 && file.end <= this.flushed,
-      'a file of the log is dropped that is still needed',
-      this.#options.logger,
-    );
-    this.#options.cache.forget(file);
+      'a file of the log is dropped that is still needed');
+    this.#deps.cache.forget(file);
     // A mapped chunk would keep the file's blocks on disk.
     this.#tail.dropFile(file);
     this.#memory.forget(file);
@@ -438,7 +437,7 @@ export class CommitLog {
     const finish = (): void => {
       const isWritten = !this.#writing && this.committed === this.wrote;
       if (this.#sync.failure === undefined && isWritten && this.flushed === this.committed) {
-        // RocketMQ: a clean stop removes the file that was made ahead.
+        // As in RocketMQ, a clean stop removes the file that was made ahead.
         this.#newFiles.dropAtEnd();
         return this.#end(done, undefined);
       }
@@ -451,7 +450,10 @@ export class CommitLog {
     finish();
   }
 
-  /** Another program shortened a mapped file. Unwritten bytes are given up, appends end, and reads come from the files. */
+  /**
+   * Call this when another program has shortened a mapped file. Unwritten bytes are given up, appends end, and reads
+   * come from the files.
+   */
   fileShortened(error: GantryError): void {
     if (this.#sync.failure !== undefined || this.#closed) return;
     this.#isCut = true;
@@ -470,11 +472,15 @@ export class CommitLog {
     done(failure);
   }
 
+  #assert(condition: boolean, message: string): void {
+    assert(condition, message, this.#deps.logger);
+  }
+
   #last(): SegmentFile {
     return this.files.at(-1)!;
   }
 
-  /** The file that `wrote` lies in. */
+  /** Returns the file that `wrote` lies in. */
   #active(): SegmentFile {
     const file = segmentAt(this.files, this.wrote);
     if (file !== undefined) return file;
@@ -483,7 +489,7 @@ export class CommitLog {
 
   #fill(file: SegmentFile): void {
     const rest = file.end - this.wrote;
-    assert(rest >= BLANK_BYTES, 'a file has no room for its filler', this.#options.logger);
+    this.#assert(rest >= BLANK_BYTES, 'a file has no room for its filler');
     const current = this.#tail.current;
     const chunk =
       current !== undefined && current.bytes.length - current.used >= BLANK_BYTES
@@ -497,21 +503,18 @@ export class CommitLog {
   }
 
   #chunkFor(file: SegmentFile, size: number): Chunk {
-    const mayMap = this.#tail.isInFiles(this.committed) && this.#options.mayCommitInto(file.base);
+    const mayMap = this.#tail.isInFiles(this.committed) && this.#deps.mayCommitInto(file.base);
     return this.#tail.add(this.#memory.chunkFor(file, this.wrote, size, mayMap));
   }
 
-  /** The chunk with the next bytes to write; undefined if none is in memory. */
+  /** Returns the chunk with the next bytes to write, or undefined if none is in memory. */
   #chunkToCommit(): Chunk | undefined {
     const chunk = this.chunkAt(this.committed);
     if (chunk !== undefined) return chunk;
     const next = this.#tail.behind(this.committed);
     const file = segmentAt(this.files, this.committed);
-    assert(
-      next === undefined || file === undefined || next.start === file.end,
-      'a hole in the chunks that is no filler',
-      this.#options.logger,
-    );
+    const isFiller = next === undefined || file === undefined || next.start === file.end;
+    this.#assert(isFiller, 'the chunks have a hole that is no filler');
     return undefined;
   }
 
@@ -536,28 +539,28 @@ export class CommitLog {
   }
 
   /**
-   * Gives up bytes that could not be written. Nobody was told that they are stored, and they must never come back. So zeros
-   * overwrite what reached the file, durably, before any sender gets an answer.
+   * Gives up bytes that could not be written. Nobody was told that they are stored, and they must never come back. So
+   * zeros overwrite what reached the file, durably, before any sender gets an answer.
    */
   #writeFailed(error: GantryError): void {
-    if (this.#options.onWriteDelayed !== undefined) {
+    if (this.#deps.onWriteDelayed !== undefined) {
       this.#delayed = error;
-      return this.#options.onWriteDelayed(error);
+      return this.#deps.onWriteDelayed(error);
     }
     this.#asyncUntil = 0;
     const file = segmentAt(this.files, this.committed)!;
-    this.#options.cache.forget(file);
+    this.#deps.cache.forget(file);
     // Other files need no zeros: a write can fail only before mapped bytes (see Tail.isInFiles).
     const erased = this.#erase(file, Math.min(this.wrote, file.end) - this.committed);
-    if (erased) this.#options.onWriteFailed(error);
+    if (erased) this.#deps.onWriteFailed(error);
     else this.#sync.failure = error;
     this.#tail.cutTo(this.committed);
     this.wrote = this.committed;
     this.uncommittedSince = 0;
-    if (!erased) this.#options.onSyncFailed(error);
+    if (!erased) this.#deps.onSyncFailed(error);
   }
 
-  /** Overwrites with zeros what a failed write may have left. False if that is not certain. */
+  /** Overwrites with zeros what a failed write may have left. Returns false if that is not certain. */
   #erase(file: SegmentFile, length: number): boolean {
     try {
       const handle = file.handle();
@@ -570,7 +573,7 @@ export class CommitLog {
       handle.syncSync();
       return true;
     } catch (error) {
-      this.#options.logger.error(
+      this.#deps.logger.error(
         `${file.path}: what was written of refused sends may stay: ${(error as GantryError).message}`,
       );
       return false;
@@ -590,7 +593,7 @@ export class CommitLog {
     if (active !== undefined) this.#memory.advance(active, this.wrote, this.#fileBehind(active));
     if (this.committed < this.wrote) {
       this.commit();
-      this.#options.onCommitted();
+      this.#deps.onCommitted();
     }
   }
 }

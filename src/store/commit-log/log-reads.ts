@@ -13,7 +13,7 @@ import {
   shortRead,
 } from '../segment/index.ts';
 
-/** Bytes that `readUnpaced` may ask of the disk at the same time. */
+/** `readUnpaced` may ask the disk for this many bytes at the same time. */
 const UNPACED_BYTES = 2 * 1024 * 1024;
 
 interface ReadLog {
@@ -23,7 +23,7 @@ interface ReadLog {
 }
 
 export class LogReads {
-  /** The block of the read cache that was copied from last, and its offset in the log. */
+  /** These are the block of the read cache that was copied from last, and its offset in the log. */
   lastBlock: Block | undefined;
   lastStart = 0;
   readonly #log: ReadLog;
@@ -38,7 +38,10 @@ export class LogReads {
     this.#unpaced = new ReadLane({ clock, maxBytes: UNPACED_BYTES, bytesPerSecond: 0 });
   }
 
-  /** Copies [offset, offset + length), which must be below `committed`, to `target[at...]`. Returns as ReadCache.copy does. */
+  /**
+   * Copies [offset, offset + length), which must be below `committed`, to `target[at...]`. Returns as ReadCache.copy
+   * does.
+   */
   copy(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
     const chunk = this.#log.chunkAt(offset);
     if (chunk !== undefined) {
@@ -50,7 +53,7 @@ export class LogReads {
     return this.copyStored(offset, length, target, at, ready);
   }
 
-  /** As `copy`, for bytes that are not in memory. */
+  /** Works like `copy`, for bytes that are not in memory. */
   copyStored(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
     const file = this.#fileOf(offset, length);
     const limit = Math.min(this.#log.committed, file.end) - file.base;
@@ -63,7 +66,7 @@ export class LogReads {
     return copied;
   }
 
-  /** Reads [offset, offset + length), which must be below `committed`, without the cache: for single look-ups. */
+  /** Reads [offset, offset + length), which must be below `committed`, without the cache. It serves single look-ups. */
   read(offset: number, length: number, target: Uint8Array, done: (error: GantryError | undefined) => void): void {
     const chunk = this.#log.chunkAt(offset);
     if (chunk !== undefined) {

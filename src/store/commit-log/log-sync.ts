@@ -5,42 +5,42 @@
 
 import { assert, type GantryError, guarded } from '../../common/index.ts';
 import { BufferedMemory, type SegmentFile, segmentAt, zeroBytes } from '../segment/index.ts';
-import type { CommitLogOptions } from './commit-log.ts';
+import type { CommitLogDependencies } from './commit-log.ts';
 
 /** Syncs of fewer bytes than SMALL_SYNC_BYTES take blocks ahead of the log, in steps of AHEAD_BYTES. */
 const AHEAD_BYTES = 64 * 1024;
 const SMALL_SYNC_BYTES = 16 * 1024;
 
-/** What syncs need to know of the log's writes. */
+/** Syncs need to know this of the log's writes. */
 export interface LogWrites {
   readonly files: readonly SegmentFile[];
   readonly committed: number;
-  /** Whether no write is running and none was slow lately, so that one more on the event loop is harmless. */
+  /** Tells whether no write is running and none was slow lately, so that one more on the event loop is harmless. */
   readonly mayWrite: boolean;
-  /** Called after a write that began at `started`. */
+  /** This is called after a write that began at `started`. */
   noteSlow(started: number): void;
 }
 
 export class LogSync {
-  /** End of the durable bytes. */
+  /** This is the end of the durable bytes. */
   flushed: number;
-  /** Duration of the last sync in ms, as the event loop saw it. */
+  /** This is the duration of the last sync in ms, as the event loop saw it. */
   lastMs = 0;
-  /** Number of bytes that the last sync covered. */
+  /** The last sync covered this many bytes. */
   lastBytes = 0;
   isUnderWay = false;
   /** Once set, nothing above `flushed` will ever count as durable. */
   failure: GantryError | undefined;
-  readonly #options: CommitLogOptions;
+  readonly #deps: CommitLogDependencies;
   readonly #log: LogWrites;
   /** The file system has blocks for the log up to here. */
   #hasBlocksTo = 0;
   #waiters: Array<{ offset: number; done: (error: GantryError | undefined) => void }> = [];
 
-  constructor(options: CommitLogOptions, log: LogWrites) {
-    this.#options = options;
+  constructor(deps: CommitLogDependencies, log: LogWrites) {
+    this.#deps = deps;
     this.#log = log;
-    this.flushed = options.end;
+    this.flushed = deps.end;
   }
 
   get isWaitedFor(): boolean {
@@ -51,7 +51,7 @@ export class LogSync {
   begin(): void {
     const log = this.#log;
     if (this.isUnderWay || this.failure !== undefined || this.flushed >= log.committed) return;
-    const { lane, reads, clock, logger } = this.#options;
+    const { lane, reads, clock, logger } = this.#deps;
     const file = segmentAt(log.files, this.flushed)!;
     const target = Math.min(file.end, log.committed);
     this.isUnderWay = true;
@@ -72,7 +72,7 @@ export class LogSync {
   }
 
   #ended(file: SegmentFile, target: number, error: GantryError | undefined): void {
-    const { onFlushed, onSyncFailed, logger } = this.#options;
+    const { onFlushed, onSyncFailed, logger } = this.#deps;
     // The system reports a lost page only once. So a failure of another sync counts for this one, too.
     const failure = this.failure ?? error;
     if (failure !== undefined) {
@@ -101,11 +101,11 @@ export class LogSync {
   }
 
   /**
-   * Writes zeros ahead of the log, so that the next small syncs find their blocks. A sync of a new block also waits for the
-   * file system's journal. Failures don't matter here: the next append will meet them.
+   * Writes zeros ahead of the log, so that the next small syncs find their blocks. A sync of a new block also waits for
+   * the file system's journal. Failures don't matter here: the next append will meet them.
    */
   #takeBlocks(file: SegmentFile): void {
-    const { memory, clock } = this.#options;
+    const { memory, clock } = this.#deps;
     // Mapped memory has its blocks, and may hold appended bytes there.
     if (memory !== undefined && !(memory instanceof BufferedMemory)) return;
     const log = this.#log;
@@ -134,7 +134,7 @@ export class LogSync {
     if (this.#waiters.length > 0) this.begin();
   }
 
-  /** Called when the log is cut. */
+  /** This is called when the log is cut. */
   cutTo(offset: number): void {
     this.flushed = Math.min(this.flushed, offset);
     this.#hasBlocksTo = Math.min(this.#hasBlocksTo, offset);

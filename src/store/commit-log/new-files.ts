@@ -1,5 +1,5 @@
-// Makes the log's next file before it is needed, in a thread. Files are made one at a time, so that a crash never leaves a
-// later file beside an unfinished one. RocketMQ: AllocateMappedFileService.
+// Makes the log's next file before it is needed, in a thread. Files are made one at a time, so that a crash never
+// leaves a later file beside an unfinished one. RocketMQ calls this AllocateMappedFileService.
 //
 //   prepare ─► being made (─► filled with zeros) ─► ready ─► take: it joins the log
 //                                                        └─► drop: it is removed, even if it is still being made
@@ -10,40 +10,40 @@ import { SegmentFile, type WarmFiles } from '../segment/index.ts';
 
 const RETRY_MS = 1000;
 
-export interface NewFilesOptions {
+export interface NewFilesDependencies {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
   folder: string;
-  /** Bytes of each file. */
+  /** Each file has this many bytes. */
   fileSize: number;
   /** Writes zeros into files that are made ahead, so that appends find their blocks. */
   warm?: WarmFiles | undefined;
   /**
-   * A path outside the folder, where a new file is given its length before it is moved in. Java's DLedger refuses to
-   * start on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing it.
+   * A new file gets its length at this path outside the folder, and is then moved in. Java's DLedger refuses to start
+   * on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing it.
    */
   draftPath?: string | undefined;
 }
 
 export class NewFiles {
-  readonly #options: NewFilesOptions;
+  readonly #deps: NewFilesDependencies;
   readonly #onReady: () => void;
-  /** The file after the log's last one. */
+  /** This is the file after the log's last one. */
   #ahead: SegmentFile | undefined;
-  /** Files to be made. The first one is being made now. */
+  /** These files are still to be made. The first one is being made now. */
   readonly #creating: SegmentFile[] = [];
-  /** Files that were given up while they were being made. */
+  /** These files were given up while they were being made. */
   readonly #unwanted = new Set<SegmentFile>();
   #closed = false;
 
   /** `onReady` is called whenever a new file can be used. */
-  constructor(options: NewFilesOptions, onReady: () => void) {
-    this.#options = options;
+  constructor(deps: NewFilesDependencies, onReady: () => void) {
+    this.#deps = deps;
     this.#onReady = onReady;
   }
 
-  /** The file after the log's last one, ready or not. */
+  /** Returns the file after the log's last one, ready or not. */
   get ahead(): SegmentFile | undefined {
     return this.#ahead;
   }
@@ -73,12 +73,12 @@ export class NewFiles {
     else this.#unwanted.add(ahead);
   }
 
-  /** As `drop`, when the log is closed. If the file stays, the next start finds it empty. */
+  /** Works like `drop`, when the log is closed. If the file stays, the next start finds it empty. */
   dropAtEnd(): void {
     try {
       this.drop();
     } catch (error) {
-      this.#options.logger.warn(`the file made ahead stays: ${(error as GantryError).message}`);
+      this.#deps.logger.warn(`the file made ahead stays: ${(error as GantryError).message}`);
     }
   }
 
@@ -88,14 +88,14 @@ export class NewFiles {
   }
 
   #create(base: number): SegmentFile {
-    const { fs, folder, fileSize } = this.#options;
+    const { fs, folder, fileSize } = this.#deps;
     const file = new SegmentFile(fs, folder, base, fileSize, false);
     if (this.#creating.push(file) === 1) this.#createNext();
     return file;
   }
 
   #createNext(): void {
-    const { clock, logger, warm } = this.#options;
+    const { clock, logger, warm } = this.#deps;
     const file = this.#creating[0];
     if (file === undefined) return;
     if (this.#unwanted.delete(file)) {
@@ -114,7 +114,7 @@ export class NewFiles {
   }
 
   #createSized(file: SegmentFile, done: Done): void {
-    const { fs, folder, draftPath } = this.#options;
+    const { fs, folder, draftPath } = this.#deps;
     const inPlace = (): void => fs.createSized(file.path, file.size, done);
     // A draft that a crash has left is never used again: on some disks it could be a second name of a file of the log.
     if (draftPath === undefined || !succeeds(() => fs.remove(draftPath))) return inPlace();
@@ -139,16 +139,17 @@ export class NewFiles {
     try {
       this.#remove(file);
     } catch (error) {
-      this.#options.logger.error(`${file.path} is not needed and cannot be removed: ${(error as GantryError).message}`);
+      this.#deps.logger.error(`${file.path} is not needed and cannot be removed: ${(error as GantryError).message}`);
     }
   }
 
   /**
-   * The removal must be durable: if the file came back after a power cut without the one before it, the log would have a gap.
+   * The removal must be durable: if the file came back after a power cut without the one before it, the log
+   * would have a gap.
    */
   #remove(file: SegmentFile): void {
-    this.#options.fs.remove(file.path);
-    this.#options.fs.syncDirectory(this.#options.folder);
+    this.#deps.fs.remove(file.path);
+    this.#deps.fs.syncDirectory(this.#deps.folder);
   }
 }
 

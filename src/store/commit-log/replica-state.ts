@@ -1,14 +1,14 @@
-/** What replication has decided, for the parts of the store that obey it. */
+/** Holds what replication has decided, for the parts of the store that obey it. */
 export class ReplicaState {
-  /** Whether other brokers have a say in the confirm offset. */
+  /** Tells whether other brokers have a say in the confirm offset. */
   readonly isShared: boolean;
-  /** Nothing above this offset is dispatched. Infinity: this broker's disk alone decides. */
+  /** Nothing above this offset is dispatched. It is Infinity if this broker's disk alone decides. */
   limit: number;
-  /** Number of replicas that an answer waits for. */
+  /** An answer waits for this many replicas. */
   needed: number;
-  /** Why there are too few replicas to accept messages; undefined while there are enough. */
+  /** Tells why there are too few replicas to accept messages. It is undefined while there are enough. */
   shortage: string | undefined;
-  /** Called as soon as more of the log is written or synced, before it is dispatched. */
+  /** This is called as soon as more of the log is written or synced, before it is dispatched. */
   onWritten: (() => void) | undefined;
 
   constructor(isShared: boolean, confirmed: number, needed: number) {

@@ -1,16 +1,16 @@
-// The end of the log in memory, as chunks in log order. It holds everything that is not written or not dispatched, and older
-// bytes for readers, within a budget.
+// The tail is the end of the log in memory, as chunks in log order. It holds everything that is not written or not
+// dispatched, and older bytes for readers, within a budget.
 //
 //    [ chunk ][ chunk ][ chunk, filling ]      a gap between two chunks is the rest of a file behind its filler
 //    └ released first            current ┘
 
 import type { Chunk, SegmentFile, SegmentMemory } from '../segment/index.ts';
 
-/** Budget for chunks that only readers need. */
+/** Chunks that only readers need are kept up to this many bytes. */
 const TAIL_BYTES = 8 * 1024 * 1024;
 
 export class Tail {
-  /** The chunk for the next bytes; undefined if they need a new one. */
+  /** This is the chunk for the next bytes, or undefined if they need a new one. */
   current: Chunk | undefined;
   readonly #memory: SegmentMemory;
   readonly #chunks: Chunk[] = [];
@@ -29,14 +29,14 @@ export class Tail {
     return chunk;
   }
 
-  /** The chunk that holds an offset; undefined if that is not in memory. */
+  /** Returns the chunk that holds an offset, or undefined if that is not in memory. */
   at(offset: number): Chunk | undefined {
     const found = this.#lastFound;
     if (found !== undefined && offset >= found.start && offset < found.start + found.used) return found;
     const chunks = this.#chunks;
     let low = 0;
     let high = chunks.length - 1;
-    // The usual case for readers far behind.
+    // This is the usual case for readers that are far behind.
     if (high < 0 || offset < chunks[0]!.start) return undefined;
     while (low <= high) {
       const middle = (low + high) >> 1;
@@ -51,12 +51,12 @@ export class Tail {
     return undefined;
   }
 
-  /** The first chunk that begins behind `offset`. */
+  /** Returns the first chunk that begins behind `offset`. */
   behind(offset: number): Chunk | undefined {
     return this.#chunks.find((chunk) => chunk.start > offset);
   }
 
-  /** Whether everything above `committed` lies in mapped memory, so that it needs no write. */
+  /** Tells whether everything above `committed` lies in mapped memory, so that it needs no write. */
   isInFiles(committed: number): boolean {
     for (let i = this.#chunks.length - 1; i >= 0; i--) {
       const chunk = this.#chunks[i]!;

@@ -1,4 +1,4 @@
-// The delay levels. In the queues of the schedule topic, units hold a delivery time in place of a tag's hash.
+// Reads the delay levels. In the queues of the schedule topic, units hold a delivery time in place of a tag's hash.
 
 import { GantryError } from '../../common/index.ts';
 
@@ -21,14 +21,17 @@ export function parseDelayLevels(text: string): number[] {
     });
 }
 
-/** The number in the property DELAY, at `bytes[start, end)`. */
+/** Returns the number in the property DELAY, at `bytes[start, end)`. */
 export function delayLevel(bytes: Uint8Array, start: number, end: number): number {
   let level = 0;
   for (let i = start; i < end; i++) level = level * 10 + (bytes[i]! - 0x30);
   return level;
 }
 
-/** When a record of the schedule topic is due; undefined without a level. RocketMQ: CommitLog#checkMessageAndReturnSize. */
+/**
+ * Returns when a record of the schedule topic is due, or undefined if it has no level. RocketMQ computes this in
+ * CommitLog#checkMessageAndReturnSize.
+ */
 export function deliveryTime(levels: readonly number[], level: number, storeTimestamp: number): number | undefined {
   if (!(level > 0)) return undefined;
   return storeTimestamp + (levels[Math.min(level, levels.length) - 1] ?? 1000);

@@ -1,11 +1,12 @@
-// Dispatch (RocketMQ: "reput") reads the log in order, up to the confirmed offset. Each record goes to the ConsumeQueue and the
-// index, and then wakes pulls that wait. Recovery and the running broker share this code, so it always parses the stored bytes.
+// Dispatch (which RocketMQ calls "reput") reads the log in order, up to the confirmed offset. Each record goes to the
+// ConsumeQueue and the index, and then wakes pulls that wait. Recovery and the running broker share this code, so it
+// always parses the stored bytes.
 //
 //   |------ dispatched ------|·· to do ··| confirmed        indexed <= dispatched (the index may lag)
 //
-// After a fault of the disk the same record is tried again. A failed index does not hold up the queues. The log's bytes stay in
-// memory until queues and index have them; if too many wait, sends are refused. Bytes that wait for replicas leave
-// the memory, and are read back from the disk (log-window.ts).
+// After a fault of the disk the same record is tried again. A failed index does not hold up the queues. The log's bytes
+// stay in memory until queues and index have them; if too many wait, sends are refused. Bytes that wait for replicas
+// leave the memory, and are read back from the disk (log-window.ts).
 
 import {
   assert,
@@ -51,8 +52,8 @@ import { furtherPlaces, innerRange, mayGoFurther } from './multi-dispatch.ts';
 import { RecordProperties } from './record-properties.ts';
 
 /**
- * Called in log order for each dispatched record of a watched queue. Must not throw. `maxOffset` is the queue's new end. The
- * record's properties lie at `bytes[propertiesStart, propertiesEnd)` until the call returns.
+ * This is called in log order for each dispatched record of a watched queue. It must not throw. `maxOffset` is the
+ * queue's new end. The record's properties lie at `bytes[propertiesStart, propertiesEnd)` until the call returns.
  */
 export type ArrivalListener = (
   topic: string,
@@ -65,19 +66,19 @@ export type ArrivalListener = (
 ) => void;
 
 /**
- * Returns the filter bits of a record with the properties `bytes[start, end)`, or undefined. The result is used before the next
- * call.
+ * Returns the filter bits of a record with the properties `bytes[start, end)`, or undefined. The result is used before
+ * the next call.
  */
 export type FilterBits = (topic: string, bytes: Uint8Array, start: number, end: number) => Uint8Array | undefined;
 
-/** What dispatch needs of the index. Hashes are absolute values of Java's hash of `topic#key`. */
+/** Dispatch needs this of the index. Hashes are absolute values of Java's hash of `topic#key`. */
 export interface KeyIndex {
-  /** False if the index has the message's keys already. */
+  /** Returns false if the index has the message's keys already. */
   beginMessage(physicalOffset: number): boolean;
   putKey(hash: number, physicalOffset: number, storeTimestamp: number): void;
 }
 
-/** Milliseconds until a failed index is tried again. */
+/** A failed index is tried again after this time. */
 const INDEX_RETRY_MS = 500;
 const SET_ASIDE_FINDING_MS = 3_600_000;
 /** A gap in a queue up to this many units is filled without a check. */
@@ -89,34 +90,37 @@ const MAX_UNITS = 2 ** 48;
 interface DispatchTopic {
   readonly name: string;
   readonly isSchedule: boolean;
-  /** Whether its records may go to further queues. */
+  /** Tells whether its records may go to further queues. */
   readonly mayGoFurther: boolean;
-  /** Unfinished Java hashes of `topic#` and `topic#T#`. */
+  /** These are the unfinished Java hashes of `topic#` and `topic#T#`. */
   readonly keySeed: number;
   readonly tagSeed: number;
-  /** Records below this physical offset belong to a deleted topic of the same name. Infinity: no topic can have this name. */
+  /**
+   * Records below this physical offset belong to a deleted topic of the same name. It is Infinity if no topic can have
+   * this name.
+   */
   deletedBelow: number;
-  /** Whether it has batch queues; undefined before its first record. */
+  /** Tells whether the topic has batch queues. It is undefined before the first record. */
   isBatch: boolean | undefined;
-  /** By queueId; sparse. */
+  /** The index is the queueId, so the array may have holes. */
   readonly queues: ConsumeQueue[];
 }
 
-export interface DispatcherOptions {
+export interface DispatcherDependencies {
   clock: Clock;
   logger: Logger;
   kinds: QueueKinds;
-  /** RocketMQ: enableMultiDispatch. Whether records also go to the light queues that they name. */
+  /** Tells whether records also go to the light queues that they name. It is the setting enableMultiDispatch. */
   multiDispatch: boolean;
-  /** undefined: the index is turned off. */
+  /** This is undefined if the index is turned off. */
   index: KeyIndex | undefined;
-  /** Physical offset below which records belong to a deleted topic of this name. */
+  /** Returns the physical offset below which records belong to a deleted topic of this name. */
   deletedBelow: (topic: string) => number;
-  /** Milliseconds of each delay level. */
+  /** Holds the milliseconds of each delay level. */
   delayLevels: readonly number[];
   /** Computes the filter bits of extended units. */
   filterBits?: FilterBits | undefined;
-  /** What is known of the order of store times. By default, nothing is. */
+  /** Holds what is known of the order of store times. By default, nothing is. */
   times?: TimeOrder;
 }
 
@@ -134,16 +138,16 @@ export interface DispatchObserver {
 }
 
 export class LogDispatcher {
-  /** Everything below is in the ConsumeQueues. */
+  /** Everything below this offset is in the ConsumeQueues. */
   dispatched = 0;
-  /** Everything below is in the index. */
+  /** Everything below this offset is in the index. */
   indexed = 0;
-  /** Store time and start of the newest dispatched record. */
+  /** These are the store time and the start of the newest dispatched record. */
   lastStoreTimestamp = 0;
   lastPhysicalOffset = 0;
-  /** Number of units that did not follow their queue's end. */
+  /** Counts the units that did not follow their queue's end. */
   disorders = 0;
-  /** Number of queue names and offsets in INNER_ properties that made no sense. */
+  /** Counts the queue names and offsets in INNER_ properties that made no sense. */
   ignoredProperties = 0;
   readonly times: TimeOrder;
 
@@ -153,7 +157,7 @@ export class LogDispatcher {
 
   readonly #window: LogWindow;
   readonly #indexWindow: LogWindow;
-  readonly #options: DispatcherOptions;
+  readonly #deps: DispatcherDependencies;
   readonly #queues: QueueStore;
   readonly #ext: ConsumeQueueExt | undefined;
   readonly #seldom: SeldomWarning;
@@ -163,17 +167,20 @@ export class LogDispatcher {
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
   #indexRetryAt = 0;
-  /** End of the next record, if dispatch has stopped before it. A Java slave confirms offsets inside of records. */
+  /**
+   * This is the end of the next record, if dispatch has stopped before it. A Java slave confirms offsets inside of
+   * records.
+   */
   #waitsFor = 0;
 
-  constructor(options: DispatcherOptions) {
-    this.#options = options;
-    this.times = options.times ?? new TimeOrder();
-    this.#queues = options.kinds.queues;
-    this.#ext = options.kinds.ext;
-    this.#window = new LogWindow(options.clock, options.logger, () => this.#observer.onRead?.());
-    this.#indexWindow = new LogWindow(options.clock, options.logger, () => this.#observer.onRead?.());
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
+  constructor(deps: DispatcherDependencies) {
+    this.#deps = deps;
+    this.times = deps.times ?? new TimeOrder();
+    this.#queues = deps.kinds.queues;
+    this.#ext = deps.kinds.ext;
+    this.#window = new LogWindow(deps.clock, deps.logger, () => this.#observer.onRead?.());
+    this.#indexWindow = new LogWindow(deps.clock, deps.logger, () => this.#observer.onRead?.());
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
   /** Replaces the observer. */
@@ -196,12 +203,12 @@ export class LogDispatcher {
     return Math.min(this.dispatched, this.indexed);
   }
 
-  /** Whether every whole record below `confirmed` is dispatched, as far as the disk can be read. */
+  /** Tells whether every whole record below `confirmed` is dispatched, as far as the disk can be read. */
   hasReached(confirmed: number): boolean {
     return this.dispatched >= confirmed || this.#waitsFor > confirmed || this.#window.hasFailed;
   }
 
-  /** Dispatches up to `confirmed`, at most about `budget` bytes. True if something is left. */
+  /** Dispatches up to `confirmed`, at most about `budget` bytes. Returns true if something is left. */
   run(log: CommitLog, confirmed: number, budget: number): boolean {
     const stopAt = Math.min(confirmed, this.dispatched + budget);
     if (this.indexed < this.dispatched) this.#catchUpIndex(log);
@@ -221,11 +228,7 @@ export class LogDispatcher {
           at += this.#record.frameSize;
           break;
         }
-        assert(
-          outcome === RecordOutcome.RECORD,
-          'a record that this process wrote cannot be read',
-          this.#options.logger,
-        );
+        assert(outcome === RecordOutcome.RECORD, 'a record that this process wrote cannot be read', this.#deps.logger);
         if (chunk.start + at + this.#record.frameSize > confirmed) {
           this.#waitsFor = chunk.start + at + this.#record.frameSize;
           return false;
@@ -257,16 +260,19 @@ export class LogDispatcher {
     this.lastStoreTimestamp = record.storeTimestamp;
     this.lastPhysicalOffset = record.physicalOffset;
     this.times.note(record.physicalOffset, record.storeTimestamp);
-    if (toIndex && this.#options.index !== undefined) this.#index(bytes, record, topic);
+    if (toIndex && this.#deps.index !== undefined) this.#index(bytes, record, topic);
   }
 
-  /** During recovery: notes a record that queues and index have already. */
+  /** Notes, during recovery, a record that queues and index have already. */
   skipRecord(record: RecordView): void {
     this.lastStoreTimestamp = record.storeTimestamp;
     this.lastPhysicalOffset = record.physicalOffset;
   }
 
-  /** Leaves out a record whose topic was torn by a power cut (no CRC covers topics). Later records are dispatched as usual. */
+  /**
+   * Leaves out a record whose topic was torn by a power cut (no CRC covers topics). Later records are dispatched as
+   * usual.
+   */
   #setAside({ name }: DispatchTopic, record: RecordView): void {
     this.#leaveOut(
       record.physicalOffset,
@@ -276,7 +282,8 @@ export class LogDispatcher {
   }
 
   /**
-   * Puts a record's unit into one queue of `topic`, with an extended unit if `ext` is given, and wakes those who wait for it.
+   * Puts a record's unit into one queue of `topic`, with an extended unit if `ext` is given, and wakes those who wait
+   * for it.
    */
   #put(
     bytes: Uint8Array,
@@ -298,13 +305,16 @@ export class LogDispatcher {
     }
     if (outcome !== UnitPut.APPENDED && outcome !== UnitPut.REPEATED) this.#disorder(record, queue, offset, outcome);
     if (ext !== undefined && (outcome === UnitPut.APPENDED || outcome === UnitPut.AFTER_GAP)) {
-      const bits = this.#options.filterBits?.(topic, bytes, record.propertiesStart, record.propertiesEnd);
+      const bits = this.#deps.filterBits?.(topic, bytes, record.propertiesStart, record.propertiesEnd);
       ext.put(queue, tagsCode, record.storeTimestamp, bits);
     }
     if (queue.watched) this.#arrived(bytes, topic, record, queue.queueId, queue.maxOffset, tagsCode);
   }
 
-  /** No CRC covers a queue offset. Filling the gap up to a damaged one could take all memory, at every start. */
+  /**
+   * Tells whether a queue offset lies further ahead than the log has room for. No CRC covers it, and filling the gap up
+   * to a damaged one could take all memory, at every start.
+   */
   #isImpossible(queue: ConsumeQueue, offset: number, physicalOffset: number): boolean {
     const maxMissing = queue.isFresh ? MAX_UNITS : (physicalOffset - queue.maxPhysicalEnd) / MIN_RECORD_BYTES;
     if (offset - queue.maxOffset <= maxMissing) return false;
@@ -318,7 +328,7 @@ export class LogDispatcher {
   /** Reports a record that goes to no queue. */
   #leaveOut(physicalOffset: number, why: string): void {
     this.disorders++;
-    raiseFinding(this.#options.logger, {
+    raiseFinding(this.#deps.logger, {
       id: 'record-set-aside',
       subject: String(physicalOffset),
       severity: 'warning',
@@ -341,21 +351,21 @@ export class LogDispatcher {
   }
 
   /**
-   * Dispatches a record of a batch topic, or one that names light queues. As in RocketMQ, the topic's own queue comes first,
-   * and light queues get no extended units.
+   * Dispatches a record of a batch topic, or one that names light queues. As in RocketMQ, the topic's own queue comes
+   * first, and light queues get no extended units.
    */
   #putSpecially(bytes: Uint8Array, record: RecordView, topic: DispatchTopic): void {
     // A deleted topic's records stay in the light queues.
     const isCurrent = record.physicalOffset >= topic.deletedBelow;
     const isInnerBatch = (record.sysFlag & SysFlag.INNER_BATCH) !== 0;
-    if (isCurrent) topic.isBatch ??= this.#options.kinds.isBatch(topic.name) ?? isInnerBatch;
+    if (isCurrent) topic.isBatch ??= this.#deps.kinds.isBatch(topic.name) ?? isInnerBatch;
     if (!isCurrent && (isInnerBatch || !this.#properties.hasInner)) return;
     const tagsCode = this.#tagsCode(bytes, record, topic);
     if (isCurrent && !topic.isBatch) {
       const queue = this.#queue(topic, record.queueId);
       this.#put(bytes, topic.name, record, queue, record.queueOffset, tagsCode, this.#ext);
     }
-    const goesFurther = this.#options.multiDispatch && !(isCurrent && topic.isBatch) && topic.mayGoFurther;
+    const goesFurther = this.#deps.multiDispatch && !(isCurrent && topic.isBatch) && topic.mayGoFurther;
     if (goesFurther && this.#properties.hasInner && this.#putInOneLight(bytes, record, topic, tagsCode)) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     if (isCurrent && topic.isBatch) this.#putBatch(bytes, record, topic, tagsCode, properties);
@@ -368,7 +378,10 @@ export class LogDispatcher {
     }
   }
 
-  /** The usual case, without strings: one name, one offset, and the queue exists. False: not this case, and nothing was done. */
+  /**
+   * Handles the usual case without making strings: there is one name and one offset, and the queue exists. In any other
+   * case it does nothing and returns false.
+   */
   #putInOneLight(bytes: Uint8Array, record: RecordView, topic: DispatchTopic, tagsCode: number): boolean {
     const { multiDispatchStart: start, multiDispatchEnd: end, multiOffsetStart, multiOffsetEnd } = this.#properties;
     const digits = multiOffsetEnd - multiOffsetStart;
@@ -400,7 +413,7 @@ export class LogDispatcher {
     tagsCode: number,
   ): void {
     const deletedBelow = this.#deletedBelow(name);
-    if (deletedBelow === Number.POSITIVE_INFINITY || this.#options.kinds.isBatch(name) === true || offset < 0) {
+    if (deletedBelow === Number.POSITIVE_INFINITY || this.#deps.kinds.isBatch(name) === true || offset < 0) {
       this.#ignoreProperty(record, topic, `it cannot go to ${JSON.stringify(name)}, which has no place for it`);
       return;
     }
@@ -441,7 +454,7 @@ export class LogDispatcher {
     tagsCode: number,
     properties: ReadonlyMap<string, string>,
   ): void {
-    const { batch } = this.#options.kinds;
+    const { batch } = this.#deps.kinds;
     const queue = batch.findOrCreate(topic.name, record.queueId);
     const { base, count, fault } = innerRange(properties, record.queueOffset);
     if (fault !== undefined) this.#ignoreProperty(record, topic, `${fault}: it counts as one message`);
@@ -466,10 +479,13 @@ export class LogDispatcher {
     );
   }
 
-  /** Queue offset 0 comes again in RocketMQ's logs, which don't say that a topic was deleted and created again. */
+  /**
+   * Reports that queue offset 0 comes again. That happens in RocketMQ's logs, which don't say that a topic was deleted
+   * and created again.
+   */
   #beginsAgain(queue: AnyQueue, physicalOffset: number): void {
     this.disorders++;
-    this.#options.logger.warn(
+    this.#deps.logger.warn(
       `${queue.topic} queue ${queue.queueId} begins again at ${physicalOffset}: its topic was deleted and made anew; ` +
         `the ${queue.maxOffset} messages before are not in the queue`,
     );
@@ -481,7 +497,7 @@ export class LogDispatcher {
   }
 
   #index(bytes: Uint8Array, record: RecordView, topic: DispatchTopic): void {
-    const index = this.#options.index!;
+    const index = this.#deps.index!;
     if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
     const p = this.#properties;
     const offset = record.physicalOffset;
@@ -500,17 +516,17 @@ export class LogDispatcher {
       if (p.tagsEnd > p.tagsStart) index.putKey(keyHash(topic.tagSeed, bytes, p.tagsStart, p.tagsEnd), offset, time);
     } catch (error) {
       if (this.#indexRetryAt === 0) {
-        this.#options.logger.error(
+        this.#deps.logger.error(
           `the index cannot take keys (${errorText(error)}); queues go on, the index is tried again`,
         );
       }
-      this.#indexRetryAt = this.#options.clock.monotonic() + INDEX_RETRY_MS;
+      this.#indexRetryAt = this.#deps.clock.monotonic() + INDEX_RETRY_MS;
     }
   }
 
   /** Brings an index that failed up to the queues. */
   #catchUpIndex(log: CommitLog): void {
-    if (this.#options.clock.monotonic() < this.#indexRetryAt) return;
+    if (this.#deps.clock.monotonic() < this.#indexRetryAt) return;
     this.#indexRetryAt = 0;
     while (this.indexed < this.dispatched) {
       const chunk = this.#indexWindow.at(log, this.indexed);
@@ -535,7 +551,7 @@ export class LogDispatcher {
     const p = this.#properties;
     if (topic.isSchedule && p.delayEnd > p.delayStart) {
       const level = delayLevel(bytes, p.delayStart, p.delayEnd);
-      const time = deliveryTime(this.#options.delayLevels, level, record.storeTimestamp);
+      const time = deliveryTime(this.#deps.delayLevels, level, record.storeTimestamp);
       if (time !== undefined) return time;
     }
     return p.tagsEnd > p.tagsStart ? javaHashUtf8(bytes, p.tagsStart, p.tagsEnd) : 0;
@@ -545,9 +561,9 @@ export class LogDispatcher {
     this.disorders++;
     const place = `${queue.topic} queue ${queue.queueId}: the record at ${record.physicalOffset} has queue offset ${offset}`;
     if (outcome === UnitPut.AFTER_GAP) {
-      this.#options.logger.warn(`${place}, beyond the queue's end; the queue offsets between have no message`);
+      this.#deps.logger.warn(`${place}, beyond the queue's end; the queue offsets between have no message`);
     } else {
-      this.#options.logger.warn(
+      this.#deps.logger.warn(
         `${place}, but that offset is taken (the queue ends at ${queue.maxOffset}); it cannot be read there`,
       );
     }
@@ -583,19 +599,19 @@ export class LogDispatcher {
     return queue;
   }
 
-  /** Called after topics were deleted or the log was cut. */
+  /** This is called after topics were deleted or the log was cut. */
   forgetTopics(): void {
     // Even a topic with an unchanged beginning has new queues if it was deleted again at the same place after a cut.
     this.#topics = new ByteTable();
     this.#topicChanges++;
   }
 
-  /** Called after queues were removed. Later records look up their queues again. */
+  /** This is called after queues were removed. Later records look up their queues again. */
   forgetQueues(): void {
     for (const topic of this.#topics.values()) topic.queues.length = 0;
   }
 
   #deletedBelow(topic: string): number {
-    return canBeFolder(topic) ? this.#options.deletedBelow(topic) : Number.POSITIVE_INFINITY;
+    return canBeFolder(topic) ? this.#deps.deletedBelow(topic) : Number.POSITIVE_INFINITY;
   }
 }

@@ -10,11 +10,11 @@ import type { Chunk } from '../segment/index.ts';
 const WINDOW_BYTES = 1024 * 1024;
 const RETRY_MS = 500;
 
-/** Whole, sound records. If `used` is 0, the bytes from `start` to `damagedTo` hold no record. */
+/** Holds whole, sound records. If `used` is 0, the bytes from `start` to `damagedTo` hold no record. */
 export type Records = Pick<Chunk, 'start' | 'used' | 'bytes' | 'view'> & { damagedTo?: number };
 
 export class LogWindow {
-  /** Whether the last read failed. */
+  /** Tells whether the last read failed. */
   hasFailed = false;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -33,7 +33,10 @@ export class LogWindow {
     this.#onRead = onRead;
   }
 
-  /** The records around `offset`, from memory if possible. undefined: they are being read, and `onRead` follows. */
+  /**
+   * Returns the records around `offset`, from memory if possible. While they are being read it returns undefined, and
+   * `onRead` follows.
+   */
   at(log: CommitLog, offset: number): Records | undefined {
     const held = this.#records;
     const isValid = held !== undefined && this.#cuts === log.cuts;
@@ -78,7 +81,7 @@ export class LogWindow {
     });
   }
 
-  /** The length of the sound records at the front of `bytes`, and of the filler if one follows them. */
+  /** Returns the length of the sound records at the front of `bytes`, and of the filler if one follows them. */
   #soundBytes(bytes: Uint8Array, start: number, fileEnd: number): number {
     const reader = this.#reader;
     reader.setWindow(bytes, start, bytes.length, fileEnd);

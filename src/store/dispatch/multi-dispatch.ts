@@ -1,5 +1,6 @@
-// Reads the INNER_ properties of a record: the light queues that it also goes to, and the queue offsets of the messages in an
-// inner batch. RocketMQ: MultiDispatchUtils, ConsumeQueue#multiDispatchLmqQueue, CommitLog#setBatchSizeIfNeeded.
+// Reads the INNER_ properties of a record: the light queues that it also goes to, and the queue offsets of the messages
+// in an inner batch. RocketMQ does this in MultiDispatchUtils, ConsumeQueue#multiDispatchLmqQueue and
+// CommitLog#setBatchSizeIfNeeded.
 //
 //   INNER_MULTI_DISPATCH     = %LMQ%a,%LMQ%b        names of light queues
 //   INNER_MULTI_QUEUE_OFFSET = 7,0                  the record's offset in each; empty if the put had none
@@ -11,23 +12,23 @@ import { PropertyName } from '../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX } from '../../protocol/index.ts';
 import { isLightQueue } from '../consume-queue/index.ts';
 
-/** RocketMQ: MixAll.LMQ_DISPATCH_SEPARATOR. */
+/** RocketMQ calls this MixAll.LMQ_DISPATCH_SEPARATOR. */
 export const DISPATCH_SEPARATOR = ',';
 const MAX_INNER_NUM = 32_767;
 
-/** A light queue of a record, and the record's offset there; -1 if it has none. */
+/** Names a light queue of a record, and the record's queue offset there, which is -1 if it has none. */
 export interface FurtherPlace {
   name: string;
   queueId: number;
   ordinal: number;
 }
 
-/** Whether records of a topic may also go to light queues. RocketMQ: isNeedHandleMultiDispatch. */
+/** Tells whether records of a topic may also go to light queues. RocketMQ calls this isNeedHandleMultiDispatch. */
 export function mayGoFurther(topic: string): boolean {
   return !isRetryTopic(topic) && !topic.startsWith(SYSTEM_TOPIC_PREFIX) && topic !== SCHEDULE_TOPIC;
 }
 
-/** Whether a put to a topic may name light queues. RocketMQ: MixAll#topicAllowsLMQ. */
+/** Tells whether a put to a topic may name light queues. RocketMQ calls this MixAll#topicAllowsLMQ. */
 export function mayNameLightQueues(topic: string): boolean {
   return mayGoFurther(topic) && !isDeadLetterTopic(topic);
 }
@@ -39,14 +40,17 @@ export function dispatchNames(value: string): string[] {
   return names;
 }
 
-/** The light queues of a record, in order; undefined if it names none. `fault` says why the properties make no sense. */
+/**
+ * Returns the light queues of a record, in order, or undefined if it names none. `fault` says why the properties make
+ * no sense.
+ */
 export function furtherPlaces(
   properties: ReadonlyMap<string, string>,
   queueId: number,
 ): { places: FurtherPlace[]; fault: string | undefined } | undefined {
   const dispatch = properties.get(PropertyName.INNER_MULTI_DISPATCH)?.trim() ?? '';
   const offsets = properties.get(PropertyName.INNER_MULTI_QUEUE_OFFSET) ?? '';
-  // RocketMQ: if either property is blank, the record names no queues.
+  // As in RocketMQ, the record names no queues if either property is blank.
   if (dispatch === '' || offsets.trim() === '') return undefined;
   const names = dispatchNames(dispatch);
   const ordinals = offsets.split(DISPATCH_SEPARATOR);
@@ -62,7 +66,8 @@ export function furtherPlaces(
 }
 
 /**
- * The queue offsets of the messages in a record of a batch topic. Without sensible properties the record counts as one message.
+ * Returns the queue offsets of the messages in a record of a batch topic. Without sensible properties the record counts
+ * as one message.
  */
 export function innerRange(
   properties: ReadonlyMap<string, string>,
@@ -77,7 +82,7 @@ export function innerRange(
   return { base: queueOffset, count: 1, fault: `INNER_BASE is ${base}, INNER_NUM is ${count}` };
 }
 
-/** The value of INNER_NUM; -1 if it is no valid number of messages. */
+/** Returns the value of INNER_NUM, or -1 if it is no valid number of messages. */
 export function innerCount(value: string): number {
   const count = /^\d{1,5}$/.test(value) ? Number(value) : -1;
   return count >= 1 && count <= MAX_INNER_NUM ? count : -1;

@@ -7,7 +7,7 @@ const PAIR_END = 0x02;
 const ABOVE_ENDS = 0x03030303;
 const HIGH_BITS = 0x80808080 | 0;
 
-/** The first four bytes of a name as a number. */
+/** Returns the first four bytes of a name as a number. */
 function head(name: string): number {
   return (name.charCodeAt(0) << 24) | (name.charCodeAt(1) << 16) | (name.charCodeAt(2) << 8) | name.charCodeAt(3);
 }
@@ -22,7 +22,10 @@ const MULT = head('MULT');
 const MULTI_DISPATCH_LENGTH = 'INNER_MULTI_DISPATCH'.length;
 const MULTI_QUEUE_OFFSET_LENGTH = 'INNER_MULTI_QUEUE_OFFSET'.length;
 
-/** Where the values lie. A missing or empty property has an empty range. Of duplicates the last one counts, as in RocketMQ. */
+/**
+ * Holds the ranges in which the values lie. A missing or empty property has an empty range. Of duplicates the last one
+ * counts, as in RocketMQ.
+ */
 export class RecordProperties {
   tagsStart = 0;
   tagsEnd = 0;
@@ -32,17 +35,17 @@ export class RecordProperties {
   uniqKeyEnd = 0;
   delayStart = 0;
   delayEnd = 0;
-  /** Whether a name begins with INNER_ (see multi-dispatch.ts). */
+  /** Tells whether a name begins with INNER_ (see multi-dispatch.ts). */
   hasInner = false;
   /**
-   * INNER_MULTI_DISPATCH and INNER_MULTI_QUEUE_OFFSET. Valid only with `hasInner`. Other names of this length and beginning
-   * match, too.
+   * These are the ranges of INNER_MULTI_DISPATCH and INNER_MULTI_QUEUE_OFFSET. They are valid only with `hasInner`.
+   * Other names of the same length and beginning match, too.
    */
   multiDispatchStart = 0;
   multiDispatchEnd = 0;
   multiOffsetStart = 0;
   multiOffsetEnd = 0;
-  /** The array that `#view` covers. Neighbouring records share one. */
+  /** This is the array that `#view` covers. Neighbouring records share one. */
   #bytes: Uint8Array = new Uint8Array(0);
   #view: DataView = viewOf(this.#bytes);
 

@@ -9,7 +9,7 @@ import { RecordProperties } from './record-properties.ts';
 
 export class ReservedOffsets {
   readonly #kinds: QueueKinds;
-  /** Names of topics by their bytes, so that a record makes no string. */
+  /** Finds the names of topics by their bytes, so that a record makes no string. */
   readonly #names = new ByteTable<string>();
   readonly #properties = new RecordProperties();
   readonly #deletedBelow: (topic: string) => number;
@@ -36,10 +36,10 @@ export class ReservedOffsets {
       const { base, count } = innerRange(properties, queueOffset);
       if (isCurrent) reserve(this.#kinds.batch.findOrCreate(topic, queueId), base + count);
     } else if (mayGoFurther(topic)) {
-      for (const { name, queueId: id, ordinal } of furtherPlaces(properties, queueId)?.places ?? []) {
-        const hasPlace = ordinal >= 0 && isLightQueue(name) && canBeFolder(name);
+      for (const { name, queueId: id, queueOffset } of furtherPlaces(properties, queueId)?.places ?? []) {
+        const hasPlace = queueOffset >= 0 && isLightQueue(name) && canBeFolder(name);
         if (hasPlace && record.physicalOffset >= this.#deletedBelow(name))
-          reserve(this.#kinds.queues.findOrCreate(name, id), ordinal + 1);
+          reserve(this.#kinds.queues.findOrCreate(name, id), queueOffset + 1);
       }
     }
   }

@@ -1,23 +1,28 @@
-// Answers that wait until their messages are safe. A message can wait for several conditions, and each has its own deadline and status:
+// Answers wait here until their messages are safe. A message can wait for several conditions, and each has its own
+// deadline and status:
 //
 //   condition            who waits                          too late
 //   written              every answer                       -
 //   synced               with SYNC_FLUSH                    FLUSH_DISK_TIMEOUT
-//   on n replicas        if the caller asks for them        FLUSH_SLAVE_TIMEOUT; SLAVE_NOT_AVAILABLE if there are fewer than n
+//   on n replicas        if the caller asks for them        FLUSH_SLAVE_TIMEOUT (with too few: SLAVE_NOT_AVAILABLE)
 //
-// A sync covers a write, so an answer waits in one of the first two lists. All answers of one connection and turn wait as one entry. Each
-// list is in log order, so progress releases entries from its front and costs nothing for those behind.
+// A sync covers a write, so an answer waits in one of the first two lists. All answers of one connection and turn wait
+// as one entry. Each list is in log order, so progress releases entries from its front and costs nothing for those
+// behind.
 
 import { type Clock, Fifo } from '../../common/index.ts';
 import { PutMessageStatus } from '../put/index.ts';
 
-/** How often answers that wait for replicas are checked for their deadline. */
+/** Answers that wait for replicas are checked for their deadline this often. */
 const SWEEP_MS = 50;
 
-/** Called once, at the end of the wait: PUT_OK, a status of the table above (stored), or SERVICE_NOT_AVAILABLE (not stored). */
+/**
+ * `settle` is called once, when the wait ends. With PUT_OK or a status of the table above the message is stored, and
+ * with SERVICE_NOT_AVAILABLE it is not.
+ */
 export interface AckTarget {
   settle(status: PutMessageStatus, reason: string): void;
-  /** Number of answers in this entry; default: one. */
+  /** The entry stands for this many answers. The default is one. */
   readonly count?: number;
 }
 
@@ -27,7 +32,10 @@ interface Waiter {
   target: AckTarget;
 }
 
-/** An answer that waits for this broker's disk and for replicas. If both are late, the replicas' status counts, as in RocketMQ. */
+/**
+ * Lets an answer wait for this broker's disk and for replicas. If both are late, the replicas' status counts, as in
+ * RocketMQ.
+ */
 class TwoWaits {
   readonly #target: AckTarget;
   #left = 2;
@@ -59,20 +67,20 @@ class TwoWaits {
 }
 
 export interface AckTimeouts {
-  /** Milliseconds until a wait for a sync ends. */
+  /** A wait for a sync ends after this many milliseconds. */
   syncFlushTimeout: number;
-  /** Milliseconds until a wait for replicas ends. */
+  /** A wait for replicas ends after this many milliseconds. */
   slaveTimeout: number;
 }
 
 export class AckQueue {
-  /** Number of answers since the start that were not synced in time. */
+  /** Counts the answers since the start that were not synced in time. */
   timedOut = 0;
-  /** Number of answers since the start that waited for a sync when it failed. */
+  /** Counts the answers since the start that waited for a sync when it failed. */
   unsynced = 0;
-  /** Number of answers since the start whose messages could not be written. */
+  /** Counts the answers since the start whose messages could not be written. */
   abandoned = 0;
-  /** Number of answers since the start whose messages were not on enough replicas in time. */
+  /** Counts the answers since the start whose messages were not on enough replicas in time. */
   unreplicated = 0;
   /** This is the answer for messages that are not on enough replicas in time. */
   readonly #unreplicatedStatus: PutMessageStatus;
@@ -82,9 +90,9 @@ export class AckQueue {
   readonly #flushed = new Fifo<Waiter>();
   #committedTo = 0;
   #flushedTo = 0;
-  /** Those who wait for n replicas, at index n - 1. */
+  /** The list at index n - 1 holds those who wait for n replicas. */
   readonly #replicated: Array<Fifo<Waiter>> = [];
-  /** How far the connected replicas have the log, the furthest first. */
+  /** Tells how far the connected replicas have the log, the furthest first. */
   #replicas: number[] = [];
   #sweeping = false;
 
@@ -98,21 +106,21 @@ export class AckQueue {
     this.#timeouts = timeouts;
   }
 
-  /** Number of waiting entries, for metrics. */
+  /** Returns the number of waiting entries, for metrics. */
   get size(): number {
     let size = this.#committed.length + this.#flushed.length;
     for (const list of this.#replicated) size += list.length;
     return size;
   }
 
-  /** Number of entries that wait for a sync. */
+  /** Returns the number of entries that wait for a sync. */
   get waitingForSync(): number {
     return this.#flushed.length;
   }
 
   /**
-   * Makes `target` wait until everything below `offset` is written, synced (with `flush`), and on enough replicas.
-   * Settles at once if that is already true.
+   * Makes `target` wait until everything below `offset` is written, synced (with `flush`), and on enough replicas. It
+   * settles at once if that is already true.
    */
   park(offset: number, flush: boolean, target: AckTarget, replicas = 0): void {
     if (replicas > 0) {
@@ -159,13 +167,18 @@ export class AckQueue {
     release(this.#flushed, flushed);
   }
 
-  /** Releases the answers whose bytes are on enough replicas. `offsets`: how far each connected replica has the log. */
+  /**
+   * Releases the answers whose bytes are on enough replicas. `offsets` says how far each connected replica has the log.
+   */
   replicated(offsets: readonly number[]): void {
     this.#replicas = [...offsets].sort((a, b) => b - a);
     for (const [i, list] of this.#replicated.entries()) release(list, this.#replicas[i] ?? 0);
   }
 
-  /** Answers those that have waited too long for a sync. Their messages are in the log, and may or may not survive a power cut. */
+  /**
+   * Answers those that have waited too long for a sync. Their messages are in the log, and may or may not survive a
+   * power cut.
+   */
   expire(): void {
     const now = this.#clock.monotonic();
     const { syncFlushTimeout } = this.#timeouts;
@@ -215,7 +228,9 @@ export class AckQueue {
     }
   }
 
-  /** Answers all that wait for a sync, since none will come. Nobody knows whether bytes above `wrote` are in the files. */
+  /**
+   * Answers all that wait for a sync, since none will come. Nobody knows whether bytes above `wrote` are in the files.
+   */
   syncFailed(wrote: number, reason: string): void {
     for (const waiter of [...this.#flushed.drain(), ...takeAbove(this.#committed, wrote)]) {
       this.unsynced += waiter.target.count ?? 1;

@@ -1,10 +1,10 @@
 // Makes ConsumeQueues and index durable, and only then says so in the checkpoint (I5).
 //
-//   note position and time ─► write and sync every queue ─► sync the index ─► save the queues' bounds ─► write the checkpoint
+//   note the position ─► sync every queue ─► sync index and log ─► save the queues' bounds ─► write the checkpoint
 //
-// This thorough flush runs after flushConsumeQueueThoroughInterval, or earlier if a start after a kill would have much to scan.
-// In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units are synced. An idle
-// store writes nothing. RocketMQ: FlushConsumeQueueService, StoreCheckpoint.
+// This thorough flush runs after flushConsumeQueueThoroughInterval, or earlier if a start after a kill would have much
+// to scan. In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units
+// are synced. An idle store writes nothing. RocketMQ calls this FlushConsumeQueueService.
 
 import { assert, type Clock, type GantryError, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -19,12 +19,16 @@ import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../notes
 import { queueSums } from '../notes/queue-sums.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
-/** If the log is so many files ahead of the checkpoint, a flush starts. With more than MAX_AHEAD_FILES the log waits for it. */
+/**
+ * If the log is so many files ahead of the checkpoint, a flush starts. With more than MAX_AHEAD_FILES the log waits for
+ * it.
+ */
 const FLUSH_AHEAD_FILES = 2;
 const MAX_AHEAD_FILES = 7;
 /**
- * So many bytes ahead also start a flush, plus some for each queue to sync: its file costs about as much as a start needs for
- * these. Flushes take at most a part of the time (REST_FACTOR).
+ * A flush also starts when the log is this many bytes ahead of the checkpoint. Each queue that must be synced raises
+ * the limit, since its sync takes about as long as a start needs to scan the added bytes. After such a flush, the next
+ * one waits REST_FACTOR times as long as it took.
  */
 const FLUSH_AHEAD_BYTES = 256 * 1024 * 1024;
 const FLUSH_AHEAD_BYTES_PER_QUEUE = 64 * 1024;
@@ -32,12 +36,12 @@ const REST_FACTOR = 10;
 const RETRY_MS = 1000;
 /** If the checkpoint is so many files behind, it no longer waits for stores that lag (see FurtherStore). */
 const LAG_FILES = 4;
-/** Number of parallel syncs while the store closes. */
+/** While the store closes, this many syncs run in parallel. */
 const CLOSE_LANES = 16;
 /** As in RocketMQ, the checkpoint is written once a second. */
 const CHECKPOINT_MS = 1000;
 
-export interface DerivedFlushOptions {
+export interface DerivedFlushDependencies {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
@@ -56,52 +60,52 @@ export interface DerivedFlushOptions {
 }
 
 /**
- * A derived store that may lag behind the queues (the compaction logs). The checkpoint waits for it, since a Java broker would
- * not dispatch these messages to it again. After LAG_FILES the checkpoint goes on without it.
+ * The compaction logs are derived from the log too, but may lag behind the queues. The checkpoint waits for them, since
+ * a Java broker would not dispatch these messages again. After LAG_FILES it goes on without them.
  */
 export interface FurtherStore {
   readonly isEmpty: boolean;
-  /** Makes everything dispatched so far durable. False if that failed. */
+  /** Makes everything dispatched so far durable. Returns false if that failed. */
   flush(): Promise<boolean>;
 }
 
 export class DerivedFlush {
-  /** Why a flush has failed since the last thorough one. */
+  /** Tells why a flush has failed since the last thorough one. */
   trouble: string | undefined;
-  readonly #options: DerivedFlushOptions;
+  readonly #deps: DerivedFlushDependencies;
   readonly #seldom: SeldomWarning;
   #timers: Array<{ cancel(): void }> = [];
   #lastFlush: number;
-  /** End and duration of the last thorough flush. */
+  /** These are the end and the duration of the last thorough flush. */
   #ended: number;
   #tookMs = 0;
   /** After a failure, growth of the log starts no flush before this time. */
   #retryAt = 0;
-  /** Positions of dispatch and index when the last thorough flush began. */
+  /** These were the positions of dispatch and index when the last thorough flush began. */
   #covered = -1;
   #coveredIndex = -1;
   #flushing = false;
   readonly #whenIdle: Array<() => void> = [];
   #closed = false;
-  /** Number of cuts of the log. A flush that sees it change has noted positions that no longer count. */
+  /** Counts the cuts of the log. A flush that sees it change has noted positions that no longer count. */
   #cuts = 0;
   /** Log and queues are durable below this offset, as far as this run has made sure. */
   durableTo = 0;
-  /** The checkpoint's values as they were written last. */
+  /** Holds the checkpoint's values as they were written last. */
   #written = '';
-  /** logicsPhysicalOffset in the checkpoint on disk: all units up to that record are durable. */
+  /** This is logicsPhysicalOffset of the checkpoint on disk. All units up to that record are durable. */
   #checkpointed: number;
 
-  constructor(options: DerivedFlushOptions) {
-    this.#options = options;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
-    this.#lastFlush = options.clock.monotonic();
+  constructor(deps: DerivedFlushDependencies) {
+    this.#deps = deps;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#lastFlush = deps.clock.monotonic();
     this.#ended = this.#lastFlush;
-    this.#checkpointed = options.checkpoint.logicsPhysicalOffset;
+    this.#checkpointed = deps.checkpoint.logicsPhysicalOffset;
   }
 
   start(): void {
-    const { clock, config } = this.#options;
+    const { clock, config } = this.#deps;
     this.#timers = [
       clock.every(config.flushIntervalConsumeQueue, () => this.#look()),
       clock.every(CHECKPOINT_MS, () => this.#writeCheckpoint()),
@@ -114,7 +118,7 @@ export class DerivedFlush {
   }
 
   #look(): void {
-    const { clock, log, kinds, config } = this.#options;
+    const { clock, log, kinds, config } = this.#deps;
     const leastPages = config.flushConsumeQueueLeastPages;
     if (this.#flushing || this.#isCovered()) return;
     const isDue = clock.monotonic() - this.#lastFlush >= config.flushConsumeQueueThoroughInterval;
@@ -128,9 +132,9 @@ export class DerivedFlush {
     });
   }
 
-  /** Whether nothing was dispatched since the last thorough flush. */
+  /** Tells whether nothing was dispatched since the last thorough flush. */
   #isCovered(): boolean {
-    const { dispatcher, kinds } = this.#options;
+    const { dispatcher, kinds } = this.#deps;
     return dispatcher.dispatched === this.#covered && dispatcher.indexed === this.#coveredIndex && kinds.isDurable;
   }
 
@@ -144,11 +148,14 @@ export class DerivedFlush {
     this.#seldom.warn('queues', `the derived files cannot be made durable (${error.message}); tried again`);
   }
 
-  /** The thorough flush. It does not cover messages that are put meanwhile. After a failure it is tried again later. */
+  /**
+   * Runs the thorough flush. It does not cover messages that are put meanwhile. After a failure it is tried again
+   * later.
+   */
   flush(done: (error: GantryError | undefined) => void = () => {}): void {
-    if (this.#options.log.isHalted) return done(this.#options.log.syncFailure);
+    if (this.#deps.log.isHalted) return done(this.#deps.log.syncFailure);
     if (this.#flushing) return done(undefined);
-    const { fs, root, clock, logger, kinds, index, log, deleted, dispatcher } = this.#options;
+    const { fs, root, clock, logger, kinds, index, log, deleted, dispatcher } = this.#deps;
     this.#flushing = true;
     const started = clock.monotonic();
     this.#lastFlush = started;
@@ -156,7 +163,7 @@ export class DerivedFlush {
     const { lastStoreTimestamp, lastPhysicalOffset, dispatched, indexed } = dispatcher;
     dispatcher.times.dropBelow(log.minimum);
     const times = dispatcher.times.saved;
-    const further = this.#options.compaction();
+    const further = this.#deps.compaction();
     const furtherFlush = further === undefined || further.isEmpty ? undefined : further.flush();
     let lags = false;
     const conclude = guarded(logger, (error: GantryError | undefined): void => {
@@ -205,8 +212,8 @@ export class DerivedFlush {
     kinds.flush((error) => {
       if (error !== undefined) return finish(error);
       const syncLog = (): void => log.syncTo(dispatched, saveBounds);
-      // The records must be durable before their units count. A failed index does not matter: the checkpoint does not speak of
-      // it.
+      // The records must be durable before their units count. A failed index does not matter: the checkpoint does not
+      // speak of it.
       if (index === undefined) syncLog();
       else index.flush(syncLog);
     });
@@ -220,11 +227,11 @@ export class DerivedFlush {
   }
 
   /**
-   * Called when the log has grown. Keeps the checkpoint close to the log's end, so that a start after a kill is quick. A Java
-   * broker scans only ten files then (`commitLogRecoverMaxNum`), and must find all messages, too.
+   * This is called when the log has grown. It keeps the checkpoint close to the log's end, so that a start after a kill
+   * is quick. A Java broker scans only ten files then (`commitLogRecoverMaxNum`), and must find all messages, too.
    */
   logGrew(): void {
-    const { clock, log, kinds, dispatcher } = this.#options;
+    const { clock, log, kinds, dispatcher } = this.#deps;
     if (this.#flushing || (this.#retryAt > 0 && clock.monotonic() < this.#retryAt)) return;
     if (this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES) return this.flush();
     const ahead = dispatcher.dispatched - Math.max(this.#checkpointed, log.minimum);
@@ -232,15 +239,15 @@ export class DerivedFlush {
     if (clock.monotonic() - this.#ended >= REST_FACTOR * this.#tookMs) this.flush();
   }
 
-  /** Whether the log may continue in the file that begins at `base`, or must wait for a flush. */
+  /** Tells whether the log may continue in the file that begins at `base`, or must wait for a flush. */
   mayCommitInto(base: number): boolean {
     return this.#filesAhead(base) <= MAX_AHEAD_FILES;
   }
 
   #filesAhead(offset: number): number {
-    const { fileSize, minimum } = this.#options.log;
+    const { fileSize, minimum } = this.#deps.log;
     // No flush can cover what is not confirmed.
-    const end = Math.min(offset, this.#options.replicas.limit);
+    const end = Math.min(offset, this.#deps.replicas.limit);
     return Math.floor(end / fileSize) - Math.floor(Math.max(this.#checkpointed, minimum) / fileSize);
   }
 
@@ -252,17 +259,18 @@ export class DerivedFlush {
   }
 
   /**
-   * Takes back all claims about bytes behind `end`, where the log is about to be cut. Call it before the cut, while flushes
-   * pause. @throws GantryError IO, DISK_FULL.
+   * Takes back all claims about bytes behind `end`, where the log is about to be cut. Call it before the cut, while
+   * flushes pause.
+   * @throws GantryError IO, DISK_FULL.
    */
   async logCutTo(end: number): Promise<void> {
-    const { checkpoint, kinds, logger } = this.#options;
+    const { checkpoint, kinds, logger } = this.#deps;
     assert(this.#flushing, 'the log is cut while a flush could save what is cut (I5)', logger);
     this.#cuts++;
     this.#covered = -1;
     this.#checkpointed = Math.min(this.#checkpointed, end);
     // A cut to 0 also empties a log that then moves to another place. Its queues begin anew.
-    dropQueueBounds(this.#options, end === 0 ? [] : kinds.queues.all());
+    dropQueueBounds(this.#deps, end === 0 ? [] : kinds.queues.all());
     this.durableTo = Math.min(this.durableTo, end);
     if (checkpoint.logicsPhysicalOffset <= end) return;
     checkpoint.logicsPhysicalOffset = end;
@@ -282,7 +290,7 @@ export class DerivedFlush {
 
   /** With `closed`, the next start compares the queue files with sums that are saved here. */
   #saveBounds(closed = false): void {
-    const { fs, root, kinds, config, index, checkpoint, deleted, log, dispatcher } = this.#options;
+    const { fs, root, kinds, config, index, checkpoint, deleted, log, dispatcher } = this.#deps;
     const sums = closed ? queueSums(kinds, config.gantryQueuesLookedAt) : undefined;
     saveQueueBounds(fs, root, {
       logicsPhysicalOffset: checkpoint.logicsPhysicalOffset,
@@ -300,11 +308,12 @@ export class DerivedFlush {
   }
 
   /**
-   * The last flush. `physicMsgTimestamp` is the store time of the newest durable record. `lags`: see FurtherStore. @throws
-   * GantryError IO, DISK_FULL.
+   * Runs the last flush. `physicMsgTimestamp` is the store time of the newest durable record. With `lags`, the
+   * compaction logs lack messages, and the checkpoint does not move on.
+   * @throws GantryError IO, DISK_FULL.
    */
   async close(physicMsgTimestamp: number, lags = false): Promise<void> {
-    const { kinds, index, checkpoint, dispatcher } = this.#options;
+    const { kinds, index, checkpoint, dispatcher } = this.#deps;
     this.stop();
     kinds.syncLanes = CLOSE_LANES;
     // Two flushes at once would each believe that the other has synced its files.
@@ -320,7 +329,7 @@ export class DerivedFlush {
 
   /** Makes the checkpoint durable as it is now, after any running write. @throws GantryError IO, DISK_FULL. */
   async writeCheckpoint(): Promise<void> {
-    const { checkpoint } = this.#options;
+    const { checkpoint } = this.#deps;
     await new Promise<void>((resolve, reject) =>
       checkpoint.flushAsync((error) => (error === undefined ? resolve() : reject(error))),
     );
@@ -328,13 +337,13 @@ export class DerivedFlush {
 
   #publish(time: number, offset: number): void {
     if (time <= 0) return;
-    this.#options.checkpoint.logicsMsgTimestamp = time;
-    this.#options.checkpoint.logicsPhysicalOffset = offset;
+    this.#deps.checkpoint.logicsMsgTimestamp = time;
+    this.#deps.checkpoint.logicsPhysicalOffset = offset;
   }
 
   /** Writes the checkpoint if it has changed. `saved` is the logicsPhysicalOffset that it then has on disk. */
   #writeCheckpoint(saved: number = this.#checkpointed): void {
-    const { checkpoint, log, logger, replicas } = this.#options;
+    const { checkpoint, log, logger, replicas } = this.#deps;
     const confirmed = replicas.isShared ? checkpoint.confirmPhyOffset : 0;
     assert(confirmed <= log.flushed, 'the saved confirm offset is ahead of the synced log (I5)', logger);
     const values = `${checkpoint.physicMsgTimestamp} ${checkpoint.indexMsgTimestamp} ${checkpoint.logicsPhysicalOffset} ${checkpoint.confirmPhyOffset} ${log.flushed}`;
@@ -350,7 +359,7 @@ export class DerivedFlush {
       if (saved <= this.#checkpointed) return;
       this.#checkpointed = saved;
       log.commit();
-      this.#options.onCheckpoint();
+      this.#deps.onCheckpoint();
     });
     checkpoint.flushAsync(written);
   }

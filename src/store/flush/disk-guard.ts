@@ -1,14 +1,14 @@
-// Watches how full the disk is. That decides when old files are removed and when sends are refused. The disk is measured again
-// and again, so sends are taken as soon as there is space. RocketMQ: CleanCommitLogService#isSpaceToDelete, which measures only
-// between deletions.
+// Watches how full the disk is. That decides when old files are removed and when sends are refused. The disk is
+// measured again and again, so sends are taken as soon as there is space. Unlike Gantry, RocketMQ measures only between
+// deletions (isSpaceToDelete).
 //
 //         diskMaxUsedSpaceRatio     diskSpaceCleanForciblyRatio    diskSpaceWarningLevelRatio
 //    0 % ----------- 75 % --------------------- 85 % ----------------------- 90 % ---------- 100 %
 //      ROOM          EXPIRED: expired files go  FORCED: the oldest go        FULL: and sends are refused
 //                    at any hour
 //
-// With replicasPerDiskPartition above 1, several brokers share the partition. The first two limits then apply to this store's
-// files and its equal share, so that it does not remove its own files because of the others.
+// With replicasPerDiskPartition above 1, several brokers share the partition. The first two limits then apply to this
+// store's files and its equal share, so that it does not remove its own files because of the others.
 
 import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
@@ -19,7 +19,7 @@ const PROBE_MS = 9000;
 const RETRY_WRITE_MS = 1000;
 const PROBE_BYTES = 64 * 1024;
 
-/** What is allowed at this level. Each level includes those before it. */
+/** The level says what is allowed. Each level includes those before it. */
 export const DiskLevel = {
   ROOM: 0,
   /** Expired files may go at any hour. */
@@ -31,15 +31,15 @@ export const DiskLevel = {
 } as const;
 export type DiskLevel = (typeof DiskLevel)[keyof typeof DiskLevel];
 
-export interface DiskGuardOptions {
+export interface DiskGuardDependencies {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  /** Root of the store. */
+  /** This is the store's root folder. */
   root: string;
   /** The fullest partition of these folders counts. */
   folders: readonly string[];
-  /** Read at each measurement, since the limits may change while the store runs. */
+  /** The settings are read at each measurement, since they may change while the store runs. */
   config: Pick<
     MessageStoreConfig,
     | 'gantryDiskFullRatio'
@@ -49,39 +49,39 @@ export interface DiskGuardOptions {
     | 'replicasPerDiskPartition'
     | 'logicalDiskSpaceCleanForciblyThreshold'
   >;
-  /** Bytes of this store's files. */
+  /** Returns the bytes of this store's files. */
   storedBytes: () => number;
 }
 
 export class DiskGuard {
-  /** Used fraction at the last measurement; -1 if the system does not tell. */
+  /** This is the used fraction at the last measurement, or -1 if the system does not tell. */
   used = 0;
-  /** Why the last write failed. Sends are refused until a write succeeds. */
+  /** Tells why the last write failed. Sends are refused until a write succeeds. */
   #writeFault: string | undefined;
   #full: string | undefined;
   #closed = false;
   #timer: { cancel(): void } | undefined;
-  readonly #options: DiskGuardOptions;
+  readonly #deps: DiskGuardDependencies;
   readonly #seldom: SeldomWarning;
 
-  constructor(options: DiskGuardOptions) {
-    this.#options = options;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
+  constructor(deps: DiskGuardDependencies) {
+    this.#deps = deps;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
-  /** Why nothing may be written, with the measured values; undefined if writes are allowed. */
+  /** Tells why nothing may be written, with the measured values. It is undefined if writes are allowed. */
   get reason(): string | undefined {
     return this.#writeFault ?? this.#full;
   }
 
-  /** The kind of `reason`. */
+  /** Returns the kind of `reason`. */
   get fault(): 'writeFailed' | 'diskFull' | undefined {
     if (this.#writeFault !== undefined) return 'writeFailed';
     return this.#full === undefined ? undefined : 'diskFull';
   }
 
   start(): void {
-    this.#timer = this.#options.clock.every(PROBE_MS, () => this.probe());
+    this.#timer = this.#deps.clock.every(PROBE_MS, () => this.probe());
     this.probe();
   }
 
@@ -90,17 +90,17 @@ export class DiskGuard {
     this.#timer?.cancel();
   }
 
-  /** Called when a write of the log failed. From now on a write is tried every second. */
+  /** This is called when a write of the log failed. From now on a write is tried every second. */
   writeFailed(reason: string): void {
     const isTried = this.#writeFault !== undefined;
     this.#writeFault = reason;
     this.#seldom.warn('write', `${reason}; sends are refused until it can be again`);
-    if (!isTried) this.#options.clock.after(RETRY_WRITE_MS, () => this.#tryWrite());
+    if (!isTried) this.#deps.clock.after(RETRY_WRITE_MS, () => this.#tryWrite());
   }
 
   #tryWrite(): void {
     if (this.#closed) return;
-    const { fs, root, clock, logger } = this.#options;
+    const { fs, root, clock, logger } = this.#deps;
     const path = `${root}/gantry/probe`;
     try {
       writeWhole(fs, path, new Uint8Array(PROBE_BYTES), true);
@@ -116,7 +116,7 @@ export class DiskGuard {
 
   /** Measures the disk and returns what it allows. */
   probe(): DiskLevel {
-    const { fs, folders, logger } = this.#options;
+    const { fs, folders, logger } = this.#deps;
     this.used = Math.max(...folders.map((folder) => fs.usedFraction(folder)));
     const { setting, full, forced, expired } = this.limits();
     if (this.used > full) {
@@ -130,22 +130,25 @@ export class DiskGuard {
       logger.info(`the disk has space again (${percent(this.used)} used); sends are accepted`);
     }
     if (this.used > forced) return DiskLevel.FORCED;
-    if (this.#options.config.replicasPerDiskPartition > 1) return this.#levelOfShare(expired);
+    if (this.#deps.config.replicasPerDiskPartition > 1) return this.#levelOfShare(expired);
     return this.used < 0 || this.used > expired || this.#writeFault !== undefined ? DiskLevel.EXPIRED : DiskLevel.ROOM;
   }
 
-  /** The level if several brokers share the partition. A partition of unknown length has room. RocketMQ: isSpaceToDelete. */
+  /**
+   * Returns the level if several brokers share the partition. A partition of unknown length has room. RocketMQ does
+   * this in isSpaceToDelete.
+   */
   #levelOfShare(expired: number): DiskLevel {
-    const { config, folders, fs, storedBytes } = this.#options;
+    const { config, folders, fs, storedBytes } = this.#deps;
     const share = fs.partitionBytes(folders[0]!) / config.replicasPerDiskPartition;
     const part = share > 0 ? storedBytes() / share : 0;
     if (part > config.logicalDiskSpaceCleanForciblyThreshold) return DiskLevel.FORCED;
     return part > expired || this.#writeFault !== undefined ? DiskLevel.EXPIRED : DiskLevel.ROOM;
   }
 
-  /** The limits. As in RocketMQ, settings outside of certain bounds are moved to the nearest one. */
+  /** Returns the limits. As in RocketMQ, settings outside of certain bounds are moved to the nearest one. */
   limits(): { setting: string; full: number; forced: number; expired: number } {
-    const { config } = this.#options;
+    const { config } = this.#deps;
     const own = config.gantryDiskFullRatio;
     return {
       setting: own === null ? 'diskSpaceWarningLevelRatio' : 'gantryDiskFullRatio',
@@ -156,8 +159,8 @@ export class DiskGuard {
   }
 }
 
-function between(least: number, value: number, most: number): number {
-  return Math.min(most, Math.max(least, value));
+function between(min: number, value: number, max: number): number {
+  return Math.min(max, Math.max(min, value));
 }
 
 function percent(fraction: number): string {

@@ -1,5 +1,5 @@
-// Decides when the next sync starts under SYNC_FLUSH. One sync runs at a time. If the next one started at once, it would miss
-// the senders whose answers are just leaving, and two groups of senders would take turns for ever:
+// Decides when the next sync starts under SYNC_FLUSH. One sync runs at a time. If the next one started at once, it
+// would miss the senders whose answers are just leaving, and two groups of senders would take turns for ever:
 //
 //    at once   |== A ==|== B ==|== A ==|      each sender waits for two syncs
 //    held      |== A and B ==|··|== A and B ==|
@@ -10,7 +10,7 @@
 import type { Clock } from '../../common/index.ts';
 import type { AckQueue } from './ack-queue.ts';
 
-/** Longest wait. Meanwhile the event loop looks for senders in every turn. */
+/** A sync waits at most this long. Meanwhile the event loop looks for senders in every turn. */
 const MAX_HOLD_MS = 0.5;
 const MAX_LOOKS = 200;
 /** After a longer sync the next one starts at once: many senders share it anyway. */
@@ -18,7 +18,7 @@ const SMALL_SYNC_BYTES = 16 * 1024;
 /** After waits that brought nothing, up to so many syncs start at once. */
 const MAX_SKIPS = 64;
 
-/** What group commit needs of the log. */
+/** Group commit needs this of the log. */
 export interface GroupCommitLog {
   readonly committed: number;
   readonly flushed: number;
@@ -33,9 +33,9 @@ export class GroupCommit {
   readonly #clock: Clock;
   readonly #log: GroupCommitLog;
   readonly #acks: AckQueue;
-  /** The next sync waits until this time; 0: it does not wait. */
+  /** The next sync waits until this time. With 0 it does not wait. */
   #holdUntil = 0;
-  /** Number of waiting entries when the wait began, and the number that it waits for. */
+  /** These are the number of waiting entries when the wait began, and the number that it waits for. */
   #waitedBefore = 0;
   #expected = 0;
   #looks = 0;
@@ -53,7 +53,7 @@ export class GroupCommit {
     this.#acks = acks;
   }
 
-  /** Called when more is written: starts a sync, or lets it wait for more senders. */
+  /** Call this when more is written. It starts a sync, or lets it wait for more senders. */
   committed(): void {
     const log = this.#log;
     if (log.syncing || log.unflushed === 0) return;
@@ -72,7 +72,7 @@ export class GroupCommit {
     log.flush();
   }
 
-  /** Called when a sync has ended, before its answers leave. */
+  /** This is called when a sync has ended, before its answers leave. */
   ended(): void {
     this.#expected = this.#acks.waitingForSync;
     this.#acks.progress(this.#log.committed, this.#log.flushed);

@@ -1,12 +1,12 @@
-// The transient store pool: appended messages stay in memory for a while before they are written. RocketMQ: TransientStorePool,
-// CommitRealTimeService.
+// With the transient store pool, appended messages stay in memory for a while before they are written. RocketMQ calls
+// this TransientStorePool and CommitRealTimeService.
 //
 //   put ... put ─► wrote (answered, with asynchronous flush)      committed: what readers see      flushed
 //                    └─ least pages, or the thorough interval ─► write, off the loop ─► sync, at the next interval
 //
-// The pool's size limits the unwritten bytes. While a disk stalls or is full, appends go on until the pool is used up, and are
-// then refused. RocketMQ: also takes and locks all buffers at the start.
-// Under SYNC_FLUSH every turn is written, since its senders wait for the sync that follows.
+// The pool's size limits the unwritten bytes. While a disk stalls or is full, appends go on until the pool is used up,
+// and are then refused. Unlike RocketMQ, it does not take and lock all buffers at the start. Under SYNC_FLUSH every
+// turn is written, since its senders wait for the sync that follows.
 
 import type { Clock } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -40,7 +40,7 @@ export class PoolCommit {
     this.#timer?.cancel();
   }
 
-  /** Number of free buffers. */
+  /** Returns the number of free buffers. */
   get free(): number {
     return Math.max(0, this.#config.transientStorePoolSize - this.#log.uncommittedFiles);
   }
@@ -50,7 +50,7 @@ export class PoolCommit {
     return this.#log.wrote;
   }
 
-  /** Called after a turn of the event loop that appended something. */
+  /** This is called after a turn of the event loop that appended something. */
   endTurn(): void {
     if (this.#config.flushDiskType === 'SYNC_FLUSH') this.#log.commit();
     else if (this.#config.wakeCommitWhenPutMessage) this.#commitIfDue();

@@ -1,5 +1,5 @@
-// Decides whether the store takes a message at all, before its content is looked at, and whether heavy senders should pause.
-// RocketMQ: checkBeforePutMessage, with its order of checks.
+// Decides whether the store takes a message at all, before its content is looked at, and whether heavy senders should
+// pause. The checks come in the order of RocketMQ's checkBeforePutMessage.
 
 import type { Clock } from '../../common/index.ts';
 import { isRetryTopic, MAX_RETRY_TOPIC_LENGTH, MAX_TOPIC_LENGTH } from '../../protocol/index.ts';
@@ -11,11 +11,11 @@ import type { MessageStoreConfig } from '../store-config.ts';
 import type { DiskGuard } from './disk-guard.ts';
 import type { PoolCommit } from './pool-commit.ts';
 
-/** The store is pressed when more bytes wait to be written, or are held in memory until they are dispatched. */
+/** Heavy senders are asked to pause when more bytes than this wait to be written, or to be dispatched. */
 const PRESSED_UNCOMMITTED_BYTES = 2 * 1024 * 1024;
 const PRESSED_HELD_BYTES = 32 * 1024 * 1024;
 
-/** Why puts are refused. */
+/** These are the causes for which puts are refused. */
 const REFUSAL_CAUSES = [
   'closing',
   'slave',
@@ -30,7 +30,7 @@ const REFUSAL_CAUSES = [
 ] as const;
 export type RefusalCause = (typeof REFUSAL_CAUSES)[number];
 
-export interface PutGuardOptions {
+export interface PutGuardDependencies {
   clock: Clock;
   config: MessageStoreConfig;
   log: CommitLog;
@@ -43,17 +43,17 @@ export interface PutGuardOptions {
 }
 
 export class PutGuard {
-  /** Set when the store begins to close. From then on it takes nothing. */
+  /** This is set when the store begins to close. From then on it takes nothing. */
   closing = false;
-  /** Number of refused puts since the start, by cause. */
+  /** Counts the refused puts since the start, by cause. */
   readonly refusals: Map<RefusalCause, number> = new Map(REFUSAL_CAUSES.map((cause) => [cause, 0]));
-  readonly #deps: PutGuardOptions;
+  readonly #deps: PutGuardDependencies;
 
-  constructor(deps: PutGuardOptions) {
+  constructor(deps: PutGuardDependencies) {
     this.#deps = deps;
   }
 
-  /** See `MessageStore.unwritableReason`. */
+  /** `MessageStore.unwritableReason` describes this. */
   get unwritableReason(): string | undefined {
     const cause = this.#unwritable();
     return cause === undefined ? undefined : this.#inWords(cause);
@@ -73,7 +73,7 @@ export class PutGuard {
     return end - this.#deps.dispatcher.doneOffset;
   }
 
-  /** Bytes that wait for dispatch. Those that wait for replicas don't count. */
+  /** Returns the number of bytes that wait for dispatch. Those that wait for replicas don't count. */
   get #undispatched(): number {
     return Math.min(this.#deps.log.wrote, this.#deps.replicas.limit) - this.#deps.dispatcher.dispatched;
   }
@@ -99,14 +99,14 @@ export class PutGuard {
     return status;
   }
 
-  /** See `MessageStore.pressed`. */
+  /** `MessageStore.pressed` describes this. */
   get pressed(): boolean {
     const { wrote, committed } = this.#deps.log;
     if (wrote - committed <= PRESSED_UNCOMMITTED_BYTES && this.#undispatched <= PRESSED_HELD_BYTES) return false;
     return this.unwritableReason === undefined;
   }
 
-  /** See `MessageStore.pressedBy`. */
+  /** `MessageStore.pressedBy` describes this. */
   get pressedBy(): string {
     const { wrote, committed } = this.#deps.log;
     const unwritten = wrote - committed;
@@ -117,8 +117,8 @@ export class PutGuard {
   }
 
   /**
-   * Returns PUT_OK or a refusal, with its reason in `result`. `inTurn`: this turn of the event loop has appended something
-   * already.
+   * Returns PUT_OK or a refusal, with its reason in `result`. `inTurn` says that this turn of the event loop has
+   * appended something already.
    */
   check(request: PutRequest, result: PutResult, inTurn: boolean): PutMessageStatus {
     const { clock, config, log, pool, replicas, deleting } = this.#deps;

@@ -1,11 +1,12 @@
-// What the store does once in each turn of the event loop, for all messages appended in that turn, and again after each sync:
+// The store does this work once in each turn of the event loop, for all messages appended in that turn, and again after
+// each sync:
 //
 //   put ... put ... put            append to the log's memory; nothing waits
 //        └─ clock.soon ─► turn     commit (one write) ─► release answers ─► start a sync ─► dispatch ─► wake ─► trim
 //                                  a sync ends ─────────► release answers ─► dispatch what became visible
 //
-// Watermarks (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is flushed under SYNC_FLUSH, otherwise
-// committed. Replication can keep it lower (replication/replication.ts).
+// The watermarks keep their order (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is
+// flushed under SYNC_FLUSH, otherwise committed. Replication can keep it lower (replication/replication.ts).
 
 import { assert, type Clock, errorText, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
@@ -20,16 +21,18 @@ import type { DerivedFlush } from './derived-flush.ts';
 import { GroupCommit } from './group-commit.ts';
 import type { PoolCommit } from './pool-commit.ts';
 
-/** At so many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes beside it. */
+/**
+ * At so many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes beside it.
+ */
 const FLUSH_AT_BYTES = 32 * 1024 * 1024;
 const PAGE_BYTES = 4096;
 /** Dispatch handles at least so many bytes before other work gets a turn. */
 const DISPATCH_SLICE_BYTES = 2 * 1024 * 1024;
-/** Bytes that stay in memory while they wait for replicas. */
+/** This many bytes stay in memory while they wait for replicas. */
 const UNCONFIRMED_BYTES = 16 * 1024 * 1024;
 const ACK_SWEEP_MS = 50;
 
-export interface TurnsOptions {
+export interface TurnsDependencies {
   clock: Clock;
   logger: Logger;
   config: MessageStoreConfig;
@@ -46,70 +49,50 @@ export interface TurnsOptions {
 }
 
 export class Turns {
-  /** Number of calls of `quiet` that have not ended. */
+  /** Counts the calls of `quiet` that have not ended. */
   quietWaits = 0;
-  readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #config: MessageStoreConfig;
-  readonly #times: StageTimes;
-  /** Number of unsynced bytes at which an append starts an asynchronous flush. */
+  readonly #deps: TurnsDependencies;
+  /** At this many unsynced bytes, an append starts an asynchronous flush. */
   readonly #flushAtBytes: number;
   readonly #syncFlush: boolean;
   readonly #log: CommitLog;
-  readonly #appender: MessageAppender;
-  readonly #acks: AckQueue;
-  readonly #pool: PoolCommit | undefined;
   readonly #group: GroupCommit | undefined;
   readonly #dispatcher: LogDispatcher;
-  readonly #kinds: QueueKinds;
-  readonly #derived: DerivedFlush;
-  readonly #checkpoint: StoreCheckpoint;
-  readonly #replicas: ReplicaState;
   readonly #seldom: SeldomWarning;
   readonly #turn: () => void;
   /** The array is replaced and never changed, so that a listener may remove itself. */
   #listeners: ReadonlyArray<() => void> = [];
   #asked = false;
-  /** The calls of `whenDispatched` that still wait. */
+  /** These calls of `whenDispatched` still wait. */
   #waits: Array<{ offset: number; resolve: () => void }> = [];
   #isStopped = false;
   #committedTimestamp: number;
   #lastThoroughFlush = 0;
   #timer: { cancel(): void } | undefined;
 
-  constructor(options: TurnsOptions) {
-    this.#clock = options.clock;
-    this.#config = options.config;
-    this.#times = options.times;
-    const { flushCommitLogTimed, wakeFlushWhenPutMessage, flushCommitLogLeastPages } = options.config;
+  constructor(deps: TurnsDependencies) {
+    this.#deps = deps;
+    const { flushCommitLogTimed, wakeFlushWhenPutMessage, flushCommitLogLeastPages } = deps.config;
     const wakes = wakeFlushWhenPutMessage && !flushCommitLogTimed;
     this.#flushAtBytes = wakes ? Math.min(FLUSH_AT_BYTES, flushCommitLogLeastPages * PAGE_BYTES) : FLUSH_AT_BYTES;
-    this.#log = options.log;
-    this.#appender = options.appender;
-    this.#acks = options.acks;
-    this.#pool = options.pool;
-    this.#syncFlush = options.config.flushDiskType === 'SYNC_FLUSH';
-    this.#group = this.#syncFlush ? new GroupCommit(options.clock, options.log, options.acks) : undefined;
-    this.#logger = options.logger;
-    this.#dispatcher = options.dispatcher;
-    this.#kinds = options.kinds;
-    this.#derived = options.derived;
-    this.#checkpoint = options.checkpoint;
-    this.#replicas = options.replicas;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
-    this.#turn = guarded(options.logger, () => {
+    this.#log = deps.log;
+    this.#syncFlush = deps.config.flushDiskType === 'SYNC_FLUSH';
+    this.#group = this.#syncFlush ? new GroupCommit(deps.clock, deps.log, deps.acks) : undefined;
+    this.#dispatcher = deps.dispatcher;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#turn = guarded(deps.logger, () => {
       this.endTurn();
       this.#asked = false;
       this.progress();
     });
-    this.#committedTimestamp = options.dispatcher.lastStoreTimestamp;
+    this.#committedTimestamp = deps.dispatcher.lastStoreTimestamp;
   }
 
   start(): void {
-    this.#lastThoroughFlush = this.#clock.monotonic();
+    this.#lastThoroughFlush = this.#deps.clock.monotonic();
     this.#timer = this.#syncFlush
-      ? this.#clock.every(ACK_SWEEP_MS, () => this.#acks.expire())
-      : this.#clock.every(this.#config.flushIntervalCommitLog, () => this.#flushByTime());
+      ? this.#deps.clock.every(ACK_SWEEP_MS, () => this.#deps.acks.expire())
+      : this.#deps.clock.every(this.#deps.config.flushIntervalCommitLog, () => this.#flushByTime());
   }
 
   stop(): void {
@@ -118,7 +101,7 @@ export class Turns {
     this.endWaits(0);
   }
 
-  /** See `MessageStore.whenDispatched`. */
+  /** `MessageStore.whenDispatched` describes this. */
   whenDispatched(wanted: number): Promise<void> {
     const offset = Math.min(wanted, this.#log.wrote);
     if (this.#isStopped || offset <= this.#dispatcher.dispatched) return Promise.resolve();
@@ -126,7 +109,9 @@ export class Turns {
     return new Promise((resolve) => this.#waits.push({ offset, resolve }));
   }
 
-  /** Ends the waits of `whenDispatched` that are fulfilled, and those for bytes behind `logEnd`, which will never come. */
+  /**
+   * Ends the waits of `whenDispatched` that are fulfilled, and those for bytes behind `logEnd`, which will never come.
+   */
   endWaits(logEnd: number): void {
     this.#waits = this.#waits.filter(({ offset, resolve }) => {
       const waitsOn = offset > this.#dispatcher.dispatched && offset <= logEnd;
@@ -146,127 +131,126 @@ export class Turns {
   ask(): void {
     if (this.#asked) return;
     this.#asked = true;
-    this.#clock.soon(this.#turn);
+    this.#deps.clock.soon(this.#turn);
   }
 
-  /** Whether something was already appended in this turn of the event loop. */
+  /** Tells whether something was already appended in this turn of the event loop. */
   get asked(): boolean {
     return this.#asked;
   }
 
-  /** Store time of the newest record at the last commit. */
+  /** Returns the store time of the newest record at the last commit. */
   get committedTimestamp(): number {
     return this.#committedTimestamp;
   }
 
-  /** See `MessageStore.endTurn`. */
+  /** `MessageStore.endTurn` describes this. */
   endTurn(): void {
     if (!this.#asked) return;
     // Only written bytes are replicated, acknowledged and dispatched, so the pool must not hold them back.
-    const isAwaited = this.#replicas.needed > 0 || this.#config.brokerRole === 'SLAVE' || this.#waits.length > 0;
-    if (this.#pool === undefined || isAwaited) this.#log.commit();
-    else this.#pool.endTurn();
+    const isAwaited = this.#deps.replicas.needed > 0 || this.#deps.config.brokerRole === 'SLAVE' || this.#waits.length > 0;
+    if (this.#deps.pool === undefined || isAwaited) this.#log.commit();
+    else this.#deps.pool.endTurn();
     this.#afterCommit();
-    this.#acks.progress(this.#answered, this.#log.flushed);
+    this.#deps.acks.progress(this.#answered, this.#log.flushed);
   }
 
   #afterCommit(): void {
     const { flushed, committed, wrote } = this.#log;
-    assert(flushed <= committed && committed <= wrote, 'the watermarks of the log are out of order (I4)', this.#logger);
-    if (committed === wrote) this.#committedTimestamp = this.#appender.lastStoreTimestamp;
+    assert(flushed <= committed && committed <= wrote, 'the watermarks are out of order (I4)', this.#deps.logger);
+    if (committed === wrote) this.#committedTimestamp = this.#deps.appender.lastStoreTimestamp;
     if (this.#log.appendMs >= 0) {
-      this.#times.append.add(this.#log.appendMs);
+      this.#deps.times.append.add(this.#log.appendMs);
       this.#log.appendMs = -1;
     }
     if (this.#group !== undefined) this.#group.committed();
     else if (this.#log.unflushed >= this.#flushAtBytes) this.#log.flush();
-    this.#replicas.onWritten?.();
+    this.#deps.replicas.onWritten?.();
   }
 
-  /** Called when a write that ran in a thread has ended. */
+  /** This is called when a write that ran in a thread has ended. */
   committedLater(): void {
     this.#afterCommit();
     this.progress();
     if (this.#waits.length > 0 && this.#log.committed < this.#log.wrote) this.ask();
   }
 
-  /** Called when a sync of the log has succeeded. */
+  /** This is called when a sync of the log has succeeded. */
   flushEnded(): void {
-    if (this.#log.flushed === this.#log.committed) this.#checkpoint.physicMsgTimestamp = this.#committedTimestamp;
-    this.#times.flush.add(this.#log.lastSyncMs);
+    if (this.#log.flushed === this.#log.committed) this.#deps.checkpoint.physicMsgTimestamp = this.#committedTimestamp;
+    this.#deps.times.flush.add(this.#log.lastSyncMs);
     this.#noteConfirmed();
     if (this.#group === undefined) return;
-    this.#replicas.onWritten?.();
+    this.#deps.replicas.onWritten?.();
     this.#group.ended();
     this.progress();
   }
 
   /** Senders that do not wait for a sync are answered up to this offset. */
   get #answered(): number {
-    return this.#pool === undefined || this.#syncFlush ? this.#log.committed : this.#pool.answered;
+    return this.#deps.pool === undefined || this.#syncFlush ? this.#log.committed : this.#deps.pool.answered;
   }
 
   /** Releases answers, dispatches a part of what waits, and frees memory that nobody needs any more. */
   progress(): void {
     if (this.#log.isHalted) return;
-    this.#acks.progress(this.#answered, this.#log.flushed);
-    // At least half of what waits, so that dispatch keeps up with any rate of appends.
+    this.#deps.acks.progress(this.#answered, this.#log.flushed);
+    // Dispatch takes at least half of what waits, so that it keeps up with any rate of appends.
     const behind = this.confirmed - this.#dispatcher.dispatched;
-    if (behind > 0) this.#times.beginDispatch();
+    if (behind > 0) this.#deps.times.beginDispatch();
     const budget = Math.max(DISPATCH_SLICE_BYTES, behind / 2);
-    const visibleTo = Math.max(this.confirmed, this.#dispatcher.recordsEnd);
+    const { dispatcher, logger } = this.#deps;
+    const visibleTo = Math.max(this.confirmed, dispatcher.recordsEnd);
     const more = !this.#log.isCut && this.#dispatcher.run(this.#log, this.confirmed, budget);
-    assert(
-      this.#dispatcher.recordsEnd <= visibleTo,
-      'a record is dispatched before it is confirmed (I1)',
-      this.#logger,
-    );
+    assert(dispatcher.recordsEnd <= visibleTo, 'a record is dispatched before it is confirmed (I1)', logger);
     this.#noteConfirmed();
     this.#sweepQueues();
-    this.#derived.logGrew();
-    const keptFrom = this.#replicas.isShared ? this.#log.committed - UNCONFIRMED_BYTES : 0;
+    this.#deps.derived.logGrew();
+    const keptFrom = this.#deps.replicas.isShared ? this.#log.committed - UNCONFIRMED_BYTES : 0;
     this.#log.dispatched = Math.max(this.#dispatcher.doneOffset, keptFrom);
     this.#log.trim();
-    this.#times.endDispatch(more);
+    this.#deps.times.endDispatch(more);
     if (more) this.ask();
     if (this.#waits.length > 0) this.endWaits(this.#log.wrote);
     for (const listener of this.#listeners) listener();
   }
 
-  /** End of what dispatch and consumers may see. */
+  /** Returns the end of what dispatch and consumers may see. */
   get confirmed(): number {
-    const local = this.#syncFlush && !this.#config.readUnCommitted ? this.#log.flushed : this.#log.committed;
-    return Math.min(local, this.#replicas.limit);
+    const local = this.#syncFlush && !this.#deps.config.readUnCommitted ? this.#log.flushed : this.#log.committed;
+    return Math.min(local, this.#deps.replicas.limit);
   }
 
-  /** A Java broker continues its dispatch at the saved confirm offset, so that must be the end of a dispatched record. */
+  /**
+   * A Java broker continues its dispatch at the saved confirm offset, so that must be the end of a dispatched record.
+   */
   #noteConfirmed(): void {
-    const { isShared, limit } = this.#replicas;
+    const { isShared, limit } = this.#deps.replicas;
     const { dispatched } = this.#dispatcher;
-    if (isShared && dispatched <= limit) this.#checkpoint.confirmPhyOffset = Math.min(dispatched, this.#log.flushed);
+    if (isShared && dispatched <= limit) this.#deps.checkpoint.confirmPhyOffset = Math.min(dispatched, this.#log.flushed);
   }
 
   #sweepQueues(): void {
     try {
-      this.#kinds.sweep();
+      this.#deps.kinds.sweep();
     } catch (error) {
       this.#seldom.warn('sweep', `ConsumeQueues cannot be written (${errorText(error)}); their units wait in memory`);
     }
   }
 
-  /** RocketMQ: FlushRealTimeService. Syncs if enough dirty pages wait, or if the long interval is over. */
+  /** Syncs if enough dirty pages wait, or if the long interval is over. RocketMQ calls this FlushRealTimeService. */
   #flushByTime(): void {
-    const { flushCommitLogLeastPages, flushCommitLogThoroughInterval } = this.#config;
-    const thorough = this.#clock.monotonic() - this.#lastThoroughFlush >= flushCommitLogThoroughInterval;
+    const { flushCommitLogLeastPages, flushCommitLogThoroughInterval } = this.#deps.config;
+    const thorough = this.#deps.clock.monotonic() - this.#lastThoroughFlush >= flushCommitLogThoroughInterval;
     if (thorough || this.#log.unflushed >= flushCommitLogLeastPages * PAGE_BYTES) {
-      if (thorough) this.#lastThoroughFlush = this.#clock.monotonic();
+      if (thorough) this.#lastThoroughFlush = this.#deps.clock.monotonic();
       this.#log.flush();
     }
   }
 
   /**
-   * Resolves when all appended messages are written, synced and dispatched, or when the disk prevents it. `isLast`: the store is
-   * closing.
+   * Resolves when all appended messages are written, synced and dispatched, or when the disk prevents it. `isLast` says
+   * that the store is closing.
    */
   quiet(isLast: boolean): Promise<void> {
     // A disk that was full may have space again, so only a write that fails from now on counts.
@@ -282,7 +266,7 @@ export class Turns {
         const dispatched = this.#dispatcher.hasReached(this.confirmed);
         const { writeDelayed } = this.#log;
         const stuck = this.#log.syncFailure ?? (writeDelayed === before ? undefined : writeDelayed);
-        if (!(settled && dispatched) && stuck === undefined) return this.#clock.soon(step);
+        if (!(settled && dispatched) && stuck === undefined) return this.#deps.clock.soon(step);
         this.quietWaits--;
         resolve();
       };

@@ -1,5 +1,5 @@
-// DLedger's index: where each entry lies in the log. Unit N is at byte 32 N (docs/formats/dledger.md).
-// It is derived from the log. The newest units wait in memory and are written in large pieces.
+// DLedger's index says where each entry lies in the log. Unit N is at byte 32 N (docs/formats/dledger.md). It is
+// derived from the log. The newest units wait in memory and are written in large pieces.
 
 import { GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -12,7 +12,7 @@ const FILE_BYTES = UNITS_PER_FILE * UNIT_BYTES;
 const BUFFER_UNITS = 8192;
 
 export class EntryIndex {
-  /** The first and the last entry; -1 if there is none. */
+  /** These are the first and the last entry, or -1 if there is none. */
   begin = -1;
   end = -1;
   endTerm = -1;
@@ -30,7 +30,7 @@ export class EntryIndex {
     this.#folder = folder;
   }
 
-  /** Adds the entry after `end`, or any entry to an empty index. Never throws. */
+  /** Adds the entry after `end`, or any entry to an empty index. It never throws. */
   add(index: number, term: number, pos: number, size: number): void {
     if (this.#buffered * UNIT_BYTES === this.#buffer.length) this.#makeRoom();
     const view = this.#view;
@@ -45,7 +45,7 @@ export class EntryIndex {
     this.endTerm = term;
   }
 
-  /** For an index from `begin` to `end`. @throws GantryError STORE_DAMAGED, IO */
+  /** Returns the head of an entry from `begin` to `end`. @throws GantryError STORE_DAMAGED, IO */
   get(index: number): EntryHead {
     const inBuffer = index - (this.end + 1 - this.#buffered);
     const unit = inBuffer >= 0 ? unitAt(this.#view, inBuffer * UNIT_BYTES) : this.stored(index);
@@ -54,7 +54,7 @@ export class EntryIndex {
     throw new GantryError('STORE_DAMAGED', `${this.#folder}: the unit of entry ${index} is damaged; ${advice}`);
   }
 
-  /** What the files hold in the place of this entry. */
+  /** Returns what the files hold in the place of this entry. */
   stored(index: number): EntryHead | undefined {
     const unit = new Uint8Array(UNIT_BYTES);
     this.#fileOf(index).readSync(unit, 0, UNIT_BYTES, (index % UNITS_PER_FILE) * UNIT_BYTES);
@@ -66,7 +66,7 @@ export class EntryIndex {
     return pos + size;
   }
 
-  /** The last entry that ends at or before `offset`; -1 if there is none. Quickest near the end. */
+  /** Returns the last entry that ends at or before `offset`, or -1 if there is none. It is quickest near the end. */
   lastBelow(offset: number): number {
     if (this.end < 0) return -1;
     let [low, high] = [this.end, this.end + 1];
@@ -90,7 +90,7 @@ export class EntryIndex {
     if (index < 0) this.begin = -1;
   }
 
-  /** Makes all units durable. One call at a time. @throws GantryError IO, DISK_FULL */
+  /** Makes all units durable. Only one call may run at a time. @throws GantryError IO, DISK_FULL */
   async sync(): Promise<void> {
     this.#write();
     this.#removeUnusedFiles();
@@ -140,7 +140,9 @@ export class EntryIndex {
     return file;
   }
 
-  /** A new file gets its length outside the folder, because Java's DLedger refuses to start on a file of another length. */
+  /**
+   * A new file gets its length outside the folder, because Java's DLedger refuses to start on a file of another length.
+   */
   #create(path: string): void {
     const isNew = this.#fs.stat(path) === undefined;
     const draft = isNew ? `${this.#folder}.next` : path;

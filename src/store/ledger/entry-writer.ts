@@ -1,4 +1,4 @@
-// A leader's appends to a DLedger log: every record gets the head of an entry.
+// Appends a leader's records to a DLedger log, and gives each the head of an entry.
 
 import type { FileSystem } from '../../io/index.ts';
 import {
@@ -25,7 +25,7 @@ const TERM_TOPIC = `${SYSTEM_TOPIC_PREFIX}GANTRY_TERM`;
 
 export class EntryWriter {
   term = -1;
-  /** Why no message is taken now; undefined while this broker leads its group. */
+  /** Tells why no message is taken now. It is undefined while this broker leads its group. */
   refusal: string | undefined = 'this broker does not lead its DLedger group';
   readonly #log: CommitLog;
   readonly index: EntryIndex;
@@ -35,7 +35,7 @@ export class EntryWriter {
     this.index = new EntryIndex(fs, `${ledgerFolderOf(config)}/index`);
   }
 
-  /** PUT_OK if a record of this size may be appended now. */
+  /** Returns PUT_OK if a record of this size may be appended now. */
   check(size: number, result: PutResult): PutMessageStatus {
     if (this.refusal !== undefined) {
       result.reason = this.refusal;
@@ -47,7 +47,7 @@ export class EntryWriter {
     return PutMessageStatus.MESSAGE_ILLEGAL;
   }
 
-  /** As `CommitLog.reserve`. The head is appended already, so the caller must append the record. */
+  /** Works like `CommitLog.reserve`. The head is appended already, so the caller must append the record. */
   reserve(size: number): Chunk {
     const log = this.#log;
     const total = size + ENTRY_HEAD_BYTES;

@@ -1,4 +1,4 @@
-// DLedger's file `checkpoint`, and the recovery of the index from it. `endIndex` says how far the index is durable.
+// Saves DLedger's file `checkpoint`, and recovers the index from it. `endIndex` says how far the index is durable.
 
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, GantryError, type Logger, viewOf } from '../../common/index.ts';
@@ -94,7 +94,7 @@ export class LedgerCheckpoint {
     this.#text = text;
   }
 
-  /** An entry near the checkpoint whose unit agrees with the log. */
+  /** Returns an entry near the checkpoint whose unit agrees with the log. */
   #lastTrusted(files: readonly SegmentFile[], first: EntryHead, to: number): EntryHead | undefined {
     const saved = Number(/^endIndex=(\d{1,15})\s/m.exec(this.#text)?.[1] ?? -1);
     if (saved < first.index || !isDeepStrictEqual(this.#index.stored(first.index), first)) return undefined;

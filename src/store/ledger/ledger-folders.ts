@@ -1,4 +1,4 @@
-// Where the log of a store lies. A DLedger log has a folder of its own, and may continue a plain log.
+// Finds out where the log of a store lies. A DLedger log has a folder of its own, and may continue a plain log.
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -9,13 +9,13 @@ export function ledgerFolderOf(config: MessageStoreConfig): string {
   return `${config.storePathRootDir}/dledger-${config.dLegerSelfId}`;
 }
 
-/** The folder in which new files of the log are made. */
+/** Returns the folder in which new files of the log are made. */
 export function logFolderOf(config: MessageStoreConfig): string {
   if (!config.enableDLegerCommitLog) return plainFolderOf(config);
   return config.storePathDLedgerCommitLog || `${ledgerFolderOf(config)}/data`;
 }
 
-/** All files of the log, oldest first. @throws GantryError CONFIG_VALUE, or as `loadSegments`. */
+/** Returns all files of the log, oldest first. @throws GantryError CONFIG_VALUE, or as `loadSegments`. */
 export function loadLogFiles(fs: FileSystem, config: MessageStoreConfig, logger: Logger): SegmentFile[] {
   refuseForeignLedger(fs, config);
   const size = config.mappedFileSizeCommitLog;
@@ -38,7 +38,10 @@ function plainFolderOf(config: MessageStoreConfig): string {
   return config.storePathCommitLog ?? `${config.storePathRootDir}/commitlog`;
 }
 
-/** RocketMQ: starts without that log, and removes the queues that point into it. */
+/**
+ * Refuses a start that would leave a DLedger log unread. RocketMQ instead starts without that log, and removes the
+ * queues that point into it.
+ */
 function refuseForeignLedger(fs: FileSystem, config: MessageStoreConfig): void {
   const root = config.storePathRootDir;
   for (const name of fs.list(root)) {

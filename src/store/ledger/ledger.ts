@@ -1,5 +1,5 @@
-// The log as numbered entries (`MessageStore.ledger`), for a member of a DLedger group. Entries travel as they lie in
-// the log, without fillers. Any method may throw a GantryError if the disk fails.
+// Shows the log as numbered entries (`MessageStore.ledger`), for a member of a DLedger group. Entries travel as they
+// lie in the log, without fillers. Any method may throw a GantryError if the disk fails.
 
 import { errorText, GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
@@ -27,7 +27,7 @@ import { ledgerFolderOf } from './ledger-folders.ts';
 
 const CHECKPOINT_MS = 3_000;
 
-/** Whole entries in a row, up to and including the index `last`. */
+/** Holds whole entries in a row, up to and including the index `last`. */
 export interface Entries {
   readonly bytes: Uint8Array;
   readonly last: number;
@@ -43,18 +43,16 @@ export type LedgerDependencies = ReplicationDependencies &
 
 export class Ledger {
   readonly folder: string;
-  /** The last entry that a majority is known to have; -1 if there is none. */
+  /** This is the last entry that a majority is known to have, or -1 if there is none. */
   committedIndex = -1;
   readonly #deps: LedgerDependencies;
   readonly #log: CommitLog;
-  readonly #replication: Replication;
   readonly #index: EntryIndex;
   readonly #checkpoint: LedgerCheckpoint;
-  readonly #writer: EntryWriter;
   readonly #reader: RawReader;
   readonly #offsets: ReservedOffsets;
   readonly #record = new RecordView();
-  /** The start of the log when `index.begin` was last adjusted to it. */
+  /** This is the start of the log when `index.begin` was last adjusted to it. */
   #minimum = 0;
   #isCutting = false;
   #timer: Timer | undefined;
@@ -63,8 +61,6 @@ export class Ledger {
     this.folder = ledgerFolderOf(deps.config);
     this.#deps = deps;
     this.#log = deps.log;
-    this.#replication = deps.replication;
-    this.#writer = deps.writer;
     this.#index = deps.writer.index;
     this.#checkpoint = new LedgerCheckpoint(deps, this.#index);
     this.#reader = new RawReader(deps.log);
@@ -79,13 +75,13 @@ export class Ledger {
     log.entriesFrom = log.files.findLast((file) => !file.path.startsWith(`${logFolder}/`))?.end ?? 0;
     if (log.wrote < log.entriesFrom) {
       log.endFile();
-      await this.#replication.settle();
+      await this.#deps.replication.settle();
     }
     this.#confirm(Math.max(log.entriesFrom, report.confirmed));
     const end = await this.#checkpoint.recoverIndex(this.#firstOffset, log.wrote);
     if (end < log.wrote) {
       logger.warn(
-        `the entries from ${end} on are out of order; they are kept in ${await this.#replication.cutAndKeep(end)}`,
+        `the entries from ${end} on are out of order; they are kept in ${await this.#deps.replication.cutAndKeep(end)}`,
       );
     }
     this.committedIndex = this.#index.lastBelow(report.confirmed);
@@ -97,7 +93,7 @@ export class Ledger {
     });
   }
 
-  /** Called after the log has closed. */
+  /** This is called after the log has closed. */
   async close(): Promise<void> {
     if (this.#timer !== undefined) {
       this.#timer.cancel();
@@ -113,7 +109,7 @@ export class Ledger {
     return this.#index.begin;
   }
 
-  /** The physical offset of the log's oldest record. */
+  /** Returns the physical offset of the log's oldest record. */
   get firstRecord(): number {
     const { minimum, entriesFrom } = this.#log;
     return minimum < entriesFrom ? minimum : minimum + ENTRY_HEAD_BYTES;
@@ -127,12 +123,12 @@ export class Ledger {
     return this.#index.endTerm;
   }
 
-  /** The last entry that can be read. */
+  /** Returns the last entry that can be read. */
   get writtenIndex(): number {
     return this.#index.lastBelow(this.#log.committed);
   }
 
-  /** The last entry that this member may acknowledge: synced under SYNC_FLUSH, otherwise written. */
+  /** Returns the last entry that this member may acknowledge: synced under SYNC_FLUSH, otherwise written. */
   get safeIndex(): number {
     const isSync = this.#deps.config.flushDiskType === 'SYNC_FLUSH';
     return this.#index.lastBelow(isSync ? this.#log.flushed : this.#log.committed);
@@ -143,12 +139,12 @@ export class Ledger {
     return this.#log.syncFailure !== undefined;
   }
 
-  /** Why puts are refused; undefined lets them in. */
+  /** Sets the reason for which puts are refused. With undefined they are taken. */
   set refusal(reason: string | undefined) {
-    this.#writer.refusal = reason;
+    this.#deps.writer.refusal = reason;
   }
 
-  /** The length of the log after an entry. */
+  /** Returns the length of the log after an entry. */
   bytesAfter(index: number): number {
     return this.#log.wrote - (index < Math.max(0, this.beginIndex) ? this.#firstOffset : this.#index.endOf(index));
   }
@@ -157,7 +153,7 @@ export class Ledger {
   beginTerm(term: number): void {
     const { appender, turns } = this.#deps;
     appender.lastStoreTimestamp = Math.max(appender.lastStoreTimestamp, this.#deps.clock.now());
-    this.#writer.beginTerm(term, appender.lastStoreTimestamp);
+    this.#deps.writer.beginTerm(term, appender.lastStoreTimestamp);
     turns.ask();
   }
 
@@ -207,13 +203,13 @@ export class Ledger {
     return record.entryIndex;
   }
 
-  /** Durably cuts all entries after `index`, and keeps their bytes in `gantry/cut`. -1 cuts all. */
+  /** Durably cuts all entries after `index`, and keeps their bytes in `gantry/cut`. With -1 it cuts all entries. */
   async cutAfter(index: number): Promise<void> {
     if (index >= this.#index.end) return;
     const offset = index < this.beginIndex ? this.#firstOffset : this.#index.endOf(index);
     const text = `the entries after ${index}, up to ${this.#index.end}, are not in the leader's log`;
     await this.#cut(index, async () => {
-      this.#deps.logger.warn(`${text}; they are kept in ${await this.#replication.cutAndKeep(offset)}`);
+      this.#deps.logger.warn(`${text}; they are kept in ${await this.#deps.replication.cutAndKeep(offset)}`);
     });
   }
 
@@ -222,7 +218,7 @@ export class Ledger {
     const { end } = this.#index;
     const offset = end < 0 ? -1 : this.#index.endOf(end);
     if (offset <= this.#log.minimum || offset >= this.#log.wrote) return;
-    await this.#cut(end, () => this.#replication.cutAndKeep(offset));
+    await this.#cut(end, () => this.#deps.replication.cutAndKeep(offset));
   }
 
   /** Empties the log, so that it can begin with the oldest entry that the leader still has. */
@@ -241,7 +237,7 @@ export class Ledger {
     this.#deps.logger.warn(`the leader's log begins with entry ${index} at ${pos}; this log starts anew there`);
     await this.#cut(-1, async () => {
       await truncate(this.#deps, log.minimum);
-      await this.#replication.beginAt(pos);
+      await this.#deps.replication.beginAt(pos);
       log.entriesFrom = 0;
     });
   }
@@ -269,7 +265,7 @@ export class Ledger {
   async #cut(index: number, cut: () => Promise<unknown>): Promise<void> {
     this.#isCutting = true;
     try {
-      await this.#replication.settle();
+      await this.#deps.replication.settle();
       await this.#checkpoint.save(index, this.committedIndex);
       await cut();
     } finally {
@@ -285,7 +281,7 @@ export class Ledger {
   }
 
   #confirm(offset: number): void {
-    this.#replication.confirm(offset);
+    this.#deps.replication.confirm(offset);
     this.#deps.acks.replicated([offset]);
   }
 

@@ -1,6 +1,6 @@
-// Turns a client's batch into records of the log. First every member is checked and the total length computed, so that a batch
-// is stored whole or not at all. Then the records are written. Long batches do both in several steps.
-// RocketMQ: MessageExtEncoder#encode for a batch, and the append callback of CommitLog#asyncPutMessages.
+// Turns a client's batch into records of the log. First every member is checked and the total length computed, so that
+// a batch is stored whole or not at all. Then the records are written. Long batches do both in several steps. RocketMQ
+// does this in MessageExtEncoder#encode and in the append callback of CommitLog#asyncPutMessages.
 
 import {
   BatchMember,
@@ -19,15 +19,15 @@ import {
 import type { MessageStoreConfig } from '../store-config.ts';
 import { PutMessageStatus, type PutRequest } from './put.ts';
 
-/** Cost of a member beside its bytes, in bytes. */
+/** In the budget of a step, each member costs this many bytes more than its length. */
 const MEMBER_COST = 256;
 
 export class BatchEncoder {
-  /** Why the batch is refused. */
+  /** Tells why the batch is refused. */
   reason = '';
-  /** Bytes of all records checked so far. */
+  /** The records that are checked so far have this many bytes. */
   total = 0;
-  /** Start of each checked record, relative to the first. */
+  /** Holds the start of each checked record, relative to the first. */
   readonly starts: number[] = [];
 
   readonly #config: MessageStoreConfig;
@@ -38,7 +38,7 @@ export class BatchEncoder {
   #bodyEnd = 0;
   #version: 1 | 2 = 1;
   #sysFlag = 0;
-  /** Position of the next member, and its number. */
+  /** These are the position of the next member, and its number. */
   #at = 0;
   #next = 0;
 
@@ -50,7 +50,10 @@ export class BatchEncoder {
     return this.starts.length;
   }
 
-  /** Begins a batch. The bytes that `request` points to must not change until its last step. Returns PUT_OK or a refusal. */
+  /**
+   * Begins a batch. The bytes that `request` points to must not change until its last step. Returns PUT_OK or a
+   * refusal.
+   */
   begin(request: PutRequest): PutMessageStatus {
     const { maxMessageSize, autoMessageVersionOnTopicLen } = this.#config;
     this.total = 0;
@@ -80,12 +83,12 @@ export class BatchEncoder {
     return PutMessageStatus.PUT_OK;
   }
 
-  /** The refusal of a batch whose records are longer than a file of the log. */
+  /** Returns the refusal of a batch whose records are longer than a file of the log. */
   get doesNotFit(): string {
     return `the batch's records have ${this.total} bytes and do not fit into a file of ${this.#config.mappedFileSizeCommitLog}`;
   }
 
-  /** Whether the last step reached the end of the batch. */
+  /** Tells whether the last step reached the end of the batch. */
   get isAtEnd(): boolean {
     return this.#at >= this.#bodyEnd;
   }
@@ -121,8 +124,9 @@ export class BatchEncoder {
   }
 
   /**
-   * Writes the records of the next members, as many as cost about `budget` bytes. All must have been checked. The batch's first
-   * record starts at `target[at]` and has this queue offset and physical offset. `view` covers exactly `target`.
+   * Writes the records of the next members, as many as cost about `budget` bytes. All must have been checked. The
+   * batch's first record starts at `target[at]` and has this queue offset and physical offset. `view` covers exactly
+   * `target`.
    */
   write(
     target: Uint8Array,

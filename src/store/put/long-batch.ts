@@ -1,8 +1,9 @@
-// A batch that is too long for one turn of the event loop. It is checked and encoded in steps, into a buffer of its own, and
-// put at the end. Until then it has no place in the log and no queue offset, so it can be given up at any time.
+// A long batch is one that is too long for one turn of the event loop. It is checked and encoded in steps, into a
+// buffer of its own, and put at the end. Until then it has no place in the log and no queue offset, so it can be given
+// up at any time.
 //
 //   step, step, ...          check all members ─► take a buffer ─► encode, with places that count from 0
-//   MessageStore.putBatch    write the final places and time into the records; the buffer becomes part of the log as it is
+//   MessageStore.putBatch    write the final places and time into the records ─► the buffer joins the log
 
 import { viewOf } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -16,7 +17,7 @@ const CHECK_RATIO = 8;
 export class LongBatch {
   readonly request: PutRequest;
   readonly encoder: BatchEncoder;
-  /** PUT_OK, or why the batch cannot be stored. */
+  /** This is PUT_OK, or says why the batch cannot be stored. */
   status: PutMessageStatus;
   reason: string;
   readonly #log: CommitLog;
@@ -38,7 +39,10 @@ export class LongBatch {
     this.reason = reason;
   }
 
-  /** Works on about `budget` more bytes. True: the batch can be put, or `status` says why it cannot be stored. */
+  /**
+   * Works on about `budget` more bytes. Returns true when the batch can be put, or `status` says why it cannot be
+   * stored.
+   */
   step(budget: number): boolean {
     const { encoder } = this;
     if (this.status !== PutMessageStatus.PUT_OK) return true;

@@ -1,6 +1,6 @@
-// Turns a put into bytes of the log: checks the limits, assigns queue offset and store time, and encodes the record. Nothing
-// here waits. A message or batch is appended whole or not at all.
-// RocketMQ: CommitLog#asyncPutMessage(s) between its locks, MessageExtEncoder, DefaultAppendMessageCallback.
+// Turns a put into bytes of the log: checks the limits, assigns queue offset and store time, and encodes the record.
+// Nothing here waits. A message or batch is appended whole or not at all. RocketMQ does this in
+// CommitLog#asyncPutMessage(s), MessageExtEncoder and DefaultAppendMessageCallback.
 
 import { assert, type Clock, type Logger, viewOf } from '../../common/index.ts';
 import {
@@ -36,7 +36,9 @@ import type { LongBatch } from './long-batch.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from './put.ts';
 import { SpecialPuts } from './special-put.ts';
 
-/** If the clock is set back by less than this, store times stay at the last one. A Java broker relies on their order. */
+/**
+ * If the clock is set back by less than this, store times stay at the last one. A Java broker relies on their order.
+ */
 const CLOCK_STEP_MS = 60_000;
 
 /** Gives each record the head of a DLedger entry. ledger/entry-writer.ts implements and explains it. */
@@ -59,7 +61,9 @@ export interface AppenderDependencies {
 }
 
 export class MessageAppender {
-  /** Store time of the newest record: by this broker's clock, or from the record if a master has sent it. */
+  /**
+   * This is the store time of the newest record: by this broker's clock, or from the record if a master has sent it.
+   */
   lastStoreTimestamp: number;
   readonly #entries: EntryFraming | undefined;
   readonly #logger: Logger;
@@ -102,7 +106,8 @@ export class MessageAppender {
       const { enabledAppendPropCRC, autoMessageVersionOnTopicLen, maxMessageSize } = this.#config;
       const propertyBytes = propertiesBytes(own, enabledAppendPropCRC, true);
       const size = recordBytes(own, recordVersion(own.topic, autoMessageVersionOnTopicLen), propertyBytes);
-      // RocketMQ: has no slack beyond maxMessageSize here, and gives the same answer to properties that are too long.
+      // As RocketMQ does, this allows nothing beyond maxMessageSize, and gives the same answer to properties that are
+      // too long.
       if (propertyBytes > MAX_PROPERTIES_BYTES || size > maxMessageSize) {
         result.reason = `the record has ${size} bytes, ${propertyBytes} of them properties; the limits are ${maxMessageSize} and ${MAX_PROPERTIES_BYTES}`;
         return PutMessageStatus.MESSAGE_ILLEGAL;
@@ -122,7 +127,7 @@ export class MessageAppender {
     return status;
   }
 
-  /** Called after queues were removed. */
+  /** This is called after queues were removed. */
   queuesRemoved(): void {
     this.#special.forget();
   }
@@ -152,8 +157,8 @@ export class MessageAppender {
   #takeBackFurther(bytes: Uint8Array, record: RecordView): void {
     if (!this.#config.enableLmq) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
-    for (const { name, queueId, ordinal } of furtherPlaces(properties, record.queueId)?.places ?? []) {
-      if (isLightQueue(name) && ordinal >= 0) takeBack(this.#queues.find(name, queueId), ordinal);
+    for (const { name, queueId, ordinal: queueOffset } of furtherPlaces(properties, record.queueId)?.places ?? []) {
+      if (isLightQueue(name) && queueOffset >= 0) takeBack(this.#queues.find(name, queueId), queueOffset);
     }
   }
 
@@ -185,7 +190,7 @@ export class MessageAppender {
     const queue = this.#queueOf(request);
     if (queue === undefined) return this.#illegalTopic(request, result);
     const counted = isCounted(request.sysFlag);
-    const ordinal = counted ? queue.nextOffset : 0;
+    const queueOffset = counted ? queue.nextOffset : 0;
     const storeTimestamp = this.#storeTime(request.now);
     const chunk = (this.#entries ?? this.#log).reserve(size);
     const offset = this.#log.wrote;
@@ -199,15 +204,15 @@ export class MessageAppender {
       size,
       propertyBytes,
       crc,
-      ordinal,
+      queueOffset,
       offset,
       storeTimestamp,
     );
     this.#log.appended(chunk, size);
-    if (counted) queue.nextOffset = ordinal + 1;
+    if (counted) queue.nextOffset = queueOffset + 1;
     result.wroteOffset = offset;
     result.wroteBytes = size;
-    result.queueOffset = ordinal;
+    result.queueOffset = queueOffset;
     result.storeTimestamp = storeTimestamp;
     result.messageCount = 1;
     return PutMessageStatus.PUT_OK;
@@ -292,7 +297,7 @@ export class MessageAppender {
     queue.nextOffset += encoder.count;
   }
 
-  /** The queue of a put; undefined if the topic cannot be the name of a folder. */
+  /** Returns the queue of a put, or undefined if the topic cannot be the name of a folder. */
   #queueOf(request: PutRequest): AnyQueue | undefined {
     const { topic, queueId } = request;
     const queue = request.queues?.[queueId] ?? this.#queues.find(topic, queueId);
@@ -313,7 +318,7 @@ export class MessageAppender {
     return PutMessageStatus.MESSAGE_ILLEGAL;
   }
 
-  /** The time by the clock, or the last store time if the clock was set back a little. */
+  /** Returns the time by the clock, or the last store time if the clock was set back a little. */
   #storeTime(lately: number): number {
     const now = lately === 0 ? this.#clock.now() : lately;
     const last = this.lastStoreTimestamp;

@@ -1,5 +1,5 @@
-// The request and the result of a put. Callers keep one object of each and fill it again for every message, so that the hot
-// path makes no objects.
+// Defines the request and the result of a put. Callers keep one object of each and fill it again for every message, so
+// that the hot path makes no objects.
 
 import { RecordSource } from '../../message/index.ts';
 import type { ConsumeQueue } from '../consume-queue/index.ts';
@@ -24,7 +24,7 @@ export const PutMessageStatus = {
 } as const;
 export type PutMessageStatus = (typeof PutMessageStatus)[keyof typeof PutMessageStatus];
 
-/** Whether the message is in the log, even if it is not as safe as the sender asked. */
+/** Tells whether the message is in the log, even if it is not as safe as the sender asked. */
 export function isStored(status: PutMessageStatus): boolean {
   return (
     status === PutMessageStatus.PUT_OK ||
@@ -40,39 +40,42 @@ export function putStatusName(status: PutMessageStatus): string {
 }
 
 /**
- * One message or one client batch to append. The store reads the bytes before `put` returns, and never later. For a batch,
- * `body` has the form in docs/formats/commit-log.md, and each member becomes a record of its own.
+ * Holds one message or one client batch to append. The store reads the bytes before `put` returns, and never later. For
+ * a batch, `body` has the form in docs/formats/commit-log.md, and each member becomes a record of its own.
  */
 export class PutRequest extends RecordSource {
   batch = false;
-  /** False only with the property WAIT=false: the answer then waits for no sync and no replica. */
+  /** This is false only with the property WAIT=false. The answer then waits for no sync and no replica. */
   waitStoreMsgOK = true;
   /**
-   * True: the caller knows that there is no inner-batch flag and no property that begins with INNER_. False: the store looks
-   * itself.
+   * If true, the caller knows that there is no inner-batch flag and no property that begins with INNER_. Otherwise the
+   * store looks itself.
    */
   plain = false;
-  /** The current time, if the caller knows it; 0: the store asks the clock. */
+  /** This is the current time, if the caller knows it. With 0 the store asks the clock. */
   now = 0;
-  /** Written by the broker itself, with no sender waiting. Reads of old messages don't slow down for it. */
+  /**
+   * Marks a message that the broker writes itself, with no sender waiting. Reads of old messages don't slow down for
+   * it.
+   */
   isOwn = false;
-  /** Result of `MessageStore.queuesOf` for `topic`; undefined: the store looks it up. */
+  /** This is the result of `MessageStore.queuesOf` for `topic`. Without it, the store looks the queues up. */
   queues: readonly ConsumeQueue[] | undefined = undefined;
 }
 
-/** What a put did. After a refusal only `status` and `reason` count. */
+/** Says what a put did. After a refusal only `status` and `reason` count. */
 export class PutResult {
   status: PutMessageStatus = PutMessageStatus.UNKNOWN_ERROR;
-  /** Start of the record, or of a batch's first record. */
+  /** This is the start of the record, or of a batch's first record. */
   wroteOffset = 0;
-  /** Number of appended bytes. The message is durable once the log is synced up to `wroteOffset + wroteBytes`. */
+  /** Counts the appended bytes. The message is durable once the log is synced up to `wroteOffset + wroteBytes`. */
   wroteBytes = 0;
   queueOffset = 0;
   storeTimestamp = 0;
-  /** Number of appended messages. */
+  /** Counts the appended messages. */
   messageCount = 0;
-  /** Start of each record of a batch. Filled for batches only. */
+  /** Holds the start of each record. It is filled for batches only. */
   batchOffsets: number[] = [];
-  /** Why the message was refused, with the limit and the measured value. */
+  /** Tells why the message was refused, with the limit and the measured value. */
   reason = '';
 }

@@ -18,11 +18,11 @@ export class RawAppender {
   readonly #appender: MessageAppender;
   readonly #offsets: ReservedOffsets;
   readonly #record = new RecordView();
-  /** Start of an unfinished record. */
+  /** Holds the first bytes of an unfinished record. */
   #part = new Uint8Array(MIN_BUFFER_BYTES);
   #partView = viewOf(this.#part);
   #partBytes = 0;
-  /** Bytes of a filler that are still to come. The log has skipped them, and ends at `#fillerEnd`. */
+  /** This many bytes of a filler are still to come. The log has skipped them, and ends at `#fillerEnd`. */
   #fillerRest = 0;
   #fillerEnd = 0;
   #fault: string | undefined;
@@ -33,7 +33,7 @@ export class RawAppender {
     this.#offsets = new ReservedOffsets(kinds);
   }
 
-  /** See `MessageStore.appendRaw`. */
+  /** `MessageStore.appendRaw` describes this. */
   append(offset: number, bytes: Uint8Array): string | undefined {
     const { wrote } = this.#log;
     if (this.#fillerEnd !== wrote) this.#fillerRest = 0;
@@ -82,7 +82,10 @@ export class RawAppender {
     this.#partBytes = length;
   }
 
-  /** Appends records or a filler at `bytes[at, end)`. Returns the number of used bytes; 0 if it is not whole, or wrong. */
+  /**
+   * Appends records or a filler at `bytes[at, end)`. Returns the number of used bytes, or 0 if the first record is
+   * incomplete or wrong.
+   */
   #take(bytes: Uint8Array, view: DataView, at: number, end: number): number {
     const log = this.#log;
     const record = this.#record;

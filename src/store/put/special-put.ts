@@ -1,12 +1,13 @@
-// Completes the properties of messages that name light queues and of inner batches (one record that holds many messages). All
-// other messages take the fast way past this file.
+// Completes the properties of messages that name light queues and of inner batches (one record that holds many
+// messages). All other messages take the fast way past this file.
 //
 //   check the flag and INNER_NUM ─► check the quota of light queues ─► INNER_BASE: the queue's next offset
 //        ─► INNER_MULTI_QUEUE_OFFSET: the next offset of each light queue ─► append ─► advance these queues
 //
-// Nearly all of these messages name one light queue that exists. They take a short way that makes no strings and no copies.
+// Nearly all of these messages name one light queue that exists. They take a short way that makes no strings and no
+// copies.
 //
-// RocketMQ: HookUtils#checkInnerBatch and #handleLmqQuota, BatchConsumeQueue#assignQueueOffset, LmqDispatch.
+// RocketMQ does this in HookUtils, BatchConsumeQueue#assignQueueOffset and LmqDispatch.
 
 import { writeDigits } from '../../common/index.ts';
 import { nameBytes, PropertyName, PropertyTable, SysFlag } from '../../message/index.ts';
@@ -27,37 +28,37 @@ const INNER_BASE = nameBytes(PropertyName.INNER_BASE);
 const MULTI_DISPATCH = nameBytes(PropertyName.INNER_MULTI_DISPATCH);
 const MULTI_QUEUE_OFFSET = nameBytes(PropertyName.INNER_MULTI_QUEUE_OFFSET);
 
-/** Digits of the largest queue offset. */
+/** The largest queue offset has this many digits. */
 const MAX_DIGITS = 16;
 
-/** A light queue that a message names. `queue` is undefined if it does not exist yet. */
+/** Stands for a light queue that a message names. `queue` is undefined if it does not exist yet. */
 interface LightPlace {
   readonly name: string;
   readonly queue: ConsumeQueue | undefined;
-  readonly ordinal: number;
+  readonly queueOffset: number;
 }
 
 export class SpecialPuts {
-  /** After a successful `prepare`: the completed request. */
+  /** After a successful `prepare`, this is the completed request. */
   request: PutRequest = new PutRequest();
-  /** Number of queue offsets that the record takes. */
+  /** The record takes this many queue offsets. */
   count = 1;
-  /** Whether the message names light queues. RocketMQ has other limits and answers for these. */
+  /** Tells whether the message names light queues. RocketMQ has other limits and answers for these. */
   isLight = false;
 
-  /** Topics that are being deleted. Light queues among them refuse messages. */
+  /** These topics are being deleted. Light queues among them refuse messages. */
   readonly #deleting: ReadonlySet<string>;
   readonly #kinds: QueueKinds;
   readonly #config: MessageStoreConfig;
   readonly #own = new PutRequest();
   readonly #scan = new RecordProperties();
-  /** Names of the existing light queues; kept only while a quota needs their number. */
+  /** Holds the names of the existing light queues, but only while a quota needs their number. */
   #known: Set<string> | undefined;
   readonly #table = new PropertyTable();
   #light: LightPlace[] = [];
-  /** The light queue of a message that takes the short way. */
+  /** This is the light queue of a message that takes the short way. */
   #one: ConsumeQueue | undefined;
-  /** The property INNER_MULTI_QUEUE_OFFSET as text, reused for each message of the short way. */
+  /** This is the property INNER_MULTI_QUEUE_OFFSET as text, reused for each message of the short way. */
   readonly #offsetPair = new Uint8Array(MULTI_QUEUE_OFFSET.bytes.length + 1 + MAX_DIGITS);
 
   constructor(kinds: QueueKinds, config: MessageStoreConfig, deleting: ReadonlySet<string>) {
@@ -69,7 +70,8 @@ export class SpecialPuts {
   }
 
   /**
-   * Checks a message and completes its properties. With any status but PUT_OK nothing has changed, and `result` has the reason.
+   * Checks a message and completes its properties. With any status but PUT_OK nothing has changed, and `result` has the
+   * reason.
    */
   prepare(request: PutRequest, result: PutResult): PutMessageStatus {
     this.request = request;
@@ -125,8 +127,8 @@ export class SpecialPuts {
   }
 
   /**
-   * The short way: completes the table of a message that names exactly one light queue, which exists. False: not such a
-   * message.
+   * Takes the short way: it completes the properties of a message that names exactly one light queue, which exists. For
+   * any other message it returns false.
    */
   #placeInOne(table: PropertyTable, topic: string): boolean {
     const { enableLmq, enableLmqQuota } = this.#config;
@@ -146,21 +148,24 @@ export class SpecialPuts {
     return true;
   }
 
-  /** Called once the record is appended. RocketMQ: a name that is listed twice counts twice, which leaves a gap in the queue. */
+  /**
+   * This is called once the record is appended. Unlike in RocketMQ, a name that is listed twice counts once. RocketMQ
+   * counts it twice, which leaves a gap in the queue.
+   */
   appended(): void {
     if (!this.isLight) return;
     if (this.#one !== undefined) {
       this.#one.nextOffset++;
       return;
     }
-    for (const { name, queue, ordinal } of this.#light) {
+    for (const { name, queue, queueOffset } of this.#light) {
       if (queue === undefined && !canBeFolder(name)) continue;
-      (queue ?? this.#kinds.queues.findOrCreate(name, 0)).nextOffset = ordinal + 1;
+      (queue ?? this.#kinds.queues.findOrCreate(name, 0)).nextOffset = queueOffset + 1;
       this.#known?.add(name);
     }
   }
 
-  /** Called after queues were removed. */
+  /** This is called after queues were removed. */
   forget(): void {
     this.#known = undefined;
   }
@@ -182,7 +187,9 @@ export class SpecialPuts {
     return this.#scan.hasInner;
   }
 
-  /** The value of INNER_MULTI_QUEUE_OFFSET. RocketMQ: a name that is no light queue's gets an empty item. */
+  /**
+   * Returns the value of INNER_MULTI_QUEUE_OFFSET. As in RocketMQ, a name that is no light queue's gets an empty item.
+   */
   #placesIn(names: readonly string[]): string {
     let text = '';
     for (let i = 0; i < names.length; i++) {
@@ -192,15 +199,15 @@ export class SpecialPuts {
       let place = names.length > 1 ? this.#light.find((other) => other.name === name) : undefined;
       if (place === undefined) {
         const queue = this.#kinds.queues.find(name, 0);
-        place = { name, queue, ordinal: queue?.nextOffset ?? 0 };
+        place = { name, queue, queueOffset: queue?.nextOffset ?? 0 };
         this.#light.push(place);
       }
-      text += place.ordinal;
+      text += place.queueOffset;
     }
     return text;
   }
 
-  /** The light queues that a message names. RocketMQ: needDispatchLMQ, with enableLmq. */
+  /** Returns the light queues that a message names. RocketMQ decides this in needDispatchLMQ. */
   #lightNames(topic: string, table: PropertyTable): string[] {
     if (!this.#config.enableLmq) return [];
     const names = table.get(MULTI_DISPATCH) ?? '';
@@ -213,7 +220,7 @@ export class SpecialPuts {
     if (!enableLmqQuota || !enableMultiDispatch || names.length === 0) return undefined;
     this.#known ??= new Set([...this.#kinds.queues.all()].map(({ topic }) => topic).filter(isLightQueue));
     const known = this.#known;
-    // RocketMQ: while one place is left, a message may create any number of light queues.
+    // Unlike RocketMQ, which lets a message create any number of light queues while one place is left, each one counts.
     if (known.size + names.length <= maxLmqConsumeQueueNum) return undefined;
     const fresh = new Set(names.filter((name) => isLightQueue(name) && !known.has(name)));
     if (fresh.size === 0 || known.size + fresh.size <= maxLmqConsumeQueueNum) return undefined;

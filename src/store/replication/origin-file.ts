@@ -1,17 +1,17 @@
-// The file gantry/replica, by which a replica tells its own store from an empty one and from a copy, such as a restored
+// By the file gantry/replica, a replica tells its own store from an empty one and from a copy, such as a restored
 // backup (docs/formats/replication.md). The file holds the number and the birth time that the file system gave to this
 // very file. A copy gets others, and so no longer fits its content. A snapshot of the whole disk keeps both, and is not
 // noticed.
 
 import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../../io/index.ts';
 
-/** What a store with a fixed role remembers about its past. */
+/** A store with a fixed role remembers this about its past. */
 export interface Origin {
-  /** Whether the store last ran as a master. */
+  /** Tells whether the store last ran as a master. */
   readonly isMaster: boolean;
-  /** Where the log ended when a master found this store empty or copied. What lay behind may exist elsewhere. */
+  /** The log ended here when a master found this store empty or copied. What lay behind may exist elsewhere. */
   readonly foundAt: number;
-  /** The places at which this master went on after a crash or a promotion, oldest first. */
+  /** At these places this master went on after a crash or a promotion. The oldest comes first. */
   readonly forks: readonly number[];
 }
 
@@ -32,7 +32,7 @@ export class OriginFile {
     return this.#fs.stat(this.#path) !== undefined;
   }
 
-  /** Undefined if the file is missing, damaged or a copy. @throws GantryError IO */
+  /** Returns undefined if the file is missing, damaged or a copy. @throws GantryError IO */
   read(): Origin | undefined {
     const text = Buffer.from(readWhole(this.#fs, this.#path) ?? []).toString();
     const [, identity, isMaster, foundAt, forks = ''] = CONTENT.exec(text) ?? [];

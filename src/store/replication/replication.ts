@@ -1,8 +1,9 @@
-// The store's door for replication (`MessageStore.replication`). The confirm offset follows one of three policies:
+// This is the store's interface for replication (`MessageStore.replication`). The confirm offset follows one of three
+// policies:
 //
 //   local              without enableControllerMode: what is written, or synced under SYNC_FLUSH
 //   in-sync replicas   a master calls `confirm` with the end of its slowest in-sync replica
-//   told               a slave calls `confirm` with the offset that its master sends
+//   the master's       a slave calls `confirm` with the offset that its master sends
 //
 // The last two never go beyond the first.
 
@@ -21,7 +22,7 @@ import type { MessageReader } from '../read/message-reader.ts';
 import { segmentAt } from '../segment/index.ts';
 import { Standing, type StandingDependencies } from './standing.ts';
 
-/** How long a move of the log waits for files that are being made. */
+/** A move of the log waits this long for files that are being made. */
 const NEW_FILES_MS = 5000;
 
 export type ReplicationDependencies = StandingDependencies &
@@ -42,7 +43,11 @@ export class Replication {
     this.#deps = deps;
   }
 
-  /** Made at its first use, since a broker without a group needs none. @throws GantryError IO */
+  /**
+   * Returns how far a group may rely on this replica. The object is made at its first use, since a broker without a
+   * group needs none.
+   * @throws GantryError IO
+   */
   get standing(): Standing {
     const { log, disk } = this.#deps;
     this.#standing ??= new Standing(this.#deps, () => log.syncFailure?.message ?? disk.reason);
@@ -54,7 +59,10 @@ export class Replication {
     return this.#deps.replicas.limit;
   }
 
-  /** Lets consumers see the log up to `offset`. A lower offset than before is ignored. Infinity: all, until `hold`. */
+  /**
+   * Lets consumers see the log up to `offset`. A lower offset than before is ignored. With Infinity they see
+   * everything, until `hold`.
+   */
   confirm(offset: number): void {
     const { replicas, turns } = this.#deps;
     if (offset <= replicas.limit) return;
@@ -68,7 +76,7 @@ export class Replication {
     if (replicas.isShared) replicas.limit = turns.confirmed;
   }
 
-  /** Number of replicas that `park` waits for. */
+  /** Returns the number of replicas that `park` waits for. */
   get needed(): number {
     return this.#deps.replicas.needed;
   }
@@ -81,7 +89,7 @@ export class Replication {
     this.#deps.replicas.shortage = reason;
   }
 
-  /** Called as soon as more of the log is written or synced, before it is dispatched. */
+  /** This is called as soon as more of the log is written or synced, before it is dispatched. */
   set onWritten(listener: (() => void) | undefined) {
     this.#deps.replicas.onWritten = listener;
   }
@@ -98,7 +106,10 @@ export class Replication {
     this.#deps.acks.replicated([]);
   }
 
-  /** Start of a record near the log's end. Without a known one, the start of the last file that has bytes. */
+  /**
+   * Returns the start of a record near the log's end. If none is known, it returns the start of the last file that has
+   * bytes.
+   */
   get recentRecord(): number {
     const { minimum, wrote, fileSize } = this.#deps.log;
     const { lastPhysicalOffset } = this.#deps.dispatcher;
@@ -127,7 +138,9 @@ export class Replication {
     if (failure !== undefined) throw failure;
   }
 
-  /** As `settle`, before a slave becomes a master: new messages get queue offsets behind all that the log holds. */
+  /**
+   * Works like `settle`, before a slave becomes a master: new messages get queue offsets behind all that the log holds.
+   */
   async prepareToLead(): Promise<void> {
     const { log } = this.#deps;
     await this.settle();
@@ -164,8 +177,8 @@ export class Replication {
     const { kinds, dispatcher, logger } = this.#deps;
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const [view, record] = [viewOf(unit), new RecordView()];
-    for (let ordinal = queue.minOffset; ordinal < queue.maxOffset; ordinal++) {
-      if (kinds.queues.readUnitsSync(queue, ordinal, 1, unit) === 0 || !isUnit(view, 0)) continue;
+    for (let queueOffset = queue.minOffset; queueOffset < queue.maxOffset; queueOffset++) {
+      if (kinds.queues.readUnitsSync(queue, queueOffset, 1, unit) === 0 || !isUnit(view, 0)) continue;
       const [offset, size] = [unitOffset(view, 0), unitSize(view, 0)];
       const file = segmentAt(this.#deps.log.files, offset);
       if (size === FILLER_SIZE || file === undefined) continue;
@@ -177,7 +190,7 @@ export class Replication {
     }
   }
 
-  /** Whether a record or a filler starts at `offset`. */
+  /** Tells whether a record or a filler starts at `offset`. */
   isBoundary(offset: number): Promise<boolean> {
     return this.#deps.reader.isBoundary(offset);
   }

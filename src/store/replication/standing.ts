@@ -1,6 +1,7 @@
-// How far a group may rely on this replica. A replica that starts can't know whether its log still has all that it once
-// acknowledged: the disk may have been replaced, or put back from a backup. If it decided an election together with a
-// replica that lags, the one complete log would lose. So it counts only after it has compared itself with the others.
+// Decides how far a group may rely on this replica. A replica that starts can't know whether its log still has all that
+// it once acknowledged: the disk may have been replaced, or put back from a backup. If it decided an election together
+// with a replica that lags, the one complete log would lose. So it counts only after it has compared itself with the
+// others.
 //
 //   waiting ──► waited    it runs on its own store, and gantryElectionWaitMillis have passed
 //      └──────────┴─────► current    it has caught up with a master, or no other member has more
@@ -27,11 +28,11 @@ const QUIET_WAIT_MS = 5000;
 const LASTING_FAULT_MS = 1500;
 
 export class Standing {
-  /** What the last run left; undefined if this store is empty, a copy, or new to Gantry's replication. */
+  /** This is what the last run left. It is undefined if this store is empty, a copy, or new to Gantry's replication. */
   readonly origin: Origin | undefined;
-  /** Whether this store is the copy of one that ran in a group. */
+  /** Tells whether this store is the copy of one that ran in a group. */
   readonly isCopy: boolean;
-  readonly #parts: StandingDependencies;
+  readonly #deps: StandingDependencies;
   readonly #file: OriginFile;
   readonly #diskFault: () => string | undefined;
   readonly #startedAt: number;
@@ -42,31 +43,34 @@ export class Standing {
   #stopped: string | undefined;
 
   /** @throws GantryError IO */
-  constructor(parts: StandingDependencies, diskFault: () => string | undefined) {
-    this.#parts = parts;
+  constructor(deps: StandingDependencies, diskFault: () => string | undefined) {
+    this.#deps = deps;
     this.#diskFault = diskFault;
-    this.#file = new OriginFile(parts.fs, parts.config.storePathRootDir);
+    this.#file = new OriginFile(deps.fs, deps.config.storePathRootDir);
     this.origin = this.#file.read();
     this.isCopy = this.origin === undefined && this.#file.exists;
-    this.#startedAt = parts.clock.monotonic();
+    this.#startedAt = deps.clock.monotonic();
   }
 
   get trust(): Trust {
     if (this.#isCurrent) return 'current';
     const hasWaited = this.origin !== undefined && this.isWaitOver;
-    return hasWaited || this.#parts.config.gantryUncleanElections ? 'waited' : 'waiting';
+    return hasWaited || this.#deps.config.gantryUncleanElections ? 'waited' : 'waiting';
   }
 
   get isWaitOver(): boolean {
-    const limit = this.#parts.config.gantryElectionWaitMillis;
+    const limit = this.#deps.config.gantryElectionWaitMillis;
     return limit >= 0 && this.#msSinceStart >= limit;
   }
 
   get #msSinceStart(): number {
-    return this.#parts.clock.monotonic() - this.#startedAt;
+    return this.#deps.clock.monotonic() - this.#startedAt;
   }
 
-  /** This log is known to have all that the replica ever acknowledged. From now on the store counts as its own. */
+  /**
+   * Notes that this log is known to have all that the replica ever acknowledged. From now on the store counts as its
+   * own.
+   */
   becomeCurrent(origin: Origin = { isMaster: false, foundAt: 0, forks: [] }): void {
     if (this.#isCurrent) return;
     this.#isCurrent = true;
@@ -75,7 +79,7 @@ export class Standing {
       this.#file.write(origin);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#parts.logger.warn(`${errorText(error)}; after its next start, this store may count as a copy`);
+      this.#deps.logger.warn(`${errorText(error)}; after its next start, this store may count as a copy`);
     }
   }
 
@@ -84,10 +88,10 @@ export class Standing {
     if (this.#saidWaiting || this.#msSinceStart < QUIET_WAIT_MS) return;
     this.#saidWaiting = true;
     const why = this.origin === undefined ? 'Its store is new or a copy' : 'It has restarted';
-    const setting = this.#parts.config.enableControllerMode
+    const setting = this.#deps.config.enableControllerMode
       ? 'enableElectUncleanMaster=true on the controller'
       : 'gantryUncleanElections=true here';
-    raiseFinding(this.#parts.logger, {
+    raiseFinding(this.#deps.logger, {
       id: 'election-waits',
       severity: 'warning',
       text: `This replica waits for ${whom}. ${why}, so they may have acknowledged messages that it lacks.`,
@@ -96,18 +100,18 @@ export class Standing {
   }
 
   endWaiting(): void {
-    if (this.#saidWaiting) clearFinding(this.#parts.logger, 'election-waits');
+    if (this.#saidWaiting) clearFinding(this.#deps.logger, 'election-waits');
     this.#saidWaiting = false;
   }
 
-  /** Whether `watchDisk` has found the disk full or failing for a while. Such a replica should not lead. */
+  /** Tells whether `watchDisk` has found the disk full or failing for a while. Such a replica should not lead. */
   get isUnfit(): boolean {
     return this.#isUnfit;
   }
 
   /** Call this regularly. */
   watchDisk(): void {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     const fault = this.#diskFault();
     this.#faultSince = fault === undefined ? undefined : (this.#faultSince ?? clock.monotonic());
     const isUnfit = this.#faultSince !== undefined && clock.monotonic() - this.#faultSince >= LASTING_FAULT_MS;
@@ -122,7 +126,7 @@ export class Standing {
     });
   }
 
-  /** Why this replica copies nothing from its master; undefined if it has not stopped. */
+  /** Tells why this replica copies nothing from its master. It is undefined if it has not stopped. */
   get stopped(): string | undefined {
     return this.#stopped;
   }
@@ -132,7 +136,7 @@ export class Standing {
     const text = `This replica has stopped copying and cuts nothing: the master ${master} lacks ${lacks}.`;
     if (text !== this.#stopped) {
       const giveUp = 'To give these messages up instead, set gantryUncleanElections=true here.';
-      raiseFinding(this.#parts.logger, {
+      raiseFinding(this.#deps.logger, {
         id: 'replica-stopped',
         severity: 'error',
         text,
@@ -143,9 +147,9 @@ export class Standing {
     return new GantryError('STORE_DAMAGED', `it lacks ${lacks}`);
   }
 
-  /** The log fits the master's again, or this replica has become the master. */
+  /** Call this when the log fits the master's again, or this replica has become the master. */
   resume(): void {
-    if (this.#stopped !== undefined) clearFinding(this.#parts.logger, 'replica-stopped');
+    if (this.#stopped !== undefined) clearFinding(this.#deps.logger, 'replica-stopped');
     this.#stopped = undefined;
   }
 }

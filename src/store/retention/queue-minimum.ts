@@ -1,5 +1,5 @@
-// Finds out where a queue begins if the log begins at a given offset. RocketMQ: ConsumeQueue#correctMinOffset, which only
-// searches the queue's first file.
+// Finds out where a queue begins if the log begins at a given offset. Unlike RocketMQ's correctMinOffset, it searches
+// beyond the queue's first file.
 
 import { viewOf } from '../../common/index.ts';
 import {
@@ -13,22 +13,23 @@ import {
 
 const FILLER_STEP_UNITS = 1024;
 
-/** The first message of a queue at or above an offset of the log. */
+/** This is the first message of a queue at or above an offset of the log. */
 export interface QueueStart {
-  /** Its ordinal, or the queue's end if there is none. */
-  ordinal: number;
-  /** Its place in the log; -1 if there is none. */
+  /** This is its queue offset, or the queue's end if there is none. */
+  queueOffset: number;
+  /** This is its place in the log, or -1 if there is none. */
   physicalOffset: number;
 }
 
-/** Whether a queue may have to begin later if the log begins at `logMinimum`. Nothing is read for this. */
+/** Tells whether a queue may have to begin later if the log begins at `logMinimum`. Nothing is read for this. */
 export function beginsBelow(queue: ConsumeQueue, logMinimum: number): boolean {
   return queue.minOffset < queue.maxOffset && queue.minPhysicalOffset < logMinimum;
 }
 
 /**
- * Finds the first message of a queue whose record starts at or above `logMinimum`; undefined if the queue begins there already.
- * Reads single units, without blocking. @throws GantryError IO.
+ * Finds the first message of a queue whose record starts at or above `logMinimum`, or undefined if the queue begins
+ * there already. It reads single units, without blocking.
+ * @throws GantryError IO.
  */
 export async function findQueueStart(
   store: QueueStore,
@@ -37,21 +38,21 @@ export async function findQueueStart(
 ): Promise<QueueStart | undefined> {
   const { minOffset, maxOffset, maxPhysicalEnd } = queue;
   if (!beginsBelow(queue, logMinimum)) return undefined;
-  if (maxPhysicalEnd <= logMinimum) return { ordinal: maxOffset, physicalOffset: -1 };
+  if (maxPhysicalEnd <= logMinimum) return { queueOffset: maxOffset, physicalOffset: -1 };
   const first = await messageFrom(store, queue, minOffset, maxOffset);
   if (first.physicalOffset >= logMinimum) {
     queue.minPhysicalOffset = first.physicalOffset;
     return undefined;
   }
-  // A binary search, because physical offsets grow with the ordinal. A filler counts like the next message. Below `low`, all
-  // messages are gone from the log; from `high` on, none is.
+  // A binary search works, because physical offsets grow with the queue offset. A filler counts like the next message.
+  // Below `low`, all messages are gone from the log; from `high` on, none is.
   let low = minOffset + 1;
   let high = maxOffset;
-  let found: QueueStart = { ordinal: maxOffset, physicalOffset: -1 };
+  let found: QueueStart = { queueOffset: maxOffset, physicalOffset: -1 };
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
     const message = await messageFrom(store, queue, middle, maxOffset);
-    if (message.physicalOffset >= 0 && message.physicalOffset < logMinimum) low = message.ordinal + 1;
+    if (message.physicalOffset >= 0 && message.physicalOffset < logMinimum) low = message.queueOffset + 1;
     else {
       high = middle;
       found = message;
@@ -61,22 +62,23 @@ export async function findQueueStart(
 }
 
 /**
- * The first unit from `ordinal` on that is no filler. If there is none before `end`, the result is `end`, with -1 as its place.
+ * Returns the first unit from `queueOffset` on that is no filler. If there is none before `end`, the result is `end`, with
+ * -1 as its place.
  */
-async function messageFrom(store: QueueStore, queue: ConsumeQueue, ordinal: number, end: number): Promise<QueueStart> {
+async function messageFrom(store: QueueStore, queue: ConsumeQueue, queueOffset: number, end: number): Promise<QueueStart> {
   let units = new Uint8Array(CQ_UNIT_BYTES);
-  for (let at = ordinal; at < end; ) {
+  for (let at = queueOffset; at < end; ) {
     const got = await store.readUnitsOnce(queue, at, Math.min(units.length / CQ_UNIT_BYTES, end - at), units);
     // Missing bytes count as expired, since only a file that is about to go can lack them.
     if (got === 0) break;
     const view = viewOf(units);
     for (let i = 0; i < got; i++) {
       if (unitSize(view, i * CQ_UNIT_BYTES) === FILLER_SIZE) continue;
-      return { ordinal: at + i, physicalOffset: unitOffset(view, i * CQ_UNIT_BYTES) };
+      return { queueOffset: at + i, physicalOffset: unitOffset(view, i * CQ_UNIT_BYTES) };
     }
     at += got;
     // Fillers usually follow one another, so larger reads pay from here on.
     units = new Uint8Array(FILLER_STEP_UNITS * CQ_UNIT_BYTES);
   }
-  return { ordinal: end, physicalOffset: -1 };
+  return { queueOffset: end, physicalOffset: -1 };
 }

@@ -1,46 +1,52 @@
-// How retention announces the removal of a file, and how others can prevent it.
+// Defines how retention announces the removal of a file, and how others can prevent it.
 
-/** Messages of one queue that go with a file: the ordinals [from, to). */
+/** The messages of one queue with the queue offsets [from, to) go with a file. */
 export interface QueueMove {
   readonly topic: string;
   readonly queueId: number;
-  /** The queue's minimum before and after. */
+  /** These are the queue's minimum before and after. */
   readonly from: number;
   readonly to: number;
 }
 
-/** A CommitLog file that is about to be removed: the physical offsets [start, end). */
+/** The CommitLog file with the physical offsets [start, end) is about to be removed. */
 export interface Removal {
   readonly start: number;
   readonly end: number;
   /** The disk is so full that the file goes although it is not expired, or although somebody needs it. */
   readonly forced: boolean;
-  /** If the file is not removed yet but soon will be: when, as text ("in 5 h"). Nothing is counted then. */
+  /** If the file is not removed yet but soon will be, this says when ("in 5 h"). Nothing is counted then. */
   readonly soon?: string;
-  /** Queues that will begin later. */
+  /** These queues will begin later. */
   readonly moves: readonly QueueMove[];
 }
 
-/** Somebody who needs messages in the log for other reasons than consumers: a replica, timers, delays, half messages. */
+/**
+ * A floor keeps files in the log for other reasons than consumers. Replicas, timers, delays and half messages have one.
+ */
 export interface RetentionFloor {
   /** Completes the sentence "... are still needed by". */
   readonly name: string;
-  /** Called before `needed` for the same file, for work that takes long and must not block. It must not reject. */
+  /**
+   * This is called before `needed` for the same file, for work that takes long and must not block. It must not reject.
+   */
   prepare?(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void>;
-  /** How many of the messages are still needed; 0 lets the file go. A replica counts bytes. It must not throw. */
+  /** Tells how many of the messages are still needed; 0 lets the file go. A replica counts bytes. It must not throw. */
   needed(removal: Removal): number;
 }
 
-/** Called just before each removal, forced or not, and now and then for one that is due soon. It must not throw. */
+/**
+ * This is called just before each removal, forced or not, and now and then for one that is due soon. It must not throw.
+ */
 export type RemovalListener = (removal: Removal) => void;
 
-/** What retention has done since the start. */
+/** Counts what retention has done since the start. */
 export interface RetentionCounts {
-  /** Number of removed CommitLog files, and of those that were not expired or still needed. */
+  /** These count the removed CommitLog files, and those among them that were not expired or still needed. */
   files: number;
   forcedFiles: number;
   queueFiles: number;
   indexFiles: number;
-  /** How much each floor, by its name, has lost because the disk was full. */
+  /** Tells how much each floor, by its name, has lost because the disk was full. */
   readonly lost: Map<string, number>;
 }

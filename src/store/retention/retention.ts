@@ -1,15 +1,16 @@
-// Removes old data: the oldest CommitLog file, one at a time, and then the queue and index files that belong to it. RocketMQ:
-// CleanCommitLogService, CleanConsumeQueueService.
+// Removes old data: the oldest CommitLog file, one at a time, and then the queue and index files that belong to it.
+// RocketMQ calls this CleanCommitLogService and CleanConsumeQueueService.
 //
-//   a look ─► is there a reason? (hour, disk, request) ─► the oldest file ─┬─► is it expired, or is the disk so full?
-//             queues and index follow, independently                       ├─► are all its messages durable in the queues?
-//                                                                          ├─► where does each queue begin then?
-//                                                                          ├─► does a floor need it? who has not read it?
-//                                                                          └─► leave the log, wait for readers, remove the file
+//   the hour, a full disk or a request ─► the oldest file ─┬─► is it expired, or is the disk full enough?
+//   (queues and index follow on their own)                 ├─► are all its messages durable in the queues?
+//                                                          ├─► where does each queue begin then?
+//                                                          ├─► does a floor (removal.ts) need it? who has not read it?
+//                                                          └─► leave the log, wait for readers, remove the file
 //
-// The next file is considered only when the first is durably gone, so no stop can leave a hole in the log. The newest file stays.
-// So do files with messages that are not durable in the queues, because those queues would begin at 0 again. The log and its
-// queues get their new beginnings in the same step, so that no reader sees one without the other.
+// The next file is considered only when the first is durably gone, so no stop can leave a hole in the log. The newest
+// file stays. So do files with messages that are not durable in the queues, because those queues would begin at 0
+// again. The log and its queues get their new beginnings in the same step, so that no reader sees one without the
+// other.
 
 import {
   assert,
@@ -33,23 +34,23 @@ import { isTimeToDelete } from './hours.ts';
 import { beginsBelow, findQueueStart, type QueueStart } from './queue-minimum.ts';
 import type { QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFloor } from './removal.ts';
 
-/** RocketMQ: the first look comes a minute after the start, and a request stays in force for 20 looks. */
+/** As in RocketMQ, the first look comes a minute after the start, and a request stays in force for 20 looks. */
 const FIRST_LOOK_MS = 60_000;
 const LOOKS_OF_A_REQUEST = 20;
 const HOUR_MS = 3_600_000;
 /** A removal is announced when this fraction of the file's time is left. */
 const FORECAST_PART = 12;
-/** Number of queues that are handled before other work gets a turn. */
+/** Other work gets a turn after this many queues. */
 const QUEUES_PER_TURN = 256;
 
-export interface RetentionOptions {
+export interface RetentionDependencies {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  /** Read at each use, as most settings may change while the store runs. */
+  /** The settings are read at each use, since most may change while the store runs. */
   config: MessageStoreConfig;
   log: CommitLog;
-  /** All kinds of queues. Batch queues and extended units follow the log, too. */
+  /** Batch queues and extended units follow the log, too. */
   kinds: QueueKinds;
   index: IndexService | undefined;
   disk: DiskGuard;
@@ -59,7 +60,7 @@ export interface RetentionOptions {
 
 type Lane = 'log' | 'derived';
 
-/** A queue that will begin later, and how that is announced. */
+/** Holds a queue that will begin later, and how that is announced. */
 interface Move {
   readonly queue: ConsumeQueue;
   readonly start: QueueStart;
@@ -68,39 +69,42 @@ interface Move {
 
 export class Retention {
   readonly counts: RetentionCounts = { files: 0, forcedFiles: 0, queueFiles: 0, indexFiles: 0, lost: new Map() };
-  /** Why the last try left an expired file of the log on disk. */
+  /** Tells why the last try left an expired file of the log on disk. */
   obstacle: string | undefined;
-  readonly #options: RetentionOptions;
+  readonly #deps: RetentionDependencies;
   readonly #seldom: SeldomWarning;
   readonly #floors: RetentionFloor[] = [];
   #listener: RemovalListener = () => {};
   #timer: { cancel(): void } | undefined;
   #stopped = false;
   readonly #lanes = new Map<Lane, Promise<void>>();
-  /** Functions that end the present waits. */
+  /** These functions end the present waits. */
   readonly #waits = new Set<() => void>();
-  /** Number of looks for which an administrator's request is still in force. */
+  /** An administrator's request is still in force for this many looks. */
   #requested = 0;
-  /** A file that has left the log and is still on disk. */
-  #dying: { file: SegmentFile; since: number; retryAt: number } | undefined;
+  /** This file has left the log and is still on disk. */
+  #dropped: { file: SegmentFile; since: number; retryAt: number } | undefined;
   #forecastAt: number | undefined;
-  /** The log's minimum up to which queue and index files have been removed. */
+  /** This is the log's minimum up to which queue and index files have been removed. */
   #cleanedTo = -1;
 
-  constructor(options: RetentionOptions) {
-    this.#options = options;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
+  constructor(deps: RetentionDependencies) {
+    this.#deps = deps;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
   start(): void {
-    const { clock, config } = this.#options;
+    const { clock, config } = this.#deps;
     this.#timer = clock.after(FIRST_LOOK_MS, () => {
       this.#look();
       this.#timer = clock.every(config.cleanResourceInterval, () => this.#look());
     });
   }
 
-  /** Resolves when no removal is running any more. If a reader still has a file, it stays on disk until after the next start. */
+  /**
+   * Resolves when no removal is running any more. If a reader still has a file, it stays on disk until after the next
+   * start.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -108,7 +112,10 @@ export class Retention {
     await Promise.all(this.#lanes.values());
   }
 
-  /** Removes expired files at once, whatever the hour. RocketMQ: executeDeleteFilesManually, which waits for the next look. */
+  /**
+   * Removes expired files at once, whatever the hour. Unlike RocketMQ's executeDeleteFilesManually, it does not wait
+   * for the next look.
+   */
   request(): void {
     this.#requested = LOOKS_OF_A_REQUEST;
     this.#look();
@@ -125,13 +132,12 @@ export class Retention {
   }
 
   /**
-   * Removes queues whose messages are all gone from the log, if `mayGo` allows it. Returns their number. A removed queue begins
-   * at 0 again if it gets new messages.
-   * RocketMQ: cleanExpiredConsumerQueue. It also removes queues that are in use, which then begin below the offsets of their
-   * groups.
+   * Removes queues whose messages are all gone from the log, if `mayGo` allows it. Returns their number. A removed
+   * queue begins at 0 again if it gets new messages. Unlike RocketMQ's cleanExpiredConsumerQueue, it spares queues that
+   * are in use, which would then begin below the offsets of their groups.
    */
   async removeExpiredQueues(mayGo: (topic: string, queueId: number) => boolean): Promise<number> {
-    const { log, logger, kinds, derived, dispatcher } = this.#options;
+    const { log, logger, kinds, derived, dispatcher } = this.#deps;
     let removed = 0;
     let seen = 0;
     for (const queue of kinds.all()) {
@@ -160,7 +166,7 @@ export class Retention {
     if (this.#stopped || this.#lanes.has(lane)) return;
     const running = work()
       .catch((error: unknown) => {
-        if (reportBroken(this.#options.logger, error)) return;
+        if (reportBroken(this.#deps.logger, error)) return;
         if (!(error instanceof GantryError)) throw error;
         this.#seldom.warn(lane, `old files cannot be removed (${errorText(error)}); tried again`);
       })
@@ -171,10 +177,10 @@ export class Retention {
   // --- The log
 
   async #cleanLog(): Promise<void> {
-    const { clock, config, disk } = this.#options;
+    const { clock, config, disk } = this.#deps;
     const requested = this.#requested > 0;
     if (requested) this.#requested--;
-    if (this.#dying !== undefined && (clock.monotonic() < this.#dying.retryAt || !(await this.#endDying()))) return;
+    if (this.#dropped !== undefined && (clock.monotonic() < this.#dropped.retryAt || !(await this.#removeDropped()))) return;
     this.obstacle = undefined;
     const reason = requested || disk.probe() >= DiskLevel.EXPIRED || isTimeToDelete(config.deleteWhen, clock.now());
     if (!reason) return await this.#forecast();
@@ -188,9 +194,9 @@ export class Retention {
 
   /** Removes the oldest file if possible. Returns false if it stays, or is still on disk. */
   async #removeFirst(): Promise<boolean> {
-    const { log, derived, config, disk, dispatcher, logger } = this.#options;
+    const { log, derived, config, disk, dispatcher, logger } = this.#deps;
     const file = log.files[0]!;
-    // RocketMQ removes up to deleteFileBatchMax files by force before it measures the disk again.
+    // Unlike RocketMQ, which removes up to deleteFileBatchMax files by force, this measures the disk before each file.
     const forced = config.cleanFileForciblyEnable && disk.probe() >= DiskLevel.FORCED;
     const expired = this.#isExpired(file);
     if (log.files.length < 2 || !(expired || forced)) return false;
@@ -207,18 +213,18 @@ export class Retention {
     for (const { queue, start } of starts) moveMinimum(queue, start);
     this.#moveOtherKinds(log.minimum, starts);
     if (!expired) this.counts.forcedFiles++;
-    this.#dying = { file, since: this.#options.clock.monotonic(), retryAt: 0 };
-    return await this.#endDying();
+    this.#dropped = { file, since: this.#deps.clock.monotonic(), retryAt: 0 };
+    return await this.#removeDropped();
   }
 
   /** Announces the removal of the oldest file once an hour if it will expire soon. */
   async #forecast(): Promise<void> {
-    const { log, clock, config } = this.#options;
+    const { log, clock, config } = this.#deps;
     const file = log.files[0]!;
     const left = this.#timeLeft(file);
     const reserved = config.fileReservedTime * HOUR_MS;
-    const told = this.#forecastAt !== undefined && clock.monotonic() - this.#forecastAt < HOUR_MS;
-    if (told || log.files.length < 2 || left > reserved / FORECAST_PART) return;
+    const isAnnounced = this.#forecastAt !== undefined && clock.monotonic() - this.#forecastAt < HOUR_MS;
+    if (isAnnounced || log.files.length < 2 || left > reserved / FORECAST_PART) return;
     this.#forecastAt = clock.monotonic();
     const soon =
       left > 0 ? `in ${(left / HOUR_MS).toFixed(1)} h or later` : `when deleteWhen=${config.deleteWhen} comes`;
@@ -230,9 +236,12 @@ export class Retention {
     return this.#timeLeft(file) <= 0;
   }
 
-  /** Messages of batch queues that go if the log begins at `logMinimum`. There are few such queues, so this may block. */
+  /**
+   * Returns the messages of batch queues that go if the log begins at `logMinimum`. There are few such queues, so this
+   * may block.
+   */
   #batchMoves(logMinimum: number): QueueMove[] {
-    const { batch } = this.#options.kinds;
+    const { batch } = this.#deps.kinds;
     const moves: QueueMove[] = [];
     try {
       for (const queue of batch.all()) {
@@ -248,7 +257,7 @@ export class Retention {
 
   /** Lets batch queues and extended units follow the log, and removes their files that are not needed any more. */
   #moveOtherKinds(minimum: number, starts: ReadonlyArray<{ queue: ConsumeQueue }>): void {
-    const { kinds } = this.#options;
+    const { kinds } = this.#deps;
     try {
       for (const queue of kinds.batch.all()) kinds.batch.correctMinimum(queue, minimum);
       for (const { queue } of starts) kinds.ext?.dropBelowMinimum(kinds.queues, queue);
@@ -262,16 +271,18 @@ export class Retention {
     this.#seldom.warn('kinds', `the minimum of a batch queue or of ext units stays (${error.message})`);
   }
 
-  /** Milliseconds until a file expires. As in RocketMQ, its last write counts, not the time of its messages. */
+  /**
+   * Returns the milliseconds until a file expires. As in RocketMQ, its last write counts, not the time of its messages.
+   */
   #timeLeft(file: SegmentFile): number {
-    const { fs, clock, config } = this.#options;
+    const { fs, clock, config } = this.#deps;
     const modified = fs.stat(file.path)?.modifiedMs ?? 0;
     return modified + config.fileReservedTime * HOUR_MS - clock.now();
   }
 
-  /** The queues that will begin later if the log begins at `logMinimum`, and where. */
+  /** Returns the queues that will begin later if the log begins at `logMinimum`, and where. */
   async #queueStarts(logMinimum: number): Promise<Move[]> {
-    const queues = this.#options.kinds.queues;
+    const queues = this.#deps.kinds.queues;
     const starts: Move[] = [];
     let seen = 0;
     for (const queue of queues.all()) {
@@ -290,7 +301,7 @@ export class Retention {
     return starts;
   }
 
-  /** Whether no floor needs the file. A forced removal happens in any case, and what was needed is counted. */
+  /** Tells whether no floor needs the file. A forced removal happens in any case, and what was needed is counted. */
   #mayGo(removal: Removal): boolean {
     const where = `the CommitLog from ${removal.start} to ${removal.end}`;
     for (const floor of this.#floors) {
@@ -313,32 +324,35 @@ export class Retention {
     return true;
   }
 
-  /** Removes the dying file from disk when its readers have ended or their time is over. Returns false if it is still there. */
-  async #endDying(): Promise<boolean> {
-    const { fs, clock, logger, config } = this.#options;
-    const dying = this.#dying!;
-    const { file } = dying;
+  /**
+   * Removes the file that has left the log from disk when its readers have ended or their time is over. Returns false
+   * if it is still there.
+   */
+  async #removeDropped(): Promise<boolean> {
+    const { fs, clock, logger, config } = this.#deps;
+    const dropped = this.#dropped!;
+    const { file } = dropped;
     if (file.isPinned) {
-      await this.#untilFree(file, dying.since + config.destroyMapedFileIntervalForcibly - clock.monotonic());
+      await this.#untilFree(file, dropped.since + config.destroyMapedFileIntervalForcibly - clock.monotonic());
       if (this.#stopped) return false;
       if (file.isPinned) {
-        const seconds = Math.round((clock.monotonic() - dying.since) / 1000);
+        const seconds = Math.round((clock.monotonic() - dropped.since) / 1000);
         logger.warn(`${file.path} is removed although something has been reading it for ${seconds} s`);
       }
     }
     const error = await new Promise<GantryError | undefined>((resolve) => fs.removeLater(file.path, resolve));
     if (error !== undefined) {
       this.obstacle = error.message;
-      dying.retryAt = clock.monotonic() + config.redeleteHangedFileInterval;
+      dropped.retryAt = clock.monotonic() + config.redeleteHangedFileInterval;
       this.#seldom.warn(
-        'dying',
+        'dropped',
         `an old file cannot be removed (${error.message}); tried again, and no other is removed before`,
       );
       return false;
     }
-    this.#dying = undefined;
+    this.#dropped = undefined;
     this.counts.files++;
-    logger.info(`${file.path} is removed; the log begins at ${this.#options.log.minimum}`);
+    logger.info(`${file.path} is removed; the log begins at ${this.#deps.log.minimum}`);
     return true;
   }
 
@@ -346,7 +360,7 @@ export class Retention {
 
   /** Removes queue and index files whose messages are all gone from the log. */
   async #cleanDerived(): Promise<void> {
-    const { log } = this.#options;
+    const { log } = this.#deps;
     while (this.#mayFollow && log.minimum !== this.#cleanedTo) {
       if (!(await this.#cleanDerivedTo(log.minimum))) return;
     }
@@ -354,13 +368,13 @@ export class Retention {
 
   /** While a log file is still on disk, the next start may find it there and need its queue units. */
   get #mayFollow(): boolean {
-    return !this.#stopped && this.#dying === undefined;
+    return !this.#stopped && this.#dropped === undefined;
   }
 
-  /** As `cleanDerived`, for a log that begins at `minimum`. Returns false if something is left to do. */
+  /** Works like `cleanDerived`, for a log that begins at `minimum`. Returns false if something is left to do. */
   async #cleanDerivedTo(minimum: number): Promise<boolean> {
-    const { index, config } = this.#options;
-    const queues = this.#options.kinds.queues;
+    const { index, config } = this.#deps;
+    const queues = this.#deps.kinds.queues;
     let whole = true;
     let seen = 0;
     for (const queue of queues.all()) {
@@ -377,7 +391,7 @@ export class Retention {
 
   /** Removes the expired files of a queue. Returns their number, or -1 if one could not be removed. */
   async #cleanQueue(queue: ConsumeQueue): Promise<number> {
-    const queues = this.#options.kinds.queues;
+    const queues = this.#deps.kinds.queues;
     let removed = 0;
     try {
       while (this.#mayFollow && queues.hasExpired(queue)) removed += await queues.removeExpired(queue);
@@ -415,14 +429,14 @@ export class Retention {
         this.#waits.delete(end);
         resolve();
       };
-      const timer = this.#options.clock.after(ms, end);
+      const timer = this.#deps.clock.after(ms, end);
       this.#waits.add(end);
       listen(end);
     });
   }
 
   #turn(): Promise<void> {
-    return new Promise((resolve) => this.#options.clock.soon(resolve));
+    return new Promise((resolve) => this.#deps.clock.soon(resolve));
   }
 }
 
@@ -436,14 +450,14 @@ function removalOf(
   return { start: file.base, end: file.end, forced, moves };
 }
 
-function moveOf({ topic, queueId, minOffset }: ConsumeQueue, { ordinal }: QueueStart): QueueMove {
-  return { topic, queueId, from: minOffset, to: ordinal };
+function moveOf({ topic, queueId, minOffset }: ConsumeQueue, { queueOffset }: QueueStart): QueueMove {
+  return { topic, queueId, from: minOffset, to: queueOffset };
 }
 
 /** Sets the new beginning of a queue. Messages may have been dispatched or cut since it was computed. */
 function moveMinimum(queue: ConsumeQueue, start: QueueStart): void {
-  const ordinal = Math.min(start.ordinal, queue.maxOffset);
-  if (ordinal <= queue.minOffset) return;
-  queue.minOffset = ordinal;
-  queue.minPhysicalOffset = ordinal === start.ordinal ? start.physicalOffset : -1;
+  const offset = Math.min(start.queueOffset, queue.maxOffset);
+  if (offset <= queue.minOffset) return;
+  queue.minOffset = offset;
+  queue.minPhysicalOffset = offset === start.queueOffset ? start.physicalOffset : -1;
 }

@@ -1,6 +1,6 @@
-export { MappedMemory, type MappedMemoryOptions } from './mapped-memory.ts';
+export { MappedMemory, type MappedMemoryDependencies } from './mapped-memory.ts';
 export { type Block, ReadCache, type Ready } from './read-cache.ts';
-export { ReadLane, type ReadLaneOptions } from './read-lane.ts';
+export { ReadLane, type ReadLaneDependencies } from './read-lane.ts';
 export {
   cutSegments,
   loadSegments,

@@ -8,57 +8,58 @@
 // buffer and is written later. So a full disk gives an error, never a signal.
 //
 // If another program truncates a mapped file, touching the lost pages kills the process (SIGBUS). So the length is
-// checked before each mapping and each second, and a short file stops the log. RocketMQ: DefaultMappedFile.
+// checked before each mapping and each second, and a short file stops the log. RocketMQ's counterpart is
+// DefaultMappedFile.
 
 import { type Clock, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { FileMapper, Mapping } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
 
-/** Maximum size of a pane, and its overlap with the next one. */
+/** These are the largest size of a pane, and its overlap with the next one. */
 const PANE_BYTES = 4 * 1024 * 1024;
 const OVERLAP_BYTES = 64 * 1024;
-/** Panes that are ready or being prepared ahead of where the log ends. */
+/** This many panes are ready or being prepared ahead of the log's end. */
 const PANES_AHEAD = 4;
 const LOOK_MS = 1000;
-/** Delay before a retry after the disk was full. */
+/** After the disk was full, the next try waits this long. */
 const RETRY_MS = 10_000;
 
 interface Pane {
   file: SegmentFile;
   start: number;
   end: number;
-  /** Absent while it is being prepared. */
+  /** This is undefined while the pane is being prepared. */
   mapping: Mapping | undefined;
   wanted: boolean;
 }
 
-export interface MappedMemoryOptions {
+export interface MappedMemoryDependencies {
   mapper: FileMapper;
   clock: Clock;
   logger: Logger;
-  /** Bytes of a file of the log. */
+  /** A file of the log has this many bytes. */
   fileSize: number;
-  /** Whether pages are also prepared for writing, not just loaded. */
+  /** Tells whether pages are also prepared for writing, not just loaded. */
   writable: boolean;
-  /** Pages are locked into memory. */
+  /** Tells whether pages are locked into memory. */
   lock: boolean;
-  /** Called when the disk has no free blocks for the log. */
+  /** This is called when the disk has no free blocks for the log. */
   onDiskFull: (error: GantryError) => void;
   /** This is called when another program has shortened a mapped file. */
   onShortened: (error: GantryError) => void;
 }
 
 export class MappedMemory implements SegmentMemory {
-  readonly #options: MappedMemoryOptions;
+  readonly #deps: MappedMemoryDependencies;
   readonly #buffered = new BufferedMemory();
   readonly #seldom: SeldomWarning;
   readonly #paneBytes: number;
   readonly #overlap: number;
-  /** Panes that are ready or being prepared, in log order. */
+  /** These panes are ready or being prepared, in log order. */
   #panes: Pane[] = [];
   readonly #used = new Map<Chunk, Pane>();
-  /** End of the last pane, overlap apart. */
+  /** The last pane ends here, without its overlap. */
   #preparedTo = -1;
   #preparing = false;
   #notBefore = 0;
@@ -67,14 +68,14 @@ export class MappedMemory implements SegmentMemory {
   #place: { file: SegmentFile; offset: number; next: SegmentFile | undefined } | undefined;
   readonly #timer: { cancel(): void };
 
-  constructor(options: MappedMemoryOptions) {
-    const page = options.mapper.pageBytes;
-    this.#options = options;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
+  constructor(deps: MappedMemoryDependencies) {
+    const page = deps.mapper.pageBytes;
+    this.#deps = deps;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
     // Small files have a few panes, too.
-    this.#paneBytes = Math.min(PANE_BYTES, Math.ceil(options.fileSize / 4 / page) * page);
+    this.#paneBytes = Math.min(PANE_BYTES, Math.ceil(deps.fileSize / 4 / page) * page);
     this.#overlap = Math.min(OVERLAP_BYTES, this.#paneBytes);
-    this.#timer = options.clock.every(LOOK_MS, () => this.#look());
+    this.#timer = deps.clock.every(LOOK_MS, () => this.#look());
   }
 
   chunkFor(file: SegmentFile, offset: number, size: number, mayMap: boolean): Chunk {
@@ -141,7 +142,7 @@ export class MappedMemory implements SegmentMemory {
 
   /** Prepares the next pane of the window, one at a time. */
   #prepare(): void {
-    const { mapper, clock, writable, lock } = this.#options;
+    const { mapper, clock, writable, lock } = this.#deps;
     if (this.#place === undefined || this.#off || clock.monotonic() < this.#notBefore) return;
     const { offset, next } = this.#place;
     let { file } = this.#place;
@@ -164,7 +165,7 @@ export class MappedMemory implements SegmentMemory {
     mapper.map(file.handle(), start - file.base, end - start, { writable, lock }, (error, mapping) => {
       if (mapping?.lockRefusal !== undefined && !this.#saidUnlocked) {
         this.#saidUnlocked = true;
-        this.#options.logger.warn(`pages of the log are not locked: ${mapping.lockRefusal}`);
+        this.#deps.logger.warn(`pages of the log are not locked: ${mapping.lockRefusal}`);
       }
       file.unpin();
       this.#preparing = false;
@@ -180,8 +181,8 @@ export class MappedMemory implements SegmentMemory {
     if (pane.wanted) this.#preparedTo = -1;
     if (this.#off) return;
     if (error.code === 'DISK_FULL') {
-      this.#notBefore = this.#options.clock.monotonic() + RETRY_MS;
-      return this.#options.onDiskFull(error);
+      this.#notBefore = this.#deps.clock.monotonic() + RETRY_MS;
+      return this.#deps.onDiskFull(error);
     }
     this.#off = true;
     this.#seldom.warn('map', `${error.message}; from now on the log is written through memory of the process`);
@@ -193,7 +194,7 @@ export class MappedMemory implements SegmentMemory {
     for (const pane of this.#used.values()) files.add(pane.file);
     for (const pane of this.#panes) files.add(pane.file);
     for (const file of files) if (this.#wasCut(file)) return;
-    // Retry: the disk may have been full, or the next file was not created yet.
+    // Try again, since the disk may have been full, or the next file was not created yet.
     if (!this.#preparing) this.#prepare();
   }
 
@@ -207,7 +208,7 @@ export class MappedMemory implements SegmentMemory {
     if (length >= file.size) return false;
     this.#off = true;
     this.#dropPanes(() => true);
-    this.#options.onShortened(
+    this.#deps.onShortened(
       new GantryError('IO', `${file.path} has ${length} bytes, ${file.size} are expected: it was cut`),
     );
     return true;

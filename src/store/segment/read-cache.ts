@@ -1,11 +1,11 @@
-// A block cache for store files. A read either finds its block here, or requests it and is called back. The first
+// Caches blocks of store files. A read either finds its block here, or requests it and is called back. The first
 // consumer to reach a block waits for it, so the others catch up and share it. For that reason a block is read ahead
 // only if nobody is a little behind, or if the disk is slow.
 //
 //   block key = file number * 2^24 + block index
 //
-// The oldest block goes first. If it was used since its last turn, it goes to the back of the line instead.
-// Invariant: bytes below a block's `valid` never change in the file. Call `forget` when a file is cut.
+// The oldest block goes first. If it was used since its last turn, it goes to the back of the line instead. Bytes below
+// a block's `valid` never change in the file. Call `forget` when a file is cut.
 
 import { assert, type GantryError, setBytes, viewOf } from '../../common/index.ts';
 import type { ReadLane } from './read-lane.ts';
@@ -14,55 +14,60 @@ import { type SegmentFile, shortRead } from './segment-directory.ts';
 export interface Block {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** The buffer behind `bytes`, from offset 0. `new Uint8Array(buffer, ...)` costs half as much as `subarray`. */
+  /**
+   * This is the buffer behind `bytes`, from offset 0. `new Uint8Array(buffer, ...)` costs half as much as `subarray`.
+   */
   readonly buffer: ArrayBufferLike;
-  /** Number of usable bytes: those committed when the block was read, or 0 once it is dropped. */
+  /** So many bytes are usable: those that were committed when the block was read, or none once it is dropped. */
   valid: number;
   loading: boolean;
   isUsed: boolean;
-  /** How often a read has come here from another block, and the cache's count of such visits at the first and last. */
+  /**
+   * These count how often a read has come here from another block, and hold the cache's count of all such visits at the
+   * first and at the last one.
+   */
   visits: number;
   firstVisit: number;
   lastVisit: number;
   waiters: Waiter[];
 }
 
-/** A read that needs the bytes of a block below `needed`. */
+/** This read needs the bytes of a block below `needed`. */
 interface Waiter {
   needed: number;
   ready: Ready;
 }
 
-/** Called when a read can be retried, or with an error if the bytes can't be read. */
+/** This is called when a read can be retried, or with an error if the bytes can't be read. */
 export type Ready = (error?: GantryError) => void;
 
 const KEY_BLOCKS = 2 ** 24;
-/** A reader that is between so many blocks behind another one can still catch up and share its blocks. */
+/** A reader that is NEAR_BLOCKS to FAR_BLOCKS behind another one can still catch up and share its blocks. */
 const NEAR_BLOCKS = 4;
 const FAR_BLOCKS = 64;
 const CACHE_LINE_BYTES = 64;
 
 export class ReadCache {
-  /** Bytes of a block. */
+  /** A block has this many bytes. */
   readonly blockBytes: number;
   readonly #maxBlocks: number;
   readonly #lane: ReadLane;
   readonly #blocks = new Map<number, Block>();
   readonly #numbers = new Map<SegmentFile, number>();
   #nextNumber = 1;
-  /** The block used last, so that neighbours cost no look-up. */
+  /** The block that was used last is remembered, so that neighbouring reads cost no look-up. */
   #lastKey = -1;
   #lastBlock: Block | undefined;
-  /** The last block's file, and its start in that file. */
+  /** These are the last block's file, and its start in that file. */
   #lastFile: SegmentFile | undefined;
   #lastStart = 0;
   readonly #free: Uint8Array[] = [];
   readonly #readsAhead: () => boolean;
   #visits = 0;
-  /** Only there so that the compiler keeps the reads of `#warm`. */
+  /** This field exists only so that the compiler keeps the reads of `#warm`. */
   warmed = 0;
 
-  /** `readsAhead`: whether the next block may be fetched early. */
+  /** `readsAhead` says whether the next block may be fetched early. */
   constructor(lane: ReadLane, blockBytes: number, budgetBytes: number, readsAhead: () => boolean = () => true) {
     this.#readsAhead = readsAhead;
     this.#lane = lane;
@@ -110,7 +115,9 @@ export class ReadCache {
     return copied;
   }
 
-  /** The block in which the last `copy` ended, and its start in the file. Callers can copy more from it. */
+  /**
+   * These return the block in which the last `copy` ended, and its start in the file. Callers can copy more from it.
+   */
   get lastBlock(): Block | undefined {
     return this.#lastBlock;
   }
@@ -166,7 +173,7 @@ export class ReadCache {
     return undefined;
   }
 
-  /** Whether the reader that has just reached this block reads in order, and has nobody to wait for. */
+  /** Tells whether the reader that has just reached this block reads in order, and has nobody to wait for. */
   #leads(key: number): boolean {
     const since = this.#blocks.get(key - 1)?.firstVisit ?? 0;
     if (since === 0) return false;

@@ -11,16 +11,16 @@ import type { SegmentFile } from './segment-directory.ts';
 
 /** Reads stay rate-limited for this long after the last write to the log. */
 const WRITING_MS = 200;
-/** The burst that the rate limit allows after a pause. */
+/** After a pause, the rate limit allows a burst that is worth this much time. */
 const BURST_MS = 20;
 /** A read that takes longer than this comes from a disk, not from the system's memory. */
 const SLOW_MS = 1;
 
-export interface ReadLaneOptions {
+export interface ReadLaneDependencies {
   clock: Clock;
-  /** Bytes in flight at most. */
+  /** At most this many bytes are read at the same time. */
   maxBytes: number;
-  /** Rate limit while messages are being written; 0 means no limit. */
+  /** Limits the rate while messages are being written. With 0 there is no limit. */
   bytesPerSecond: number;
 }
 
@@ -36,7 +36,7 @@ export class ReadLane {
   readonly #clock: Clock;
   readonly #maxBytes: number;
   readonly #bytesPerMs: number;
-  /** Bytes that may be read now; below 0 after a read that was longer. */
+  /** This many bytes may be read now. It is negative after a read that was longer. */
   #allowed = 0;
   #allowedAt = 0;
   #resting = false;
@@ -44,33 +44,33 @@ export class ReadLane {
   #head = 0;
   #yielding = false;
   #reads = 0;
-  /** Bytes that are being read. */
+  /** This many bytes are being read. */
   inFlight = 0;
-  /** Reads since the start, for metrics. */
+  /** Counts the reads since the start, for metrics. */
   count = 0;
-  /** What a read takes, as a moving mean. */
+  /** This is the moving mean of the time that a read takes. */
   #meanMs = 0;
 
-  /** When the log was written last; set by the log. */
+  /** The log sets this to the time of its last write. */
   wroteAt: number = Number.NEGATIVE_INFINITY;
 
-  constructor(options: ReadLaneOptions) {
-    this.#clock = options.clock;
-    this.#maxBytes = options.maxBytes;
-    this.#bytesPerMs = options.bytesPerSecond / 1000;
+  constructor(deps: ReadLaneDependencies) {
+    this.#clock = deps.clock;
+    this.#maxBytes = deps.maxBytes;
+    this.#bytesPerMs = deps.bytesPerSecond / 1000;
   }
 
-  /** Reads that wait for their turn. */
+  /** Returns the number of reads that wait for their turn. */
   get waiting(): number {
     return this.#waiting.length - this.#head;
   }
 
-  /** Whether a read-ahead can run without delaying a read that a caller waits for. */
+  /** Tells whether a read-ahead can run without delaying a read that a caller waits for. */
   get isIdle(): boolean {
     return this.waiting === 0 && !this.#yielding && !this.#resting && this.inFlight < this.#maxBytes;
   }
 
-  /** Whether recent reads were slow enough to make read-ahead worthwhile. */
+  /** Tells whether recent reads were slow enough to make read-ahead worthwhile. */
   get isSlow(): boolean {
     return this.#meanMs > SLOW_MS;
   }

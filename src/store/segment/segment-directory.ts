@@ -1,28 +1,28 @@
-// A folder of equally long files that together are one byte space: the CommitLog, and each ConsumeQueue.
-// RocketMQ: MappedFileQueue.
+// The CommitLog and each ConsumeQueue are a folder of equally long files that together form one range of bytes.
+// RocketMQ calls this MappedFileQueue.
 //
 //   00000000000000000000   00000000000000065536   00000000000000131072
 //   |------ size --------| |------ size --------| |------ size --------|
 //   file name = offset of its first byte in the whole space, 20 digits; adjacent files differ by exactly `size`
 //
-// Invariant: `files` is sorted and contiguous. Files are opened when first used and closed by whoever owns the directory.
+// `files` is always sorted and contiguous. Files are opened when first used and closed by whoever owns the directory.
 
 import { assert, GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 
-/** Who knows the folder of its files. */
+/** The owner of files knows their folder. */
 export interface InFolder {
   readonly folder: string;
 }
 
-/** One file of a segment directory. */
+/** Stands for one file of such a folder. */
 export class SegmentFile {
-  /** Offset of its first byte in the whole space. */
+  /** This is the offset of the file's first byte in the whole range. */
   readonly base: number;
   readonly size: number;
-  /** False while it is being created off the loop; nothing may be written before. */
+  /** This is false while the file is being created off the event loop. Nothing may be written until then. */
   ready: boolean;
-  /** Told when the last pin is gone. */
+  /** This is called when the last pin is gone. */
   onFree: (() => void) | undefined;
   #handle: FileHandle | undefined;
   #pins = 0;
@@ -38,7 +38,7 @@ export class SegmentFile {
     this.ready = ready;
   }
 
-  /** Built on demand: with very many files, the path strings would take most of their memory. */
+  /** The path is built on demand, because with very many files the strings would take most of their memory. */
   get path(): string {
     const folder = typeof this.#folder === 'string' ? this.#folder : this.#folder.folder;
     return `${folder}/${segmentName(this.base)}`;
@@ -54,7 +54,7 @@ export class SegmentFile {
     this.#handle = handle;
   }
 
-  /** The open file; opened at first use. */
+  /** Returns the open file, and opens it at the first use. */
   handle(): FileHandle {
     assert(this.ready, 'a segment file is used before it exists');
     this.#closeWhenFree = false;
@@ -74,7 +74,7 @@ export class SegmentFile {
     this.onFree?.();
   }
 
-  /** Whether a read or a sync of it is under way. */
+  /** Tells whether a read or a sync of it is under way. */
   get isPinned(): boolean {
     return this.#pins > 0;
   }
@@ -88,7 +88,7 @@ export class SegmentFile {
   }
 }
 
-/** The error for a file that was truncated while in use. */
+/** Returns the error for a file that was truncated while in use. */
 export function shortRead(file: SegmentFile, position: number, wanted: number, got: number): GantryError {
   return new GantryError(
     'IO',
@@ -96,25 +96,25 @@ export function shortRead(file: SegmentFile, position: number, wanted: number, g
   );
 }
 
-/** 20 digits. RocketMQ: UtilAll#offset2FileName. */
+/** Returns the offset as 20 digits. RocketMQ calls this UtilAll#offset2FileName. */
 export function segmentName(base: number): string {
   return String(base).padStart(20, '0');
 }
 
-/** What a load needs to know of a folder. */
+/** `loadSegments` needs to know this of a folder. */
 export interface SegmentFolder {
   fs: FileSystem;
   path: string;
-  /** Bytes of each file. */
+  /** Each file has this many bytes. */
   size: number;
-  /** Name of the setting that `size` comes from, for the error message. */
+  /** Names the setting that `size` comes from, for the error message. */
   setting: string;
   /**
-   * True if the files can be rebuilt from the log. Files after a gap or an unfinished file are then removed instead of
-   * causing an error.
+   * This is true if the files can be rebuilt from the log. Files after a gap or an unfinished file are then removed
+   * instead of causing an error.
    */
   derived: boolean;
-  /** For derived files: whether an unexpected length means damage. Otherwise it means a changed setting. */
+  /** Tells, for derived files, whether an unexpected length means damage. Otherwise it means a changed setting. */
   isDamage?: (length: number) => boolean;
   logger: Logger;
 }
@@ -177,7 +177,10 @@ export function loadSegments(folder: SegmentFolder): SegmentFile[] {
   return files;
 }
 
-/** The file that holds an offset; undefined if none does. The files are contiguous, so this is index arithmetic. */
+/**
+ * Returns the file that holds an offset, or undefined if none does. The files are contiguous, so this is index
+ * arithmetic.
+ */
 export function segmentAt(files: readonly SegmentFile[], offset: number): SegmentFile | undefined {
   const first = files[0];
   if (first === undefined || offset < first.base) return undefined;
@@ -220,7 +223,7 @@ export function cutSegments(
   if (last !== undefined && offset < last.end) zeroTail(last, offset - last.base);
 }
 
-/** Whether a file of the log was never written: its first record would begin with a length. */
+/** Tells whether a file of the log was never written: its first record would begin with a length. */
 function isBlank(file: SegmentFile): boolean {
   const head = new Uint8Array(8);
   file.handle().readSync(head, 0, head.length, 0);

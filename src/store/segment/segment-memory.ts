@@ -1,4 +1,4 @@
-// The memory that holds appended bytes until they are committed. Both kinds of segments share this interface.
+// This memory holds appended bytes until they are committed. Both kinds of segments share this interface.
 //
 //   buffered   memory of the process; a commit writes it to the file                            (the default)
 //   mapped     pages of the file itself, reserved and present before they are needed; a commit has nothing to write
@@ -7,47 +7,52 @@
 
 import type { SegmentFile } from './segment-directory.ts';
 
-/** A piece of the log in memory. */
+/** This is a piece of the log in memory. */
 export interface Chunk {
   readonly start: number;
   used: number;
   readonly bytes: Uint8Array;
-  /** Over the same bytes. */
+  /** The view covers the same bytes. */
   readonly view: DataView;
   readonly file: SegmentFile;
-  /** True if the bytes are the file's own pages, so writing them here writes the file. */
+  /** This is true if the bytes are the file's own pages, so writing them here writes the file. */
   readonly mapped: boolean;
 }
 
 /** Hands out the memory that the log grows in. */
 export interface SegmentMemory {
   /**
-   * Memory for at least `size` bytes at `offset`. `mayMap`: all earlier bytes are written, so a kill leaves no hole.
+   * Returns memory for at least `size` bytes at `offset`. `mayMap` says that all earlier bytes are written, so that a
+   * kill can leave no hole.
    */
   chunkFor(file: SegmentFile, offset: number, size: number, mayMap: boolean): Chunk;
-  /** Whether a chunk at `offset` would be mapped, so that one of the process's memory need not be filled first. */
+  /**
+   * Tells whether a chunk at `offset` would be mapped, so that one of the process's memory need not be filled first.
+   */
   canMap(file: SegmentFile, offset: number): boolean;
   /** Releases a chunk that is no longer read. */
   release(chunk: Chunk): void;
   /** Returns an uncleared buffer of at least `size` bytes. It must become a chunk or be given back. */
   takeBuffer(size: number): Uint8Array;
   giveBuffer(bytes: Uint8Array): void;
-  /** Called as the log moves on: `next` is the file behind the one that `offset` lies in. */
+  /** This is called as the log moves on: `next` is the file behind the one that `offset` lies in. */
   advance(file: SegmentFile, offset: number, next: SegmentFile | undefined): void;
   /**
-   * Releases everything held for a file, except chunks. Called before a cut or removal, and without a file when the log
-   * closes.
+   * Releases everything held for a file, except chunks. It is called before a cut or removal, and without a file when
+   * the log closes.
    */
   forget(file?: SegmentFile): void;
 }
 
-/** Bytes of an ordinary chunk; a larger record or batch gets a chunk of its own, a multiple of that. */
+/** An ordinary chunk has this many bytes. A larger record or batch gets a chunk of its own, a multiple of that. */
 const CHUNK_BYTES = 1024 * 1024;
-/** Ordinary chunks, and bytes of longer ones, kept for reuse: fresh memory costs the loop a page fault each 4 KiB. */
+/**
+ * So many ordinary chunks, and bytes of longer ones, are kept for reuse. Fresh memory costs a page fault every 4 KiB.
+ */
 const FREE_CHUNKS = 2;
 const FREE_LONG_BYTES = 24 * CHUNK_BYTES;
 
-/** Memory of the process. */
+/** Keeps appended bytes in the memory of the process. */
 export class BufferedMemory implements SegmentMemory {
   readonly #free: Uint8Array[] = [];
   readonly #freeLong: Uint8Array[] = [];

@@ -3,21 +3,22 @@
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileMapper, FileSystem } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import { MappedMemory, type MappedMemoryOptions } from './mapped-memory.ts';
+import { MappedMemory, type MappedMemoryDependencies } from './mapped-memory.ts';
 import { BufferedMemory, type SegmentMemory } from './segment-memory.ts';
 import { WarmFiles } from './warm-files.ts';
 
 export interface SegmentPlan {
-  /** Absent: buffered. */
+  /** Without a mapper, segments are buffered. */
   mapper: FileMapper | undefined;
-  /** Sends go through the transient store pool. */
+  /** Tells whether sends go through the transient store pool. */
   pool: boolean;
 }
 
 /**
  * Decides on the kind of segments; changes nothing. `auto` is buffered with either flush mode, see
  * docs/design/store.md.
- * @throws GantryError CONFIG_VALUE for settings that exclude each other, CONFIG_UNSUPPORTED where this system cannot map files.
+ * @throws GantryError CONFIG_VALUE for settings that exclude each other, CONFIG_UNSUPPORTED where this system cannot
+ * map files.
  */
 export function planSegments(config: MessageStoreConfig, fs: FileSystem, logger: Logger): SegmentPlan {
   const { gantrySegments: kind, writeWithoutMmap, transientStorePoolEnable } = config;
@@ -29,7 +30,7 @@ export function planSegments(config: MessageStoreConfig, fs: FileSystem, logger:
       );
     }
   }
-  // RocketMQ: says nothing.
+  // Unlike RocketMQ, which ignores the pool in silence, this warns.
   if (writeWithoutMmap && transientStorePoolEnable) {
     logger.warn('transientStorePoolEnable=true has no effect: writeWithoutMmap=true switches the pool off');
   }
@@ -43,17 +44,17 @@ export function planSegments(config: MessageStoreConfig, fs: FileSystem, logger:
   return { mapper, pool: transientStorePoolEnable && !writeWithoutMmap };
 }
 
-/** Where the log grows. */
+/** Makes the memory in which the log grows. */
 export function segmentMemory(
   { mapper }: SegmentPlan,
-  deps: Pick<MappedMemoryOptions, 'clock' | 'logger' | 'onDiskFull' | 'onShortened'> & { config: MessageStoreConfig },
+  deps: Pick<MappedMemoryDependencies, 'clock' | 'logger' | 'onDiskFull' | 'onShortened'> & { config: MessageStoreConfig },
 ): SegmentMemory {
   if (mapper === undefined) return new BufferedMemory();
   const { mappedFileSizeCommitLog: fileSize, flushDiskType, warmMapedFileEnable: lock } = deps.config;
   return new MappedMemory({ ...deps, mapper, fileSize, writable: flushDiskType === 'ASYNC_FLUSH', lock });
 }
 
-/** Pre-fills files if that is enabled. RocketMQ: not with writeWithoutMmap. */
+/** Returns what fills new files with zeros, if that is enabled. As in RocketMQ, writeWithoutMmap turns it off. */
 export function warmFiles(config: MessageStoreConfig, fs: FileSystem, logger: Logger): WarmFiles | undefined {
   if (!config.warmMapedFileEnable || config.writeWithoutMmap) return undefined;
   const syncPages = config.flushDiskType === 'SYNC_FLUSH' ? config.flushLeastPagesWhenWarmMapedFile : 0;

@@ -1,5 +1,5 @@
-// warmMapedFileEnable: fills the next log file with zeros in the background. A full disk then shows early, and later
-// syncs allocate no blocks. RocketMQ: DefaultMappedFile#warmMappedFile.
+// With warmMapedFileEnable, this fills the next log file with zeros in the background. A full disk then shows early,
+// and later syncs allocate no blocks. RocketMQ calls this DefaultMappedFile#warmMappedFile.
 
 import type { GantryError, Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -11,7 +11,10 @@ const PAGE_BYTES = 4096;
 export class WarmFiles {
   readonly #fs: FileSystem;
   readonly #logger: Logger;
-  /** Bytes between two syncs under SYNC_FLUSH (flushLeastPagesWhenWarmMapedFile); 0 means no syncs. */
+  /**
+   * Under SYNC_FLUSH a sync follows after this many bytes (flushLeastPagesWhenWarmMapedFile). With 0 there are no
+   * syncs.
+   */
   readonly #syncBytes: number;
   readonly #zeros: Uint8Array;
 
