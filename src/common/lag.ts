@@ -25,6 +25,6 @@ export function totalLag(parts: readonly Lag[]): Lag {
 
 /** An unknown age must not be hidden by the 0 of a queue without lag. */
 function oldest(parts: readonly Lag[], age: 'lagMs' | 'readyMs'): number | undefined {
-  const most = parts.reduce((ms, part) => Math.max(ms, part[age] ?? 0), 0);
-  return most === 0 && parts.some((part) => part[age] === undefined) ? undefined : most;
+  const max = parts.reduce((ms, part) => Math.max(ms, part[age] ?? 0), 0);
+  return max === 0 && parts.some((part) => part[age] === undefined) ? undefined : max;
 }

@@ -232,9 +232,7 @@ export class CommitLog {
   /** Appends the first `size` bytes of a buffer from `takeBuffer`, without a copy. `makeRoom` has given their place. */
   adopt(bytes: Uint8Array, size: number): void {
     const file = this.#active();
-    this.#assert(
-      size <= bytes.length && size + BLANK_BYTES <= file.end - this.wrote,
-      'bytes are adopted without room');
+    this.#assert(size <= bytes.length && size + BLANK_BYTES <= file.end - this.wrote, 'bytes are adopted without room');
     const view = new DataView(bytes.buffer);
     this.appended(this.#tail.add({ start: this.wrote, used: 0, bytes, view, file, mapped: false }), size);
   }
@@ -422,7 +420,8 @@ export class CommitLog {
     const file = this.files[0]!;
     this.#assert(
       this.files.length > 1 && file.end <= this.flushed,
-      'a file of the log is dropped that is still needed');
+      'a file of the log is dropped that is still needed',
+    );
     this.#deps.cache.forget(file);
     // A mapped chunk would keep the file's blocks on disk.
     this.#tail.dropFile(file);

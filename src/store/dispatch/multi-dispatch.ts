@@ -20,6 +20,7 @@ const MAX_INNER_NUM = 32_767;
 export interface FurtherPlace {
   name: string;
   queueId: number;
+  /** This is the queue offset. The field's name is public, and so stays. */
   ordinal: number;
 }
 
@@ -53,14 +54,14 @@ export function furtherPlaces(
   // As in RocketMQ, the record names no queues if either property is blank.
   if (dispatch === '' || offsets.trim() === '') return undefined;
   const names = dispatchNames(dispatch);
-  const ordinals = offsets.split(DISPATCH_SEPARATOR);
-  if (names.length !== ordinals.length) {
-    return { places: [], fault: `it names ${names.length} queues and has ${ordinals.length} offsets` };
+  const numbers = offsets.split(DISPATCH_SEPARATOR);
+  if (names.length !== numbers.length) {
+    return { places: [], fault: `it names ${names.length} queues and has ${numbers.length} offsets` };
   }
   const places = names.map((name, i) => ({
     name,
     queueId: isLightQueue(name) ? 0 : queueId,
-    ordinal: /^\d{1,15}$/.test(ordinals[i]!) ? Number(ordinals[i]) : -1,
+    ordinal: /^\d{1,15}$/.test(numbers[i]!) ? Number(numbers[i]) : -1,
   }));
   return { places, fault: undefined };
 }

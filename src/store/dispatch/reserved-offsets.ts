@@ -36,10 +36,10 @@ export class ReservedOffsets {
       const { base, count } = innerRange(properties, queueOffset);
       if (isCurrent) reserve(this.#kinds.batch.findOrCreate(topic, queueId), base + count);
     } else if (mayGoFurther(topic)) {
-      for (const { name, queueId: id, queueOffset } of furtherPlaces(properties, queueId)?.places ?? []) {
-        const hasPlace = queueOffset >= 0 && isLightQueue(name) && canBeFolder(name);
+      for (const { name, queueId: id, ordinal: offset } of furtherPlaces(properties, queueId)?.places ?? []) {
+        const hasPlace = offset >= 0 && isLightQueue(name) && canBeFolder(name);
         if (hasPlace && record.physicalOffset >= this.#deletedBelow(name))
-          reserve(this.#kinds.queues.findOrCreate(name, id), queueOffset + 1);
+          reserve(this.#kinds.queues.findOrCreate(name, id), offset + 1);
       }
     }
   }

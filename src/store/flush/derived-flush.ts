@@ -155,7 +155,7 @@ export class DerivedFlush {
   flush(done: (error: GantryError | undefined) => void = () => {}): void {
     if (this.#deps.log.isHalted) return done(this.#deps.log.syncFailure);
     if (this.#flushing) return done(undefined);
-    const { fs, root, clock, logger, kinds, index, log, deleted, dispatcher } = this.#deps;
+    const { fs, root, clock, logger, kinds, index, log, dispatcher } = this.#deps;
     this.#flushing = true;
     const started = clock.monotonic();
     this.#lastFlush = started;
@@ -190,23 +190,14 @@ export class DerivedFlush {
     };
     const saveBounds = (error: GantryError | undefined): void => {
       if (error !== undefined || this.#closed || cuts !== this.#cuts) return finish(error);
-      const source = {
-        logicsPhysicalOffset: lastPhysicalOffset,
-        queues: kinds.all(),
-        index: index?.progress,
-        deleted,
-        logMinimum: log.minimum,
-        times,
-      };
+      const source = { ...this.#bounds(), logicsPhysicalOffset: lastPhysicalOffset, times };
       saveQueueBoundsLater(fs, clock, root, source, (boundsError) => {
         if (boundsError !== undefined && !this.#closed) this.#warnOfBounds(boundsError);
-        if (furtherFlush === undefined) finish(undefined);
-        else {
+        if (furtherFlush === undefined) return finish(undefined);
           void furtherFlush.then((whole) => {
             lags = !whole && this.#filesAhead(log.wrote) < LAG_FILES;
             finish(undefined);
           });
-        }
       });
     };
     kinds.flush((error) => {
@@ -274,9 +265,7 @@ export class DerivedFlush {
     this.durableTo = Math.min(this.durableTo, end);
     if (checkpoint.logicsPhysicalOffset <= end) return;
     checkpoint.logicsPhysicalOffset = end;
-    await new Promise<void>((resolve, reject) => {
-      checkpoint.takeBack((error) => (error === undefined ? resolve() : reject(error)));
-    });
+    await new Promise<void>((resolve, reject) => checkpoint.takeBack((error) => (error ? reject(error) : resolve())));
   }
 
   /** Saves the queues' bounds after a cut. Without them, a later loss of queue files would go unnoticed. */
@@ -290,17 +279,16 @@ export class DerivedFlush {
 
   /** With `closed`, the next start compares the queue files with sums that are saved here. */
   #saveBounds(closed = false): void {
-    const { fs, root, kinds, config, index, checkpoint, deleted, log, dispatcher } = this.#deps;
+    const { fs, root, kinds, config } = this.#deps;
     const sums = closed ? queueSums(kinds, config.gantryQueuesLookedAt) : undefined;
-    saveQueueBounds(fs, root, {
-      logicsPhysicalOffset: checkpoint.logicsPhysicalOffset,
-      queues: kinds.all(),
-      index: index?.progress,
-      deleted,
-      logMinimum: log.minimum,
-      times: dispatcher.times.saved,
-      ...(sums === undefined ? {} : { sums }),
-    });
+    saveQueueBounds(fs, root, sums === undefined ? this.#bounds() : { ...this.#bounds(), sums });
+  }
+
+  /** Returns what the file of the queues' bounds is made from, as it is now. */
+  #bounds(): Parameters<typeof saveQueueBounds>[2] {
+    const { kinds, index, checkpoint, deleted, log, dispatcher } = this.#deps;
+    const bounds = { queues: kinds.all(), index: index?.progress, deleted, logMinimum: log.minimum };
+    return { ...bounds, logicsPhysicalOffset: checkpoint.logicsPhysicalOffset, times: dispatcher.times.saved };
   }
 
   #warnOfBounds(error: GantryError): void {
@@ -330,9 +318,7 @@ export class DerivedFlush {
   /** Makes the checkpoint durable as it is now, after any running write. @throws GantryError IO, DISK_FULL. */
   async writeCheckpoint(): Promise<void> {
     const { checkpoint } = this.#deps;
-    await new Promise<void>((resolve, reject) =>
-      checkpoint.flushAsync((error) => (error === undefined ? resolve() : reject(error))),
-    );
+    await new Promise<void>((resolve, reject) => checkpoint.flushAsync((error) => (error ? reject(error) : resolve())));
   }
 
   #publish(time: number, offset: number): void {

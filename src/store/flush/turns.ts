@@ -148,7 +148,8 @@ export class Turns {
   endTurn(): void {
     if (!this.#asked) return;
     // Only written bytes are replicated, acknowledged and dispatched, so the pool must not hold them back.
-    const isAwaited = this.#deps.replicas.needed > 0 || this.#deps.config.brokerRole === 'SLAVE' || this.#waits.length > 0;
+    const isAwaited =
+      this.#deps.replicas.needed > 0 || this.#deps.config.brokerRole === 'SLAVE' || this.#waits.length > 0;
     if (this.#deps.pool === undefined || isAwaited) this.#log.commit();
     else this.#deps.pool.endTurn();
     this.#afterCommit();
@@ -227,7 +228,8 @@ export class Turns {
   #noteConfirmed(): void {
     const { isShared, limit } = this.#deps.replicas;
     const { dispatched } = this.#dispatcher;
-    if (isShared && dispatched <= limit) this.#deps.checkpoint.confirmPhyOffset = Math.min(dispatched, this.#log.flushed);
+    if (isShared && dispatched <= limit)
+      this.#deps.checkpoint.confirmPhyOffset = Math.min(dispatched, this.#log.flushed);
   }
 
   #sweepQueues(): void {

@@ -65,7 +65,12 @@ export async function findQueueStart(
  * Returns the first unit from `queueOffset` on that is no filler. If there is none before `end`, the result is `end`, with
  * -1 as its place.
  */
-async function messageFrom(store: QueueStore, queue: ConsumeQueue, queueOffset: number, end: number): Promise<QueueStart> {
+async function messageFrom(
+  store: QueueStore,
+  queue: ConsumeQueue,
+  queueOffset: number,
+  end: number,
+): Promise<QueueStart> {
   let units = new Uint8Array(CQ_UNIT_BYTES);
   for (let at = queueOffset; at < end; ) {
     const got = await store.readUnitsOnce(queue, at, Math.min(units.length / CQ_UNIT_BYTES, end - at), units);

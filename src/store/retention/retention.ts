@@ -180,7 +180,8 @@ export class Retention {
     const { clock, config, disk } = this.#deps;
     const requested = this.#requested > 0;
     if (requested) this.#requested--;
-    if (this.#dropped !== undefined && (clock.monotonic() < this.#dropped.retryAt || !(await this.#removeDropped()))) return;
+    if (this.#dropped !== undefined && (clock.monotonic() < this.#dropped.retryAt || !(await this.#removeDropped())))
+      return;
     this.obstacle = undefined;
     const reason = requested || disk.probe() >= DiskLevel.EXPIRED || isTimeToDelete(config.deleteWhen, clock.now());
     if (!reason) return await this.#forecast();

@@ -47,7 +47,9 @@ export function planSegments(config: MessageStoreConfig, fs: FileSystem, logger:
 /** Makes the memory in which the log grows. */
 export function segmentMemory(
   { mapper }: SegmentPlan,
-  deps: Pick<MappedMemoryDependencies, 'clock' | 'logger' | 'onDiskFull' | 'onShortened'> & { config: MessageStoreConfig },
+  deps: Pick<MappedMemoryDependencies, 'clock' | 'logger' | 'onDiskFull' | 'onShortened'> & {
+    config: MessageStoreConfig;
+  },
 ): SegmentMemory {
   if (mapper === undefined) return new BufferedMemory();
   const { mappedFileSizeCommitLog: fileSize, flushDiskType, warmMapedFileEnable: lock } = deps.config;
