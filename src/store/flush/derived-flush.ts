@@ -194,10 +194,10 @@ export class DerivedFlush {
       saveQueueBoundsLater(fs, clock, root, source, (boundsError) => {
         if (boundsError !== undefined && !this.#closed) this.#warnOfBounds(boundsError);
         if (furtherFlush === undefined) return finish(undefined);
-          void furtherFlush.then((whole) => {
-            lags = !whole && this.#filesAhead(log.wrote) < LAG_FILES;
-            finish(undefined);
-          });
+        void furtherFlush.then((whole) => {
+          lags = !whole && this.#filesAhead(log.wrote) < LAG_FILES;
+          finish(undefined);
+        });
       });
     };
     kinds.flush((error) => {
