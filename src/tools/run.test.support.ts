@@ -23,8 +23,8 @@ export class Run {
   stderr = '';
   readonly #closed: Promise<number | null>;
 
-  constructor(args: readonly string[], environment: Record<string, string> = {}) {
-    this.child = spawn(process.execPath, [program, ...args], {
+  constructor(args: readonly string[], environment: Record<string, string> = {}, script: string = program) {
+    this.child = spawn(process.execPath, [script, ...args], {
       cwd: base,
       env: { PATH: process.env['PATH'], HOME: base, ...environment },
       timeout: 60_000,

@@ -1,5 +1,5 @@
-// What a broken invariant does to a server, to a broker inside a program, and to a client. The test runner fails a test in
-// which anything is thrown uncaught.
+// Shows what a broken invariant does to a server, to a broker inside a program, and to a client. The test runner fails
+// a test in which anything is thrown uncaught.
 
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { Producer } from '../../src/client/index.ts';
 import { assert as assertInvariant, CollectingLogger } from '../../src/common/index.ts';
 import { CommitLog } from '../../src/store/commit-log/commit-log.ts';
 import { startBroker } from '../../src/testing/index.ts';
-import { base, Run, startServer } from '../../src/tools/run.test.support.ts';
+import { base, Run } from '../../src/tools/run.test.support.ts';
 
 const BROKEN = /bug of its own \(broken invariant: a file of the log is dropped that is still needed\)/;
 
@@ -18,16 +18,20 @@ test('a server stops with one line and leaves `abort`, even if a catch block swa
     CommitLog.prototype.appended = function () { try { this.dropFirst(); } catch {} };`;
   writeFileSync(`${base}/bug.mjs`, bug);
   const args = ['start', '--store', 'store', '--port', '0', '--namesrv-port', '0'];
-  const server = new Run(args, { NODE_OPTIONS: `--import=${base}/bug.mjs` });
+  // The bundle's classes can't be reached from outside, so the program runs from its single modules.
+  const program = new URL('../../src/bin/gantry.js', import.meta.url).pathname;
+  const server = new Run(args, { NODE_OPTIONS: `--import=${base}/bug.mjs` }, program);
   const [, namesrv] = await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
-  const sender = new Run(['produce', 'T', 'hello', '-n', namesrv!]);
+  const sender = new Run(['produce', 'T', 'hello', '-n', namesrv!], {}, program);
   assert.equal(await server.end(), 1);
   await sender.stop('SIGKILL');
   const lines = server.stderr.trimEnd().split('\n');
   assert.equal(lines.filter((line) => line.includes('ERROR')).length, 1, server.stderr);
   assert.match(lines.at(-1)!, BROKEN);
   assert.ok(existsSync(`${base}/store/abort`));
-  assert.equal(await (await startServer('store')).run.stop(), 0);
+  const next = new Run(args, {}, program);
+  await next.until(/Ctrl-C stops it/);
+  assert.equal(await next.stop(), 0);
 });
 
 for (const method of ['appended', 'commit', 'trim'] as const) {
