@@ -32,7 +32,7 @@ import { PopReviveService } from './pop/revive/pop-revive-service.ts';
 import { Role } from './role/role.ts';
 import { RuntimeConfig } from './runtime-config.ts';
 import { ScheduleMessageService } from './schedule/schedule-message-service.ts';
-import { Watch } from './snapshot/watch.ts';
+import { type ServerState, Watch } from './snapshot/watch.ts';
 import { BrokerPeers } from './statictopic/broker-peers.ts';
 import { MappingCleanService } from './statictopic/mapping-clean-service.ts';
 import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
@@ -122,6 +122,8 @@ export interface BrokerContextOptions {
   readonly announce?: () => Promise<void>;
   /** Whether the log of a slave is known to be a copy of its master's. Default: it is. */
   readonly isFollowing?: () => boolean;
+  /** Tells snapshots about the server and the replicas. Without it, they show none. */
+  readonly serverState?: ServerState;
 }
 
 const NOBODY: NameServers = {
@@ -140,15 +142,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     logger,
     tables,
     folder: `${store.config.storePathRootDir}/config`,
+    enableLmq,
+    nameRules: store.names.rules,
   };
   const topics = new TopicConfigManager(environment, config, options.registerTopics, options.spreadTopic);
   const mappings = new TopicQueueMappingManager(environment, config.brokerName, () => topics.version++);
   const peers = new BrokerPeers({ clock, ...reach });
   const groups = new SubscriptionGroupManager(environment, config);
-  topics.lightQueues = enableLmq;
-  groups.lightQueues = enableLmq;
-  topics.nameRules = store.names.rules;
-  groups.nameRules = store.names.rules;
   const offsets = new ConsumerOffsetManager(environment, config, enableLmq);
   const filters = options.filters ?? new ConsumerFilterManager(environment, config);
   const orders = new QueueLevelConsumerManager(environment, {
@@ -224,7 +224,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     lite: new LiteService(shared),
     stats,
     traffic,
-    watch: new Watch(peerClock, store, stats),
+    watch: new Watch(peerClock, store, stats, options.serverState),
     settings: new RuntimeConfig({
       fs,
       logger,

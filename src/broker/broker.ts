@@ -117,10 +117,6 @@ interface Service {
   close?(): void | Promise<void>;
 }
 
-/** `BrokerDependencies` with the defaults filled in. */
-type Environment = BrokerDependencies &
-  Required<Pick<BrokerDependencies, 'fs' | 'clock' | 'peerClock' | 'random' | 'logger'>>;
-
 /** What a running broker consists of. */
 interface BrokerParts {
   readonly access: AccessControl;
@@ -188,7 +184,7 @@ export class Broker {
    * @example const broker = await Broker.start({ storeConfig: { storePathRootDir: './store' }, namesrvAddrs: '127.0.0.1:9876' });
    */
   static async start(options: BrokerOptions): Promise<Broker> {
-    const environment = completed(options.deps ?? {});
+    const environment = withDefaults(options.deps ?? {});
     const { clock, peerClock, logger } = environment;
     const config: BrokerConfig = { ...defaultBrokerConfig(), ...options.config };
     const host = options.host ?? '0.0.0.0';
@@ -248,6 +244,16 @@ export class Broker {
         filters,
         ...(options.settings === undefined ? {} : { settings: options.settings }),
         reach: nameServers,
+        serverState: {
+          network: () => ({
+            listenHost: host,
+            connections: server.channels.size,
+            nameServers: registration?.states() ?? [],
+            exposure,
+          }),
+          haInfo: () => replication?.ha.runtimeInfo(),
+          ledgerInfo: () => ledger?.replication,
+        },
         announce: async () => registration?.start(),
         isFollowing: () => (replication?.ha ?? ledger)?.isFollowing ?? true,
         registerTopics: (topics) => void registration?.registerTopics(topics.map((topic) => topic.topicName)),
@@ -280,13 +286,6 @@ export class Broker {
 
       const parts = { access, context, tables, server, client, registration, replication, ledger, spread, ...serving };
       const broker = new Broker(port, parts);
-      context.watch.haInfo = () => replication?.ha.runtimeInfo();
-      context.watch.network = () => ({
-        listenHost: host,
-        connections: server.channels.size,
-        nameServers: broker.registration.states(),
-        exposure,
-      });
       await options.beforeServing?.(broker);
       broker.#startServices();
       undo.push(() => broker.#stopServices());
@@ -431,7 +430,7 @@ export class Broker {
   }
 }
 
-function completed(deps: BrokerDependencies): Environment {
+function withDefaults(deps: BrokerDependencies) {
   const logger = withFailStop(withFindings(deps.logger ?? silentLogger, deps.peerClock ?? deps.clock ?? systemClock));
   const clock = guardedClock(logger, deps.clock ?? systemClock);
   return {
@@ -459,7 +458,7 @@ interface OpenedStore {
 async function openStore(
   storeConfig: BrokerOptions['storeConfig'],
   config: BrokerConfig,
-  environment: Environment,
+  environment: ReturnType<typeof withDefaults>,
 ): Promise<OpenedStore> {
   const { fs, clock, logger } = environment;
   const { storePathRootDir: root, enableLmq = false } = storeConfig;
@@ -560,7 +559,7 @@ async function serveRequests(
   const { clock, config, logger, peerClock, store } = context;
   const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
   const hold = new PullRequestHold(peerClock, store, context.arrivals);
-  context.topics.onDeleted = (topic) => hold.answer(topic);
+  context.topics.whenDeleted((topic) => hold.answer(topic));
   await registerRequestProcessors(server, context, { hold, routes, processId });
   connectServer(server, context);
   return { routes, hold };

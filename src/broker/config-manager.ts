@@ -15,20 +15,23 @@
 // a moment during each save only `.bak` exists.
 
 import {
+  assert,
   type Clock,
   type ErrorCode,
   errorText,
   GantryError,
+  guarded,
   type JsonObject,
   type Kept,
   keptOf,
   type Logger,
   type PrettyDocument,
   prettyDocument,
+  reportBroken,
   silentLogger,
   withKept,
 } from '../common/index.ts';
-import { type FileSystem, findSaved, loadSaved, saveDurably } from '../io/index.ts';
+import { type FileSystem, findSaved, loadSaved, type NameRules, saveDurably } from '../io/index.ts';
 import type { OpenTable, OpenTables, TableName } from '../tables/index.ts';
 import { asIoError, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
@@ -40,6 +43,10 @@ export interface ConfigDependencies {
   readonly folder: string;
   /** Without it, all tables are JSON files. */
   readonly tables?: OpenTables | undefined;
+  /** With this setting, every name of a light queue counts as a topic and as a group without an entry in a table. */
+  readonly enableLmq?: boolean;
+  /** These rules say which names of topics the store's disk can hold. Without them, it holds all. */
+  readonly nameRules?: NameRules;
 }
 
 /** What to take of another broker's progress: all of it, or only where it is further than this broker's. */
@@ -226,15 +233,18 @@ export abstract class ConfigManager {
 
   #startSliced(): void {
     const covered = this.#changes;
-    const finished = (failure: GantryError | undefined, overtaken: boolean): void => {
+    const { logger } = this.environment;
+    const finished = guarded(logger, (failure: GantryError | undefined, overtaken: boolean): void => {
       this.#sliced = undefined;
       if (failure !== undefined) this.#complain(failure);
       else if (!overtaken) {
-        this.#saved = Math.max(this.#saved, covered);
-        this.savedTo(this.#saved);
+        // An older state on top of a newer one would set consumer offsets back, or bring a deleted topic back.
+        assert(covered >= this.#saved, 'the saves of a table reach the disk in order', logger);
+        this.#saved = covered;
+        this.savedTo(covered);
       }
       for (const done of this.#waiting.splice(0)) done(failure);
-    };
+    });
     try {
       this.#makeFolder();
     } catch (error) {
@@ -264,6 +274,7 @@ export abstract class ConfigManager {
   }
 
   #complain(error: unknown): void {
+    if (reportBroken(this.environment.logger, error instanceof GantryError ? error.cause : error)) return;
     const code: ErrorCode = error instanceof GantryError ? error.code : 'IO';
     this.environment.logger.error(`${this.path} could not be saved (${errorText(error)}); it is tried again`, { code });
   }

@@ -8,7 +8,7 @@ import { MASTER_ID } from './role/role.ts';
 import { pause, Rounds } from './role/rounds.ts';
 import { type RouteWatchDependencies, watchRoute } from './role/route-watch.ts';
 
-type Dependencies = RouteWatchDependencies & Pick<BrokerContext, 'fs' | 'random' | 'store' | 'watch'>;
+type Dependencies = RouteWatchDependencies & Pick<BrokerContext, 'fs' | 'random' | 'store'>;
 
 const FIND_MASTER_MS = 1000;
 /** How long a stopping leader waits for its last entries to be committed, and how often it looks. */
@@ -38,10 +38,9 @@ export class LedgerRole {
     store.config.brokerRole = 'SLAVE';
     role.isolate();
     const { member } = this.#server;
-    parts.watch.ledgerInfo = () => member.replication;
-    registration.onMaster = (address) => {
+    registration.whenMasterNamed((address) => {
       if (member.isFollowing && address !== parts.brokerAddress) role.follow(address);
-    };
+    });
     this.#search = new Rounds({
       clock,
       logger,
@@ -51,6 +50,10 @@ export class LedgerRole {
       },
       pauseMs: () => FIND_MASTER_MS,
     });
+  }
+
+  get replication(): LedgerServer['member']['replication'] {
+    return this.#server.member.replication;
   }
 
   get isFollowing(): boolean {

@@ -139,10 +139,10 @@ test('a save that overtakes a long one leaves the newest rows', async (t) => {
 test('offsets that are ahead of durable messages are held back', async () => {
   const { fs, offsets } = await new TableWorld().start('v1');
   offsets.commit('', 'G', 'T', 0, 9);
-  offsets.beforeSave = () => {
+  offsets.beforeEachSave(() => {
     offsets.of('G', 'T').unsaved = new Map([[0, 4]]);
     return true;
-  };
+  });
   await offsets.saved();
   assert.ok(offsets.changed);
   assert.equal((await new TableWorld(fs.clone()).start('v1')).offsets.query('G', 'T', 0), 4);

@@ -78,11 +78,13 @@ class FrameRequest implements Request {
   oneway = false;
   now = 0;
   state = OPEN;
+  readonly logger: Logger;
   readonly #dispatcher: FrameDispatcher;
   /** Responses to one-way requests are written here and dropped. */
   readonly #nowhere: FrameWriter = new FrameWriter();
 
-  constructor(dispatcher: FrameDispatcher, channel: ServedChannel) {
+  constructor(dispatcher: FrameDispatcher, channel: ServedChannel, logger: Logger) {
+    this.logger = logger;
     this.channel = channel;
     this.#dispatcher = dispatcher;
   }
@@ -228,7 +230,7 @@ export class FrameDispatcher {
 
   /** Handles one request frame. After a broken invariant, every request is answered with that failure. */
   handle(channel: ServedChannel, header: HeaderView, buffer: Buffer, bodyStart: number, end: number): void {
-    this.#request ??= new FrameRequest(this, channel);
+    this.#request ??= new FrameRequest(this, channel, this.#logger);
     const request = this.#request;
     const { code } = header;
     request.channel = channel;

@@ -2,7 +2,7 @@
 // never a socket.
 
 import type { X509Certificate } from 'node:crypto';
-import type { GantryError } from '../common/index.ts';
+import type { GantryError, Logger } from '../common/index.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { HeaderView } from './header-view.ts';
 import type { KeptBody } from './kept-body.ts';
@@ -41,6 +41,8 @@ export interface Responder {
  * call (`bodyCopy`, `header.get`), and use `defer` to respond later.
  */
 export interface Request extends Responder {
+  /** A handler that answers later reports a broken invariant to this logger, which is the server's. */
+  readonly logger?: Logger | undefined;
   readonly code: number;
   readonly oneway: boolean;
   /** The time by the wall clock. It is read once for all requests that arrived in one chunk. */

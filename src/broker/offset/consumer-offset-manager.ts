@@ -56,14 +56,12 @@ export class ConsumerOffsetManager extends ConfigManager {
   readonly dataVersion: DataVersion;
   /** This table has a file of its own, which is loaded and saved together with the offsets. */
   readonly starts: GroupStarts;
-  /** Called whenever the committed offsets of an entry change, or the entry is removed. */
-  onChange: (offsets: GroupOffsets) => void = () => {};
+  readonly #changeListeners: Array<(offsets: GroupOffsets) => void> = [];
   readonly #config: BrokerConfig;
   readonly #byGroup = new Map<string, Map<string, GroupOffsets>>();
   #commitsSinceVersion = 0;
   readonly #lightQueues: boolean;
-  /** Updates `unsaved` before a save. Returns true if some offsets stay behind, so that another save must follow. */
-  beforeSave: () => boolean = () => false;
+  readonly #saveListeners: Array<() => boolean> = [];
 
   /** @param lightQueues the setting enableLmq */
   constructor(environment: ConfigDependencies, config: BrokerConfig, lightQueues = false) {
@@ -72,6 +70,16 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.#lightQueues = lightQueues;
     this.dataVersion = new DataVersion(environment.clock.now());
     this.starts = new GroupStarts(environment);
+  }
+
+  /** Calls `listener` whenever the committed offsets of an entry change, or the entry is removed. */
+  whenChanged(listener: (offsets: GroupOffsets) => void): void {
+    this.#changeListeners.push(listener);
+  }
+
+  /** Calls `listener` before each save, to update `unsaved`. It returns true if it holds offsets back for a later save. */
+  beforeEachSave(listener: () => boolean): void {
+    this.#saveListeners.push(listener);
   }
 
   /**
@@ -328,7 +336,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   protected override toSave(): PrettyDocument {
-    if (this.beforeSave()) this.markChanged();
+    for (const holdsBack of this.#saveListeners) if (holdsBack()) this.markChanged();
     return super.toSave();
   }
 
@@ -419,7 +427,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   #changedEntry(entry: GroupOffsets): void {
     this.markChanged();
-    this.onChange(entry);
+    for (const listener of this.#changeListeners) listener(entry);
   }
 
   #changedTable(): void {

@@ -24,13 +24,17 @@ interface GroupStart {
 }
 
 export class GroupStarts extends ConfigManager {
-  /** Called with the name of a group whenever its entry changes or is removed. */
-  onChange: (group: string) => void = () => {};
+  readonly #changeListeners: Array<(group: string) => void> = [];
   readonly #table = new Map<string, GroupStart>();
   #saveWaits = false;
 
   constructor(environment: ConfigDependencies) {
     super(environment, 'gantryGroupStarts.json');
+  }
+
+  /** Calls `listener` with the name of a group whenever its entry changes or is removed. */
+  whenChanged(listener: (group: string) => void): void {
+    this.#changeListeners.push(listener);
   }
 
   /** When the group began to read the topic; undefined if that was never noted. */
@@ -142,7 +146,7 @@ export class GroupStarts extends ConfigManager {
   /** The save begins at once, because a group whose start is lost in a crash would be new a second time. */
   #changed(group: string): void {
     this.markChanged();
-    this.onChange(group);
+    for (const listener of this.#changeListeners) listener(group);
     if (this.#saveWaits) return;
     this.#saveWaits = true;
     this.environment.clock.soon(() => {

@@ -55,7 +55,7 @@ export class PopQueues {
       of: (group, topic) => offsets.of(group, topic),
       commit: (entry, queueId, offset) => offsets.commitTo(entry, 'pop', queueId, offset),
     };
-    offsets.beforeSave = () => this.#synced();
+    offsets.beforeEachSave(() => this.#synced());
     store.watchLog({
       cut: (end) => this.cut(end),
       topicDeleted: (topic) => this.#forgetTopic(topic),

@@ -20,77 +20,76 @@ export interface PullRefusal {
   readonly forbiddenType?: number;
 }
 
-/** Shared by all pulls. The results of `refusalOf` are valid until its next call. */
-export class PullChecks {
-  readonly #context: Context;
-  group!: SubscriptionGroupConfig;
-  topic!: TopicConfig;
+/** The settings of the group and the topic of a pull that is allowed. */
+interface PullTarget {
+  readonly code?: undefined;
+  readonly group: SubscriptionGroupConfig;
+  readonly topic: TopicConfig;
+}
 
-  constructor(context: Context) {
-    this.#context = context;
+/** Checks a pull in RocketMQ's order. The result has a `code` only if the pull is refused. */
+export function checkPull(
+  context: Context,
+  requestCode: number,
+  group: string,
+  topic: string,
+  queueId: number,
+  peer: string,
+): PullRefusal | PullTarget {
+  const { config, groups, topics } = context;
+  const { NO_PERMISSION, SUBSCRIPTION_GROUP_NOT_EXIST, TOPIC_NOT_EXIST, INVALID_PARAMETER } = ResponseCode;
+  if (!isReadable(config.brokerPermission)) {
+    return refusal(
+      NO_PERMISSION,
+      byBrokerPermission(`the broker[${config.brokerIP1}] pulling message is forbidden`, config),
+      Forbidden.BROKER,
+    );
   }
+  if (requestCode === RequestCode.LITE_PULL_MESSAGE && !config.litePullMessageEnable) {
+    return refusal(
+      NO_PERMISSION,
+      `the broker[${config.brokerIP1}] for lite pull consumer is forbidden (litePullMessageEnable is false)`,
+      Forbidden.BROKER,
+    );
+  }
+  const groupConfig = groups.findOrCreate(group);
+  if (groupConfig === undefined) {
+    return refusal(SUBSCRIPTION_GROUP_NOT_EXIST, missingGroup(group, groups.diskFault(group)));
+  }
+  if (!groupConfig.consumeEnable) {
+    return refusal(NO_PERMISSION, suspendedGroup(group), Forbidden.GROUP);
+  }
+  const topicConfig = topics.select(topic);
+  if (topicConfig === undefined) {
+    return refusal(TOPIC_NOT_EXIST, `topic[${topic}] not exist, apply first please!`);
+  }
+  if (!isReadable(topicConfig.perm)) {
+    return refusal(
+      NO_PERMISSION,
+      byTopicPermission(`the topic[${topic}] pulling message is forbidden`, topicConfig),
+      Forbidden.TOPIC,
+    );
+  }
+  if (queueId < 0 || queueId >= topicConfig.readQueueNums) {
+    return refusal(
+      INVALID_PARAMETER,
+      `queueId[${queueId}] is illegal, topic:[${topic}] topicConfig.readQueueNums:[${topicConfig.readQueueNums}] consumer:[${peer}]`,
+    );
+  }
+  return { group: groupConfig, topic: topicConfig };
+}
 
-  /**
-   * Checks in RocketMQ's order. If the pull is allowed, returns undefined and sets `this.group` and `this.topic`.
-   */
-  refusalOf(requestCode: number, group: string, topic: string, queueId: number, peer: string): PullRefusal | undefined {
-    const { config, groups, topics } = this.#context;
-    const { NO_PERMISSION, SUBSCRIPTION_GROUP_NOT_EXIST, TOPIC_NOT_EXIST, INVALID_PARAMETER } = ResponseCode;
-    if (!isReadable(config.brokerPermission)) {
-      return refusal(
-        NO_PERMISSION,
-        byBrokerPermission(`the broker[${config.brokerIP1}] pulling message is forbidden`, config),
-        Forbidden.BROKER,
-      );
-    }
-    if (requestCode === RequestCode.LITE_PULL_MESSAGE && !config.litePullMessageEnable) {
-      return refusal(
-        NO_PERMISSION,
-        `the broker[${config.brokerIP1}] for lite pull consumer is forbidden (litePullMessageEnable is false)`,
-        Forbidden.BROKER,
-      );
-    }
-    const groupConfig = groups.findOrCreate(group);
-    if (groupConfig === undefined) {
-      return refusal(SUBSCRIPTION_GROUP_NOT_EXIST, missingGroup(group, groups.diskFault(group)));
-    }
-    if (!groupConfig.consumeEnable) {
-      return refusal(NO_PERMISSION, suspendedGroup(group), Forbidden.GROUP);
-    }
-    const topicConfig = topics.select(topic);
-    if (topicConfig === undefined) {
-      return refusal(TOPIC_NOT_EXIST, `topic[${topic}] not exist, apply first please!`);
-    }
-    if (!isReadable(topicConfig.perm)) {
-      return refusal(
-        NO_PERMISSION,
-        byTopicPermission(`the topic[${topic}] pulling message is forbidden`, topicConfig),
-        Forbidden.TOPIC,
-      );
-    }
-    if (queueId < 0 || queueId >= topicConfig.readQueueNums) {
-      return refusal(
-        INVALID_PARAMETER,
-        `queueId[${queueId}] is illegal, topic:[${topic}] topicConfig.readQueueNums:[${topicConfig.readQueueNums}] consumer:[${peer}]`,
-      );
-    }
-    this.group = groupConfig;
-    this.topic = topicConfig;
+/** With rejectPullConsumerEnable only members of a group may pull, and the broker's own tools. */
+export function refusalOfNonMember(context: Context, group: string, channel: Channel): PullRefusal | undefined {
+  const { config, consumers } = context;
+  if (!config.rejectPullConsumerEnable || isSystemPullGroup(group)) return undefined;
+  const info = consumers.find(group);
+  if (info !== undefined && (info.behaviour.consumeType !== 'CONSUME_ACTIVELY' || info.channels.has(channel))) {
     return undefined;
   }
-
-  /** With rejectPullConsumerEnable only members of a group may pull, and the broker's own tools. */
-  refusalOfStranger(group: string, channel: Channel): PullRefusal | undefined {
-    const { config, consumers } = this.#context;
-    if (!config.rejectPullConsumerEnable || isSystemPullGroup(group)) return undefined;
-    const info = consumers.find(group);
-    if (info !== undefined && (info.behaviour.consumeType !== 'CONSUME_ACTIVELY' || info.channels.has(channel))) {
-      return undefined;
-    }
-    const remark =
-      "the consumer's group info not exist, or the pull consumer is rejected by server. (rejectPullConsumerEnable is true)";
-    return refusal(ResponseCode.SUBSCRIPTION_NOT_EXIST, remark);
-  }
+  const remark =
+    "the consumer's group info not exist, or the pull consumer is rejected by server. (rejectPullConsumerEnable is true)";
+  return refusal(ResponseCode.SUBSCRIPTION_NOT_EXIST, remark);
 }
 
 function refusal(code: number, remark: string, forbiddenType?: number): PullRefusal {

@@ -14,7 +14,7 @@ import { Forbidden, type PullRefusal } from './pull-checks.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups' | 'logger'>;
 
-/** Shared by all pulls, like `PullChecks`. If a pull is allowed, `filter` holds its filter until the next call. */
+/** All pulls share one of these. If a pull is allowed, `filter` holds its filter until the next call. */
 export class PullFilters {
   readonly #context: Context;
   readonly #kept = new KeptFilters();

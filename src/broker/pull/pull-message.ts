@@ -6,7 +6,7 @@
 //
 // One object per pull, none per message.
 
-import type { GantryError } from '../../common/index.ts';
+import { assert, type GantryError, guarded } from '../../common/index.ts';
 import { lightQueueOf } from '../../protocol/index.ts';
 import {
   type Channel,
@@ -30,7 +30,7 @@ import { logicQueueOf, staticTopicOf } from '../statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { isYoungQueue } from '../store-reads.ts';
 import { deletedGroup } from '../subscription/subscription-group-manager.ts';
-import { PullChecks, type PullRefusal } from './pull-checks.ts';
+import { checkPull, type PullRefusal, refusalOfNonMember } from './pull-checks.ts';
 import { pullCode } from './pull-code.ts';
 import { PullFilters } from './pull-filters.ts';
 import { slaveCode } from './slave-reads.ts';
@@ -89,7 +89,6 @@ const TOPIC_SYS_FLAG = Buffer.from('"topicSysFlag":"');
 
 export class PullMessageProcessor {
   readonly #context: Context;
-  readonly #checks: PullChecks;
   readonly #filters: PullFilters;
   readonly #hold: PullRequestHold;
   #result = new GetResult();
@@ -98,7 +97,6 @@ export class PullMessageProcessor {
 
   constructor(context: Context, hold: PullRequestHold) {
     this.#context = context;
-    this.#checks = new PullChecks(context);
     this.#filters = new PullFilters(context);
     this.#hold = hold;
   }
@@ -131,12 +129,8 @@ export class PullMessageProcessor {
     }
     const group = header.required('consumerGroup');
     const { queueId } = logic.leader;
-    const refusal = this.#checks.refusalOf(request.code, group, detail.topic, queueId, request.channel.remoteAddress);
-    if (refusal !== undefined) {
-      const { code, remark, forbiddenType } = refusal;
-      request.respond(code, remark, { forbiddenType });
-      return;
-    }
+    const target = checkPull(this.#context, request.code, group, detail.topic, queueId, request.channel.remoteAddress);
+    if (target.code !== undefined) return refuse(request, target);
     if ((header.int('sysFlag') & COMMIT_OFFSET) !== 0) {
       this.#commitLogic(request, mapped, group, header.longOr('commitOffset', 0));
     }
@@ -156,7 +150,6 @@ export class PullMessageProcessor {
   #pull(request: Request, mapped: MappedPull | undefined): void {
     const { header } = request;
     const { config } = this.#context;
-    const checks = this.#checks;
     const filters = this.#filters;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
@@ -170,21 +163,18 @@ export class PullMessageProcessor {
     const suspendMs = header.longOr('suspendTimeoutMillis', 0);
     const subVersion = header.longOr('subVersion', 0);
     const ofGroup = (sysFlag & SUBSCRIPTION) === 0;
+    const target = checkPull(this.#context, request.code, group, topic, queueId, request.channel.remoteAddress);
+    if (target.code !== undefined) return refuse(request, target);
     const refusal =
-      checks.refusalOf(request.code, group, topic, queueId, request.channel.remoteAddress) ??
       (ofGroup
-        ? this.#refusalOfGroup(group, topic, subVersion)
+        ? filters.refusalOfGroup(group, topic, subVersion, target.group.consumeBroadcastEnable)
         : filters.refusalOfSent(group, topic, header.get('subscription'), header.get('expressionType'))) ??
-      checks.refusalOfStranger(group, request.channel);
+      refusalOfNonMember(this.#context, group, request.channel);
     if (!ofGroup) restAfter(request.channel, this.#context.clock, filters.compiledChars);
-    if (refusal !== undefined) {
-      const { code, remark, forbiddenType } = refusal;
-      request.respond(code, remark, { forbiddenType });
-      return;
-    }
+    if (refusal !== undefined) return refuse(request, refusal);
 
     this.#context.beginnings.noteReading(group, topic);
-    this.#context.unordered.pulled(group, checks.topic);
+    this.#context.unordered.pulled(group, target.topic);
     const commits = (sysFlag & COMMIT_OFFSET) !== 0;
     if (commits && mapped !== undefined) this.#commitLogic(request, mapped, group, commitOffset);
     const maxBytes = Math.min(MAX_PULL_BYTES, Math.max(100, header.intOr('maxMsgBytes', MAX_PULL_BYTES)));
@@ -202,10 +192,10 @@ export class PullMessageProcessor {
       subVersion,
       commitOffset: commits && mapped === undefined ? commitOffset : -1,
       deadline: canSuspend && !request.oneway ? this.#context.peerClock.monotonic() + waitMs : 0,
-      topicSysFlag: checks.topic.topicSysFlag,
-      groupSysFlag: checks.group.groupSysFlag,
-      brokerId: checks.group.brokerId,
-      slowBrokerId: checks.group.whichBrokerWhenConsumeSlowly,
+      topicSysFlag: target.topic.topicSysFlag,
+      groupSysFlag: target.group.groupSysFlag,
+      brokerId: target.group.brokerId,
+      slowBrokerId: target.group.whichBrokerWhenConsumeSlowly,
       askedTopic: topic,
       broadcaster: undefined,
       fromProxy: false,
@@ -239,11 +229,15 @@ export class PullMessageProcessor {
       return;
     }
     const { group, askedTopic, queueId, subVersion } = wants;
-    const refusal: PullRefusal | undefined =
+    const target =
       deletedGroup(this.#context.groups, group) ??
-      this.#checks.refusalOf(pull.requestCode, group, askedTopic, queueId, pull.channel.remoteAddress) ??
-      (wants.ofGroup ? this.#refusalOfGroup(group, askedTopic, subVersion) : undefined) ??
-      this.#checks.refusalOfStranger(group, pull.channel);
+      checkPull(this.#context, pull.requestCode, group, askedTopic, queueId, pull.channel.remoteAddress);
+    const refusal: PullRefusal | undefined =
+      target.code !== undefined
+        ? target
+        : ((wants.ofGroup
+            ? this.#filters.refusalOfGroup(group, askedTopic, subVersion, target.group.consumeBroadcastEnable)
+            : undefined) ?? refusalOfNonMember(this.#context, group, pull.channel));
     if (refusal !== undefined) {
       const { code, remark, forbiddenType } = refusal;
       pull.answer(code, remark, { forbiddenType });
@@ -251,11 +245,6 @@ export class PullMessageProcessor {
     }
     if (wants.ofGroup) wants.filter = this.#filters.filter;
     this.step(pull, false);
-  }
-
-  /** Checks the subscription of a pull that has passed `#checks`. */
-  #refusalOfGroup(group: string, topic: string, subVersion: number): PullRefusal | undefined {
-    return this.#filters.refusalOfGroup(group, topic, subVersion, this.#checks.group.consumeBroadcastEnable);
   }
 
   /** Sets a result that sends the client elsewhere in the queue. */
@@ -282,7 +271,7 @@ export class PullMessageProcessor {
     isYoungQueue(store, askedTopic, queueId).then(
       (isYoung) => {
         pull.youngQueue = isYoung;
-        this.step(pull, true);
+        this.#stepAfterRead(pull, true);
       },
       (error: Error) => pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`),
     );
@@ -292,10 +281,10 @@ export class PullMessageProcessor {
   /** Runs one step of a pull: answers it, holds it, or retries after a disk read. */
   step(pull: Pull, mayHold: boolean): void {
     const { wants } = pull;
-    const { config, store, offsets, stats } = this.#context;
+    const { config, logger, store, offsets, stats } = this.#context;
     const result = this.#result;
     const again = (error?: GantryError): void => {
-      if (error === undefined) this.step(pull, mayHold);
+      if (error === undefined) this.#stepAfterRead(pull, mayHold);
       else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
     };
     if (!pull.isWanted) {
@@ -318,6 +307,9 @@ export class PullMessageProcessor {
     else if (this.#isHeldUp(pull, result) || this.#isPutOff(pull, result)) return;
     if (wants.broadcaster !== undefined) this.#noteBroadcastOffset(wants, result);
     if (result.status === GetMessageStatus.FOUND) {
+      // Otherwise the client would ask for the same messages for ever. A batch can begin before the offset asked for.
+      const first = Math.min(wants.offset, result.queueOffsets[0]!);
+      assert(result.nextBeginOffset > first, 'a pull that finds messages moves its consumer forward', logger);
       const entry = offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
       if (config.disableConsumeIfConsumerReadSlowly) this.#noteBehind(wants, result);
       this.#found(pull, result, entry);
@@ -334,6 +326,11 @@ export class PullMessageProcessor {
     }
     offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
     this.#answer(pull, code, result);
+  }
+
+  /** Runs a step from a callback of the disk, where no request handler is there to catch a broken invariant. */
+  #stepAfterRead(pull: Pull, mayHold: boolean): void {
+    guarded(this.#context.logger, () => this.step(pull, mayHold))();
   }
 
   /** Records the requested offset as the client's progress. RocketMQ: updateBroadcastPulledOffset. */
@@ -442,11 +439,11 @@ export class PullMessageProcessor {
     this.#keepResult(result);
     if (error.code === 'REMOVED') {
       // Retention removed the records meanwhile. The response gives the queue's new start.
-      this.step(pull, false);
+      this.#stepAfterRead(pull, false);
     } else if (copied > 0) {
       // Respond with the records before the error. The next pull starts at the failed one.
       pull.wants.maxMessages = copied;
-      pull.run(false);
+      this.#stepAfterRead(pull, false);
     } else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
   }
 
@@ -496,6 +493,10 @@ export class PullMessageProcessor {
     writer.numberAfter(TOPIC_SYS_FLAG, wants.topicSysFlag);
     writer.endHeader(getStatusName(result.status));
   }
+}
+
+function refuse(request: Request, { code, remark, forbiddenType }: PullRefusal): void {
+  request.respond(code, remark, { forbiddenType });
 }
 
 /** What a pull asks for; `topic` is the queue's in the store, which may be a light one. */

@@ -65,8 +65,7 @@ const TOPIC_WAIT_MS = 3_000;
 const READ_WRITE = 6;
 
 export class NameServerRegistration {
-  /** Called when a name server tells a slave where its master serves clients and its log. */
-  onMaster: (masterAddr: string, haServerAddr: string) => void = () => {};
+  readonly #masterListeners: Array<(masterAddr: string, haServerAddr: string) => void> = [];
   /** The last DLedger term in which this broker was master. Of two masters, a name server believes the later one. */
   term: number | undefined;
   readonly #options: RegistrationOptions;
@@ -99,6 +98,11 @@ export class NameServerRegistration {
       registered: (peer, response) => this.#registered(peer, response),
     };
     this.setNameServers(options.nameServers);
+  }
+
+  /** Calls `listener` whenever a name server tells this slave where its master serves clients and its log. */
+  whenMasterNamed(listener: (masterAddr: string, haServerAddr: string) => void): void {
+    this.#masterListeners.push(listener);
   }
 
   /** Registers with all name servers, and starts the periodic registrations. Resolves when each has succeeded or failed. */
@@ -185,7 +189,7 @@ export class NameServerRegistration {
 
   #registered(peer: NameServerPeer, response: RemotingResponse): void {
     const { masterAddr, haServerAddr } = response.ext;
-    if (masterAddr && haServerAddr) this.onMaster(masterAddr, haServerAddr);
+    if (masterAddr && haServerAddr) for (const listener of this.#masterListeners) listener(masterAddr, haServerAddr);
     if (this.#options.onOrderTopics === undefined || response.body.length === 0) return;
     // Name servers may have different lists. Only the first registered one counts, so that the result doesn't alternate.
     const first = this.#peers.find((other) => other === peer || other.isRegistered);

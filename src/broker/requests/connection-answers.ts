@@ -29,7 +29,7 @@ export class ConnectionAnswersPool {
   }
 
   take(channel: Channel): ConnectionAnswers {
-    const acks = this.#free.pop() ?? new ConnectionAnswers(this);
+    const acks = this.#free.pop() ?? new ConnectionAnswers(this, channel);
     acks.channel = channel;
     acks.writer.slabs = channel.slabs;
     acks.count = 0;
@@ -49,14 +49,15 @@ interface LocalAnswer {
 }
 
 export class ConnectionAnswers implements AckTarget {
-  channel!: Channel;
+  channel: Channel;
   readonly writer: FrameWriter = new FrameWriter();
   /** Answers that wait. */
   count = 0;
   #local: LocalAnswer[] = [];
   readonly #pool: ConnectionAnswersPool;
 
-  constructor(pool: ConnectionAnswersPool) {
+  constructor(pool: ConnectionAnswersPool, channel: Channel) {
+    this.channel = channel;
     this.#pool = pool;
   }
 

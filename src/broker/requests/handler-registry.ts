@@ -1,6 +1,6 @@
 // Processors register their handlers here. The server implements it; so can a test or an in-process proxy.
 
-import { errorText, GantryError } from '../../common/index.ts';
+import { errorText, GantryError, reportBroken } from '../../common/index.ts';
 import { type Request, type RequestHandler, type Responder, ResponseCode } from '../../remoting/index.ts';
 
 export interface HandlerRegistry {
@@ -16,8 +16,10 @@ export const NO_REMARK_SET = 'not set any response code';
  * gets an error answer.
  */
 export function answerLater(request: Request, work: (responder: Responder) => Promise<void>): void {
+  const { logger } = request;
   const responder = request.defer();
   work(responder).catch((error: unknown) => {
+    if (logger !== undefined) reportBroken(logger, error);
     const code = error instanceof GantryError ? (error.responseCode ?? ResponseCode.SYSTEM_ERROR) : undefined;
     responder.respond(code ?? ResponseCode.SYSTEM_ERROR, errorText(error));
   });

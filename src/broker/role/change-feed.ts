@@ -11,7 +11,7 @@ import { type Channel, type Request, ResponseCode } from '../../remoting/index.t
 import type { BrokerContext } from '../broker-context.ts';
 import { bytesInTurns } from '../in-turns.ts';
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { type HandlerRegistry, answerLater } from '../requests/handler-registry.ts';
 import { GET_LOG_TAIL, GET_PROGRESS_CHANGES } from './peer-broker.ts';
 
 type Dependencies = Pick<
@@ -46,15 +46,15 @@ export class ChangeFeed {
     const { offsets, orders } = deps;
     const readers = this.#readers;
     this.#deps = deps;
-    offsets.onChange = (entry) => {
+    offsets.whenChanged((entry) => {
       if (readers.size > 0) for (const reader of readers.values()) reader.offsets.add(entry);
-    };
+    });
     orders.whenChanged((key) => {
       if (readers.size > 0) for (const reader of readers.values()) reader.orders.add(key);
     });
-    offsets.starts.onChange = (group) => {
+    offsets.starts.whenChanged((group) => {
       for (const reader of readers.values()) reader.starts.add(group);
-    };
+    });
   }
 
   register(registry: HandlerRegistry): void {

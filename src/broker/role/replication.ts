@@ -4,20 +4,12 @@
 
 import type { ReplicaAccess } from '../../auth/index.ts';
 import { errorText } from '../../common/index.ts';
-import { type AutoSwitchHAService, DefaultHAService, guardedNetwork } from '../../ha/index.ts';
-import {
-  addressText,
-  type ExtFields,
-  type RemotingClient,
-  type Request,
-  RequestCode,
-  ResponseCode,
-  toJsonBytes,
-} from '../../remoting/index.ts';
+import { DefaultHAService, type AutoSwitchHAService, guardedNetwork } from '../../ha/index.ts';
+import { addressText, ResponseCode, RequestCode, type RemotingClient, type Request, type ExtFields, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { readList, toInteger } from '../json-fields.ts';
+import { toInteger, readList } from '../json-fields.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { type HandlerRegistry, answerLater } from '../requests/handler-registry.ts';
 import { CopyBack, type CopyBackDependencies } from './copy-back.ts';
 import { MemberGroup } from './member-group.ts';
 import { PeerBroker } from './peer-broker.ts';
@@ -64,7 +56,7 @@ export class Replication {
     if (this.ha instanceof DefaultHAService && !role.isSlave)
       this.#copyBack = new CopyBack(deps, this.ha, registration);
     if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(deps, registration, this);
-    registration.onMaster = (masterAddr, haAddress) => void this.follow(masterAddr, haAddress);
+    registration.whenMasterNamed((masterAddr, haAddress) => void this.follow(masterAddr, haAddress));
     this.#search = new Rounds({
       clock,
       logger,
@@ -136,7 +128,6 @@ export class Replication {
     this.#copyBack?.stop();
     this.#group?.stop();
     this.#replicas?.stop();
-    this.#registration.onMaster = () => {};
   }
 
   /** Is called when nothing is appended any more, before the store closes. */

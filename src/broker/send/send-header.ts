@@ -2,7 +2,7 @@
 // (docs/formats/remoting.md). RocketMQ: SendMessageRequestHeader(V2).
 
 import { GantryError } from '../../common/index.ts';
-import { type HeaderLayout, type HeaderView, missingText, notANumberText, unescapeInto } from '../../remoting/index.ts';
+import { type HeaderLayout, HeaderView, missingText, notANumberText, unescapeInto } from '../../remoting/index.ts';
 import type { SendPattern } from './send-pattern.ts';
 
 /** Long names in the order of the letters a to n. */
@@ -82,7 +82,7 @@ export class SendHeader {
   propertiesStart = 0;
   propertiesEnd = 0;
 
-  #view!: HeaderView;
+  #view = new HeaderView();
   #names: readonly string[] = LETTERS;
   /** Range index of each field, -1 if absent. */
   #slots: Int32Array = new Int32Array(SLOTS);

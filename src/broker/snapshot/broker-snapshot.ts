@@ -26,7 +26,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
     permission: config.brokerPermission,
     topicCount: context.topics.size,
     groupCount: context.groups.size,
-    network: watch.network(),
+    network: watch.server?.network() ?? { listenHost: undefined, connections: 0, nameServers: [], exposure: undefined },
     ...watch.traffic(),
     log: await logState(context),
     disk: diskState(context),

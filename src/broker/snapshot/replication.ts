@@ -4,14 +4,15 @@ import type { ReplicationState } from './types.ts';
 export type ReplicationSource = Pick<BrokerContext, 'config' | 'role' | 'store' | 'watch'>;
 
 export function replicationState({ config, role, store, watch }: ReplicationSource): ReplicationState {
-  const info = watch.haInfo();
+  const info = watch.server?.haInfo();
   const state = { role: store.config.brokerRole, brokerId: config.brokerId };
   if (role.isSlave) {
     const address = role.masterAddr ?? info?.haClientRuntimeInfo.masterAddr;
     const master = { address, connected: address !== undefined && role.isFollowing(), error: info?.gantryProblem };
     return { ...state, replicas: [], needed: 0, master };
   }
-  if (watch.ledgerInfo !== undefined) return { ...state, ...watch.ledgerInfo(), master: undefined };
+  const ledger = watch.server?.ledgerInfo();
+  if (ledger !== undefined) return { ...state, ...ledger, master: undefined };
   const replicas = (info?.haConnectionInfo ?? []).map(({ addr, diff, inSync }) => ({
     address: addr,
     behindBytes: Math.max(0, diff),

@@ -26,12 +26,17 @@ class Pursuit {
   }
 }
 
+/** The broker owns its server, registration and replication, and tells their state through these functions. */
+export interface ServerState {
+  network(): NetworkState;
+  haInfo(): HARuntimeInfo | undefined;
+  /** Returns undefined unless the broker is a member of a DLedger group. */
+  ledgerInfo(): Pick<ReplicationState, 'replicas' | 'needed'> | undefined;
+}
+
 export class Watch {
-  /** These two are set by the broker, which owns server, registration and replication. */
-  network: () => NetworkState = () => ({ listenHost: undefined, connections: 0, nameServers: [], exposure: undefined });
-  haInfo: () => HARuntimeInfo | undefined = () => undefined;
-  /** Set by a member of a DLedger group. */
-  ledgerInfo: (() => Pick<ReplicationState, 'replicas' | 'needed'>) | undefined;
+  /** A context that was made without a broker has none. */
+  readonly server: ServerState | undefined;
   readonly #clock: Clock;
   readonly #store: MessageStore;
   readonly #stats: BrokerStats;
@@ -46,7 +51,8 @@ export class Watch {
   readonly #storeTimes = new Map<string, number>();
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, store: MessageStore, stats: BrokerStats) {
+  constructor(clock: Clock, store: MessageStore, stats: BrokerStats, server: ServerState | undefined) {
+    this.server = server;
     this.#clock = clock;
     this.#store = store;
     this.#stats = stats;

@@ -5,7 +5,7 @@
 // groups come back. Here only requests that consume create a group (`findOrCreate`); other requests use `find`.
 
 import { type JsonObject, type PrettyDocument, PrettyTable, raiseFinding } from '../../common/index.ts';
-import { ANY_NAME, holdsAnyName, type NameRules, nameFault } from '../../io/index.ts';
+import { ANY_NAME, holdsAnyName, nameFault } from '../../io/index.ts';
 import { groupNameFault, isSystemGroup, PREDEFINED_GROUPS, retryTopic } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue } from '../../store/index.ts';
@@ -27,13 +27,6 @@ export const FORBIDDEN_READ = 2;
 
 export class SubscriptionGroupManager extends ConfigManager {
   readonly dataVersion: DataVersion;
-  /**
-   * Set if enableLmq is true. Then every group with the name of a light queue (LMQ, `%LMQ%...`) exists with default settings.
-   * RocketMQ: LmqSubscriptionGroupManager.
-   */
-  lightQueues = false;
-  /** Which names the store's disk can hold. */
-  nameRules: NameRules = ANY_NAME;
   readonly #config: BrokerConfig;
   readonly #table = new Map<string, SubscriptionGroupConfig>();
   /** Forbidden bits, by group and topic. */
@@ -56,7 +49,7 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   #isLight(group: string): boolean {
-    return this.lightQueues && isLightQueue(group);
+    return this.environment.enableLmq === true && isLightQueue(group);
   }
 
   get size(): number {
@@ -79,8 +72,9 @@ export class SubscriptionGroupManager extends ConfigManager {
 
   /** Why a new group's retry topic can have no folder on the store's disk, or undefined. `beside` are other new groups. */
   diskFault(group: string, beside: readonly string[] = []): string | undefined {
-    if (holdsAnyName(this.nameRules) || this.has(group)) return undefined;
-    const fault = nameFault(this.nameRules, retryTopic(group), [...this.#table.keys(), ...beside].map(retryTopic));
+    const { nameRules = ANY_NAME } = this.environment;
+    if (holdsAnyName(nameRules) || this.has(group)) return undefined;
+    const fault = nameFault(nameRules, retryTopic(group), [...this.#table.keys(), ...beside].map(retryTopic));
     return fault && `The group ${group} cannot be created, because of its topic ${retryTopic(group)}: ${fault}.`;
   }
 

@@ -8,7 +8,7 @@
 // RocketMQ: TopicConfigManager saves the whole table before it continues, and reports success even if the save failed.
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
-import { ANY_NAME, type NameRules, nameFault } from '../../io/index.ts';
+import { ANY_NAME, nameFault } from '../../io/index.ts';
 import {
   AUTO_CREATE_TOPIC_KEY_TOPIC,
   BENCHMARK_TOPIC,
@@ -55,19 +55,11 @@ export class TopicConfigManager extends ConfigManager {
   readonly systemTopics: SystemTopics = new SystemTopics();
   /** Increases with every change of any topic. Cached lookups from an older version are out of date. */
   version = 0;
-  /**
-   * Set if enableLmq is true. Then every light queue (LMQ, named `%LMQ%...`) counts as a topic with one queue and needs no entry
-   * here. RocketMQ: LmqTopicConfigManager.
-   */
-  lightQueues = false;
-  /** Which names the store's disk can hold. */
-  nameRules: NameRules = ANY_NAME;
   readonly #config: BrokerConfig;
   readonly #table = new Map<string, TopicConfig>();
   readonly #changed: TopicsChanged;
   readonly #created: TopicCreated | undefined;
-  /** Called with the name of each deleted topic. */
-  onDeleted: (topic: string) => void = () => {};
+  readonly #deletionListeners: Array<(topic: string) => void> = [];
   /** New or changed topics that are not on disk yet, with the number of their last change. */
   readonly #unsaved = new Map<string, number>();
   /** The new ones among `#unsaved`. Only they refuse messages: losing a change of an old topic loses no message. */
@@ -85,6 +77,11 @@ export class TopicConfigManager extends ConfigManager {
     this.#putBootTopics();
   }
 
+  /** Calls `listener` with the name of each deleted topic. */
+  whenDeleted(listener: (topic: string) => void): void {
+    this.#deletionListeners.push(listener);
+  }
+
   select(topic: string): TopicConfig | undefined {
     return this.#table.get(topic) ?? (this.#isLight(topic) ? new TopicConfig(topic, ONE_QUEUE) : undefined);
   }
@@ -94,7 +91,7 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   #isLight(topic: string): boolean {
-    return this.lightQueues && isLightQueue(topic);
+    return this.environment.enableLmq === true && isLightQueue(topic);
   }
 
   /**
@@ -102,8 +99,9 @@ export class TopicConfigManager extends ConfigManager {
    * topics that it creates at the same time. Unlike Gantry, RocketMQ accepts such names and mixes up their messages.
    */
   diskFault(topic: string, beside: readonly string[] = []): string | undefined {
+    const { nameRules = ANY_NAME } = this.environment;
     if (this.has(topic)) return undefined;
-    const fault = nameFault(this.nameRules, topic, this.#table.keys()) ?? nameFault(this.nameRules, topic, beside);
+    const fault = nameFault(nameRules, topic, this.#table.keys()) ?? nameFault(nameRules, topic, beside);
     return fault === undefined ? undefined : `The topic ${topic} cannot be created: ${fault}.`;
   }
 
@@ -254,7 +252,7 @@ export class TopicConfigManager extends ConfigManager {
     if (!this.#table.delete(topic)) return false;
     this.environment.logger.info(`topic ${topic} is deleted`);
     this.#moveOn();
-    this.onDeleted(topic);
+    for (const listener of this.#deletionListeners) listener(topic);
     return true;
   }
 
