@@ -136,7 +136,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const { config, fs, clock, random, logger, store, storeHost, tables } = options;
   const { peerClock = clock, reach = NOBODY, announce = async () => {}, isFollowing = () => true } = options;
   const { enableLmq } = store.config;
-  const environment: ConfigDependencies = {
+  const deps: ConfigDependencies = {
     fs,
     clock,
     logger,
@@ -145,13 +145,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     enableLmq,
     nameRules: store.names.rules,
   };
-  const topics = new TopicConfigManager(environment, config, options.registerTopics, options.spreadTopic);
-  const mappings = new TopicQueueMappingManager(environment, config.brokerName, () => topics.version++);
+  const topics = new TopicConfigManager(deps, config, options.registerTopics, options.spreadTopic);
+  const mappings = new TopicQueueMappingManager(deps, config.brokerName, () => topics.version++);
   const peers = new BrokerPeers({ clock, ...reach });
-  const groups = new SubscriptionGroupManager(environment, config);
-  const offsets = new ConsumerOffsetManager(environment, config, enableLmq);
-  const filters = options.filters ?? new ConsumerFilterManager(environment, config);
-  const orders = new QueueLevelConsumerManager(environment, {
+  const groups = new SubscriptionGroupManager(deps, config);
+  const offsets = new ConsumerOffsetManager(deps, config, enableLmq);
+  const filters = options.filters ?? new ConsumerFilterManager(deps, config);
+  const orders = new QueueLevelConsumerManager(deps, {
     enableNotifyAfterPopOrderLockRelease: () => config.enableNotifyAfterPopOrderLockRelease,
     queuesOf: (topic) => topics.select(topic)?.readQueueNums,
     hasGroup: (group) => groups.has(group),
@@ -166,10 +166,10 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     isSystemTopic: (topic) => topics.systemTopics.isSystem(topic),
     hasOffsets: (key) => offsets.has(key) || isBound(groups, key),
   });
-  const schedule = new ScheduleMessageService(environment, { config, store, storeHost, stats, traffic });
+  const schedule = new ScheduleMessageService(deps, { config, store, storeHost, stats, traffic });
   const producers = new ProducerManager(config, peerClock, logger);
   const brokerAddress = hostText(storeHost);
-  const transactions = new TransactionService(environment, {
+  const transactions = new TransactionService(deps, {
     config,
     store,
     offsets,
@@ -180,14 +180,14 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   const unread = new UnreadRemoved(offsets, clock, logger);
   store.retention.onRemoval((removal) => unread.note(removal));
-  const timer = new TimerMessageService(environment, { config, store, storeHost });
+  const timer = new TimerMessageService(deps, { config, store, storeHost });
   const arrivals = new Arrivals(store);
   const shared = { config, clock, peerClock, logger, random, store, topics, groups, offsets, reach };
   const pop = new PopState({ ...shared, fs, timer, storeHost, arrivals, orders });
   const revive = new PopReviveService({ ...shared, timer, storeHost, checkPoints: pop.revive, queues: pop.queues });
   for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor);
   const locks = new RebalanceLockManager(peerClock, logger, config);
-  const parts = {
+  const context = {
     reach,
     config,
     fs,
@@ -203,7 +203,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     groups,
     offsets,
     filters,
-    requestModes: new MessageRequestModeManager(environment),
+    requestModes: new MessageRequestModeManager(deps),
     orders,
     consumers,
     producers,
@@ -236,5 +236,5 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     brokerAddress,
     storeHost,
   };
-  return { ...parts, role: new Role({ ...parts, announce, isFollowing }) };
+  return { ...context, role: new Role({ ...context, announce, isFollowing }) };
 }

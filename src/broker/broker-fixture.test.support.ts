@@ -148,17 +148,17 @@ export class BrokerFixture {
   layouts: HeaderLayouts | undefined = new HeaderLayouts();
 
   private constructor(
-    parts: { fs: MemoryFileSystem; clock: FakeClock; logger: CollectingLogger },
+    deps: { fs: MemoryFileSystem; clock: FakeClock; logger: CollectingLogger },
     store: MessageStore,
     config: BrokerConfig,
     filters: ConsumerFilterManager | undefined,
     reach: Reach | undefined,
   ) {
-    this.fs = parts.fs;
-    this.clock = parts.clock;
-    this.logger = parts.logger;
+    this.fs = deps.fs;
+    this.clock = deps.clock;
+    this.logger = deps.logger;
     this.context = createBrokerContext({
-      ...parts,
+      ...deps,
       config,
       random: new SeededRandom(1),
       store,

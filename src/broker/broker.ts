@@ -118,7 +118,7 @@ interface Service {
 }
 
 /** What a running broker consists of. */
-interface BrokerParts {
+interface RunningParts {
   readonly access: AccessControl;
   readonly context: BrokerContext;
   readonly tables: OpenTables;
@@ -142,7 +142,7 @@ export class Broker {
   /** Resolves if the broker finds one of its invariants broken. It then refuses all requests until it is stopped. */
   readonly failed: Promise<GantryError>;
 
-  readonly #parts: BrokerParts;
+  readonly #running: RunningParts;
   /** In the order in which they start. They stop in reverse. */
   readonly #services: readonly Service[];
   readonly #timers: Timer[] = [];
@@ -151,14 +151,14 @@ export class Broker {
   /** Steps of the stop that are done. */
   #stopSteps = 0;
 
-  private constructor(port: number, parts: BrokerParts) {
-    const { context, hold, registration } = parts;
+  private constructor(port: number, running: RunningParts) {
+    const { context, hold, registration } = running;
     this.context = context;
     this.address = context.brokerAddress;
     this.port = port;
     this.registration = registration;
     this.failed = context.store.failed;
-    this.#parts = parts;
+    this.#running = running;
     this.#services = [
       context.consumers,
       context.producers,
@@ -184,12 +184,12 @@ export class Broker {
    * @example const broker = await Broker.start({ storeConfig: { storePathRootDir: './store' }, namesrvAddrs: '127.0.0.1:9876' });
    */
   static async start(options: BrokerOptions): Promise<Broker> {
-    const environment = withDefaults(options.deps ?? {});
-    const { clock, peerClock, logger } = environment;
+    const deps = withDefaults(options.deps ?? {});
+    const { clock, peerClock, logger } = deps;
     const config: BrokerConfig = { ...defaultBrokerConfig(), ...options.config };
     const host = options.host ?? '0.0.0.0';
     const { settings } = options;
-    const tls = tlsOf(settings, { ...environment, clock: peerClock });
+    const tls = tlsOf(settings, { ...deps, clock: peerClock });
     // The time of a request becomes the store time of its message.
     const server = new RemotingServer({ clock: withWallTime(peerClock, clock), logger, tls });
     const limits = { frameLimit: MAX_ANSWER_BYTES };
@@ -202,9 +202,9 @@ export class Broker {
     });
     const undo: Array<() => Promise<unknown>> = [() => client.close(), () => server.close(0)];
     try {
-      refuseHalfChangedStore(environment.fs, options.storeConfig.storePathRootDir);
+      refuseHalfChangedStore(deps.fs, options.storeConfig.storePathRootDir);
       const access = await protectBroker(server, {
-        ...environment,
+        ...deps,
         clock: peerClock,
         settings,
         cluster: config.brokerClusterName,
@@ -221,7 +221,7 @@ export class Broker {
       const port = early ?? config.listenPort;
       // All parts share this object, so that a change at run time reaches them.
       const shared: BrokerConfig = { ...config, listenPort: options.advertisedPort ?? port };
-      const { store, tables, filters, useTopics } = await openStore(options.storeConfig, shared, environment);
+      const { store, tables, filters, useTopics } = await openStore(options.storeConfig, shared, deps);
       undo.push(() => store.close());
       undo.push(() => tables.close());
       await tables.open(Math.max(1000, config.memTableFlushIntervalMs));
@@ -236,7 +236,7 @@ export class Broker {
         nameServers: () => registration?.knownAt() ?? [],
       };
       const context = createBrokerContext({
-        ...environment,
+        ...deps,
         config: shared,
         store,
         tables,
@@ -281,11 +281,22 @@ export class Broker {
         await replication.listen(host, options.haPort);
       }
       spread = createTopicSpread(context, nameServers);
-      const serving = await serveRequests(server, context, nameServers, environment.processId ?? process.pid);
+      const serving = await serveRequests(server, context, nameServers, deps.processId ?? process.pid);
       replication?.register(server);
 
-      const parts = { access, context, tables, server, client, registration, replication, ledger, spread, ...serving };
-      const broker = new Broker(port, parts);
+      const running = {
+        access,
+        context,
+        tables,
+        server,
+        client,
+        registration,
+        replication,
+        ledger,
+        spread,
+        ...serving,
+      };
+      const broker = new Broker(port, running);
       await options.beforeServing?.(broker);
       broker.#startServices();
       undo.push(() => broker.#stopServices());
@@ -320,27 +331,27 @@ export class Broker {
 
   /** Checks logins and permissions. Requests through `connectLoopback` must be checked with it first. */
   get access(): AccessControl {
-    return this.#parts.access;
+    return this.#running.access;
   }
 
   /** `ip:port` that slaves connect to, if that port is open. */
   get haAddress(): string | undefined {
-    return this.#parts.replication?.haAddress;
+    return this.#running.replication?.haAddress;
   }
 
   /** The streams of the log to slaves or from the master; undefined without `haPort`. */
   get ha(): Replication['ha'] | undefined {
-    return this.#parts.replication?.ha;
+    return this.#running.replication?.ha;
   }
 
   /** The server that clients connect to. */
   get server(): RemotingServer {
-    return this.#parts.server;
+    return this.#running.server;
   }
 
   /** Answers the pulls that wait for messages of a topic. Their clients pull again at once, and so report their consumer offset. */
   answerPulls(topic: string): void {
-    this.#parts.hold.answer(topic);
+    this.#running.hold.answer(topic);
   }
 
   /** Progress of a stop: `moved` changes with each finished step, `filesLeft` counts files of the store that must still be synced. */
@@ -350,9 +361,9 @@ export class Broker {
   }
 
   async #stop(): Promise<void> {
-    const { client, context, hold, server } = this.#parts;
-    this.#parts.replication?.stop();
-    this.#parts.ledger?.stop();
+    const { client, context, hold, server } = this.#running;
+    this.#running.replication?.stop();
+    this.#running.ledger?.stop();
     await this.registration.stop();
     this.#stopSteps++;
     hold.stop();
@@ -364,8 +375,8 @@ export class Broker {
     this.#stopSteps++;
     await (this.#halting ?? this.#stopServices());
     this.#stopSteps++;
-    await this.#parts.replication?.close();
-    await this.#parts.ledger?.close();
+    await this.#running.replication?.close();
+    await this.#running.ledger?.close();
     await context.store.close();
     this.#stopSteps++;
     if (context.logger.failStop?.failure === undefined) await this.#saveLast();
@@ -373,13 +384,13 @@ export class Broker {
       context.timer.release();
       await context.pop.close();
     }
-    await this.#parts.tables.close();
+    await this.#running.tables.close();
     await client.close();
   }
 
   /** Ends all background work after a broken invariant. The port stays open, so that clients learn the reason. */
   #halt(): Promise<void> | undefined {
-    (this.#parts.replication ?? this.#parts.ledger)?.stop();
+    (this.#running.replication ?? this.#running.ledger)?.stop();
     if (this.#stopping === undefined) this.#halting = this.#stopServices();
     return this.#halting;
   }
@@ -411,8 +422,8 @@ export class Broker {
 
   async #stopServices(): Promise<void> {
     for (const timer of this.#timers) timer.cancel();
-    this.#parts.spread.stop();
-    this.#parts.routes.stop();
+    this.#running.spread.stop();
+    this.#running.routes.stop();
     for (const service of this.#services.toReversed()) {
       await service.stop();
       this.#stopSteps++;
@@ -458,11 +469,11 @@ interface OpenedStore {
 async function openStore(
   storeConfig: BrokerOptions['storeConfig'],
   config: BrokerConfig,
-  environment: ReturnType<typeof withDefaults>,
+  deps: ReturnType<typeof withDefaults>,
 ): Promise<OpenedStore> {
-  const { fs, clock, logger } = environment;
+  const { fs, clock, logger } = deps;
   const { storePathRootDir: root, enableLmq = false } = storeConfig;
-  const tables = new OpenTables(environment, root, { layout: layoutOf({ ...storeConfig, ...config }), enableLmq });
+  const tables = new OpenTables(deps, root, { layout: layoutOf({ ...storeConfig, ...config }), enableLmq });
   let topics = checkTables(storeConfig, config, fs, clock, tables);
   const filters = new ConsumerFilterManager(
     { fs, clock, logger, folder: `${storeConfig.storePathRootDir}/config` },
@@ -471,7 +482,7 @@ async function openStore(
   filters.check();
   const filterBits: FilterBits = (topic, bytes, start, end) => filters.bitsOf(topic, bytes, start, end);
   const store = await MessageStore.open(storeConfig, {
-    ...environment,
+    ...deps,
     isBatchTopic: (topic) => topics.select(topic)?.isBatchQueue,
     topicNames: () => Array.from(topics.all(), ({ topicName }) => topicName),
     isCompactionTopic: (topic) => {
@@ -555,7 +566,7 @@ async function serveRequests(
   context: BrokerContext,
   nameServers: NameServers,
   processId: number,
-): Promise<Pick<BrokerParts, 'routes' | 'hold'>> {
+): Promise<Pick<RunningParts, 'routes' | 'hold'>> {
   const { clock, config, logger, peerClock, store } = context;
   const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
   const hold = new PullRequestHold(peerClock, store, context.arrivals);
@@ -596,13 +607,13 @@ function checkTables(
   clock: Clock,
   tables: OpenTables,
 ): TopicConfigManager {
-  const environment = { fs, clock, logger: silentLogger, tables, folder: `${storeConfig.storePathRootDir}/config` };
-  const topics = new TopicConfigManager(environment, config, () => {});
-  const groups = new SubscriptionGroupManager(environment, config);
-  const offsets = new ConsumerOffsetManager(environment, config, storeConfig.enableLmq);
-  const mappings = new TopicQueueMappingManager(environment, config.brokerName);
-  const modes = new MessageRequestModeManager(environment);
-  const orders = new QueueLevelConsumerManager(environment, NO_ORDER_TABLES);
+  const deps = { fs, clock, logger: silentLogger, tables, folder: `${storeConfig.storePathRootDir}/config` };
+  const topics = new TopicConfigManager(deps, config, () => {});
+  const groups = new SubscriptionGroupManager(deps, config);
+  const offsets = new ConsumerOffsetManager(deps, config, storeConfig.enableLmq);
+  const mappings = new TopicQueueMappingManager(deps, config.brokerName);
+  const modes = new MessageRequestModeManager(deps);
+  const orders = new QueueLevelConsumerManager(deps, NO_ORDER_TABLES);
   for (const table of [topics, mappings, groups, offsets, modes, orders]) table.check();
   if (config.timerWheelEnable) checkTimerFiles(fs, storeConfig.storePathRootDir, config.mappedFileSizeTimerLog);
   return topics;

@@ -27,7 +27,7 @@ function javaFile(store: string, name: string): string {
   return readFileSync(`${root}/test/fixtures/broker-config/${store}/${name}`, 'utf8');
 }
 
-function environmentWith(name: string, text: string): ConfigDependencies {
+function depsWith(name: string, text: string): ConfigDependencies {
   const fs = new MemoryFileSystem({ directories: ['/config'] });
   writeWhole(fs, `/config/${name}`, text);
   return { fs, clock: new FakeClock(), logger: silentLogger, folder: '/config' };
@@ -46,18 +46,18 @@ function ordered(text: string): string {
   });
 }
 
-function makers(environment: ConfigDependencies): Record<string, () => ConfigManager> {
+function makers(deps: ConfigDependencies): Record<string, () => ConfigManager> {
   return {
-    'topics.json': () => new TopicConfigManager(environment, config, () => {}),
-    'subscriptionGroup.json': () => new SubscriptionGroupManager(environment, config),
-    'consumerOffset.json': () => new ConsumerOffsetManager(environment, config),
+    'topics.json': () => new TopicConfigManager(deps, config, () => {}),
+    'subscriptionGroup.json': () => new SubscriptionGroupManager(deps, config),
+    'consumerOffset.json': () => new ConsumerOffsetManager(deps, config),
   };
 }
 
 for (const name of ['topics.json', 'subscriptionGroup.json', 'consumerOffset.json']) {
   test(`${name} of Java 5.5.0 is written again byte for byte, but for the order of hash maps`, () => {
     const text = javaFile('550-plain-clean', name);
-    const manager = makers(environmentWith(name, text))[name]!();
+    const manager = makers(depsWith(name, text))[name]!();
     assert.equal(manager.load(), 'file');
     if (manager instanceof ConsumerOffsetManager) notePulls(manager, text);
     assert.equal(ordered(manager.text()), ordered(text));
@@ -66,7 +66,7 @@ for (const name of ['topics.json', 'subscriptionGroup.json', 'consumerOffset.jso
   for (const store of ['533-plain-clean', '497-plain-clean']) {
     test(`${name} of ${store} loads, and means the same when written again`, () => {
       const text = javaFile(store, name);
-      const manager = makers(environmentWith(name, text))[name]!();
+      const manager = makers(depsWith(name, text))[name]!();
       assert.equal(manager.load(), 'file');
       const ours = parseJson(manager.text()) as Record<string, Record<string, object>>;
       const theirs = parseJson(text) as Record<string, Record<string, object>>;
@@ -94,7 +94,7 @@ function notePulls(manager: ConsumerOffsetManager, text: string): void {
 
 test('messageRequestMode.json of Java 5.5.0 is written again byte for byte', () => {
   const text = javaFile('550-plain-clean', 'messageRequestMode.json');
-  const manager = new MessageRequestModeManager(environmentWith('messageRequestMode.json', text));
+  const manager = new MessageRequestModeManager(depsWith('messageRequestMode.json', text));
   assert.equal(manager.load(), 'file');
   assert.equal(manager.text(), text);
   assert.deepEqual(manager.find('GoldenPop', 'GID_pop'), {
@@ -109,7 +109,7 @@ test('fastjson 1 wrote an attribute map that occurs twice as a reference', () =>
   const text = `{"dataVersion":{"counter":1,"stateVersion":0,"timestamp":1},"topicConfigTable":{
     "A":{"attributes":{"message.type":"FIFO"},"perm":6,"topicName":"A"},
     "B":{"attributes":{"$ref":"$.topicConfigTable.A.attributes"},"perm":4,"topicName":"B"}}}`;
-  const manager = new TopicConfigManager(environmentWith('topics.json', text), config, () => {});
+  const manager = new TopicConfigManager(depsWith('topics.json', text), config, () => {});
   manager.load();
   assert.deepEqual([...manager.select('B')!.attributes], [['message.type', 'FIFO']]);
   assert.equal(manager.select('B')!.perm, 4);
@@ -125,7 +125,7 @@ test('groups keep retry policies, laid-down subscriptions and forbidden topics',
     subscriptionDataSet: [{ topic: 'T', expressionType: 'TAG', expression: '*', version: 1 }],
   };
   const text = JSON.stringify({ subscriptionGroupTable: { G: group }, forbiddenTable: { G: { T: 4 } } });
-  const manager = new SubscriptionGroupManager(environmentWith('subscriptionGroup.json', text), config);
+  const manager = new SubscriptionGroupManager(depsWith('subscriptionGroup.json', text), config);
   manager.load();
   const again = parseJson(manager.text()) as { subscriptionGroupTable: Record<string, object>; forbiddenTable: object };
   const written = again.subscriptionGroupTable['G'] as typeof group;

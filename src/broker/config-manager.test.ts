@@ -24,8 +24,8 @@ class Table extends ConfigManager {
   /** If true, writing fails after the first line. */
   broken = false;
 
-  constructor(environment: ConfigDependencies, fileName = 'table.json') {
-    super(environment, fileName);
+  constructor(deps: ConfigDependencies, fileName = 'table.json') {
+    super(deps, fileName);
   }
 
   /** Sets `size` entries to `value`. */

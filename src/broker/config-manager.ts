@@ -64,7 +64,7 @@ export interface MovableTable {
 
 export abstract class ConfigManager {
   readonly path: string;
-  protected readonly environment: ConfigDependencies;
+  protected readonly deps: ConfigDependencies;
   /** Increases with every change. A save covers all changes up to the value at its start. */
   #changes = 0;
   #saved = 0;
@@ -78,11 +78,16 @@ export abstract class ConfigManager {
   readonly #movable: MovableTable | undefined;
   readonly #inRocksDb: OpenTable | undefined;
 
-  constructor(environment: ConfigDependencies, fileName: string, movable?: MovableTable) {
-    this.environment = environment;
+  constructor(deps: ConfigDependencies, fileName: string, movable?: MovableTable) {
+    this.deps = deps;
     this.#movable = movable;
-    this.#inRocksDb = movable && environment.tables?.table(movable.name);
-    this.path = this.#inRocksDb?.path ?? `${environment.folder}/${fileName}`;
+    this.#inRocksDb = movable && deps.tables?.table(movable.name);
+    this.path = this.#inRocksDb?.path ?? `${deps.folder}/${fileName}`;
+  }
+
+  /** Subclasses outside this package know `deps` by this name. */
+  protected get environment(): ConfigDependencies {
+    return this.deps;
   }
 
   /** The content of the file. Its tables may change while they are being read. */
@@ -136,7 +141,7 @@ export abstract class ConfigManager {
    */
   load(): ConfigSource {
     if (this.#inRocksDb !== undefined) return this.#loadRows(this.#inRocksDb);
-    const { fs, logger } = this.environment;
+    const { fs, logger } = this.deps;
     const { source, kept } = loadSaved(fs, logger, this.path, (json) => {
       this.decode(json);
       return this.document();
@@ -170,12 +175,12 @@ export abstract class ConfigManager {
 
   /** Reads like `load`, without changing anything on disk. @throws GantryError CONFIG_FILE, as `load`. */
   check(): void {
-    const { tables } = this.environment;
+    const { tables } = this.deps;
     if (this.#movable !== undefined && tables?.involvesRocksDb) {
       this.decode(tables.preview(this.#movable.name, this.#movable.check) ?? {});
       return;
     }
-    findSaved(this.environment.fs, silentLogger, this.path, (json) => {
+    findSaved(this.deps.fs, silentLogger, this.path, (json) => {
       this.decode(json);
       return undefined;
     });
@@ -186,7 +191,7 @@ export abstract class ConfigManager {
     this.#sliced?.cancel();
     const covered = this.#changes;
     this.#makeFolder();
-    if (this.#inRocksDb === undefined) saveDurably(this.environment.fs, this.path, this.text());
+    if (this.#inRocksDb === undefined) saveDurably(this.deps.fs, this.path, this.text());
     else this.#inRocksDb.rows.saveSync(this.toSave());
     this.#saved = covered;
     this.savedTo(covered);
@@ -233,7 +238,7 @@ export abstract class ConfigManager {
 
   #startSliced(): void {
     const covered = this.#changes;
-    const { logger } = this.environment;
+    const { logger } = this.deps;
     const finished = guarded(logger, (failure: GantryError | undefined, overtaken: boolean): void => {
       this.#sliced = undefined;
       if (failure !== undefined) this.#complain(failure);
@@ -257,8 +262,8 @@ export abstract class ConfigManager {
 
   #newSave(done: SliceDone): SlicedSave | SlicedRowSave {
     const rows = this.#inRocksDb?.rows;
-    if (rows === undefined) return new SlicedSave(this.environment, this.path, this.encode()[Symbol.iterator](), done);
-    return new SlicedRowSave(this.environment.clock, rows, rows.compare(this.toSave()), done);
+    if (rows === undefined) return new SlicedSave(this.deps, this.path, this.encode()[Symbol.iterator](), done);
+    return new SlicedRowSave(this.deps.clock, rows, rows.compare(this.toSave()), done);
   }
 
   /** Must be called after every change of the table. */
@@ -267,16 +272,16 @@ export abstract class ConfigManager {
   }
 
   #makeFolder(): void {
-    const { fs, folder } = this.environment;
+    const { fs, folder } = this.deps;
     if (fs.stat(folder) !== undefined) return;
     fs.makeDirectory(folder);
     fs.syncDirectory(folder.slice(0, folder.lastIndexOf('/')) || '/');
   }
 
   #complain(error: unknown): void {
-    if (reportBroken(this.environment.logger, error instanceof GantryError ? error.cause : error)) return;
+    if (reportBroken(this.deps.logger, error instanceof GantryError ? error.cause : error)) return;
     const code: ErrorCode = error instanceof GantryError ? error.code : 'IO';
-    this.environment.logger.error(`${this.path} could not be saved (${errorText(error)}); it is tried again`, { code });
+    this.deps.logger.error(`${this.path} could not be saved (${errorText(error)}); it is tried again`, { code });
   }
 }
 

@@ -40,7 +40,7 @@ interface Case {
   readonly file: string;
   readonly document: object;
   /** Opens the table. The caller saves the change. */
-  readonly open: (environment: ConfigDependencies) => { table: ConfigManager; change: () => unknown };
+  readonly open: (deps: ConfigDependencies) => { table: ConfigManager; change: () => unknown };
   /** Applies the same change to the expected document. */
   readonly changed: (document: never) => void;
 }
@@ -65,8 +65,8 @@ const CASES: readonly Case[] = [
         U: { ...topic, topicName: 'U', retention: { ms: 6 }, topicFilterType: 'NEW_KIND' },
       },
     },
-    (environment) => {
-      const table = new TopicConfigManager(environment, config, () => {});
+    (deps) => {
+      const table = new TopicConfigManager(deps, config, () => {});
       return { table, change: () => table.updateOrderTopics(['T']) };
     },
     ({ topicConfigTable }) => {
@@ -104,8 +104,8 @@ const CASES: readonly Case[] = [
         },
       },
     },
-    (environment) => {
-      const table = new SubscriptionGroupManager(environment, config);
+    (deps) => {
+      const table = new SubscriptionGroupManager(deps, config);
       return { table, change: () => table.disableConsume('G') };
     },
     ({ subscriptionGroupTable }) => {
@@ -121,16 +121,16 @@ const CASES: readonly Case[] = [
       offsetTable: { 'T@G': { 0: 5, 1: 9_223_372_036_854_775_807n } },
       pullOffsetTable: {},
     },
-    (environment) => {
-      const table = new ConsumerOffsetManager(environment, config);
+    (deps) => {
+      const table = new ConsumerOffsetManager(deps, config);
       return { table, change: () => table.commit('', 'G', 'T', 0, 6) };
     },
     ({ offsetTable }) => {
       offsetTable['T@G'][0] = 6;
     },
   ),
-  caseOf('delayOffset.json', { dataVersion, newTable: {}, offsetTable: { 1: 7 } }, (environment) => {
-    const table = new DelayOffsets(environment, { config, store: {} as MessageStore });
+  caseOf('delayOffset.json', { dataVersion, newTable: {}, offsetTable: { 1: 7 } }, (deps) => {
+    const table = new DelayOffsets(deps, { config, store: {} as MessageStore });
     return { table, change: () => table.set(1, 8) };
   }),
   caseOf(
@@ -142,8 +142,8 @@ const CASES: readonly Case[] = [
       },
       newer: 1,
     },
-    (environment) => {
-      const table = new MessageRequestModeManager(environment);
+    (deps) => {
+      const table = new MessageRequestModeManager(deps);
       const setting = { consumerGroup: 'G', mode: 'PULL', popShareQueueNum: 0, topic: 'U' } as const;
       return { table, change: () => table.set(setting) };
     },
@@ -159,8 +159,8 @@ const CASES: readonly Case[] = [
       orderedConsumptionLevel: 'SHARDING_KEY',
       table: { 'T@G': { 0: { cm: 0, i: 60_000, l: 5, newer: 2, o: [7, 1], popTime: 4 } } },
     },
-    (environment) => {
-      const table = new QueueLevelConsumerManager(environment, NO_ORDER_TABLES);
+    (deps) => {
+      const table = new QueueLevelConsumerManager(deps, NO_ORDER_TABLES);
       return { table, change: () => table.commitAndNext('T', 'G', 0, 7, 4) };
     },
     ({ table }) => {
@@ -189,8 +189,8 @@ const CASES: readonly Case[] = [
         ]),
       ),
     },
-    (environment) => {
-      const table = new TopicQueueMappingManager(environment, 'b');
+    (deps) => {
+      const table = new TopicQueueMappingManager(deps, 'b');
       return { table, change: () => table.delete('U') };
     },
     ({ topicQueueMappingInfoMap }) => {
@@ -222,8 +222,8 @@ const CASES: readonly Case[] = [
       },
       newer: 3,
     },
-    (environment) => {
-      const table = new ConsumerFilterManager(environment, config);
+    (deps) => {
+      const table = new ConsumerFilterManager(deps, config);
       return { table, change: () => {} };
     },
   ),
@@ -235,9 +235,8 @@ const CASES: readonly Case[] = [
         newer: 1,
         [file === 'timermetrics' ? 'timingCount' : 'transactionCount']: { T: { count: 5, newer: 1, timeStamp: 6 } },
       },
-      (environment) => {
-        const table =
-          file === 'timermetrics' ? new TimerMetrics(environment) : new TransactionMetrics(environment, config);
+      (deps) => {
+        const table = file === 'timermetrics' ? new TimerMetrics(deps) : new TransactionMetrics(deps, config);
         return { table, change: () => table.add('T', 2) };
       },
       (document) => {
@@ -283,8 +282,8 @@ for (const { file, document, open, changed } of CASES) {
 test('what was kept of a topic goes with it', () => {
   const fs = new MemoryFileSystem({ directories: ['/config'] });
   writeWhole(fs, '/config/topics.json', JSON.stringify({ topicConfigTable: { T: { ...topic, newer: 1 } } }));
-  const environment = { fs, clock: new FakeClock(), logger: new CollectingLogger(), folder: '/config' };
-  const table = new TopicConfigManager(environment, config, () => {});
+  const deps = { fs, clock: new FakeClock(), logger: new CollectingLogger(), folder: '/config' };
+  const table = new TopicConfigManager(deps, config, () => {});
   table.load();
   table.delete('T');
   table.persist();

@@ -16,7 +16,7 @@ const DRAIN_MS = 1000;
 const DRAIN_LOOK_MS = 10;
 
 export class LedgerRole {
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   readonly #server: LedgerServer;
   readonly #registration: NameServerRegistration;
   readonly #search: Rounds;
@@ -27,19 +27,19 @@ export class LedgerRole {
   #searchesLeft = 0;
 
   constructor(
-    parts: Dependencies,
+    deps: Dependencies,
     registration: NameServerRegistration,
     port: Pick<LedgerServerOptions, 'tls' | 'access'>,
   ) {
-    const { fs, peerClock: clock, logger, random, role, store } = parts;
-    this.#parts = parts;
+    const { fs, peerClock: clock, logger, random, role, store } = deps;
+    this.#deps = deps;
     this.#registration = registration;
     this.#server = new LedgerServer({ fs, clock, logger, random, store, ...port, changed: () => this.#changed() });
     store.config.brokerRole = 'SLAVE';
     role.isolate();
     const { member } = this.#server;
     registration.whenMasterNamed((address) => {
-      if (member.isFollowing && address !== parts.brokerAddress) role.follow(address);
+      if (member.isFollowing && address !== deps.brokerAddress) role.follow(address);
     });
     this.#search = new Rounds({
       clock,
@@ -65,7 +65,7 @@ export class LedgerRole {
     await this.#server.listen(host);
     await this.#becomeSlave();
     this.#server.member.start();
-    this.#endRouteWatch = watchRoute(this.#parts, this.#registration, true);
+    this.#endRouteWatch = watchRoute(this.#deps, this.#registration, true);
     void this.#search.run();
   }
 
@@ -77,7 +77,7 @@ export class LedgerRole {
 
   /** Called when nothing is appended any more, before the store closes. */
   async close(): Promise<void> {
-    const { peerClock, store } = this.#parts;
+    const { peerClock, store } = this.#deps;
     const isWaiting = () => this.#server.member.isMaster && store.ledger!.committedIndex < store.ledger!.endIndex;
     this.stop();
     for (let ms = 0; ms < DRAIN_MS && isWaiting(); ms += DRAIN_LOOK_MS) await pause(peerClock, DRAIN_LOOK_MS);
@@ -87,16 +87,16 @@ export class LedgerRole {
   #changed(): void {
     if (this.#search.stopped) return;
     const { isMaster, term } = this.#server.member;
-    this.#parts.role.follow(undefined);
+    this.#deps.role.follow(undefined);
     this.#searchesLeft = 5;
     if (this.#masterTerm === (isMaster ? term : undefined)) return;
     this.#masterTerm = isMaster ? term : undefined;
     const change = isMaster ? this.#becomeMaster(term) : this.#becomeSlave();
-    change.catch((error) => this.#parts.logger.warn(`the role was not changed: ${errorText(error)}`));
+    change.catch((error) => this.#deps.logger.warn(`the role was not changed: ${errorText(error)}`));
   }
 
   #becomeMaster(term: number): Promise<void> {
-    const { role, store } = this.#parts;
+    const { role, store } = this.#deps;
     return role.become({ brokerRole: 'SYNC_MASTER', brokerId: MASTER_ID }, async () => {
       if (this.#masterTerm === term) await store.replication.prepareToLead();
       if (this.#masterTerm !== term) throw new GantryError('STORE_UNWRITABLE', `term ${term} is over`);
@@ -106,7 +106,7 @@ export class LedgerRole {
 
   /** As in RocketMQ, the member n2 is the slave with the id 3. */
   #becomeSlave(): Promise<void> {
-    const { role, store } = this.#parts;
+    const { role, store } = this.#deps;
     store.config.brokerRole = 'SLAVE';
     return role.become({ brokerRole: 'SLAVE', brokerId: Number(store.config.dLegerSelfId!.slice(1)) + 1 });
   }

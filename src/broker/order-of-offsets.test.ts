@@ -53,8 +53,8 @@ test('a pull that would leave its consumer where it was stops the broker', async
     sysFlag: 4,
     subscription: '*',
   };
-  assert.match((await ask(RequestCode.PULL_MESSAGE, pull)).remark!, /moves its consumer forward/);
-  assert.equal((await broker.failed).code, 'INVARIANT');
+  ask(RequestCode.PULL_MESSAGE, pull).catch(() => {});
+  assert.match((await broker.failed).message, /moves its consumer forward/);
 });
 
 test('a broken invariant in a request that is answered later stops the broker', async (t) => {

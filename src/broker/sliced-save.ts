@@ -27,7 +27,7 @@ export type SliceDone = (error: GantryError | undefined, overtaken: boolean) => 
  * called exactly once.
  */
 export class SlicedSave {
-  readonly #environment: Dependencies;
+  readonly #deps: Dependencies;
   readonly #path: string;
   readonly #pieces: Iterator<string>;
   readonly #done: SliceDone;
@@ -35,8 +35,8 @@ export class SlicedSave {
   #position = 0;
   #cancelled = false;
 
-  constructor(environment: Dependencies, path: string, pieces: Iterator<string>, done: SliceDone) {
-    this.#environment = environment;
+  constructor(deps: Dependencies, path: string, pieces: Iterator<string>, done: SliceDone) {
+    this.#deps = deps;
     this.#path = path;
     this.#pieces = pieces;
     this.#done = done;
@@ -44,7 +44,7 @@ export class SlicedSave {
 
   start(): void {
     try {
-      this.#file = this.#environment.fs.open(this.#fresh, 'create');
+      this.#file = this.#deps.fs.open(this.#fresh, 'create');
       this.#file.truncateSync(0);
     } catch (error) {
       this.#written(asIoError(error));
@@ -63,7 +63,7 @@ export class SlicedSave {
   }
 
   #next(): void {
-    const { clock } = this.#environment;
+    const { clock } = this.#deps;
     const until = clock.monotonic() + SLICE_MS;
     let text = '';
     let ended = false;
@@ -96,7 +96,7 @@ export class SlicedSave {
       this.#done(this.#cancelled ? undefined : error, this.#cancelled);
       return;
     }
-    const { fs, folder } = this.#environment;
+    const { fs, folder } = this.#deps;
     try {
       if (fs.stat(this.#path) !== undefined) fs.rename(this.#path, `${this.#path}.bak`);
       fs.rename(this.#fresh, this.#path);

@@ -42,11 +42,11 @@ export class TableWorld {
 
   #create(enableLmq: boolean): ConfigManager[] {
     const { fs, clock, logger } = this;
-    const environment = { fs, clock, logger, tables: this.#tables, folder: `${ROOT}/config` };
+    const deps = { fs, clock, logger, tables: this.#tables, folder: `${ROOT}/config` };
     const config = { ...defaultBrokerConfig(), brokerClusterName: 'GoldenCluster', brokerName: 'golden-a' };
-    this.topics = new TopicConfigManager(environment, config, () => {});
-    this.groups = new SubscriptionGroupManager(environment, config);
-    this.offsets = new ConsumerOffsetManager(environment, config, enableLmq);
+    this.topics = new TopicConfigManager(deps, config, () => {});
+    this.groups = new SubscriptionGroupManager(deps, config);
+    this.offsets = new ConsumerOffsetManager(deps, config, enableLmq);
     return this.all;
   }
 

@@ -6,8 +6,7 @@
 // there: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and COMMERCIAL_...
 
 import type { Clock, Timer } from '../common/index.ts';
-import { LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC } from '../protocol/index.ts';
-import { isLightQueue } from '../store/index.ts';
+import { isLightQueue, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC } from '../protocol/index.ts';
 import { InTurns } from './in-turns.ts';
 
 /** Totals since startup. */

@@ -35,7 +35,7 @@ test('AVG gives runs, AVG_BY_CIRCLE deals out', () => {
     [2, 5],
   ]);
   for (const strategy of [averagely, averagelyByCircle]) {
-    assert.deepEqual(strategy('stranger', queues(8), clients(3)), []);
+    assert.deepEqual(strategy('no-member', queues(8), clients(3)), []);
     for (let queueCount = 1; queueCount < 20; queueCount++) {
       for (let clientCount = 1; clientCount < 20; clientCount++) {
         const all = shares(strategy, queueCount, clientCount).flat();
@@ -61,7 +61,7 @@ test('in POP all clients share all queues of each broker, unless fewer are to sh
   assert.deepEqual(of('c0', 1), [0, 1, 2, 3]);
   assert.deepEqual(of('c3', 1), [6, 7, 0, 1]);
   assert.deepEqual(of('c3', 2), [6, 7, 0, 1, 2, 3]);
-  assert.deepEqual(of('stranger', 1), []);
+  assert.deepEqual(of('no-member', 1), []);
 });
 
 test('in POP each client has a queue even where there are more clients', () => {

@@ -53,9 +53,9 @@ async function update(broker: BrokerFixture, line: string): Promise<string> {
   return `${code} ${remark}`;
 }
 
-function spoilUnit({ fs }: BrokerFixture, ordinal: number): void {
+function spoilUnit({ fs }: BrokerFixture, queueOffset: number): void {
   const bytes = readWhole(fs, QUEUE_FILE)!;
-  bytes[ordinal * 20 + 19]! ^= 1;
+  bytes[queueOffset * 20 + 19]! ^= 1;
   writeWhole(fs, QUEUE_FILE, bytes);
 }
 

@@ -31,10 +31,10 @@ function keysOf(answer: Answer): Array<string | undefined> {
   return decodeMessages(answer.body).map((message) => message.properties.get('KEYS'));
 }
 
-test('different keys with one hash: exactly the message that was asked for, whatever number of strangers', async () => {
+test('different keys with one hash: exactly the message that was asked for, however many others share the hash', async () => {
   const broker = await open();
-  const strangers = Array.from({ length: 40 }, () => ({ KEYS: 'BB' }));
-  await put(broker, ...strangers, { KEYS: 'Aa' }, ...strangers);
+  const others = Array.from({ length: 40 }, () => ({ KEYS: 'BB' }));
+  await put(broker, ...others, { KEYS: 'Aa' }, ...others);
   const one = await query(broker, 'Aa');
   assert.deepEqual([one.code, keysOf(one)], [0, ['Aa']]);
   assert.equal(keysOf(await query(broker, 'BB')).length, 32, 'the limit counts for those that match');

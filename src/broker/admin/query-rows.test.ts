@@ -121,10 +121,10 @@ test('damage that a search finds is named, and the next start builds the index a
 test('after cuts and power cuts the rows are those that the log alone gives', async () => {
   for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 20); seed++) {
     const w = await new World(seed).start();
-    for (let life = 0; life < 4; life++) {
+    for (let run = 0; run < 4; run++) {
       const offsets: number[] = [];
       for (const id of numbered(10)) {
-        offsets.push(await w.put(`${life}${id}`, 'k', w.random.int(9000)));
+        offsets.push(await w.put(`${run}${id}`, 'k', w.random.int(9000)));
         await w.pass(w.random.int(400), 400);
       }
       // RocketMQ leaves the rows of a log that it cuts.

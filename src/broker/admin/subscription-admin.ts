@@ -82,10 +82,11 @@ function update(context: Context, request: Request, wishes: readonly Subscriptio
 function getAllGroups(context: Context, request: Request): void {
   const { header } = request;
   const sequence = header.get('groupSeq');
-  const most = header.get('maxGroupNum');
+  const maxGroups = header.get('maxGroupNum');
   const version = header.get('dataVersion');
   const { groups, config } = context;
-  const paged = config.enableSplitMetadata && (sequence !== undefined || most !== undefined || version !== undefined);
+  const paged =
+    config.enableSplitMetadata && (sequence !== undefined || maxGroups !== undefined || version !== undefined);
   const chosen = paged
     ? groups.page(
         pageStart(groups.dataVersion, header.intOr('groupSeq', 0), version),

@@ -135,10 +135,11 @@ function deleteTopic(context: Context, request: Request): void {
 function getAllTopics(context: Context, request: Request): void {
   const { header } = request;
   const sequence = header.get('topicSeq');
-  const most = header.get('maxTopicNum');
+  const maxTopics = header.get('maxTopicNum');
   const version = header.get('dataVersion');
   const { topics, mappings, config } = context;
-  const paged = config.enableSplitMetadata && (sequence !== undefined || most !== undefined || version !== undefined);
+  const paged =
+    config.enableSplitMetadata && (sequence !== undefined || maxTopics !== undefined || version !== undefined);
   const chosen = paged
     ? topics.page(
         pageStart(topics.dataVersion, header.intOr('topicSeq', 0), version),

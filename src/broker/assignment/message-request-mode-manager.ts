@@ -20,8 +20,8 @@ export class MessageRequestModeManager extends ConfigManager {
   /** By topic and group. */
   readonly #modes = new Map<string, Map<string, RequestModeSetting>>();
 
-  constructor(environment: ConfigDependencies) {
-    super(environment, 'messageRequestMode.json');
+  constructor(deps: ConfigDependencies) {
+    super(deps, 'messageRequestMode.json');
   }
 
   find(topic: string, group: string): RequestModeSetting | undefined {

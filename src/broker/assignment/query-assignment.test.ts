@@ -117,7 +117,7 @@ test('each client gets its share of what name servers know, in the mode that the
   const circle = { clientId: 'c2', strategyName: 'AVG_BY_CIRCLE' };
   assert.deepEqual(await shares(circle), ['golden-a/1 PULL', 'golden-a/3 PULL', 'other/1 PULL']);
   assert.equal((await shares({ messageModel: 'BROADCASTING' }))?.length, 6);
-  assert.deepEqual(await shares({ clientId: 'stranger' }), [], 'has no queue, and is told so');
+  assert.deepEqual(await shares({ clientId: 'no-member' }), [], 'has no queue, and is told so');
   context.config.serverLoadBalancerEnable = false;
   assert.equal((await shares())?.length, 6);
   assert.deepEqual(await shares({ topic: '%LMQ%x' }), ['golden-a/0 PULL']);

@@ -2,9 +2,8 @@
 
 import { GantryError } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
-import { allocateForPop, compareQueues, isRetryTopic, STRATEGIES } from '../../protocol/index.ts';
+import { allocateForPop, compareQueues, isLightQueue, isRetryTopic, STRATEGIES } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
-import { isLightQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject } from '../client/heartbeat-data.ts';
 import { readText } from '../json-fields.ts';

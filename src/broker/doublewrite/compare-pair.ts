@@ -1,12 +1,11 @@
-// Compares one queue in files with its twin in RocksDB, while messages come and expire.
+// Compares one queue in files with its copy in RocksDB, while messages come and expire.
 
 import { errorText, GantryError, javaStringHash, viewOf } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
-import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
+import { isLightQueue, SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import {
   type ConsumeQueue,
   CQ_UNIT_BYTES,
-  isLightQueue,
   type MessageStore,
   type QueueSide,
   SIDE_NAMES,
@@ -37,10 +36,10 @@ export async function comparePair(
   signal: AbortSignal,
 ): Promise<PairResult> {
   const { leader, follower } = store.doubleWrite!;
-  const [queue, twin] = [pair[leader], pair[follower]];
+  const [queue, copy] = [pair[leader], pair[follower]];
   const exists = (): boolean => store.doubleWrite!.find(queue.topic, queue.queueId) === queue;
   if (!exists()) return { units: 0 };
-  if (twin.minOffset > queue.minOffset || twin.maxOffset !== queue.maxOffset) {
+  if (copy.minOffset > queue.minOffset || copy.maxOffset !== queue.maxOffset) {
     const range = (side: QueueSide): string =>
       `${pair[side].minOffset} to ${pair[side].maxOffset} in ${SIDE_NAMES[side]}`;
     return {
@@ -80,11 +79,11 @@ async function compareRun(
   ]);
   if (typeof ours === 'string') return { reason: ours, wrongSide: leader };
   if (typeof theirs === 'string') return { reason: theirs, wrongSide: follower };
-  for (let ordinal = from, at = 0; ordinal < to; ordinal++, at += CQ_UNIT_BYTES) {
+  for (let offset = from, at = 0; offset < to; offset++, at += CQ_UNIT_BYTES) {
     const field = unitDifference(ours, at, theirs, at);
     if (field === undefined) continue;
-    const wrongSide = (await fitsLog(store, pair[leader], ordinal, ours, at)) ? follower : leader;
-    return { reason: `offset ${ordinal} has the wrong ${field} in ${SIDE_NAMES[wrongSide]}`, wrongSide };
+    const wrongSide = (await fitsLog(store, pair[leader], offset, ours, at)) ? follower : leader;
+    return { reason: `offset ${offset} has the wrong ${field} in ${SIDE_NAMES[wrongSide]}`, wrongSide };
   }
   return undefined;
 }
@@ -99,11 +98,11 @@ async function read(
 ): Promise<DataView | string> {
   const units = Buffer.allocUnsafe((to - from) * CQ_UNIT_BYTES);
   try {
-    for (let ordinal = from; ordinal < to; ) {
-      const rest = units.subarray((ordinal - from) * CQ_UNIT_BYTES);
-      const count = await store.doubleWrite!.sides[side].readUnitsOnce(pair[side], ordinal, to - ordinal, rest);
-      if (count <= 0) return `offset ${ordinal} is missing in ${SIDE_NAMES[side]}`;
-      ordinal += count;
+    for (let offset = from; offset < to; ) {
+      const rest = units.subarray((offset - from) * CQ_UNIT_BYTES);
+      const count = await store.doubleWrite!.sides[side].readUnitsOnce(pair[side], offset, to - offset, rest);
+      if (count <= 0) return `offset ${offset} is missing in ${SIDE_NAMES[side]}`;
+      offset += count;
     }
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;
@@ -115,7 +114,7 @@ async function read(
 async function fitsLog(
   store: MessageStore,
   queue: ConsumeQueue,
-  ordinal: number,
+  offset: number,
   units: DataView,
   at: number,
 ): Promise<boolean> {
@@ -123,7 +122,7 @@ async function fitsLog(
   if (message === undefined || message.storeSize !== unitSize(units, at)) return false;
   const { topic, queueId, queueOffset, properties } = message;
   const isInPlace =
-    isLightQueue(queue.topic) || (topic === queue.topic && queueId === queue.queueId && queueOffset === ordinal);
+    isLightQueue(queue.topic) || (topic === queue.topic && queueId === queue.queueId && queueOffset === offset);
   return (
     isInPlace &&
     (topic === SCHEDULE_TOPIC || unitTag(units, at) === javaStringHash(properties.get(PropertyName.TAGS) ?? ''))

@@ -13,8 +13,8 @@ class Bench {
   readonly logger = new CollectingLogger();
 
   open(config: Partial<ReturnType<typeof defaultBrokerConfig>> = {}): ConsumerFilterManager {
-    const environment = { fs: this.fs, clock: this.clock, logger: this.logger, folder: '/store/config' };
-    const manager = new ConsumerFilterManager(environment, { ...defaultBrokerConfig(), ...config });
+    const deps = { fs: this.fs, clock: this.clock, logger: this.logger, folder: '/store/config' };
+    const manager = new ConsumerFilterManager(deps, { ...defaultBrokerConfig(), ...config });
     manager.load();
     return manager;
   }
@@ -62,7 +62,7 @@ test('a table without entries is what Java writes of one', () => {
   assert.equal(new Bench().open().text(), '{\n\t"filterDataByTopic":{}\n}');
 });
 
-test('an expression lives from its heartbeat on; a newer version alone changes nothing about that', () => {
+test('an expression is in force from its heartbeat on; a newer version alone changes nothing about that', () => {
   const b = new Bench();
   const manager = b.open();
   manager.register('G', [subscription('T', 'a > 5', 10), subscription('U', 'A || B', 10, 'TAG')]);
@@ -80,7 +80,7 @@ test('an expression lives from its heartbeat on; a newer version alone changes n
   assert.equal(manager.find('T', 'G'), undefined, 'one that cannot be read takes the old one away');
 });
 
-test('a group that goes, or gives up a topic, is dead, comes to life again, and is forgotten after a day', () => {
+test('a group that goes, or gives up a topic, is dead, comes back, and is forgotten after a day', () => {
   const b = new Bench();
   const manager = b.open();
   manager.register('G', [subscription('T', 'a > 5', 10), subscription('U', 'a > 5', 10)]);

@@ -63,8 +63,8 @@ export class ConsumerFilterManager extends ConfigManager {
   #prepared: Prepared = NONE_PREPARED;
 
   /** @throws GantryError CONFIG_VALUE if the settings don't allow a bloom filter. */
-  constructor(environment: ConfigDependencies, config: Config) {
-    super(environment, 'consumerFilter.json');
+  constructor(deps: ConfigDependencies, config: Config) {
+    super(deps, 'consumerFilter.json');
     this.#config = config;
     this.#bloom = new BloomFilter(config.maxErrorRateOfBloomFilter, config.expectConsumerNumUseFilter);
     this.#bits = new Uint8Array(this.#bloom.bits / 8);
@@ -119,15 +119,13 @@ export class ConsumerFilterManager extends ConfigManager {
 
   /** Removes filters that have been dead for `filterDataCleanTimeSpan`. */
   clean(): void {
-    const now = this.environment.clock.now();
+    const now = this.deps.clock.now();
     for (const [topic, groups] of this.#topics) {
       for (const [group, data] of groups) {
         if (!isDead(data) || now - data.deadTime < this.#config.filterDataCleanTimeSpan) continue;
         groups.delete(group);
         this.markChanged();
-        this.environment.logger.info(
-          `the filter of group ${group} for ${topic} is forgotten: it has been gone too long`,
-        );
+        this.deps.logger.info(`the filter of group ${group} for ${topic} is forgotten: it has been gone too long`);
       }
       if (groups.size === 0) this.#topics.delete(topic);
     }
@@ -189,7 +187,7 @@ export class ConsumerFilterManager extends ConfigManager {
       if (isDead(old)) this.#live(old);
       return;
     }
-    const { clock, logger } = this.environment;
+    const { clock, logger } = this.deps;
     const program = this.#compile(topic, group, type, expression);
     if (program === undefined) {
       // RocketMQ: removes the old filter, so that pulls report the error.
@@ -217,13 +215,19 @@ export class ConsumerFilterManager extends ConfigManager {
     logger.info(`group ${group} filters ${topic} by ${JSON.stringify(expression.slice(0, LOGGED_CHARS))}`);
   }
 
-  #compile(topic: string, group: string, type: string, expression: string, longest?: number): Sql92Filter | undefined {
+  #compile(
+    topic: string,
+    group: string,
+    type: string,
+    expression: string,
+    maxLength?: number,
+  ): Sql92Filter | undefined {
     try {
       const ready = this.#prepared.get(preparedKey(type, expression));
       if (ready instanceof Error) throw ready;
-      return ready ?? compileExpression(type, expression, longest);
+      return ready ?? compileExpression(type, expression, maxLength);
     } catch (error) {
-      this.environment.logger.error(
+      this.deps.logger.error(
         `the expression ${JSON.stringify(expression.slice(0, LOGGED_CHARS))} of group ${group} for ${topic} cannot be read: ${errorText(error)}`,
       );
       return undefined;
@@ -231,7 +235,7 @@ export class ConsumerFilterManager extends ConfigManager {
   }
 
   #die(data: ConsumerFilterData): void {
-    data.deadTime = this.environment.clock.now();
+    data.deadTime = this.deps.clock.now();
     this.markChanged();
   }
 
@@ -259,9 +263,7 @@ export class ConsumerFilterManager extends ConfigManager {
     const all = [...topics.values()].flatMap((groups) => [...groups.values()]);
     if (!all.every(({ bloomFilterData }) => this.#bloom.isValid(bloomFilterData))) {
       // RocketMQ: the stored bits are no longer usable, and groups registered from now on don't trust them.
-      this.environment.logger.info(
-        `${this.path} was written with other bits (maxErrorRateOfBloomFilter): it is not used`,
-      );
+      this.deps.logger.info(`${this.path} was written with other bits (maxErrorRateOfBloomFilter): it is not used`);
       topics.clear();
     }
     this.#topics = topics;
@@ -277,7 +279,7 @@ export class ConsumerFilterManager extends ConfigManager {
       bitPos: (readList(bloom, 'bitPos') ?? []).map((position) => toInteger(position, 'bitPos')),
     };
     const dead = readInteger(json, 'deadTime') ?? 0;
-    const silentSince = Math.max(bornTime, this.environment.clock.now() - SILENT_AT_LOAD_MS);
+    const silentSince = Math.max(bornTime, this.deps.clock.now() - SILENT_AT_LOAD_MS);
     // No length limit: an expression in the file was accepted before.
     const program = this.#compile(topic, group, expressionType, expression, Number.POSITIVE_INFINITY);
     return {

@@ -23,11 +23,11 @@ export const MAX_EXPRESSION_LENGTH = 32_768;
 export function compileExpression(
   type: string,
   expression: string,
-  longest: number = MAX_EXPRESSION_LENGTH,
+  maxLength: number = MAX_EXPRESSION_LENGTH,
 ): Sql92Filter {
   if (type === SQL92) {
-    if (expression.length <= longest) return new Sql92Filter(expression);
-    const text = `the SQL92 expression has ${expression.length} characters, the limit is ${longest}`;
+    if (expression.length <= maxLength) return new Sql92Filter(expression);
+    const text = `the SQL92 expression has ${expression.length} characters, the limit is ${maxLength}`;
     throw new GantryError('SUBSCRIPTION', text, { responseCode: 23 });
   }
   throw new GantryError('SUBSCRIPTION', `there is no filter of type ${type}`, { responseCode: 23 });

@@ -360,8 +360,8 @@ test('with filter bits a message that matched nobody is passed over by its ext u
   const clock = new FakeClock();
   const fs = new MemoryFileSystem({ clock, directories: ['/store/config'] });
   const config = { enableCalcFilterBitMap: true };
-  const environment = { fs, clock, logger: silentLogger, folder: '/store/config' };
-  const filters = new ConsumerFilterManager(environment, {
+  const deps = { fs, clock, logger: silentLogger, folder: '/store/config' };
+  const filters = new ConsumerFilterManager(deps, {
     ...config,
     expectConsumerNumUseFilter: 32,
     maxErrorRateOfBloomFilter: 20,

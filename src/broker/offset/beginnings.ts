@@ -5,9 +5,9 @@
 // There, a group skips what was sent to a new queue or broker before its client noticed that.
 
 import { type Clock, errorText, type JsonObject, type Logger, SeldomWarning } from '../../common/index.ts';
-import { isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
+import { isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { isLightQueue, type MessageStore } from '../../store/index.ts';
+import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { brokerAddresses, brokerNames, type NameServers, refused, topicRoute } from '../name-servers.ts';
@@ -33,26 +33,26 @@ export interface BeginningDependencies {
 }
 
 export class Beginnings {
-  readonly #parts: BeginningDependencies;
+  readonly #deps: BeginningDependencies;
   readonly #seldom: SeldomWarning;
   /** The questions to other brokers that are under way, by `topic@group`. */
   readonly #asking = new Map<string, Promise<number | undefined>>();
 
-  constructor(parts: BeginningDependencies) {
-    this.#parts = parts;
-    this.#seldom = new SeldomWarning(parts.clock, parts.logger);
+  constructor(deps: BeginningDependencies) {
+    this.#deps = deps;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
   /** When the group began to read the topic, as far as this broker knows. Offsets without a noted start count as very old. */
   sinceMs(group: string, topic: string): number | undefined {
-    const { offsets } = this.#parts;
+    const { offsets } = this.#deps;
     return offsets.starts.sinceMs(group, topic) ?? (offsets.find(group, topic)?.committed.size ? 0 : undefined);
   }
 
   /** Notes that a group reads a topic. This must come before its first offset is committed. */
   noteReading(group: string, topic: string): void {
     if (this.sinceMs(group, topic) !== undefined || !this.#hasBeginning(group, topic)) return;
-    const { clock, consumers, offsets } = this.#parts;
+    const { clock, consumers, offsets } = this.#deps;
     // The clients of a broadcasting group keep their offsets themselves.
     if (consumers.find(group)?.isBroadcasting) return;
     offsets.starts.began(group, topic, clock.now());
@@ -65,7 +65,7 @@ export class Beginnings {
    * @throws GantryError IO
    */
   async firstOffset(group: string, topic: string, queueId: number, isReading: boolean): Promise<number | undefined> {
-    const { offsets, store } = this.#parts;
+    const { offsets, store } = this.#deps;
     let sinceMs: number | undefined;
     if (isRetryTopic(topic)) {
       // A retry topic outlives a deleted group if another group uses it too. The next group of that name skips the old retries.
@@ -84,7 +84,7 @@ export class Beginnings {
 
   /** Retry topics and light queues are read from their start. The queues of a static topic move with their offsets. */
   #hasBeginning(group: string, topic: string): boolean {
-    const { mappings, topics } = this.#parts;
+    const { mappings, topics } = this.#deps;
     if (isRetryTopic(topic) || isLightQueue(topic) || isSystemPullGroup(group)) return false;
     return topics.has(topic) && mappings.find(topic) === undefined;
   }
@@ -92,7 +92,7 @@ export class Beginnings {
   /** Finds out when the group began on the other brokers of the topic, and notes that. It never rejects. */
   #askOthers(group: string, topic: string): Promise<number | undefined> {
     const key = `${topic}@${group}`;
-    const { starts } = this.#parts.offsets;
+    const { starts } = this.#deps.offsets;
     const deletedMs = starts.deletedMs(group);
     const asking =
       this.#asking.get(key) ??
@@ -107,7 +107,7 @@ export class Beginnings {
   }
 
   async #earliestElsewhere(group: string, topic: string): Promise<number | undefined> {
-    const { config, reach } = this.#parts;
+    const { config, reach } = this.#deps;
     if (reach.nameServers().length === 0) return undefined;
     const unknown = (error: unknown): undefined => {
       const text = `group ${group} may have read topic ${topic} on another broker, which cannot be asked (${errorText(error)})`;
@@ -123,7 +123,7 @@ export class Beginnings {
 
   /** The answer is an age and not a time, because the clocks of two brokers may differ. */
   async #ask(address: string, consumerGroup: string, topic: string): Promise<number | undefined> {
-    const { clock, reach, store } = this.#parts;
+    const { clock, reach, store } = this.#deps;
     const askedMs = clock.now();
     const header = { consumerGroup, topic, queueId: 0, setZeroIfNotFound: false, [BEGAN_MS_AGO]: true };
     const response = await reach.invoke(address, RequestCode.QUERY_CONSUMER_OFFSET, header, null, MAX_ASK_MS);

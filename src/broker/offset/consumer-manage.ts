@@ -7,7 +7,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { isYoungQueue } from '../store-reads.ts';
 import { BEGAN_MS_AGO } from './beginnings.ts';
-import { ToldEnds } from './told-ends.ts';
+import { RememberedEnds } from './remembered-ends.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -15,15 +15,18 @@ type Context = Pick<
 >;
 
 export function registerConsumerManage(registry: HandlerRegistry, context: Context): void {
-  const toldEnds = new ToldEnds(context.clock);
+  const rememberedEnds = new RememberedEnds(context.clock);
   registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
   registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, request));
-  registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) => queryConsumerOffset(context, toldEnds, request));
+  registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) =>
+    queryConsumerOffset(context, rememberedEnds, request),
+  );
   registry.register(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, (request) => searchOffset(context, request));
   registry.register(RequestCode.GET_MAX_OFFSET, (request) => {
     const topic = request.header.required('topic');
     const queueId = request.header.int('queueId');
-    const offset = toldEnds.take(request.channel, topic, queueId) ?? context.store.maxOffsetInQueue(topic, queueId);
+    const offset =
+      rememberedEnds.take(request.channel, topic, queueId) ?? context.store.maxOffsetInQueue(topic, queueId);
     request.respond(ResponseCode.SUCCESS, null, { offset });
   });
   registry.register(RequestCode.GET_MIN_OFFSET, (request) => {
@@ -93,7 +96,7 @@ function numberOrNone(read: () => number): number | undefined {
   }
 }
 
-function queryConsumerOffset(context: Context, toldEnds: ToldEnds, request: Request): void {
+function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, request: Request): void {
   const { beginnings, clock, config, consumers, offsets, store } = context;
   const { channel, header } = request;
   const topic = header.required('topic');
@@ -123,7 +126,8 @@ function queryConsumerOffset(context: Context, toldEnds: ToldEnds, request: Requ
       return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
     }
     // The client decides: it may want all messages, those since a time, or new ones only.
-    if (first !== undefined || config.gantryYoungQueueFromZero) toldEnds.note(channel, topic, queueId, first ?? end);
+    if (first !== undefined || config.gantryYoungQueueFromZero)
+      rememberedEnds.note(channel, topic, queueId, first ?? end);
     responder.respond(
       ResponseCode.QUERY_NOT_FOUND,
       'Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first',

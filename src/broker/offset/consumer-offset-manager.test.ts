@@ -11,8 +11,8 @@ function manager(fs = new MemoryFileSystem({ directories: ['/config'] })): {
   offsets: ConsumerOffsetManager;
 } {
   const logger = new CollectingLogger();
-  const environment = { fs, clock: new FakeClock(), logger, folder: '/config' };
-  return { fs, logger, offsets: new ConsumerOffsetManager(environment, defaultBrokerConfig()) };
+  const deps = { fs, clock: new FakeClock(), logger, folder: '/config' };
+  return { fs, logger, offsets: new ConsumerOffsetManager(deps, defaultBrokerConfig()) };
 }
 
 test('commits are kept by group, topic and queue, and may go back with a warning', () => {

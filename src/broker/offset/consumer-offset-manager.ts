@@ -10,8 +10,8 @@
 // RocketMQ: ConsumerOffsetManager, LmqConsumerOffsetManager.
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
-import { isRetryTopic } from '../../protocol/index.ts';
-import { isLightQueue, type MessageStore } from '../../store/index.ts';
+import { isLightQueue, isRetryTopic } from '../../protocol/index.ts';
+import type { MessageStore } from '../../store/index.ts';
 import { BROADCAST_SUFFIX, groupAt, tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSource } from '../config-manager.ts';
@@ -64,12 +64,12 @@ export class ConsumerOffsetManager extends ConfigManager {
   readonly #saveListeners: Array<() => boolean> = [];
 
   /** @param lightQueues the setting enableLmq */
-  constructor(environment: ConfigDependencies, config: BrokerConfig, lightQueues = false) {
-    super(environment, tableFileName('consumerOffsets', lightQueues), { name: 'consumerOffsets' });
+  constructor(deps: ConfigDependencies, config: BrokerConfig, lightQueues = false) {
+    super(deps, tableFileName('consumerOffsets', lightQueues), { name: 'consumerOffsets' });
     this.#config = config;
     this.#lightQueues = lightQueues;
-    this.dataVersion = new DataVersion(environment.clock.now());
-    this.starts = new GroupStarts(environment);
+    this.dataVersion = new DataVersion(deps.clock.now());
+    this.starts = new GroupStarts(deps);
   }
 
   /** Calls `listener` whenever the committed offsets of an entry change, or the entry is removed. */
@@ -90,7 +90,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.starts.load();
     const source = super.load();
     if (!this.#lightQueues || this.isInRocksDb || source !== 'defaults') return source;
-    const before = new ConsumerOffsetManager(this.environment, this.#config);
+    const before = new ConsumerOffsetManager(this.deps, this.#config);
     const earlier = before.load();
     for (const { topic, group, committed } of before.entries()) {
       const offsets = this.of(group, topic);
@@ -146,14 +146,14 @@ export class ConsumerOffsetManager extends ConfigManager {
     if (before === offset) return;
     offsets.committed.set(queueId, offset);
     if (before !== undefined && offset < before) {
-      this.environment.logger.warn(
+      this.deps.logger.warn(
         `offset of ${offsets.key} queue ${queueId} goes back from ${before} to ${offset} (client ${clientAddress})`,
       );
     }
     this.#changedEntry(offsets);
     if (++this.#commitsSinceVersion >= this.#config.consumerOffsetUpdateVersionStep) {
       this.#commitsSinceVersion = 0;
-      this.dataVersion.next(this.environment.clock.now());
+      this.dataVersion.next(this.deps.clock.now());
     }
   }
 
@@ -230,12 +230,12 @@ export class ConsumerOffsetManager extends ConfigManager {
     return groups;
   }
 
-  /** Removes the offsets of a group: in all topics, or in those that `isDoomed` chooses. */
-  removeGroup(group: string, isDoomed: (topic: string) => boolean = () => true): void {
-    const doomed = [...(this.#byGroup.get(group)?.values() ?? [])].filter(({ topic }) => isDoomed(topic));
-    if (doomed.length === 0) return;
-    for (const offsets of doomed) this.#remove(offsets);
-    this.environment.logger.info(`offsets of group ${group} in ${doomed.length} topics are removed`);
+  /** Removes the offsets of a group: in all topics, or in those that `shouldRemove` chooses. */
+  removeGroup(group: string, shouldRemove: (topic: string) => boolean = () => true): void {
+    const chosen = [...(this.#byGroup.get(group)?.values() ?? [])].filter(({ topic }) => shouldRemove(topic));
+    if (chosen.length === 0) return;
+    for (const offsets of chosen) this.#remove(offsets);
+    this.deps.logger.info(`offsets of group ${group} in ${chosen.length} topics are removed`);
     this.#changedTable();
   }
 
@@ -246,7 +246,7 @@ export class ConsumerOffsetManager extends ConfigManager {
       const offsets = topics.get(topic);
       if (offsets === undefined) continue;
       this.#remove(offsets);
-      this.environment.logger.info(`offsets of ${offsets.key} are removed`);
+      this.deps.logger.info(`offsets of ${offsets.key} are removed`);
       this.#changedTable();
       removed = true;
     }
@@ -304,7 +304,7 @@ export class ConsumerOffsetManager extends ConfigManager {
       for (const [queueId, offset] of offsets.committed) {
         const max = store.maxOffsetInQueue(offsets.topic, queueId, false);
         if (offset <= max) continue;
-        this.environment.logger.warn(
+        this.deps.logger.warn(
           `offset of ${offsets.key} queue ${queueId} is lowered from ${offset} to the queue's end ${max}`,
         );
         offsets.committed.set(queueId, max);
@@ -432,7 +432,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   #changedTable(): void {
     this.markChanged();
-    this.dataVersion.next(this.environment.clock.now());
+    this.dataVersion.next(this.deps.clock.now());
   }
 
   /**

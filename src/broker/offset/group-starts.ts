@@ -28,8 +28,8 @@ export class GroupStarts extends ConfigManager {
   readonly #table = new Map<string, GroupStart>();
   #saveWaits = false;
 
-  constructor(environment: ConfigDependencies) {
-    super(environment, 'gantryGroupStarts.json');
+  constructor(deps: ConfigDependencies) {
+    super(deps, 'gantryGroupStarts.json');
   }
 
   /** Calls `listener` with the name of a group whenever its entry changes or is removed. */
@@ -57,7 +57,7 @@ export class GroupStarts extends ConfigManager {
   }
 
   groupDeleted(group: string): void {
-    this.#of(group).deletedMs = this.environment.clock.now();
+    this.#of(group).deletedMs = this.deps.clock.now();
     this.#changed(group);
   }
 
@@ -79,7 +79,7 @@ export class GroupStarts extends ConfigManager {
 
   /** Notes that a topic which the group has read is deleted. If it is created again, the group gets all of it. */
   topicDeleted(group: string, topic: string, staleQueues: number[]): void {
-    this.#of(group).topics.set(topic, { sinceMs: 0, topicDeletedMs: this.environment.clock.now(), staleQueues });
+    this.#of(group).topics.set(topic, { sinceMs: 0, topicDeletedMs: this.deps.clock.now(), staleQueues });
     this.#changed(group);
   }
 
@@ -97,7 +97,7 @@ export class GroupStarts extends ConfigManager {
 
   /** Forgets the groups and topics that were deleted long ago and have not come back. */
   forgetDeleted(hasTopic: (topic: string) => boolean): void {
-    const before = this.environment.clock.now() - MAX_REMEMBERED_MS;
+    const before = this.deps.clock.now() - MAX_REMEMBERED_MS;
     for (const [group, entry] of this.#table) {
       const { topics, deletedMs = 0 } = entry;
       const { size } = topics;
@@ -149,7 +149,7 @@ export class GroupStarts extends ConfigManager {
     for (const listener of this.#changeListeners) listener(group);
     if (this.#saveWaits) return;
     this.#saveWaits = true;
-    this.environment.clock.soon(() => {
+    this.deps.clock.soon(() => {
       this.#saveWaits = false;
       // A failure is logged, and the next save of the offsets repeats this one.
       this.saved().catch(() => {});

@@ -155,8 +155,8 @@ export class PullMessageProcessor {
     const topic = header.required('topic');
     const queueId = mapped === undefined ? header.int('queueId') : mapped.item.queueId;
     const offset = mapped === undefined ? header.long('queueOffset') : mapped.queueOffset;
-    const most = header.int('maxMsgNums');
-    const maxMessages = mapped === undefined ? most : mapped.limit(most);
+    const maxMsgNums = header.int('maxMsgNums');
+    const maxMessages = mapped === undefined ? maxMsgNums : mapped.limit(maxMsgNums);
     const sysFlag = header.int('sysFlag');
     // RocketMQ: those three are 0 in a request without them.
     const commitOffset = header.longOr('commitOffset', 0);

@@ -160,9 +160,9 @@ test('rejectPullConsumerEnable: who belongs to no group may not pull, but for th
   const setup = await open(1, { rejectPullConsumerEnable: true });
   const wants = { sysFlag: SUBSCRIPTION, subscription: '*' };
   assert.equal((await pull(setup, wants)).code, 0, 'a member of a group that is pushed to');
-  const stranger = await pull(setup, { ...wants, consumerGroup: 'Stranger' });
-  assert.equal(stranger.code, 24);
-  assert.match(stranger.remark!, /the pull consumer is rejected by server/);
+  const outsider = await pull(setup, { ...wants, consumerGroup: 'Outsider' });
+  assert.equal(outsider.code, 24);
+  assert.match(outsider.remark!, /the pull consumer is rejected by server/);
   assert.equal((await pull(setup, { ...wants, consumerGroup: 'TOOLS_CONSUMER' })).code, 0);
 });
 

@@ -7,9 +7,9 @@
 
 import { holdsAnyName } from '../../io/index.ts';
 import { nameBytes, PropertyName, type PropertyTable } from '../../message/index.ts';
-import { lightQueueOf } from '../../protocol/index.ts';
+import { isLightQueue, lightQueueOf } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import { isLightQueue, mayNameLightQueues } from '../../store/index.ts';
+import { mayNameLightQueues } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { liteTopicFault } from '../lite/lite-names.ts';
 import type { Refusal } from './send-outcome.ts';

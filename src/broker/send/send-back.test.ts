@@ -185,7 +185,7 @@ for (const [name, fields, version] of [
   });
 }
 
-test('a message that a group in order gives up goes to the dead letters while a lock of the group lives', async () => {
+test('a message that a group in order gives up goes to the dead letters while the group holds a lock', async () => {
   const w = await World.open();
   const { context, clock } = w.broker;
   context.locks.tryLockBatch('G', [{ topic: 'T', brokerName: 'broker-a', queueId: 0 }], 'c');

@@ -401,20 +401,20 @@ export class SendMessageProcessor {
       return;
     }
     const body = this.#bodyWithProperties(request, header);
-    if (topic.config!.isBatchQueue && this.#table.find(UNIQ_KEY) >= 0) {
-      this.#sendInnerBatch(request, header, topic, queueId, sysFlag, body);
-      return;
-    }
-    if ((body?.length ?? request.bodyEnd - request.bodyStart) > LONG_BATCH_BYTES) {
-      this.#sendLongBatch(request, header, topic, queueId, sysFlag, body);
-      return;
-    }
     const put = this.#put;
     this.#fill(put, request, header, topic, queueId, sysFlag);
     if (body !== undefined) {
       put.body = body;
       put.bodyStart = 0;
       put.bodyEnd = body.length;
+    }
+    if (topic.config!.isBatchQueue && this.#table.find(UNIQ_KEY) >= 0) {
+      this.#sendInnerBatch(request, topic, queueId);
+      return;
+    }
+    if (put.bodyEnd - put.bodyStart > LONG_BATCH_BYTES) {
+      this.#sendLongBatch(request, header, topic, queueId, sysFlag, body);
+      return;
     }
     put.propertyTable = undefined;
     put.batch = true;
@@ -440,23 +440,10 @@ export class SendMessageProcessor {
     }
   }
 
-  /** Stores a batch as one record, for a topic with batch queues. `body` replaces the request's body. */
-  #sendInnerBatch(
-    request: Request,
-    header: SendHeader,
-    topic: SendTopic,
-    queueId: number,
-    sysFlag: number,
-    body: Uint8Array | undefined,
-  ): void {
+  /** Stores the batch in `#put` as one record, for a topic with batch queues. */
+  #sendInnerBatch(request: Request, topic: SendTopic, queueId: number): void {
     const put = this.#put;
     const table = this.#table;
-    this.#fill(put, request, header, topic, queueId, sysFlag);
-    if (body !== undefined) {
-      put.body = body;
-      put.bodyStart = 0;
-      put.bodyEnd = body.length;
-    }
     const members = put.body.subarray(put.bodyStart, put.bodyEnd);
     const view = viewOf(members);
     const member = new BatchMember();

@@ -3,9 +3,9 @@
 
 import { ByteTable, copyBytes } from '../../common/index.ts';
 import { copy } from '../../message/index.ts';
-import { isNotAllowedSendTopic, isRetryTopic, topicNameFault } from '../../protocol/index.ts';
+import { isLightQueue, isNotAllowedSendTopic, isRetryTopic, topicNameFault } from '../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../remoting/index.ts';
-import { type ConsumeQueue, isLightQueue } from '../../store/index.ts';
+import type { ConsumeQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import type { TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { expectedType } from '../topic/message-type.ts';

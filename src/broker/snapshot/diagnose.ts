@@ -14,9 +14,9 @@ import {
   diskNearlyFull,
   dispatchBehind,
   filesNotDeleted,
-  keyStrangers,
   longRestart,
   sendsRefused,
+  slowKeyLookups,
   slowSync,
 } from './store-checks.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot } from './types.ts';
@@ -25,7 +25,7 @@ type Check = (broker: BrokerSnapshot, groups: readonly GroupSnapshot[]) => Itera
 
 /** Causes come before their effects. */
 const CHECKS: readonly Check[] = [
-  standing,
+  loggedFindings,
   diskNearlyFull,
   filesNotDeleted,
   slowSync,
@@ -36,7 +36,7 @@ const CHECKS: readonly Check[] = [
   wrongAddress,
   notRegistered,
   coldReads,
-  keyStrangers,
+  slowKeyLookups,
   longRestart,
   openToAll,
 ];
@@ -58,7 +58,7 @@ export function diagnose(broker: BrokerSnapshot, groups: readonly GroupSnapshot[
   return checks.flatMap((check) => [...check(broker, groups)]).sort((a, b) => RANK[a.severity] - RANK[b.severity]);
 }
 
-function standing(broker: BrokerSnapshot): Finding[] {
+function loggedFindings(broker: BrokerSnapshot): Finding[] {
   return broker.standing.map(({ id, severity, subject, text, advice }) => ({
     id,
     severity,

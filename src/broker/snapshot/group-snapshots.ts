@@ -6,8 +6,14 @@
 // A pop moves the consumer offset at once, so the messages in flight are counted apart.
 
 import { NOT_READ_MS, totalLag } from '../../common/index.ts';
-import { dlqTopic, isSystemPullGroup, popRetryTopicV1, popRetryTopicV2, retryTopic } from '../../protocol/index.ts';
-import { isLightQueue } from '../../store/index.ts';
+import {
+  dlqTopic,
+  isLightQueue,
+  isSystemPullGroup,
+  popRetryTopicV1,
+  popRetryTopicV2,
+  retryTopic,
+} from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { forEachInTurns } from '../in-turns.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';

@@ -12,7 +12,7 @@ const SLOW_ASYNC_MS = 2000;
 /** The warning comes when this fraction of the disk is left before its first limit. */
 const DISK_MARGIN = 0.05;
 const COLD_BYTES_A_MINUTE = 1024 * 1024;
-const MANY_STRANGERS = 20;
+const MIN_OTHER_KEYS = 20;
 const LONG_START_MS = 10_000;
 
 export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
@@ -126,15 +126,15 @@ export function* coldReads({ coldGroup: group, lastMinute }: BrokerSnapshot): It
   };
 }
 
-export function* keyStrangers({ lastMinute }: BrokerSnapshot): Iterable<Finding> {
-  const { keyReads: reads, keyStrangers: strangers } = lastMinute;
-  if (strangers < MANY_STRANGERS || strangers < reads / 2) return;
+export function* slowKeyLookups({ lastMinute }: BrokerSnapshot): Iterable<Finding> {
+  const { keyReads: reads, keyStrangers: others } = lastMinute;
+  if (others < MIN_OTHER_KEYS || others < reads / 2) return;
   yield {
     id: 'key-strangers',
     severity: 'warning',
-    figures: { reads, strangers },
+    figures: { reads, strangers: others },
     text:
-      `Look-ups by key are slow: ${countText(strangers)} of the ${countText(reads)} records that they read ` +
+      `Look-ups by key are slow: ${countText(others)} of the ${countText(reads)} records that they read ` +
       'in the last minute had another key with the same hash.',
     advice:
       'Give look-ups a time range, and avoid keys that many messages share. "gantry store verify" checks the index.',

@@ -17,12 +17,14 @@ export type AnswerChange = (ext: ExtFields) => ExtFields;
 
 export class MappedRequest implements Request {
   readonly header: HeaderView = new HeaderView();
+  readonly logger: Request['logger'];
   readonly #request: Request;
   readonly #change: AnswerChange;
 
   constructor(request: Request, fields: Readonly<Record<string, string>>, change: AnswerChange) {
     this.#request = request;
     this.#change = change;
+    this.logger = request.logger;
     const { code, opaque, flag, version, languageCode } = request.header;
     Object.assign(this.header, { code, opaque, flag, version, languageCode, count: -1 });
     this.header.parsed = { ...request.header.toObject(), ...fields };

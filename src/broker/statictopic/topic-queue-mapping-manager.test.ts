@@ -37,8 +37,8 @@ function mapping(epoch: number, hosted: Record<number, LogicQueueMappingItem[]>)
 function open(fs = new MemoryFileSystem({ directories: ['/config'] })) {
   const logger = new CollectingLogger();
   let changes = 0;
-  const environment = { fs, clock: new FakeClock(), logger, folder: '/config' };
-  const mappings = new TopicQueueMappingManager(environment, 'broker-a', () => changes++);
+  const deps = { fs, clock: new FakeClock(), logger, folder: '/config' };
+  const mappings = new TopicQueueMappingManager(deps, 'broker-a', () => changes++);
   return { fs, logger, mappings, changes: () => changes };
 }
 

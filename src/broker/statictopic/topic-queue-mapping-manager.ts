@@ -22,11 +22,11 @@ export class TopicQueueMappingManager extends ConfigManager {
   #table = new Map<string, TopicQueueMappingDetail>();
 
   /** @param changed called after every change, so that cached lookups are repeated */
-  constructor(environment: ConfigDependencies, brokerName: string, changed: () => void = () => {}) {
-    super(environment, 'topicQueueMapping.json');
+  constructor(deps: ConfigDependencies, brokerName: string, changed: () => void = () => {}) {
+    super(deps, 'topicQueueMapping.json');
     this.#brokerName = brokerName;
     this.#changed = changed;
-    this.dataVersion = new DataVersion(environment.clock.now());
+    this.dataVersion = new DataVersion(deps.clock.now());
   }
 
   get size(): number {
@@ -76,7 +76,7 @@ export class TopicQueueMappingManager extends ConfigManager {
 
   /** Stores a mapping returned by `checked`, and saves before it returns. @throws GantryError IO or DISK_FULL if saving fails. */
   update(detail: TopicQueueMappingDetail): void {
-    this.environment.logger.info(`the queues of the static topic ${detail.topic} are mapped`, {
+    this.deps.logger.info(`the queues of the static topic ${detail.topic} are mapped`, {
       epoch: detail.epoch,
       totalQueues: detail.totalQueues,
     });
@@ -105,14 +105,14 @@ export class TopicQueueMappingManager extends ConfigManager {
    */
   delete(topic: string): boolean {
     if (!this.#table.delete(topic)) return false;
-    this.environment.logger.info(`the topic ${topic} is no static one any more`);
+    this.deps.logger.info(`the topic ${topic} is no static one any more`);
     this.#moveOn();
     this.persist();
     return true;
   }
 
   #moveOn(): void {
-    this.dataVersion.next(this.environment.clock.now());
+    this.dataVersion.next(this.deps.clock.now());
     this.markChanged();
     this.#changed();
   }
@@ -133,7 +133,7 @@ export class TopicQueueMappingManager extends ConfigManager {
       const detail = { ...readDetail(fields), topic };
       for (const items of detail.hostedQueues.values()) refuseFault(itemsFault(items));
       if (detail.bname !== this.#brokerName) {
-        this.environment.logger.warn(
+        this.deps.logger.warn(
           `${this.path}: the queues of ${topic} are those of the broker ${detail.bname}, and this one is ${this.#brokerName}`,
         );
       }

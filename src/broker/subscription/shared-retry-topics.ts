@@ -28,25 +28,25 @@ export function mayBeRetryTopicOf(topic: string, group: string): boolean {
 }
 
 /** Narrows the filter of a pull or pop to the group's own records. Other topics, and readers such as tools, keep their filter. */
-export function ownRetries(parts: Dependencies, topic: string, group: string, filter: TagFilter): TagFilter {
+export function ownRetries(deps: Dependencies, topic: string, group: string, filter: TagFilter): TagFilter {
   const isAmbiguous = isRetryTopic(topic) && topic.includes('_');
-  return isAmbiguous && mayBeRetryTopicOf(topic, group) ? new OwnRetries(parts, topic, group, filter) : filter;
+  return isAmbiguous && mayBeRetryTopicOf(topic, group) ? new OwnRetries(deps, topic, group, filter) : filter;
 }
 
 class OwnRetries implements TagFilter, RecordFilter {
   readonly all: boolean;
   readonly codes: ReadonlySet<number>;
   readonly record: RecordFilter = this;
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   readonly #topic: string;
   readonly #group: string;
   readonly #wanted: RecordFilter | undefined;
-  #hasTold = false;
+  #hasWarned = false;
 
-  constructor(parts: Dependencies, topic: string, group: string, { all, codes, record }: TagFilter) {
+  constructor(deps: Dependencies, topic: string, group: string, { all, codes, record }: TagFilter) {
     this.all = all;
     this.codes = codes;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#topic = topic;
     this.#group = group;
     this.#wanted = record;
@@ -60,7 +60,7 @@ class OwnRetries implements TagFilter, RecordFilter {
     properties.read(bytes, start, end);
     const owner = this.#owner() ?? this.#group;
     if (owner === this.#group) return this.#wanted?.matches(bytes, start, end) ?? true;
-    if (!this.#hasTold) this.#tell(owner);
+    if (!this.#hasWarned) this.#warn(owner);
     return false;
   }
 
@@ -73,13 +73,13 @@ class OwnRetries implements TagFilter, RecordFilter {
     if (named !== undefined && mayBeRetryTopicOf(this.#topic, named)) return named;
     const pulling = this.#topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
     if (properties.get(REAL_TOPIC) === this.#topic) return pulling;
-    return properties.find(FIRST_POP_TIME) < 0 && this.#parts.groups.has(pulling) ? pulling : undefined;
+    return properties.find(FIRST_POP_TIME) < 0 && this.#deps.groups.has(pulling) ? pulling : undefined;
   }
 
-  #tell(owner: string): void {
-    this.#hasTold = true;
+  #warn(owner: string): void {
+    this.#hasWarned = true;
     const [one, other] = [owner, this.#group].sort();
-    raiseFinding(this.#parts.logger, {
+    raiseFinding(this.#deps.logger, {
       id: 'retry-topic-shared',
       subject: this.#topic,
       severity: 'note',

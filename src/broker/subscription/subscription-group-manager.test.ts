@@ -10,8 +10,8 @@ function manager(
   config: Partial<BrokerConfig> = {},
   fs = new MemoryFileSystem({ directories: ['/config'] }),
 ): { fs: MemoryFileSystem; groups: SubscriptionGroupManager } {
-  const environment = { fs, clock: new FakeClock(), logger: new CollectingLogger(), folder: '/config' };
-  return { fs, groups: new SubscriptionGroupManager(environment, { ...defaultBrokerConfig(), ...config }) };
+  const deps = { fs, clock: new FakeClock(), logger: new CollectingLogger(), folder: '/config' };
+  return { fs, groups: new SubscriptionGroupManager(deps, { ...defaultBrokerConfig(), ...config }) };
 }
 
 test('what consumes creates its group, what asks does not', () => {

@@ -6,9 +6,8 @@
 
 import { type JsonObject, type PrettyDocument, PrettyTable, raiseFinding } from '../../common/index.ts';
 import { ANY_NAME, holdsAnyName, nameFault } from '../../io/index.ts';
-import { groupNameFault, isSystemGroup, PREDEFINED_GROUPS, retryTopic } from '../../protocol/index.ts';
+import { groupNameFault, isLightQueue, isSystemGroup, PREDEFINED_GROUPS, retryTopic } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import { isLightQueue } from '../../store/index.ts';
 import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
@@ -33,10 +32,10 @@ export class SubscriptionGroupManager extends ConfigManager {
   readonly #forbidden = new Map<string, Map<string, number>>();
   #saveWaits = false;
 
-  constructor(environment: ConfigDependencies, config: BrokerConfig) {
-    super(environment, tableFileName('subscriptionGroups'), { name: 'subscriptionGroups', check: readGroups });
+  constructor(deps: ConfigDependencies, config: BrokerConfig) {
+    super(deps, tableFileName('subscriptionGroups'), { name: 'subscriptionGroups', check: readGroups });
     this.#config = config;
-    this.dataVersion = new DataVersion(environment.clock.now());
+    this.dataVersion = new DataVersion(deps.clock.now());
     for (const group of PREDEFINED_GROUPS) this.#table.set(group, defaultGroupConfig(group));
   }
 
@@ -49,7 +48,7 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   #isLight(group: string): boolean {
-    return this.environment.enableLmq === true && isLightQueue(group);
+    return this.deps.enableLmq === true && isLightQueue(group);
   }
 
   get size(): number {
@@ -72,7 +71,7 @@ export class SubscriptionGroupManager extends ConfigManager {
 
   /** Why a new group's retry topic can have no folder on the store's disk, or undefined. `beside` are other new groups. */
   diskFault(group: string, beside: readonly string[] = []): string | undefined {
-    const { nameRules = ANY_NAME } = this.environment;
+    const { nameRules = ANY_NAME } = this.deps;
     if (holdsAnyName(nameRules) || this.has(group)) return undefined;
     const fault = nameFault(nameRules, retryTopic(group), [...this.#table.keys(), ...beside].map(retryTopic));
     return fault && `The group ${group} cannot be created, because of its topic ${retryTopic(group)}: ${fault}.`;
@@ -87,11 +86,10 @@ export class SubscriptionGroupManager extends ConfigManager {
       // A heartbeat has no place for a refusal, so without this its consumer would just get nothing.
       const text = this.diskFault(group);
       const finding = { id: 'group-name-refused', subject: group, advice: 'Give the group another name.' };
-      if (text !== undefined)
-        raiseFinding(this.environment.logger, { ...finding, text, severity: 'warning', forMs: 120_000 });
+      if (text !== undefined) raiseFinding(this.deps.logger, { ...finding, text, severity: 'warning', forMs: 120_000 });
       return undefined;
     }
-    this.environment.logger.info(`subscription group ${group} is created`);
+    this.deps.logger.info(`subscription group ${group} is created`);
     this.#put(created);
     this.#saveSoon();
     return created;
@@ -113,9 +111,7 @@ export class SubscriptionGroupManager extends ConfigManager {
     });
     for (const group of ready) {
       const old = this.#table.get(group.groupName);
-      this.environment.logger.info(
-        `subscription group ${group.groupName} is ${old === undefined ? 'created' : 'changed'}`,
-      );
+      this.deps.logger.info(`subscription group ${group.groupName} is ${old === undefined ? 'created' : 'changed'}`);
       this.#put(group);
     }
     if (ready.length > 0) this.persist();
@@ -134,7 +130,7 @@ export class SubscriptionGroupManager extends ConfigManager {
   delete(group: string): boolean {
     this.#forbidden.delete(group);
     if (!this.#table.delete(group)) return false;
-    this.environment.logger.info(`subscription group ${group} is deleted`);
+    this.deps.logger.info(`subscription group ${group} is deleted`);
     this.#moveOn();
     this.persist();
     return true;
@@ -202,14 +198,14 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   #moveOn(): void {
-    this.dataVersion.next(this.environment.clock.now());
+    this.dataVersion.next(this.deps.clock.now());
     this.markChanged();
   }
 
   #saveSoon(): void {
     if (this.#saveWaits) return;
     this.#saveWaits = true;
-    this.environment.clock.soon(() => {
+    this.deps.clock.soon(() => {
       this.#saveWaits = false;
       // A failure is logged, and the broker's timer repeats the save.
       this.saved().catch(() => {});

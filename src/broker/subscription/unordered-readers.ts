@@ -22,12 +22,12 @@ interface Dependencies {
 }
 
 export class UnorderedReaders {
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   /** When each `topic@group` was last noted, on the monotonic clock. */
   readonly #notedMs = new Map<string, number>();
 
-  constructor(parts: Dependencies) {
-    this.#parts = parts;
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
   }
 
   popped(group: string, topic: TopicConfig, isOrder: boolean): void {
@@ -35,7 +35,7 @@ export class UnorderedReaders {
     const subject = `${topic.topicName}@${group}`;
     if (isOrder) return this.#end(subject);
     if (this.#note(subject) < RENEW_MS) return;
-    raiseFinding(this.#parts.logger, {
+    raiseFinding(this.#deps.logger, {
       id: ID,
       subject,
       severity: 'warning',
@@ -48,7 +48,7 @@ export class UnorderedReaders {
   /** A push consumer keeps the order by locking its queues. Its code has chosen not to, so the finding is only a note. */
   pulled(group: string, topic: TopicConfig): void {
     if (!isFifo(topic)) return;
-    const { consumers, locks, logger } = this.#parts;
+    const { consumers, locks, logger } = this.#deps;
     const info = consumers.find(group);
     if (info?.behaviour.consumeType !== 'CONSUME_PASSIVELY' || info.isBroadcasting) return;
     const subject = `${topic.topicName}@${group}`;
@@ -72,7 +72,7 @@ export class UnorderedReaders {
 
   /** Returns the ms since the reader was last noted, and notes it anew if that is at least RENEW_MS ago. */
   #note(subject: string): number {
-    const now = this.#parts.clock.monotonic();
+    const now = this.#deps.clock.monotonic();
     const sinceMs = now - (this.#notedMs.get(subject) ?? Number.NEGATIVE_INFINITY);
     if (sinceMs < RENEW_MS) return sinceMs;
     this.#notedMs.delete(subject);
@@ -82,7 +82,7 @@ export class UnorderedReaders {
   }
 
   #end(subject: string): void {
-    if (this.#notedMs.delete(subject)) clearFinding(this.#parts.logger, ID, subject);
+    if (this.#notedMs.delete(subject)) clearFinding(this.#deps.logger, ID, subject);
   }
 }
 

@@ -13,6 +13,7 @@ import {
   AUTO_CREATE_TOPIC_KEY_TOPIC,
   BENCHMARK_TOPIC,
   DLQ_GROUP_TOPIC_PREFIX,
+  isLightQueue,
   isRetryTopic,
   OFFSET_MOVED_EVENT_TOPIC,
   REVIVE_TOPIC_PREFIX,
@@ -28,7 +29,6 @@ import {
   TRANS_HALF_TOPIC,
   TRANS_OP_HALF_TOPIC,
 } from '../../protocol/index.ts';
-import { isLightQueue } from '../../store/index.ts';
 import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
@@ -68,12 +68,12 @@ export class TopicConfigManager extends ConfigManager {
   readonly #waiting = new Map<string, TopicSaved[]>();
   #saving = false;
 
-  constructor(environment: ConfigDependencies, config: BrokerConfig, changed: TopicsChanged, created?: TopicCreated) {
-    super(environment, tableFileName('topics'), { name: 'topics', check: readTopics });
+  constructor(deps: ConfigDependencies, config: BrokerConfig, changed: TopicsChanged, created?: TopicCreated) {
+    super(deps, tableFileName('topics'), { name: 'topics', check: readTopics });
     this.#config = config;
     this.#changed = changed;
     this.#created = created;
-    this.dataVersion = new DataVersion(environment.clock.now());
+    this.dataVersion = new DataVersion(deps.clock.now());
     this.#putBootTopics();
   }
 
@@ -91,7 +91,7 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   #isLight(topic: string): boolean {
-    return this.environment.enableLmq === true && isLightQueue(topic);
+    return this.deps.enableLmq === true && isLightQueue(topic);
   }
 
   /**
@@ -99,7 +99,7 @@ export class TopicConfigManager extends ConfigManager {
    * topics that it creates at the same time. Unlike Gantry, RocketMQ accepts such names and mixes up their messages.
    */
   diskFault(topic: string, beside: readonly string[] = []): string | undefined {
-    const { nameRules = ANY_NAME } = this.environment;
+    const { nameRules = ANY_NAME } = this.deps;
     if (this.has(topic)) return undefined;
     const fault = nameFault(nameRules, topic, this.#table.keys()) ?? nameFault(nameRules, topic, beside);
     return fault === undefined ? undefined : `The topic ${topic} cannot be created: ${fault}.`;
@@ -113,7 +113,7 @@ export class TopicConfigManager extends ConfigManager {
   /** Calls `done` in a later event-loop turn, once the topic is on disk or saving has failed. Keeps the order of the calls. */
   afterSave(topic: string, done: TopicSaved): void {
     if (!this.#unsaved.has(topic)) {
-      this.environment.clock.soon(() => done(undefined));
+      this.deps.clock.soon(() => done(undefined));
       return;
     }
     const waiting = this.#waiting.get(topic);
@@ -159,12 +159,12 @@ export class TopicConfigManager extends ConfigManager {
     if (existing !== undefined) return existing;
     const fault = this.diskFault(topic);
     if (fault !== undefined) {
-      this.environment.logger.warn(`${fault} (producer ${producerAddress})`);
+      this.deps.logger.warn(`${fault} (producer ${producerAddress})`);
       return undefined;
     }
     const example = this.#table.get(defaultTopic);
     if (example === undefined) {
-      this.environment.logger.warn(
+      this.deps.logger.warn(
         `topic ${topic} is not created: its default topic ${defaultTopic} does not exist (producer ${producerAddress})`,
       );
       return undefined;
@@ -173,7 +173,7 @@ export class TopicConfigManager extends ConfigManager {
     const mayInherit =
       isInherited(example.perm) && (defaultTopic !== AUTO_CREATE_TOPIC_KEY_TOPIC || this.#config.autoCreateTopicEnable);
     if (!mayInherit) {
-      this.environment.logger.warn(
+      this.deps.logger.warn(
         `topic ${topic} is not created: its default topic ${defaultTopic} may not be inherited from (producer ${producerAddress})`,
       );
       return undefined;
@@ -186,7 +186,7 @@ export class TopicConfigManager extends ConfigManager {
       topicSysFlag,
       topicFilterType: example.topicFilterType,
     });
-    this.environment.logger.info(`topic ${topic} is created with ${queues} queues, for producer ${producerAddress}`);
+    this.deps.logger.info(`topic ${topic} is created with ${queues} queues, for producer ${producerAddress}`);
     this.#put(created);
     // A producer that names another template may do so for certain brokers only; such a topic stays on this one.
     if (defaultTopic === AUTO_CREATE_TOPIC_KEY_TOPIC && !this.#belongsHere(topic)) this.#created?.(created);
@@ -218,7 +218,7 @@ export class TopicConfigManager extends ConfigManager {
       topicSysFlag,
       order,
     });
-    this.environment.logger.info(`topic ${topic} is created with ${queueNums} queues`);
+    this.deps.logger.info(`topic ${topic} is created with ${queueNums} queues`);
     this.#put(created);
     return created;
   }
@@ -238,7 +238,7 @@ export class TopicConfigManager extends ConfigManager {
     });
     for (const topic of ready) {
       const old = this.#table.get(topic.topicName);
-      this.environment.logger.info(`topic ${topic.topicName} is ${old === undefined ? 'created' : 'changed'}`, {
+      this.deps.logger.info(`topic ${topic.topicName} is ${old === undefined ? 'created' : 'changed'}`, {
         queues: topic.writeQueueNums,
         perm: topic.perm,
       });
@@ -250,7 +250,7 @@ export class TopicConfigManager extends ConfigManager {
   /** Removes a topic from the table; on disk once `saved` resolves. Returns false if there was none. */
   delete(topic: string): boolean {
     if (!this.#table.delete(topic)) return false;
-    this.environment.logger.info(`topic ${topic} is deleted`);
+    this.deps.logger.info(`topic ${topic} is deleted`);
     this.#moveOn();
     for (const listener of this.#deletionListeners) listener(topic);
     return true;
@@ -309,14 +309,14 @@ export class TopicConfigManager extends ConfigManager {
 
   #moveOn(): void {
     this.version++;
-    this.dataVersion.next(this.environment.clock.now());
+    this.dataVersion.next(this.deps.clock.now());
     this.markChanged();
   }
 
   #saveSoon(): void {
     if (this.#saving) return;
     this.#saving = true;
-    this.environment.clock.soon(() => {
+    this.deps.clock.soon(() => {
       const until = this.lastChange;
       this.saved().then(
         () => this.#saveEnded(until, undefined),
@@ -331,7 +331,7 @@ export class TopicConfigManager extends ConfigManager {
     if (failure !== undefined) {
       const failed = [...this.#waiting.values()].flat();
       this.#waiting.clear();
-      for (const done of failed) this.environment.clock.soon(() => done(failure));
+      for (const done of failed) this.deps.clock.soon(() => done(failure));
     } else if (this.lastChange > until) this.#saveSoon();
   }
 
@@ -345,7 +345,7 @@ export class TopicConfigManager extends ConfigManager {
       if (this.#waiting.has(name)) settled.push(name);
       else this.#isSaved(name);
     }
-    if (settled.length > 0) this.environment.clock.soon(() => this.#settle(settled, change));
+    if (settled.length > 0) this.deps.clock.soon(() => this.#settle(settled, change));
     if (saved.length === 0) return;
     this.version++;
     this.#changed(saved);

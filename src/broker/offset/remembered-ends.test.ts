@@ -5,7 +5,7 @@ import { RequestCode } from '../../remoting/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { BrokerFixture, FakeChannel, messageWith } from '../broker-fixture.test.support.ts';
 import { registerProcessors } from '../simple-processors.ts';
-import { ToldEnds } from './told-ends.ts';
+import { RememberedEnds } from './remembered-ends.ts';
 
 class Starts {
   readonly #broker: BrokerFixture;
@@ -77,7 +77,7 @@ test('who leaves the beginning to the client gets the real end of the queue', as
 });
 
 test('names that no topic can bear are not kept for a connection', () => {
-  const starts = new ToldEnds(new FakeClock());
+  const starts = new RememberedEnds(new FakeClock());
   const client = new FakeChannel();
   for (const [length, kept] of [
     [255, 7],

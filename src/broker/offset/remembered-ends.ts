@@ -3,19 +3,18 @@
 // So the second request of the same connection gets the end that the queue had then. Unlike RocketMQ, which tells the present end.
 
 import type { Clock } from '../../common/index.ts';
+import { MAX_RETRY_TOPIC_LENGTH } from '../../protocol/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 
 /** Ms after which a client no longer sends the second request. */
 const VALID_MS = 5000;
 /** Most queues remembered for a connection; then the oldest is dropped. */
 const MAX_QUEUES = 4096;
-/** Topics with longer names can't have messages, so they are not remembered. */
-const MAX_TOPIC_LENGTH = 255;
 
 /** Which connections got "not found" for which queues, and the end that each is to be told. */
-export class ToldEnds {
+export class RememberedEnds {
   readonly #clock: Clock;
-  readonly #told = new WeakMap<Channel, Map<string, { end: number; notedMs: number }>>();
+  readonly #byChannel = new WeakMap<Channel, Map<string, { end: number; notedMs: number }>>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -23,9 +22,10 @@ export class ToldEnds {
 
   /** Records that a connection got "not found" for a queue. */
   note(channel: Channel, topic: string, queueId: number, end: number): void {
-    if (topic.length > MAX_TOPIC_LENGTH) return;
-    const queues = this.#told.get(channel) ?? new Map();
-    this.#told.set(channel, queues);
+    // A topic with a longer name can't have messages.
+    if (topic.length > MAX_RETRY_TOPIC_LENGTH) return;
+    const queues = this.#byChannel.get(channel) ?? new Map();
+    this.#byChannel.set(channel, queues);
     const key = keyOf(topic, queueId);
     queues.delete(key);
     queues.set(key, { end, notedMs: this.#clock.monotonic() });
@@ -34,11 +34,11 @@ export class ToldEnds {
 
   /** The end to tell, if this is the second request of such a connection. It is told only once. */
   take(channel: Channel, topic: string, queueId: number): number | undefined {
-    const queues = this.#told.get(channel);
+    const queues = this.#byChannel.get(channel);
     const key = keyOf(topic, queueId);
-    const told = queues?.get(key);
+    const noted = queues?.get(key);
     queues?.delete(key);
-    return told !== undefined && this.#clock.monotonic() - told.notedMs <= VALID_MS ? told.end : undefined;
+    return noted !== undefined && this.#clock.monotonic() - noted.notedMs <= VALID_MS ? noted.end : undefined;
   }
 }
 
