@@ -1,5 +1,5 @@
-// Everything that request processors work with: the broker's settings, tables, store and services, in one object. It is created
-// once, when the broker starts.
+// Everything that request processors work with: the broker's settings, tables, store and services, in one object. It is
+// created once, when the broker starts.
 
 import { readBrokerSettings, type Settings } from '../common/config/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../common/index.ts';
@@ -87,9 +87,9 @@ export interface BrokerContext {
   readonly traffic: TrafficStats;
   readonly watch: Watch;
   readonly settings: RuntimeConfig;
-  /** `ip:port` that clients are told. */
+  /** Clients are told to connect to this `ip:port`. */
   readonly brokerAddress: string;
-  /** `brokerAddress` as records store it: 4 or 16 address bytes, then the port as i32. */
+  /** Records store `brokerAddress` in this form: 4 or 16 address bytes, then the port as i32. */
   readonly storeHost: Uint8Array;
 }
 
@@ -97,26 +97,24 @@ export interface BrokerContextOptions {
   readonly config: BrokerConfig;
   readonly fs: FileSystem;
   readonly clock: Clock;
-  /** Default: `clock`. */
+  /** The default is `clock`. */
   readonly peerClock?: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** An open store. Its root directory contains the folder `config`. */
+  /** The store must be open. Its root directory contains the folder `config`. */
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
   /** Where topics, groups and offsets lie. Default: in JSON files. */
   readonly tables?: OpenTables;
-  /** The filters from which the store writes filter bits. Default: a table of its own. */
+  /** The store writes filter bits from these filters. By default the context makes a table of its own. */
   readonly filters?: ConsumerFilterManager;
-  /** The settings that the broker was started with. Default: RocketMQ's defaults. */
+  /** The broker was started with these settings. RocketMQ's defaults apply without them. */
   readonly settings?: Settings;
-  /** Called with new and changed topics, to register them with the name servers. */
+  /** This is called with new and changed topics, to register them with the name servers. */
   readonly registerTopics: TopicsChanged;
   /** Requests to name servers and other brokers. Default: every request fails. */
   readonly reach?: NameServers;
-  /**
-   * Called with each topic that a send has created, so that other brokers of the cluster create it too. Default: does nothing.
-   */
+  /** This is called with each topic that a send has created, so that other brokers of the cluster create it too. */
   readonly spreadTopic?: TopicCreated;
   /** Registers the broker with the name servers after its role has changed. Default: does nothing. */
   readonly announce?: () => Promise<void>;

@@ -1,5 +1,5 @@
-// The basis of the broker's tests: a context with a real store on an in-memory disk, a clock that is moved by hand, and requests
-// and connections without sockets.
+// The basis of the broker's tests: a context with a real store on an in-memory disk, a clock that is moved by hand, and
+// requests and connections without sockets.
 
 import { setImmediate } from 'node:timers/promises';
 import { CollectingLogger, FakeClock, SeededRandom } from '../common/index.ts';
@@ -231,7 +231,8 @@ export class BrokerFixture {
   }
 
   /**
-   * Calls the handler of a request code and waits for the response. An exception becomes the response that the server would send.
+   * Calls the handler of a request code and waits for the response. An exception becomes the response that the server
+   * would send.
    */
   ask(
     code: number,

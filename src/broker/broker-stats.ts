@@ -1,5 +1,5 @@
-// Counters and rates of the whole broker, which tools show. Code that handles messages only adds to plain numbers; every ten
-// seconds a sample is taken. RocketMQ: StoreStatsService, BrokerStats.
+// Keeps the counters and rates of the whole broker, which tools show. Code that handles messages only adds to plain
+// numbers; every ten seconds a sample is taken. RocketMQ has this in StoreStatsService and BrokerStats.
 
 import type { Clock, Histogram, Timer } from '../common/index.ts';
 import type { PutResult } from '../store/index.ts';
@@ -7,11 +7,11 @@ import type { BrokerEvents } from './broker-events.ts';
 import type { TrafficCount } from './traffic-stats.ts';
 
 const SAMPLE_MS = 10_000;
-/** Samples of ten minutes, plus the one before. */
+/** So many samples cover ten minutes. */
 const SAMPLES = 61;
 const SAMPLES_OF_A_MINUTE = 6;
 
-/** Classes for the duration of puts: RocketMQ's name, and the upper limit in ms. */
+/** Puts are sorted by duration into these classes. Each has RocketMQ's name, and its upper limit in ms. */
 const PUT_TIMES: ReadonlyArray<readonly [string, number]> = [
   ['[<=0ms]', 1],
   ['[0~10ms]', 10],
@@ -34,25 +34,27 @@ interface Sample {
   found: number;
   missed: number;
   transferred: number;
-  /** Number of puts below each limit of PUT_TIMES. */
+  /** This is the number of puts below each limit of PUT_TIMES. */
   shorter: readonly number[];
 }
 
 export class BrokerStats {
   events: BrokerEvents | undefined;
-  /** Stored messages, their bytes, and refused puts. */
+  /** These count stored messages, their bytes, and refused puts. */
   putMessages = 0;
   putBytes = 0;
   putFailed = 0;
-  /** Refused sends that had waited too long for an overloaded store; included in `putFailed`. */
+  /**
+   * This counts the sends that were refused because they had waited too long for the store. `putFailed` includes them.
+   */
   putTooLate = 0;
-  /** Duplicates that were not stored again (send de-duplication). */
+  /** This counts the repeated sends that were recognised and not stored again. */
   putDuplicates = 0;
-  /** Pulls with and without messages, and delivered messages. */
+  /** These count pulls with and without messages, and delivered messages. */
   getFound = 0;
   getMissed = 0;
   getMessages = 0;
-  /** Delivered bytes that were too old for the page cache, and the last group that got some. */
+  /** These tell how many delivered bytes were too old for the page cache, and which group last got some. */
   coldBytes = 0;
   coldGroup: string | undefined;
   /** Totals at the last two midnights (local time); 0 before the first one. */
@@ -98,7 +100,10 @@ export class BrokerStats {
     this.#timer?.cancel();
   }
 
-  /** Rates per second over the last 10, 60 and 600 seconds, or since startup if that is shorter. In RocketMQ's text form. */
+  /**
+   * Rates per second over the last 10, 60 and 600 seconds, or since startup if that is shorter. In RocketMQ's text
+   * form.
+   */
   rates(of: 'put' | 'found' | 'missed' | 'transferred' | 'get'): string {
     const now = this.#now();
     const value = (sample: Sample): number => (of === 'get' ? sample.found + sample.missed : sample[of]);
@@ -111,7 +116,10 @@ export class BrokerStats {
       .join(' ');
   }
 
-  /** Number of puts in the last minute by duration, in RocketMQ's text form. All puts of an event-loop turn count as one. */
+  /**
+   * Returns the number of puts in the last minute by duration, in RocketMQ's text form. All puts of an event-loop turn
+   * count as one.
+   */
   distribution(): string {
     const now = this.#now().shorter;
     const then = this.#back(SAMPLES_OF_A_MINUTE)?.shorter;
@@ -119,7 +127,7 @@ export class BrokerStats {
     return PUT_TIMES.map(([name], i) => `${name}:${counts[i]! - (counts[i - 1] ?? 0)} `).join('');
   }
 
-  /** The sample `steps` before the last one, or the oldest. */
+  /** Returns the sample `steps` before the last one, or the oldest. */
   #back(steps: number): Sample | undefined {
     return this.#samples[Math.max(0, this.#samples.length - steps)];
   }

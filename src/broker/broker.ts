@@ -1,7 +1,7 @@
 // Starts and stops a broker: the store, its tables, the server for clients, and the registration with name servers.
 //
-// Order matters. Tables are loaded before a request can change them. A stop first sends clients to other brokers, and saves
-// consumer offsets after the messages that they refer to. RocketMQ: BrokerController.
+// Order matters. Tables are loaded before a request can change them. A stop first sends clients to other brokers, and
+// saves consumer offsets after the messages that they refer to. RocketMQ calls this BrokerController.
 
 import {
   type AccessControl,
@@ -66,32 +66,38 @@ import { TopicConfigManager } from './topic/topic-config-manager.ts';
 import { topicAt } from './topic-at.ts';
 
 export interface BrokerOptions {
-  /** Completed with RocketMQ's defaults. `brokerIP1` must be a literal IP address: clients are told to connect to it. */
+  /**
+   * RocketMQ's defaults fill in what is missing. `brokerIP1` must be a literal IP address, since clients are told to
+   * connect to it.
+   */
   config?: Partial<BrokerConfig>;
-  /** The settings that `config` was read from. Changes at run time are checked against them and saved in their file. */
+  /** `config` was read from these settings. Changes at run time are checked against them and saved in their file. */
   settings?: Settings;
-  /** Completed with RocketMQ's defaults. */
+  /** RocketMQ's defaults fill in what is missing. */
   storeConfig: Partial<MessageStoreConfig> & Pick<MessageStoreConfig, 'storePathRootDir'>;
-  /** Addresses of the name servers, as in `a:1;b:2`. If empty, the broker registers nowhere. */
+  /** The addresses of the name servers are written as in `a:1;b:2`. Without any, the broker registers nowhere. */
   namesrvAddrs?: string;
-  /** Address to listen on. Default 0.0.0.0. */
+  /** The broker listens on this address. The default is 0.0.0.0. */
   host?: string;
-  /** Port that clients are told, if it differs from the port that the broker listens on (port mapping). */
+  /** Clients are told this port, if it differs from the one that the broker listens on, as with port mapping. */
   advertisedPort?: number;
-  /** Whether to listen on `listenPort - 2` too, which old clients use (vipChannelEnabled). Default true. */
+  /** Unless this is false, the broker also listens on `listenPort - 2`, which old clients use (vipChannelEnabled). */
   vipPort?: boolean;
-  /** Port that slaves copy the log from; 0: any free one. Without it, the broker is alone in its group. */
+  /** Slaves copy the log from this port, and 0 means any free one. Without it, the broker is alone in its group. */
   haPort?: number;
-  /** Called before the broker serves clients and before its services start. */
+  /** This is called before the broker serves clients and before its services start. */
   beforeServing?: (broker: Broker) => Promise<void>;
   deps?: BrokerDependencies;
 }
 
-/** Disk, clocks, randomness and logger. Each has a real default; tests pass their own. */
+/** Each of these has a real default. Tests pass their own. */
 export interface BrokerDependencies {
   fs?: FileSystem;
   clock?: Clock;
-  /** Measures waits and silence of clients. Default: `clock`. A test that sets only `clock` ahead keeps its clients connected. */
+  /**
+   * Measures waits and silence of clients. Default: `clock`. A test that sets only `clock` ahead keeps its clients
+   * connected.
+   */
   peerClock?: Clock;
   random?: Random;
   logger?: Logger;
@@ -99,16 +105,15 @@ export interface BrokerDependencies {
   processId?: number;
 }
 
-/** Ms that a stop waits for requests in progress. */
+/** A stop waits this long for requests in progress. */
 const STOP_GRACE_MS = 1500;
-/** RocketMQ: ms between two removals of filters that no group uses any more. */
+/** As in RocketMQ, filters that no group uses any more are removed this often. */
 const FILTER_PERIOD_MS = 10_000;
-/** RocketMQ: the second port lies this far below the first. */
+/** As in RocketMQ, the second port lies this far below the first. */
 const VIP_PORT_OFFSET = 2;
 /** A Java master sends its slave all consumer offsets in one answer, however many they are. */
 const MAX_ANSWER_BYTES = 256 * 1024 * 1024;
 
-/** A background task of the broker. */
 interface Service {
   start(): void;
   /** When this is done, the service stores no more messages. */
@@ -117,7 +122,6 @@ interface Service {
   close?(): void | Promise<void>;
 }
 
-/** What a running broker consists of. */
 interface RunningParts {
   readonly access: AccessControl;
   readonly context: BrokerContext;
@@ -133,9 +137,8 @@ interface RunningParts {
 }
 
 export class Broker {
-  /** `ip:port` that clients are told. */
+  /** Clients are told to connect to this `ip:port`. */
   readonly address: string;
-  /** The port that the broker listens on. */
   readonly port: number;
   readonly context: BrokerContext;
   readonly registration: NameServerRegistration;
@@ -143,12 +146,12 @@ export class Broker {
   readonly failed: Promise<GantryError>;
 
   readonly #running: RunningParts;
-  /** In the order in which they start. They stop in reverse. */
+  /** The services start in this order, and stop in reverse. */
   readonly #services: readonly Service[];
   readonly #timers: Timer[] = [];
   #stopping: Promise<void> | undefined;
   #halting: Promise<void> | undefined;
-  /** Steps of the stop that are done. */
+  /** This counts the steps of the stop that are done. */
   #stopSteps = 0;
 
   private constructor(port: number, running: RunningParts) {
@@ -178,10 +181,11 @@ export class Broker {
   }
 
   /**
-   * Opens the store, loads the tables, listens and registers. Once it resolves, clients can send, and every name server that
-   * answers knows the broker.
+   * Opens the store, loads the tables, listens and registers. Once it resolves, clients can send, and every name server
+   * that answers knows the broker.
    * @throws GantryError if ports, addresses, the store or state files prevent the start. Nothing stays open then.
-   * @example const broker = await Broker.start({ storeConfig: { storePathRootDir: './store' }, namesrvAddrs: '127.0.0.1:9876' });
+   * @example const broker = await Broker.start({ storeConfig: { storePathRootDir: './store' }, namesrvAddrs:
+   * '127.0.0.1:9876' });
    */
   static async start(options: BrokerOptions): Promise<Broker> {
     const deps = withDefaults(options.deps ?? {});
@@ -226,7 +230,8 @@ export class Broker {
       undo.push(() => tables.close());
       await tables.open(Math.max(1000, config.memTableFlushIntervalMs));
 
-      // Context and registration need each other: the context gets functions that look the registration up when they are called.
+      // Context and registration need each other: the context gets functions that look the registration up when they
+      // are called.
       let registration: NameServerRegistration | undefined;
       let spread: TopicSpread | undefined;
       let replication: Replication | undefined;
@@ -321,8 +326,8 @@ export class Broker {
   }
 
   /**
-   * Stops in order: leaves the name servers, answers requests in progress, syncs and closes the store, saves the tables. A second
-   * call returns the same promise.
+   * Stops in order: leaves the name servers, answers requests in progress, syncs and closes the store, saves the
+   * tables. A second call returns the same promise.
    */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
@@ -334,27 +339,32 @@ export class Broker {
     return this.#running.access;
   }
 
-  /** `ip:port` that slaves connect to, if that port is open. */
+  /** Slaves connect to this `ip:port`, if that port is open. */
   get haAddress(): string | undefined {
     return this.#running.replication?.haAddress;
   }
 
-  /** The streams of the log to slaves or from the master; undefined without `haPort`. */
+  /** Returns the streams of the log to slaves or from the master, or undefined without `haPort`. */
   get ha(): Replication['ha'] | undefined {
     return this.#running.replication?.ha;
   }
 
-  /** The server that clients connect to. */
   get server(): RemotingServer {
     return this.#running.server;
   }
 
-  /** Answers the pulls that wait for messages of a topic. Their clients pull again at once, and so report their consumer offset. */
+  /**
+   * Answers the pulls that wait for messages of a topic. Their clients pull again at once, and so report their consumer
+   * offset.
+   */
   answerPulls(topic: string): void {
     this.#running.hold.answer(topic);
   }
 
-  /** Progress of a stop: `moved` changes with each finished step, `filesLeft` counts files of the store that must still be synced. */
+  /**
+   * Tells the progress of a stop: `moved` changes with each finished step, and `filesLeft` counts the files of the
+   * store that must still be synced.
+   */
   get stopState(): { moved: number; filesLeft: number } {
     const { moved, filesLeft } = this.context.store.closeState;
     return { moved: moved + this.#stopSteps, filesLeft };
@@ -410,7 +420,8 @@ export class Broker {
     for (const service of this.#services) service.start();
     this.#timers.push(
       clock.every(config.flushConsumerOffsetInterval, () => {
-        // Only offsets wait for this timer. The other tables are saved when they change; this repeats saves that failed.
+        // Only offsets wait for this timer. The other tables are saved when they change; this repeats saves that
+        // failed.
         void saveInTurn([offsets, topics, mappings, groups, requestModes]);
       }),
       clock.every(FILTER_PERIOD_MS, () => {
@@ -463,8 +474,8 @@ interface OpenedStore {
 }
 
 /**
- * Opens the store. Recovery may have to rebuild queues and filter bits, so topics and filters are read first; the context's own
- * topic table is loaded later, and then replaces that one.
+ * Opens the store. Recovery may have to rebuild queues and filter bits, so topics and filters are read first; the
+ * context's own topic table is loaded later, and then replaces that one.
  */
 async function openStore(
   storeConfig: BrokerOptions['storeConfig'],
@@ -587,7 +598,7 @@ function connectServer(server: RemotingServer, { config, store, traffic }: Broke
   server.onDisconnect(() => traffic.channels.add('CLOSE'));
 }
 
-/** The warning about a store that was copied without its folder `config`. */
+/** Returns the warning about a store that was copied without its folder `config`. */
 function missingText(tables: readonly ConfigManager[]): string {
   const files = tables.map(({ path }) => path).join(', ');
   return (
@@ -597,7 +608,8 @@ function missingText(tables: readonly ConfigManager[]): string {
 }
 
 /**
- * Reads the tables once before the store is opened, so that a damaged file prevents the start before anything is changed.
+ * Reads the tables once before the store is opened, so that a damaged file prevents the start before anything is
+ * changed.
  * @throws GantryError CONFIG_FILE.
  */
 function checkTables(

@@ -1,5 +1,5 @@
-// Files written by Java brokers are loaded and written again. Version 5.5.0 uses fastjson2. Older ones use fastjson 1, with
-// unquoted keys on a single line; their files are written in the newer form.
+// Files written by Java brokers are loaded and written again. Version 5.5.0 uses fastjson2. Older ones use fastjson 1,
+// with unquoted keys on a single line; their files are written in the newer form.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

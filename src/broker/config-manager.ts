@@ -1,18 +1,19 @@
-// Base class for the tables in `<store>/config/*.json`, such as topics, groups and offsets. They can't be derived from anything
-// else. They are kept in memory, read once at startup, and saved as a whole.
+// This is the base class for the tables in `<store>/config/*.json`, such as topics, groups and offsets. They
+// can't be derived from anything else. They are kept in memory, read once at startup, and saved as a whole.
 //
-// Reading: if a file is missing, empty, truncated, full of zeros or followed by old bytes, its `.bak` is used, with a warning. If
-// both are bad, the start fails with an error that names them; a table is never silently reset. Unknown fields are preserved
-// (`Kept`).
+// Reading: if a file is missing, empty, truncated, full of zeros or followed by old bytes, its `.bak` is used, with a
+// warning. If both are bad, the start fails with an error that names them; a table is never silently reset. Unknown
+// fields are preserved (`Kept`).
 //
-// Saving: write a new file, sync it, rename the old one to `.bak`, rename the new one, sync the folder. `persist` does this
-// before it returns; it is for rare changes by administrators. `persistInSlices` builds the text in slices and writes it in the
-// background; it is for frequent saves and long tables. `saved` waits for such a save.
+// Saving: write a new file, sync it, rename the old one to `.bak`, rename the new one, sync the folder. `persist` does
+// this before it returns; it is for rare changes by administrators. `persistInSlices` builds the text in slices and
+// writes it in the background; it is for frequent saves and long tables. `saved` waits for such a save.
 //
-// Topics, groups and offsets may lie in RocksDB instead (src/tables). Then the same calls write the rows that have changed.
+// Topics, groups and offsets may lie in RocksDB instead (src/tables). Then the same calls write the rows that have
+// changed.
 //
-// RocketMQ: ConfigManager accepts any file that starts with valid JSON, starts with empty tables if both files are empty, and for
-// a moment during each save only `.bak` exists.
+// Unlike Gantry, RocketMQ accepts any file that starts with valid JSON, and starts with empty tables if both files are
+// empty. For a moment during each of its saves only `.bak` exists.
 
 import {
   assert,
@@ -39,7 +40,7 @@ export interface ConfigDependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** `<storePathRootDir>/config`; created if missing. */
+  /** This is `<storePathRootDir>/config`. It is created if it is missing. */
   readonly folder: string;
   /** Without it, all tables are JSON files. */
   readonly tables?: OpenTables | undefined;
@@ -65,13 +66,13 @@ export interface MovableTable {
 export abstract class ConfigManager {
   readonly path: string;
   protected readonly deps: ConfigDependencies;
-  /** Increases with every change. A save covers all changes up to the value at its start. */
+  /** This increases with every change. A save covers all changes up to the value at its start. */
   #changes = 0;
   #saved = 0;
   #sliced: SlicedSave | SlicedRowSave | undefined;
-  /** Called when the current sliced save has ended. */
+  /** These are called when the current sliced save has ended. */
   readonly #waiting: Array<(failure: GantryError | undefined) => void> = [];
-  /** Fields of the file that the table doesn't know. */
+  /** These are the fields of the file that the table doesn't know. */
   #kept: Kept | undefined;
   /** True after the last save was requested. */
   #isClosed = false;
@@ -90,7 +91,7 @@ export abstract class ConfigManager {
     return this.deps;
   }
 
-  /** The content of the file. Its tables may change while they are being read. */
+  /** Returns the content of the file. Its tables may change while they are being read. */
   protected abstract document(): PrettyDocument;
 
   /**
@@ -104,24 +105,22 @@ export abstract class ConfigManager {
     return this.#changes !== this.#saved;
   }
 
-  /** Number of the last change. */
   protected get lastChange(): number {
     return this.#changes;
   }
 
-  /** Called when all changes up to that number are on disk. */
+  /** This is called when all changes up to that number are on disk. */
   protected savedTo(_change: number): void {}
 
   protected get isInRocksDb(): boolean {
     return this.#inRocksDb !== undefined;
   }
 
-  /** What a save writes. */
   protected toSave(): PrettyDocument {
     return withKept(this.document(), this.#kept);
   }
 
-  /** The text of the file, in small pieces. */
+  /** Returns the text of the file, in small pieces. */
   protected encode(): Iterable<string> {
     return this.format(this.toSave());
   }
@@ -130,7 +129,6 @@ export abstract class ConfigManager {
     return prettyDocument(document);
   }
 
-  /** The text of the table in its present state. */
   text(): string {
     return [...this.encode()].join('');
   }
@@ -186,7 +184,9 @@ export abstract class ConfigManager {
     });
   }
 
-  /** Saves the table before it returns. @throws GantryError IO or DISK_FULL; the change is then part of the next save. */
+  /**
+   * Saves the table before it returns. @throws GantryError IO or DISK_FULL; the change is then part of the next save.
+   */
   persist(): void {
     this.#sliced?.cancel();
     const covered = this.#changes;
@@ -197,7 +197,7 @@ export abstract class ConfigManager {
     this.savedTo(covered);
   }
 
-  /** Same as `persist`, if there are changes. A failure is logged; the next call repeats the save. */
+  /** Does the same as `persist`, if there are changes. A failure is logged, and the next call repeats the save. */
   persistIfChanged(): void {
     if (!this.changed) return;
     try {
@@ -218,7 +218,8 @@ export abstract class ConfigManager {
   }
 
   /**
-   * Resolves when all changes up to now are on disk. Saves between other work. @throws GantryError IO or DISK_FULL, as `persist`.
+   * Resolves when all changes up to now are on disk. Saves between other work. @throws GantryError IO or DISK_FULL, as
+   * `persist`.
    */
   async saved(): Promise<void> {
     const wanted = this.#changes;
@@ -229,7 +230,7 @@ export abstract class ConfigManager {
     }
   }
 
-  /** The last save. When it resolves, the file is no longer used. A failure is logged. */
+  /** Saves for the last time. When it resolves, the file is no longer used. A failure is logged. */
   async persistLast(): Promise<void> {
     this.#isClosed = true;
     this.persistIfChanged();
@@ -266,7 +267,7 @@ export abstract class ConfigManager {
     return new SlicedRowSave(this.deps.clock, rows, rows.compare(this.toSave()), done);
   }
 
-  /** Must be called after every change of the table. */
+  /** This must be called after every change of the table. */
   protected markChanged(): void {
     this.#changes++;
   }

@@ -1,9 +1,9 @@
-// The version of a table, which tells which of two copies is newer. Compared in this order: version of the state machine
-// (the number of the last election), counter, time. RocketMQ: DataVersion.
+// The version of a table tells which of two copies is newer. Its fields are compared in this order: the version of the
+// state machine (the number of the last election), the counter, and the time. The name is RocketMQ's.
 
 export class DataVersion {
   stateVersion = 0;
-  /** Ms since 1970. */
+  /** This is a time in ms since 1970. */
   timestamp: number;
   counter = 0;
 
@@ -11,7 +11,7 @@ export class DataVersion {
     this.timestamp = nowMs;
   }
 
-  /** Must be called after each change of the table. */
+  /** This must be called after each change of the table. */
   next(nowMs: number): void {
     this.timestamp = nowMs;
     this.counter++;
@@ -37,7 +37,6 @@ export class DataVersion {
     );
   }
 
-  /** The fields, for JSON. */
   fields(): { counter: number; stateVersion: number; timestamp: number } {
     return { counter: this.counter, stateVersion: this.stateVersion, timestamp: this.timestamp };
   }

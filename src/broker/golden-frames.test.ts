@@ -1,5 +1,5 @@
-// Recorded traffic of a Java 5.5.0 broker with Java clients and mqadmin. Our processors get the same requests in the same order.
-// Every field of a response must be equal, except those listed below.
+// Recorded traffic of a Java 5.5.0 broker with Java clients and mqadmin. Our processors get the same requests in the
+// same order. Every field of a response must be equal, except those listed below.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -66,7 +66,9 @@ async function send(broker: BrokerFixture, exchange: Exchange, places: Places): 
   }
 }
 
-/** The messages of a send: a single one with the properties that the broker adds, or the unchanged members of a batch. */
+/**
+ * The messages of a send: a single one with the properties that the broker adds, or the unchanged members of a batch.
+ */
 function membersOf(exchange: Exchange): Array<{ body: Uint8Array; properties: Map<string, string> }> {
   const body = bytesOf(exchange.body);
   if (exchange.code !== RequestCode.SEND_BATCH_MESSAGE) {

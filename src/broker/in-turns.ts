@@ -1,5 +1,5 @@
-// Runs long work in small steps, with other work in between. For example, converting all topics or offsets to text at once would
-// block the event loop for a tenth of a second or more.
+// Runs long work in small steps, with other work in between. For example, converting all topics or offsets to text at
+// once would block the event loop for a tenth of a second or more.
 
 import type { Clock } from '../common/index.ts';
 import { toJson } from '../remoting/index.ts';
@@ -7,7 +7,7 @@ import { toJson } from '../remoting/index.ts';
 /** Other work runs after this many ms, or after this many characters. */
 const TURN_MS = 2;
 const TURN_CHARS = 256 * 1024;
-/** Number of items after which other work runs. Each may take at most about a microsecond. */
+/** Other work runs after this many items. Each may take at most about a microsecond. */
 const TURN_ITEMS = 2000;
 
 /** Joins pieces of text as UTF-8. Creating each piece must be fast; an empty one allows a pause. */
@@ -27,7 +27,7 @@ export async function bytesInTurns(clock: Clock, pieces: Iterable<string>): Prom
   return Buffer.concat(parts);
 }
 
-/** The JSON of a map in pieces, one for each entry. `undefined` allows a pause. */
+/** Yields the JSON of a map in pieces, one for each entry. `undefined` allows a pause. */
 export function* mapPieces(entries: Iterable<readonly [string, unknown] | undefined>): Generator<string> {
   let before = '{';
   for (const entry of entries) {
@@ -53,8 +53,8 @@ export async function forEachInTurns<T>(clock: Clock, items: Iterable<T>, look: 
 }
 
 /**
- * Runs several pieces of work one after the other, step by step. Short work is finished at once. During long work other code runs
- * in between, so tables may change from one step to the next.
+ * Runs several pieces of work one after the other, step by step. Short work is finished at once. During long work other
+ * code runs in between, so tables may change from one step to the next.
  */
 export class InTurns {
   readonly #clock: Clock;

@@ -1,12 +1,12 @@
-// Stores messages that the broker itself creates: copies for retry and dead-letter topics, delayed messages, replies. They are
-// rare compared with sends from clients, so they may be built from objects. The stored bytes are the same as if a client had sent
-// the message.
+// Stores messages that the broker itself creates: copies for retry and dead-letter topics, delayed messages, replies.
+// They are rare compared with sends from clients, so they may be built from objects. The stored bytes are the same as
+// if a client had sent the message.
 
 import { hostField, isCounted, PropertyName, propertiesTextInJavaOrder, type StoredMessage } from '../message/index.ts';
 import { SCHEDULE_TOPIC } from '../protocol/index.ts';
 import { type MessageStore, PutMessageStatus, PutRequest, PutResult } from '../store/index.ts';
 
-/** Properties that request a delivery time. */
+/** These properties request a delivery time. */
 const TIMER_WISHES = [PropertyName.TIMER_DELIVER_MS, PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS];
 
 export interface InternalMessage {
@@ -15,7 +15,7 @@ export interface InternalMessage {
   flag: number;
   sysFlag: number;
   bornTimestamp: number;
-  /** Address of the client that created the message, in the form of records. */
+  /** This is the address of the client that created the message, in the form of records. */
   bornHost: Uint8Array;
   reconsumeTimes: number;
   preparedTransactionOffset: number;
@@ -25,10 +25,13 @@ export interface InternalMessage {
   waitStoreMsgOK: boolean;
 }
 
-/** The fields that decide where a message is stored. Delays read and change only these. */
+/** These fields decide where a message is stored. Delays read and change only these. */
 export type Destination = Pick<InternalMessage, 'topic' | 'queueId' | 'sysFlag' | 'properties'>;
 
-/** Copies a stored message, to change it and store it again. Leaves out the checksum, which is valid only for the original. */
+/**
+ * Copies a stored message, to change it and store it again. Leaves out the checksum, which is valid only for the
+ * original.
+ */
 export function copyOf(message: StoredMessage): InternalMessage {
   const properties = new Map(message.properties);
   properties.delete(PropertyName.CRC32);
@@ -71,13 +74,13 @@ export function toPutRequest(message: InternalMessage, storeHost: Uint8Array): P
 }
 
 /**
- * Redirects a message with a delay level to the schedule topic, where it waits until it is due. Messages without a level and half
- * messages stay unchanged. RocketMQ: HookUtils#transformDelayLevelMessage.
+ * Redirects a message with a delay level to the schedule topic, where it waits until it is due. Messages without a
+ * level and half messages stay unchanged. RocketMQ calls this HookUtils#transformDelayLevelMessage.
  */
 export function applyDelayLevel(message: Destination, maxLevel: number): void {
   const wanted = delayLevelOf(message.properties);
   if (wanted <= 0 || !isCounted(message.sysFlag)) return;
-  // RocketMQ: checkIfTimerMessage. The delay level takes precedence over timer properties.
+  // As in RocketMQ, a delay level takes precedence over timer properties.
   for (const name of TIMER_WISHES) message.properties.delete(name);
   const level = Math.min(wanted, maxLevel);
   if (level !== wanted) message.properties.set(PropertyName.DELAY, String(level));
@@ -87,7 +90,7 @@ export function applyDelayLevel(message: Destination, maxLevel: number): void {
   message.queueId = level - 1;
 }
 
-/** The delay level in the property DELAY; 0 if it is missing or invalid. */
+/** Returns the delay level in the property DELAY, or 0 if it is missing or invalid. */
 export function delayLevelOf(properties: ReadonlyMap<string, string>): number {
   return parseDelayLevel(properties.get(PropertyName.DELAY)) ?? 0;
 }
@@ -103,10 +106,16 @@ export function parseJavaInt(text: string): number | undefined {
   return (value | 0) === value ? value | 0 : undefined;
 }
 
-/** Called once with the result of a put: immediately if the append was refused, otherwise when the message is durable. */
+/**
+ * This is called once with the result of a put: immediately if the append was refused, otherwise when the message is
+ * durable.
+ */
 export type PutDone = (status: PutMessageStatus, result: PutResult, reason: string) => void;
 
-/** Stores a message, and calls `done` when it is as durable as the store's settings promise. Returns the result of the append. */
+/**
+ * Stores a message, and calls `done` when it is as durable as the store's settings promise. Returns the result of the
+ * append.
+ */
 export function putInternal(
   store: MessageStore,
   message: InternalMessage,

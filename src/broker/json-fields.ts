@@ -1,9 +1,10 @@
-// Reads fields of a JSON object like RocketMQ: null counts as missing, numbers may be given as text, and unknown fields are
-// ignored. A field of another type is an error, because a partly understood table must not replace a good one.
+// Reads fields of a JSON object as RocketMQ does: null counts as missing, numbers may be given as text, and unknown
+// fields are ignored. A field of another type is an error, because a partly understood table must not replace a good
+// one.
 
 import { FieldError, type JsonObject, toJson } from '../common/index.ts';
 
-/** An object; undefined if missing. @throws GantryError CONFIG_FILE if it has another type. */
+/** Returns an object, or undefined if missing. @throws GantryError CONFIG_FILE if it has another type. */
 export function readObject(json: JsonObject, name: string): JsonObject | undefined {
   const value = json[name];
   if (value === undefined || value === null) return undefined;
@@ -12,7 +13,8 @@ export function readObject(json: JsonObject, name: string): JsonObject | undefin
 }
 
 /**
- * A table of objects, each converted by `read`; empty if missing. RocketMQ: the key identifies an entry, not the name inside it.
+ * Reads a table of objects, each converted by `read`. A missing table is empty. As in RocketMQ, the key identifies an
+ * entry, not the name inside it.
  */
 export function readTable<T>(
   json: JsonObject,
@@ -28,7 +30,7 @@ export function readTable<T>(
   return entries;
 }
 
-/** A list; undefined if missing. @throws GantryError CONFIG_FILE if it has another type. */
+/** Returns a list, or undefined if missing. @throws GantryError CONFIG_FILE if it has another type. */
 export function readList(json: JsonObject, name: string): readonly unknown[] | undefined {
   const value = json[name];
   if (value === undefined || value === null) return undefined;
@@ -36,21 +38,29 @@ export function readList(json: JsonObject, name: string): readonly unknown[] | u
   return value;
 }
 
-/** An integer, possibly given as text; undefined if missing. @throws GantryError CONFIG_FILE if it has another type. */
+/**
+ * Returns an integer, possibly given as text, or undefined if missing. @throws GantryError CONFIG_FILE if it has
+ * another type.
+ */
 export function readInteger(json: JsonObject, name: string): number | undefined {
   const value = json[name];
   if (value === undefined || value === null) return undefined;
   return toInteger(value, name, json);
 }
 
-/** An i32; undefined if missing. @throws GantryError CONFIG_FILE otherwise: a larger number would stop a Java broker. */
+/**
+ * Returns an i32, or undefined if missing. @throws GantryError CONFIG_FILE otherwise: a larger number would stop a Java
+ * broker.
+ */
 export function readInt32(json: JsonObject, name: string): number | undefined {
   const value = readInteger(json, name);
   if (value !== undefined && value !== (value | 0)) throw new FieldError(json, name, 'a 32-bit number');
   return value;
 }
 
-/** RocketMQ uses i64. Numbers beyond 2^53 - 1 are limited to that; rounded, they might lie outside i64. */
+/**
+ * RocketMQ uses i64. Numbers beyond 2^53 - 1 are limited to that, because after rounding they might lie outside i64.
+ */
 export function toInteger(value: unknown, name: string, json: object = {}): number {
   const text = typeof value === 'string' && /^\s*[+-]?\d+\s*$/.test(value);
   const number = typeof value === 'bigint' || text ? Number(value) : value;
@@ -60,7 +70,7 @@ export function toInteger(value: unknown, name: string, json: object = {}): numb
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, number));
 }
 
-/** A text; undefined if missing. @throws GantryError CONFIG_FILE if it is an object or a list. */
+/** Returns a text, or undefined if missing. @throws GantryError CONFIG_FILE if it is an object or a list. */
 export function readText(json: JsonObject, name: string): string | undefined {
   const value = json[name];
   if (value === undefined || value === null) return undefined;
@@ -68,7 +78,10 @@ export function readText(json: JsonObject, name: string): string | undefined {
   return String(value);
 }
 
-/** A boolean, possibly given as text; undefined if missing. @throws GantryError CONFIG_FILE if it has another type. */
+/**
+ * Returns a boolean, possibly given as text, or undefined if missing. @throws GantryError CONFIG_FILE if it has another
+ * type.
+ */
 export function readBoolean(json: JsonObject, name: string): boolean | undefined {
   const value = json[name];
   if (value === undefined || value === null) return undefined;
@@ -79,7 +92,8 @@ export function readBoolean(json: JsonObject, name: string): boolean | undefined
 }
 
 /**
- * A map of texts; other values are converted to JSON. Empty if missing. @throws GantryError CONFIG_FILE if it has another type.
+ * Returns a map of texts; other values are converted to JSON. A missing map is empty. @throws GantryError CONFIG_FILE
+ * if it has another type.
  */
 export function readStringMap(json: JsonObject, name: string): Map<string, string> {
   const map = new Map<string, string>();
@@ -89,7 +103,10 @@ export function readStringMap(json: JsonObject, name: string): Map<string, strin
   return map;
 }
 
-/** A map from integers to integers; empty if missing. @throws GantryError CONFIG_FILE if it has another type. */
+/**
+ * Returns a map from integers to integers, which is empty if missing. @throws GantryError CONFIG_FILE if it has another
+ * type.
+ */
 export function readIntegerMap(json: JsonObject, name: string): Map<number, number> {
   const map = new Map<number, number>();
   const object = readObject(json, name) ?? {};
@@ -100,7 +117,6 @@ export function readIntegerMap(json: JsonObject, name: string): Map<number, numb
   return map;
 }
 
-/** A DataVersion; undefined if missing. */
 export function readDataVersion(
   json: JsonObject,
 ): { stateVersion: number; timestamp: number; counter: number } | undefined {

@@ -1,4 +1,5 @@
-// Files of a newer RocketMQ: fields unknown to this version are still there after an entry was changed and the table saved.
+// A newer version of RocketMQ may write fields that Gantry does not know. They must still be there after an entry was
+// changed and the table saved.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -21,7 +21,7 @@ export class LedgerRole {
   readonly #registration: NameServerRegistration;
   readonly #search: Rounds;
   #endRouteWatch: (() => void) | undefined;
-  /** The term in which this broker is master, or becomes it. */
+  /** This is the term in which this broker is master, or becomes it. */
   #masterTerm: number | undefined;
   /** Name servers may still name the old master when a new one is elected, so they are asked a few times. */
   #searchesLeft = 0;
@@ -75,7 +75,7 @@ export class LedgerRole {
     this.#endRouteWatch?.();
   }
 
-  /** Called when nothing is appended any more, before the store closes. */
+  /** This is called when nothing is appended any more, before the store closes. */
   async close(): Promise<void> {
     const { peerClock, store } = this.#deps;
     const isWaiting = () => this.#server.member.isMaster && store.ledger!.committedIndex < store.ledger!.endIndex;

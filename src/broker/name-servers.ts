@@ -1,4 +1,5 @@
-// Queries to name servers about topics and other brokers. The name servers are asked one after the other until one answers.
+// Queries to name servers about topics and other brokers. The name servers are asked one after the other until one
+// answers.
 
 import { GantryError } from '../common/index.ts';
 import {
@@ -22,18 +23,18 @@ export type Invoke = (
 
 export interface NameServers {
   readonly invoke: Invoke;
-  /** Addresses of the name servers that currently know this broker. */
+  /** These are the addresses of the name servers that currently know this broker. */
   readonly nameServers: () => readonly string[];
 }
 
-/** RocketMQ: GET_TOPIC_ROUTE_TIMEOUT. */
+/** RocketMQ waits for a route just as long. */
 const ROUTE_TIMEOUT_MS = 3000;
-/** Most queues of one broker that are accepted from a route. */
+/** A route may give one broker at most this many queues. */
 export const MAX_QUEUES = 65_536;
 
 /**
- * The TopicRouteData of a topic; undefined if the first name server that answers has none. @throws GantryError as
- * `askNameServers`
+ * Returns the TopicRouteData of a topic, or undefined if the first name server that answers has none. @throws
+ * GantryError as `askNameServers`
  */
 export function topicRoute(
   servers: NameServers,
@@ -70,12 +71,12 @@ export async function askNameServers(
   throw failure;
 }
 
-/** The names of the broker groups in a TopicRouteData. */
+/** Returns the names of the broker groups in a TopicRouteData. */
 export function brokerNames(route: JsonObject): string[] {
   return ((readList(route, 'brokerDatas') ?? []) as JsonObject[]).flatMap((data) => readText(data, 'brokerName') ?? []);
 }
 
-/** Addresses of the brokers of one name in a TopicRouteData, by id, the lowest first. */
+/** Returns the addresses of the brokers of one name in a TopicRouteData, by id, the lowest first. */
 export function brokerAddresses(route: JsonObject, brokerName: string): Map<number, string> {
   const groups = (readList(route, 'brokerDatas') ?? []) as JsonObject[];
   const group = groups.find((data) => readText(data, 'brokerName') === brokerName) ?? {};

@@ -3,7 +3,7 @@
 
 import type { AckTarget, MessageStore, PutMessageStatus, PutRequest, PutResult, Watermarks } from '../store/index.ts';
 
-/** The part of the store that takes messages. */
+/** This describes the part of the store that takes messages. */
 export interface MessageSink extends Pick<MessageStore, 'put' | 'park' | 'whenDurable'> {
   readonly watermarks: Pick<Watermarks, 'wrote' | 'committed' | 'flushed'>;
   /** A store has this. Its records behind `limit` are not confirmed, so another master may cut them. */
@@ -13,7 +13,7 @@ export interface MessageSink extends Pick<MessageStore, 'put' | 'park' | 'whenDu
 }
 
 export class OwnLog implements MessageSink {
-  /** Changed only while the services that use it are stopped. */
+  /** This is changed only while the services that use it are stopped. */
   sink: MessageSink;
 
   constructor(sink: MessageSink) {

@@ -1,5 +1,5 @@
-// The remarks of refusals that a setting causes. Each begins with RocketMQ's text, which tools and people search for, and
-// goes on with the setting that would allow the request.
+// The remarks of refusals that a setting causes. Each begins with RocketMQ's text, which tools and people search for,
+// and goes on with the setting that would allow the request.
 
 import { groupNameFault } from '../protocol/index.ts';
 import type { BrokerConfig } from './broker-config.ts';
@@ -13,7 +13,7 @@ export function byTopicPermission(text: string, { perm }: TopicConfig): string {
   return `${text} (perm of the topic is ${perm}; 6 allows reading and writing)`;
 }
 
-/** For a group that does not exist and was not created by the request. */
+/** Adds the reason to the refusal of a group that does not exist and was not created by the request. */
 export function byMissingGroup(text: string, group: string): string {
   const why = groupNameFault(group) ?? 'autoCreateSubscriptionGroup is false; create it with mqadmin updateSubGroup';
   return `${text} (${why})`;

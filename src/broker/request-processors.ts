@@ -1,5 +1,5 @@
-// Connects the broker's request processors to its server: each registers the request codes that it answers. The server then
-// reports the end of each event-loop turn, when everything the turn has appended is committed at once.
+// Connects the broker's request processors to its server: each registers the request codes that it answers. The server
+// then reports the end of each event-loop turn, when everything the turn has appended is committed at once.
 
 import { UniqueIds } from '../message/index.ts';
 import type { RemotingServer } from '../remoting/index.ts';
@@ -23,11 +23,11 @@ import { EndTransactionProcessor } from './transaction/end-transaction.ts';
 export interface ProcessorServices {
   readonly hold: PullRequestHold;
   readonly routes: TopicRoutes;
-  /** Part of the message ids that the broker makes. */
+  /** This goes into the message ids that the broker makes. */
   readonly processId: number;
 }
 
-/** To be called before the server listens. */
+/** Registers all processors. It must be called before the server listens. */
 export async function registerRequestProcessors(
   server: RemotingServer,
   context: BrokerContext,
@@ -52,7 +52,7 @@ export async function registerRequestProcessors(
   new PopMessageProcessor(context).register(registry);
   const popAcks = [new AckMessageProcessor(context), new ChangeInvisibleTimeProcessor(context)];
   for (const processor of popAcks) processor.register(registry);
-  // One commit per turn; its answers leave with the turn's output.
+  // The log is committed once for each turn, and the answers leave with the turn's output.
   server.onTurnEnd(() => {
     send.endTurn();
     ends.endTurn();

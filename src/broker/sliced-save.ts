@@ -13,7 +13,7 @@ interface Dependencies {
 /** A sliced save lets other work run after this many ms, or after this many characters. */
 const SLICE_MS = 2;
 const SLICE_CHARS = 64 * 1024;
-/** Entries that are compared between two looks at the clock. */
+/** This many entries are compared between two looks at the clock. */
 const LOOK_ENTRIES = 64;
 
 export function asIoError(error: unknown): GantryError {
@@ -23,8 +23,8 @@ export function asIoError(error: unknown): GantryError {
 export type SliceDone = (error: GantryError | undefined, overtaken: boolean) => void;
 
 /**
- * One save, spread over several event-loop turns. It has its own temporary file, so that `persist` may overtake it. `done` is
- * called exactly once.
+ * Spreads one save over several event-loop turns. It has its own temporary file, so that `persist` may overtake it.
+ * `done` is called exactly once.
  */
 export class SlicedSave {
   readonly #deps: Dependencies;
@@ -109,7 +109,10 @@ export class SlicedSave {
   }
 }
 
-/** As SlicedSave. What a cancelled one has found is written by the save that overtakes it. */
+/**
+ * Does the same as SlicedSave for a table in RocksDB. What a cancelled one has found is written by the save that
+ * overtakes it.
+ */
 export class SlicedRowSave {
   readonly #clock: Clock;
   readonly #rows: TableRows;

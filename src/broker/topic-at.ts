@@ -2,11 +2,11 @@ import { decodeMessages, PHYSICAL_OFFSET_AT, PropertyName } from '../message/ind
 import { isWaitingTopic } from '../protocol/index.ts';
 import type { MessageStore } from '../store/index.ts';
 
-/** The first bytes of the magic number, in both versions of a record. */
+/** These are the first bytes of the magic number, in both versions of a record. */
 const MAGIC = Buffer.from('daa320', 'hex');
 const MAGIC_AT = 4;
 
-/** The topic whose permissions protect the message at a physical offset. */
+/** Returns the topic whose permissions protect the message at a physical offset. */
 export async function topicAt(store: MessageStore, offset: number): Promise<string | undefined> {
   const record = await store.recordAt(offset);
   if (record === undefined || coversAnotherRecord(record, offset)) return undefined;

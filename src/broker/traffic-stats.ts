@@ -1,9 +1,10 @@
-// Statistics of each topic and group over the last minute, hour and day, for VIEW_BROKER_STATS_DATA and the rates in tools. Code
-// that handles messages only adds to plain numbers; samples are taken periodically.
+// Keeps the statistics of each topic and group over the last minute, hour and day, for VIEW_BROKER_STATS_DATA
+// and the rates in tools. Code that handles messages only adds to plain numbers; samples are taken periodically.
 //
-// RocketMQ: BrokerStatsManager, LmqBrokerStatsManager, StatsItemSet, StatsItem. Two of its statistics are missing, since they
-// would need a clock and a table lookup for each message: TOPIC_PUT_LATENCY and GROUP_GET_LATENCY. Others stay empty, as they do
-// there: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and COMMERCIAL_...
+// RocketMQ has this in BrokerStatsManager, LmqBrokerStatsManager, StatsItemSet and StatsItem. Two of its statistics are
+// missing, since they would need a clock and a table lookup for each message: TOPIC_PUT_LATENCY and GROUP_GET_LATENCY.
+// Others stay empty, as they do there: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and
+// COMMERCIAL_...
 
 import type { Clock, Timer } from '../common/index.ts';
 import { isLightQueue, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC } from '../protocol/index.ts';
@@ -13,39 +14,41 @@ import { InTurns } from './in-turns.ts';
 export class TrafficCount {
   messages = 0;
   bytes = 0;
-  /** Number of sends or pulls. */
   requests = 0;
 }
 
-/** The group under which deliveries from delay levels are counted. RocketMQ: MixAll.SCHEDULE_CONSUMER_GROUP. */
+/**
+ * This is the group under which deliveries from delay levels are counted. RocketMQ calls this
+ * MixAll.SCHEDULE_CONSUMER_GROUP.
+ */
 const SCHEDULE_CONSUMER = 'SCHEDULE_CONSUMER';
-/** RocketMQ: idle statistics are shown for at least half an hour. */
+/** As in RocketMQ, idle statistics are shown for at least half an hour. */
 const MIN_IDLE_MINUTES = 10;
 const MIN_IDLE_KEPT_MINUTES = 30;
 
-/** Values over a period. RocketMQ: BrokerStatsItem. */
+/** Values over a period. RocketMQ calls this BrokerStatsItem. */
 export interface TrafficRate {
   readonly sum: number;
-  /** Per second. */
+  /** This is the amount for each second. */
   readonly tps: number;
-  /** Per request. */
+  /** This is the amount for each request. */
   readonly avgpt: number;
 }
 
-/** RocketMQ: BrokerStatsData. */
+/** RocketMQ calls this BrokerStatsData. */
 export interface TrafficView {
   readonly statsDay: TrafficRate;
   readonly statsHour: TrafficRate;
   readonly statsMinute: TrafficRate;
 }
 
-/** Most keys of dead letters, and the longest one in characters. */
+/** Dead letters are counted under at most this many keys. The length of a key is limited too. */
 const MAX_DEAD_LETTERS = 10_000;
 const MAX_DEAD_LETTER_LENGTH = 1024;
 
 type Measure = 'messages' | 'bytes';
 
-/** Interval and number of samples for a minute, an hour and a day. */
+/** These are the intervals and numbers of samples for a minute, an hour and a day. */
 const SPANS = [
   { everyMs: 10_000, samples: 7 },
   { everyMs: 600_000, samples: 7 },
@@ -65,11 +68,11 @@ interface Sample {
 
 class TrafficItem {
   readonly count = new TrafficCount();
-  /** True if it was idle for too long and is no longer shown. */
+  /** This is true if it was idle for too long and is no longer shown. */
   hidden = false;
-  /** One list for each period, oldest sample first. */
+  /** Each period has a list, with the oldest sample first. */
   readonly #samples: readonly Sample[][] = SPANS.map(() => []);
-  /** The totals at the last change, and when that was noticed. */
+  /** These are the totals at the last change, and when that was noticed. */
   #lastMessages = 0;
   #lastRequests = 0;
   #movedAt = -1;
@@ -118,13 +121,13 @@ class TrafficItem {
 }
 
 /**
- * Statistics of one kind, by topic or by `topic@group`. Functions that visit all of them are generators, so that they run in
- * steps (InTurns).
+ * Keeps statistics of one kind, by topic or by `topic@group`. Functions that visit all of them are generators, so that
+ * they run in steps (InTurns).
  */
 export class TrafficSet {
   readonly #items = new Map<string, TrafficItem>();
 
-  /** The counter for a key. It may be kept while the topic or group exists. */
+  /** Returns the counter for a key. It may be kept while the topic or group exists. */
   of(key: string): TrafficCount {
     let item = this.#items.get(key);
     if (item === undefined) {
@@ -161,7 +164,7 @@ export class TrafficSet {
     return { statsDay: item.rate(DAY, of), statsHour: item.rate(HOUR, of), statsMinute: item.rate(MINUTE, of) };
   }
 
-  /** Sum of messages over all selected keys. */
+  /** Adds up the messages over all selected keys. */
   *sum(isChosen: (key: string) => boolean): Generator<undefined, number> {
     let sum = 0;
     for (const [key, item] of this.#items) {
@@ -178,7 +181,7 @@ export class TrafficSet {
     }
   }
 
-  /** Hides statistics that were idle for this long. Their counters still work. RocketMQ: cleanResource. */
+  /** Hides statistics that were idle for this long. Their counters still work. RocketMQ calls this cleanResource. */
   *hideIdle(now: number, idleMs: number): Generator<undefined, void> {
     for (const item of this.#items.values()) {
       item.hideIfIdle(now, idleMs);
@@ -202,9 +205,9 @@ export class TrafficSet {
   }
 }
 
-/** Data that TrafficStats needs from the rest of the broker. */
+/** This describes the data that TrafficStats needs from the rest of the broker. */
 export interface TrafficSource {
-  /** Key of the broker's own statistics. */
+  /** This is the key of the broker's own statistics. */
   readonly clusterName: string;
   /** Read at each use, since most of these settings can change. */
   readonly config: {
@@ -221,7 +224,7 @@ export interface TrafficSource {
 }
 
 export class TrafficStats {
-  /** Sends by topic. */
+  /** This counts sends by topic. */
   readonly puts: TrafficSet = new TrafficSet();
   /** Pulls, and messages sent back after failures, by `topic@group`. */
   readonly gets: TrafficSet = new TrafficSet();
@@ -231,12 +234,15 @@ export class TrafficStats {
   readonly acks: TrafficSet = new TrafficSet();
   /** Messages moved to a dead-letter topic, by `owner@topic@group@SEND_BACK_TO_DLQ`. */
   readonly #deadLetters = new TrafficSet();
-  /** Ms that registering clients took, by cluster. */
+  /** This adds up the ms that registering clients took, by cluster. */
   readonly consumerRegistrations: TrafficSet = new TrafficSet();
   readonly producerRegistrations: TrafficSet = new TrafficSet();
-  /** Opened (CONNECT) and closed (CLOSE) connections. */
+  /** This counts opened (CONNECT) and closed (CLOSE) connections. */
   readonly channels: TrafficSet = new TrafficSet();
-  /** Queues of delay levels, by `topic@queueId` and `topic@queueId@group`. RocketMQ: counts no other queues either. */
+  /**
+   * These count the queues of delay levels, by `topic@queueId` and `topic@queueId@group`. As in RocketMQ, no other
+   * queues are counted.
+   */
   readonly #queuePuts = new TrafficSet();
   readonly #queueGets = new TrafficSet();
   readonly #brokerPuts = new TrafficSet();
@@ -293,7 +299,10 @@ export class TrafficStats {
     this.#upkeep.stop();
   }
 
-  /** Key for a topic and group. There may be very many light queues, so they share one key unless `enableLmqStats` is on. */
+  /**
+   * Returns the key for a topic and group. There may be very many light queues, so they share one key unless
+   * `enableLmqStats` is on.
+   */
   groupKey(topic: string, group: string): string {
     return `${this.#shown(topic)}@${this.#shown(group)}`;
   }
@@ -331,8 +340,8 @@ export class TrafficStats {
   }
 
   /**
-   * Counts a message moved to a dead-letter topic. Owner and topic come from the client and may be anything, so the number of
-   * keys is limited. RocketMQ: has no limit.
+   * Counts a message moved to a dead-letter topic. Owner and topic come from the client and may be anything, so the
+   * number of keys is limited. Unlike Gantry, RocketMQ has no limit.
    */
   deadLettered(owner: string | null, topic: string | null, group: string): void {
     const key = `${owner}@${topic}@${group}@SEND_BACK_TO_DLQ`;
@@ -341,7 +350,7 @@ export class TrafficStats {
     this.#deadLetters.add(key);
   }
 
-  /** The values for a statistic's name in RocketMQ and a key; undefined if there are none. */
+  /** Returns the values for a statistic's name in RocketMQ and a key, or undefined if there are none. */
   view(name: string, key: string): TrafficView | undefined {
     const entry = this.#byName.get(name);
     // As in RocketMQ, the broker's totals are there from its first message on.

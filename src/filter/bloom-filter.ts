@@ -1,18 +1,18 @@
-// Filter bits: dispatch sets a group's bits in a message's ext unit if its expression matches. A pull can then skip
-// other messages unread (docs/formats/consume-queue.md). RocketMQ: BloomFilter, with Guava's murmur3_128.
+// Dispatch sets a group's filter bits in a message's ext unit if the group's expression matches. A pull can then skip
+// other messages unread (docs/formats/consume-queue.md). As in RocketMQ's BloomFilter, the hash is Guava's murmur3_128.
 
 import { GantryError } from '../common/index.ts';
 
-/** The positions of one group and topic, among `bitNum`. */
+/** This describes the positions of one group and topic, among `bitNum`. */
 export interface BloomFilterData {
   readonly bitNum: number;
   readonly bitPos: readonly number[];
 }
 
 export class BloomFilter {
-  /** Bits of one message, a multiple of 8. */
+  /** One message has this many bits, a multiple of 8. */
   readonly bits: number;
-  /** Positions of one group. */
+  /** One group sets this many of them. */
   readonly hashes: number;
 
   /**
@@ -32,7 +32,7 @@ export class BloomFilter {
     this.bits = 8 * Math.ceil(Math.ceil(consumers * log(2, 1 / rate) * log(2, Math.E)) / 8);
   }
 
-  /** The positions of a group and a topic. */
+  /** Returns the positions of a group and a topic. */
   of(group: string, topic: string): BloomFilterData {
     const hash = murmur3Low(Buffer.from(`${group}#${topic}`, 'utf8'));
     const first = Number(BigInt.asIntN(32, hash));
@@ -45,7 +45,7 @@ export class BloomFilter {
     return { bitNum: this.bits, bitPos };
   }
 
-  /** Whether the bit positions fit this filter's parameters. */
+  /** Tells whether the bit positions fit this filter's parameters. */
   isValid(data: BloomFilterData): boolean {
     return data.bitNum === this.bits && data.bitPos.length === this.hashes;
   }
@@ -73,7 +73,9 @@ const MASK = (1n << 64n) - 1n;
 const C1 = 0x87c37b91114253d5n;
 const C2 = 0x4cf5ad432745937fn;
 
-/** The low 64 bits of MurmurHash3 x64 128 with seed 0. It runs once per subscription, so bigint is fast enough. */
+/**
+ * Returns the low 64 bits of MurmurHash3 x64 128 with seed 0. It runs once per subscription, so bigint is fast enough.
+ */
 function murmur3Low(bytes: Buffer): bigint {
   let h1 = 0n;
   let h2 = 0n;

@@ -5,7 +5,7 @@ export type JavaLong = number | bigint;
 
 const INT_MAX = 2_147_483_647;
 const LONG_MAX = 2n ** 63n - 1n;
-/** Digits that a number surely holds exactly. */
+/** A number holds this many digits exactly. */
 const EXACT_DIGITS = 15;
 
 /** Parses an optional sign and 1 to 15 ASCII digits. Returns NaN for anything else. */
@@ -19,7 +19,7 @@ export function plainInteger(bytes: Uint8Array, start: number, end: number): num
     if (digit < 0 || digit > 9) return Number.NaN;
     value = value * 10 + digit;
   }
-  // Never -0: an int has none.
+  // The result is never -0, since an int has none.
   return first === 0x2d ? 0 - value : value;
 }
 
@@ -28,7 +28,7 @@ export function isInt(value: number): boolean {
   return value >= -INT_MAX - 1 && value <= INT_MAX;
 }
 
-/** Long.valueOf; undefined where it throws. */
+/** Parses as Java's Long.valueOf does, and returns undefined where that throws. */
 export function javaLong(text: string): JavaLong | undefined {
   const digits = /^[+-]?\p{Nd}+$/u.test(text) ? asciiDigits(text) : undefined;
   if (digits === undefined) return undefined;
@@ -38,7 +38,7 @@ export function javaLong(text: string): JavaLong | undefined {
   return Number.isSafeInteger(number) ? number : value;
 }
 
-/** Integer.valueOf; undefined where it throws. */
+/** Parses as Java's Integer.valueOf does, and returns undefined where that throws. */
 export function javaInt(text: string): number | undefined {
   const value = javaLong(text);
   return typeof value === 'number' && isInt(value) ? value : undefined;
@@ -67,7 +67,7 @@ function digitOf(code: number): number {
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?$/;
 const HEX = /^([+-]?)0[xX](?:([0-9a-fA-F]+)\.?|([0-9a-fA-F]*)\.([0-9a-fA-F]+))[pP]([+-]?\d+)[fFdD]?$/;
 
-/** Double.valueOf; undefined where it throws. */
+/** Parses as Java's Double.valueOf does, and returns undefined where that throws. */
 export function javaDouble(text: string): number | undefined {
   // Java trims control characters and spaces, but no other white space.
   let start = 0;
@@ -86,7 +86,7 @@ export function javaDouble(text: string): number | undefined {
   return hex[1] === '-' ? -value : value;
 }
 
-/** mantissa × 2^exponent, rounded once to the nearest double, ties to even. */
+/** Returns mantissa × 2^exponent, rounded once to the nearest double, with ties going to the even one. */
 function scaled(mantissa: bigint, exponent: number): number {
   if (mantissa === 0n) return 0;
   const bits = mantissa.toString(2).length;
@@ -105,7 +105,7 @@ function scaled(mantissa: bigint, exponent: number): number {
   return Number(kept) * 2 ** Math.max(rise, -1000) * 2 ** Math.min(0, rise + 1000);
 }
 
-/** Double.compareTo: -0.0 is below 0.0, and NaN is above all and equal to itself. */
+/** Compares as Java's Double.compareTo does: -0.0 is below 0.0, and NaN is above all and equal to itself. */
 export function compareDoubles(a: number, b: number): number {
   if (a < b) return -1;
   if (a > b) return 1;
@@ -115,7 +115,7 @@ export function compareDoubles(a: number, b: number): number {
   return Object.is(a, -0) ? -1 : 1;
 }
 
-/** Double.toString. */
+/** Formats as Java's Double.toString does. */
 export function javaDoubleText(value: number): string {
   if (!Number.isFinite(value)) return String(value);
   const size = Math.abs(value);

@@ -1,9 +1,8 @@
-// The values of SQL92 expressions and their comparison. Text is converted to the other operand's type; if that fails,
-// the whole evaluation fails. RocketMQ: ConstantExpression, ComparisonExpression#__compare.
+// Defines the values of SQL92 expressions and compares them. Text is converted to the other operand's type; if that
+// fails, the whole evaluation fails. RocketMQ has this in ConstantExpression and ComparisonExpression.
 
 import { compareDoubles, isInt, type JavaLong, javaDouble, javaDoubleText, javaInt, javaLong } from './java-number.ts';
 
-/** A number with the Java type that it has. */
 export class JavaNumber {
   readonly type: 'int' | 'long' | 'double';
   readonly value: JavaLong;
@@ -13,7 +12,7 @@ export class JavaNumber {
     this.value = value;
   }
 
-  /** RocketMQ: negate; the smallest int and long stay what they are. */
+  /** As in RocketMQ, the smallest int and long stay what they are. */
   negated(): JavaNumber {
     if (this.type === 'double') return new JavaNumber('double', -(this.value as number));
     const negative = -BigInt(this.value);
@@ -26,10 +25,10 @@ export class JavaNumber {
 /** A property is a string, or null if it is missing. */
 export type JavaValue = string | boolean | null | JavaNumber;
 
-/** An exception in Java: the evaluation ends, and the message does not match. */
+/** This stands for an exception in Java: the evaluation ends, and the message does not match. */
 export const FAILED: unique symbol = Symbol('failed');
 
-/** The value of a whole number; undefined beyond a long. */
+/** Returns the value of a whole number, or undefined beyond a long. */
 export function decimalValue(digits: string): JavaNumber | undefined {
   const value = javaLong(digits);
   if (value === undefined) return undefined;
@@ -40,7 +39,7 @@ export function floatValue(text: string): JavaNumber {
   return new JavaNumber('double', Number(text));
 }
 
-/** Java's toString. */
+/** Formats a value as Java's toString does. */
 export function valueText(value: string | boolean | JavaNumber): string {
   if (!(value instanceof JavaNumber)) return String(value);
   return value.type === 'double' ? javaDoubleText(value.value as number) : String(value.value);
@@ -67,7 +66,7 @@ export function equalValues(left: JavaValue, right: JavaValue): boolean {
   return left === right;
 }
 
-/** Negative, 0 or positive; FAILED where Java throws. */
+/** Returns a negative number, 0 or a positive number, or FAILED where Java throws. */
 export function compareValues(
   left: string | boolean | JavaNumber,
   right: string | boolean | JavaNumber,
@@ -75,7 +74,7 @@ export function compareValues(
   if (typeof left === 'string') return compareText(left, right);
   if (typeof left === 'boolean') {
     if (typeof right === 'boolean') return Number(left) - Number(right);
-    // RocketMQ: casts the boolean to a text, which Java refuses.
+    // RocketMQ casts the boolean to a text, which Java refuses, so this fails as it does there.
     return typeof right === 'string' ? FAILED : -1;
   }
   if (typeof right === 'boolean') return -1;

@@ -6,7 +6,7 @@
 
 import { Kind, type Token, tokenAt } from './sql92-lexer.ts';
 
-/** RocketMQ: SelectorParserConstants.TOKEN_IMAGE, by kind. */
+/** RocketMQ's error texts name the kinds of tokens like this. */
 const NAMES = [
   ...['<EOF>', '" "', '"\\t"', '"\\n"', '"\\r"', '"\\f"', '<LINE_COMMENT>', '<BLOCK_COMMENT>'],
   ...['"NOT"', '"AND"', '"OR"', '"BETWEEN"', '"IN"', '"TRUE"', '"FALSE"', '"NULL"', '"IS"'],
@@ -25,7 +25,7 @@ const COMPARISONS = [NOT, BETWEEN, IN, CONTAINS, STARTSWITH, ENDSWITH, ...ORDERS
 /** Ends the walk with the sentence. */
 class Complaint extends Error {}
 
-/** The message of RocketMQ's MQFilterException for this text, including the class name of its cause. */
+/** Returns the message of RocketMQ's MQFilterException for this text, including the class name of its cause. */
 export function syntaxComplaint(text: string): string {
   try {
     new Walk(text).or();
@@ -41,12 +41,13 @@ class Walk {
   readonly #text: string;
   readonly #tokens: Token[] = [];
   #lexed = 0;
-  /** Tokens that were taken. */
   #taken = 0;
   /** Up to this count an operand follows every plus. */
   #ledTo = 0;
   #expect: number[] = [];
-  /** Tokens that RocketMQ adds to the list afterwards, and up to which count of taken tokens each holds. */
+  /**
+   * These are the tokens that RocketMQ adds to the list afterwards, and up to which count of taken tokens each holds.
+   */
   #later: Array<{ kind: number; until: number; from: number }> = [];
 
   constructor(text: string) {
@@ -134,7 +135,7 @@ class Walk {
   }
 
   /**
-   * Whether an operand follows the plus. Later plus signs are assumed to have one, which avoids exponential time.
+   * Tells whether an operand follows the plus. Later plus signs are assumed to have one, which avoids exponential time.
    */
   #leadsOn(): boolean {
     const [taken, expect, later] = [this.#taken, this.#expect, this.#later];
@@ -197,7 +198,7 @@ class Walk {
   }
 }
 
-/** The error text for an invalid character, or for an unterminated string or comment. */
+/** Returns the error text for an invalid character, or for an unterminated string or comment. */
 function lexicalComplaint(text: string, at: number): string {
   const open = text[at] === "'" || text.startsWith('/*', at);
   const last = open ? text.length - 1 : at;
@@ -214,7 +215,7 @@ function lexicalComplaint(text: string, at: number): string {
   return `${before} ${line}, column ${column}.  Encountered: <EOF> ${after}`;
 }
 
-/** Line and column of a character, from 1; a tab goes to the next multiple of eight. */
+/** Returns the line and column of a character, from 1; a tab goes to the next multiple of eight. */
 function place(text: string, at: number): { line: number; column: number } {
   let line = text === '' ? 0 : 1;
   let column = 0;

@@ -29,7 +29,10 @@ class Properties {
   readonly names: Uint8Array[] = [];
   starts: Int32Array = new Int32Array(0);
   ends: Int32Array = new Int32Array(0);
-  /** Linked lists of slots by name length: the first slot of each length, and each slot's successor. -1 ends a list. */
+  /**
+   * These are the linked lists of slots by name length: the first slot of each length, and each slot's successor. -1
+   * ends a list.
+   */
   #first: Int32Array = new Int32Array(0);
   #next: Int32Array = new Int32Array(0);
 
@@ -58,7 +61,7 @@ class Properties {
     }
   }
 
-  /** RocketMQ: string2messageProperties: a pair needs a name and a value, the last duplicate wins. */
+  /** Reads properties as RocketMQ does: a pair needs a name and a value, and the last duplicate wins. */
   scan(bytes: Uint8Array, start: number, end: number): void {
     this.bytes = bytes;
     this.ends.fill(0);
@@ -96,7 +99,7 @@ class Properties {
   }
 }
 
-/** A compiled expression. RocketMQ: SqlFilter and what MessageEvaluationContext gives it. */
+/** This is a compiled expression. RocketMQ calls it SqlFilter. */
 export class Sql92Filter {
   readonly #properties = new Properties();
   readonly #test: Test;
@@ -106,14 +109,14 @@ export class Sql92Filter {
     try {
       this.#test = test(parseSql92(expression), this.#properties);
     } catch (error) {
-      // RocketMQ: too deep nesting overflows its stack too, and is reported like any other error.
+      // As in RocketMQ, nesting that overflows the stack is reported like any other error.
       if (error instanceof RangeError) throw refusal('java.lang.StackOverflowError');
       throw error;
     }
     this.#properties.seal();
   }
 
-  /** Whether a message with the property text `bytes[start, end)` matches. */
+  /** Tells whether a message with the property text `bytes[start, end)` matches. */
   matches(bytes: Uint8Array, start: number, end: number): boolean {
     return this.verdict(bytes, start, end) === YES;
   }
@@ -124,7 +127,7 @@ export class Sql92Filter {
     try {
       return this.#test();
     } catch (error) {
-      // RocketMQ: then it matches nothing.
+      // As in RocketMQ, an expression that overflows the stack matches nothing.
       if (error instanceof RangeError) return FAIL;
       throw error;
     }
@@ -148,7 +151,7 @@ function test(tree: Expression, properties: Properties): Test {
     }
     case 'cast': {
       const slot = properties.slot((tree.of as { name: string }).name);
-      // RocketMQ: a property is text and never a boolean.
+      // As in RocketMQ, a property is text and never a boolean.
       return () => (properties.ends[slot] === 0 ? NULL : NO);
     }
     case 'constant': {
@@ -168,7 +171,7 @@ function test(tree: Expression, properties: Properties): Test {
   }
 }
 
-/** AND, which ends at the first NO, or OR, which ends at the first YES. */
+/** Compiles an AND, which ends at the first NO, or an OR, which ends at the first YES. */
 function chain(trees: readonly Expression[], end: Verdict, properties: Properties): Test {
   const items = trees.map((tree) => test(tree, properties));
   return () => {
@@ -196,7 +199,7 @@ function equal(left: Expression, right: Expression, properties: Properties): Tes
     if (a === FAILED) return FAIL;
     const b = second();
     if (b === FAILED) return FAIL;
-    // RocketMQ: two missing values are equal.
+    // As in RocketMQ, two missing values are equal.
     if (a === null) return b === null ? YES : NULL;
     if (b === null) return NO;
     if (equalValues(a, b)) return YES;
@@ -238,7 +241,7 @@ function order(op: Order, left: Expression, right: Expression, properties: Prope
     if (b === FAILED) return FAIL;
     if (b === null) return NULL;
     if (typeof a === 'string' && typeof b === 'string') {
-      // RocketMQ: strings are ordered only by their numeric values.
+      // As in RocketMQ, strings are ordered only by their numeric values.
       a = asDouble(a);
       b = asDouble(b);
       if (a === FAILED || b === FAILED) return FAIL;
@@ -293,7 +296,7 @@ function part(what: Part, not: boolean, of: Expression, text: string, properties
   const has = what === 'CONTAINS' ? holdsBytes : what === 'STARTSWITH' ? beginsWith : endsWith;
   return () => {
     const end = properties.ends[slot]!;
-    // RocketMQ: NO even with NOT.
+    // As in RocketMQ, a missing property gives NO, even with NOT.
     if (end === 0) return NO;
     return has(properties.bytes, properties.starts[slot]!, end, wanted) ? hit : 1 - hit;
   };
@@ -339,7 +342,7 @@ function oneOf(not: boolean, slot: number, texts: readonly string[], properties:
 
 // --- Operands
 
-/** The value of a constant, possibly negated; FAILED for any other expression. */
+/** Returns the value of a constant, possibly negated, or FAILED for any other expression. */
 function folded(tree: Expression): JavaValue | typeof FAILED {
   if (tree.kind === 'constant') return tree.value;
   if (tree.kind !== 'negate') return FAILED;

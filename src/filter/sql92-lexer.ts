@@ -1,9 +1,9 @@
 // Splits an SQL92 expression into tokens. Keywords ignore case, blanks and comments are skipped, and the longest match
-// wins. RocketMQ: SelectorParserTokenManager.
+// wins. RocketMQ calls this SelectorParserTokenManager.
 //
 // Each token becomes one letter for the parser, which keeps expressions with thousands of terms fast.
 
-/** RocketMQ: SelectorParserConstants. NOTHING stands for a place where no token begins. */
+/** The kinds are those of RocketMQ's SelectorParserConstants. NOTHING stands for a place where no token begins. */
 export const Kind = {
   NOTHING: -1,
   EOF: 0,
@@ -36,7 +36,6 @@ export const Kind = {
   MINUS: 35,
 } as const;
 
-/** By kind. */
 const LETTERS = '........NAOBITFUSCWEdf.si=!>g<l(,)+-';
 const NOTHING_LETTER = '?';
 const WORDS = new Map<string, number>(
@@ -59,7 +58,7 @@ const SIGNS = new Map<string, number>([
 ]);
 const NUMBER = /(\d+\.\d*(?:[eE][+-]?\d+)?|\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+)|0|[1-9]\d*[lL]?/y;
 
-// Token classes by first ASCII character. No token starts with another character.
+// The first ASCII character puts a token into one of these classes. No token starts with another character.
 const BLANK = 1;
 const LETTER = 2;
 const DIGIT = 3;
@@ -83,11 +82,11 @@ const STAR = 42;
 export interface Token {
   readonly kind: number;
   readonly image: string;
-  /** Where it begins. */
+  /** The token begins at this place in the text. */
   readonly at: number;
 }
 
-/** The token at or behind a place. */
+/** Returns the token at or behind a place. */
 export function tokenAt(text: string, from: number): Token {
   const at = skip(text, from);
   if (at >= text.length) return { kind: Kind.EOF, image: '', at: text.length };

@@ -1,5 +1,5 @@
 // Builds the tree of an SQL92 expression and checks its operand types. Error texts are RocketMQ's, because clients show
-// them. RocketMQ: SelectorParser, ComparisonExpression, UnaryExpression.
+// them. RocketMQ has this in SelectorParser, ComparisonExpression and UnaryExpression.
 
 import { GantryError } from '../common/index.ts';
 import {
@@ -18,7 +18,7 @@ import { sql92Parser } from './sql92-parser.ts';
 export type Order = '>' | '>=' | '<' | '<=';
 export type Part = 'CONTAINS' | 'STARTSWITH' | 'ENDSWITH';
 
-/** A checked expression. `cast` is a property where a boolean is asked for. */
+/** This is an expression whose types are checked. `cast` is a property where a boolean is asked for. */
 export type Expression =
   | { kind: 'constant'; value: JavaValue }
   | { kind: 'property'; name: string }
@@ -29,7 +29,7 @@ export type Expression =
   | { kind: 'part'; what: Part; not: boolean; of: Expression; text: string }
   | { kind: 'in'; not: boolean; of: Expression; texts: string[] };
 
-/** What the generated parser gives. */
+/** The generated parser returns this. */
 type Raw =
   | { kind: 'text' | 'decimal' | 'float'; text: string }
   | { kind: 'boolean'; value: boolean }
@@ -64,7 +64,7 @@ function parse(text: string): Raw {
   }
 }
 
-/** Of an expression, in RocketMQ's words. */
+/** Returns the error that refuses an expression. `text` is in RocketMQ's words. */
 export function refusal(text: string): GantryError {
   return new GantryError('SUBSCRIPTION', text, { responseCode: 23 });
 }
@@ -123,7 +123,7 @@ function decimal(text: string): JavaNumber {
   return value;
 }
 
-/** RocketMQ: takes no 0.0, since Double.MIN_VALUE is the smallest positive double. */
+/** As in RocketMQ, 0.0 is refused, since it lies below Double.MIN_VALUE, the smallest positive double. */
 function float(text: string): JavaNumber {
   const value = floatValue(text);
   if (value.value > Number.MAX_VALUE) throw wrong(`${text} is greater than 1.7976931348623157E308`);
@@ -187,7 +187,7 @@ function between(not: boolean, of: Expression, low: Expression, high: Expression
   return { kind: 'and', items: [order('>=', of, low), order('<=', of, high)] };
 }
 
-/** An expression as RocketMQ's error texts show it: its toString. */
+/** Returns an expression as RocketMQ's error texts show it: its toString. */
 function describe(expression: Expression): string {
   switch (expression.kind) {
     case 'constant':

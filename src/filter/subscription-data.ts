@@ -1,19 +1,19 @@
-// A group's subscription to a topic: a tag expression, and its tag hashes for matching ConsumeQueue units. RocketMQ:
-// SubscriptionData, FilterAPI, ExpressionType.
+// A group's subscription to a topic has a tag expression, and the hashes of its tags for matching ConsumeQueue units.
+// RocketMQ has this in SubscriptionData and FilterAPI.
 
 import { GantryError, javaStringHash } from '../common/index.ts';
 import { isOnlyBars, SUB_ALL, tagsOf } from '../protocol/index.ts';
 
 export interface SubscriptionData {
   readonly topic: string;
-  /** The expression as the client wrote it. */
+  /** This is the expression as the client wrote it. */
   readonly subString: string;
   readonly tagsSet: readonly string[];
-  /** Java string hashes of the tags. */
+  /** These are the Java string hashes of the tags. */
   readonly codeSet: readonly number[];
-  /** The client's clock when the subscription was made: a larger one is newer. */
+  /** The client's clock showed this when the subscription was made, so a larger one is newer. */
   readonly subVersion: number;
-  /** TAG or SQL92. */
+  /** The type is TAG or SQL92. */
   readonly expressionType: string;
   readonly classFilterMode: boolean;
 }

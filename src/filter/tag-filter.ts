@@ -1,10 +1,13 @@
 // Filters messages by the tag hash in their ConsumeQueue unit. Tags can share a hash, so the client compares the tags
-// again. RocketMQ: ExpressionMessageFilter#isMatchedByConsumeQueue.
+// again. RocketMQ calls this ExpressionMessageFilter#isMatchedByConsumeQueue.
 
 import { SUB_ALL } from '../protocol/index.ts';
 import type { SubscriptionData } from './subscription-data.ts';
 
-/** The filter that the store applies to a record: to its ext unit's filter bits, and to its property text. */
+/**
+ * This describes the filter that the store applies to a record: to its ext unit's filter bits, and to its property
+ * text.
+ */
 export interface RecordFilter {
   mayMatch(storeTimestamp: number, bytes: Uint8Array, at: number, length: number): boolean;
   matches(bytes: Uint8Array, start: number, end: number): boolean;
@@ -20,7 +23,7 @@ export interface TagFilter {
 /** Takes everything. */
 export const MATCH_ALL: TagFilter = { all: true, codes: new Set() };
 
-/** The filter of a tag subscription. Make it once per subscription, not per pull. */
+/** Returns the filter of a tag subscription. Make it once per subscription, not per pull. */
 export function tagFilterOf(
   subscription: Pick<SubscriptionData, 'subString' | 'codeSet' | 'classFilterMode'>,
 ): TagFilter {

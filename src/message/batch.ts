@@ -4,17 +4,17 @@
 
 import { viewOf } from '../common/index.ts';
 
-/** Bytes of a member without body and properties. */
+/** A member takes this many bytes without body and properties. */
 export const BATCH_MEMBER_BYTES = 22;
 
-/** One member, as ranges over the batch body; filled by `readBatchMember`. */
+/** This holds one member, as ranges over the batch body; filled by `readBatchMember`. */
 export class BatchMember {
   flag = 0;
   bodyStart = 0;
   bodyEnd = 0;
   propertiesStart = 0;
   propertiesEnd = 0;
-  /** Start of the next member. */
+  /** The next member begins here. */
   end = 0;
 }
 
@@ -41,15 +41,15 @@ export function readBatchMember(view: DataView, start: number, end: number, out:
   return undefined;
 }
 
-/** What a client puts into a batch. */
+/** This describes what a client puts into a batch. */
 export interface BatchInput {
   flag: number;
   body: Uint8Array;
-  /** Property text, UTF-8. */
+  /** The text of the properties is in UTF-8. */
   properties: Uint8Array;
 }
 
-/** Encodes a batch body. RocketMQ: MessageDecoder#encodeMessages. */
+/** Encodes a batch body. RocketMQ calls this MessageDecoder#encodeMessages. */
 export function encodeBatch(members: readonly BatchInput[]): Uint8Array {
   let total = 0;
   for (const m of members) total += BATCH_MEMBER_BYTES + m.body.length + m.properties.length;

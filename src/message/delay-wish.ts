@@ -19,7 +19,10 @@ const LETTER_E = 0x45;
 const LETTER_I = 0x49;
 const LETTER_T = 0x54;
 
-/** The name of the property in [start, end) that asks for a delay. Undefined if there is none, or its value is 0. */
+/**
+ * Returns the name of the property in [start, end) that asks for a delay, or undefined if there is none, or its value
+ * is 0.
+ */
 export function delayWish(text: Uint8Array, start: number, end: number): string | undefined {
   for (let at = start; at < end; at++) {
     // The first two letters rule out nearly all other names.

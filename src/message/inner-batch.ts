@@ -1,4 +1,5 @@
-// Unpacks a record of a batch queue into its messages. RocketMQ: MessageDecoder#decodeMessage, NEED_UNWRAP_FLAG.
+// Unpacks a record of a batch queue into its messages. RocketMQ has this in MessageDecoder#decodeMessage and
+// NEED_UNWRAP_FLAG.
 
 import { GantryError, viewOf } from '../common/index.ts';
 import { BatchMember, readBatchMember } from './batch.ts';
@@ -14,7 +15,10 @@ export function isInnerBatch(message: StoredMessage): boolean {
   return (message.sysFlag & INNER) === INNER;
 }
 
-/** `body`: the record's, not compressed. @throws GantryError FRAME if it is no batch. */
+/**
+ * Returns the messages of a batch. `body` is the record's body, which must not be compressed.
+ * @throws GantryError FRAME if it is no batch.
+ */
 export function innerMessages(batch: StoredMessage, body: Uint8Array): StoredMessage[] {
   const view = viewOf(body);
   const member = new BatchMember();

@@ -4,13 +4,15 @@
 //   36 SYSFLAG i32 | 40 BORNTIMESTAMP i64 | 48 BORNHOST 8 or 20 | STORETIMESTAMP i64 | STOREHOST 8 or 20 | RECONSUMETIMES i32
 //   PREPAREDTRANSACTIONOFFSET i64 | BODYLEN i32 | BODY | TOPICLEN i8 (V1) or i16 (V2) | TOPIC | PROPERTIESLEN i16 | PROPERTIES
 
-/** Magic of a record with a one-byte topic length. */
+/** This is the magic of a record with a one-byte topic length. */
 export const MAGIC_V1: number = 0xdaa320a7 | 0;
-/** Magic of a record with a two-byte topic length. */
+/** This is the magic of a record with a two-byte topic length. */
 export const MAGIC_V2: number = 0xdaa320ab | 0;
-/** Magic of the filler that closes a file; its size comes first. */
+/** This is the magic of the filler that closes a file; its size comes first. */
 export const MAGIC_BLANK: number = 0xcbd43194 | 0;
-/** Bytes that always remain at the end of a file for the filler: size i32, magic i32. */
+/**
+ * This many bytes always remain at the end of a file for the filler, which has a size and a magic of four bytes each.
+ */
 export const BLANK_BYTES = 8;
 
 export const QUEUE_ID_AT = 12;
@@ -21,17 +23,17 @@ export const SYS_FLAG_AT = 36;
 export const BORN_TIMESTAMP_AT = 40;
 export const BORN_HOST_AT = 48;
 
-/** Record bytes without hosts, body, topic-length field, topic and properties. */
+/** A record takes this many bytes without hosts, body, topic-length field, topic and properties. */
 export const FIXED_BYTES = 72;
-/** Bytes of the smallest record (V1, both hosts IPv4, nothing variable). */
+/** The smallest record has version 1, two IPv4 hosts, and nothing of variable length. */
 export const MIN_RECORD_BYTES = 91;
 
-/** Longest property block: the length field is a signed 16-bit. */
+/** The length of the properties is stored as a signed 16-bit number. */
 export const MAX_PROPERTIES_BYTES = 32_767;
 /** A topic of more UTF-16 units than this needs a V2 record. */
 export const MAX_V1_TOPIC_CHARS = 127;
 
-/** RocketMQ: MessageSysFlag. */
+/** These are the bits of a record's sysFlag. RocketMQ calls them MessageSysFlag. */
 export const SysFlag = {
   COMPRESSED: 0x1,
   MULTI_TAGS: 0x2,
@@ -55,9 +57,9 @@ export function isCounted(sysFlag: number): boolean {
   return transaction === 0 || transaction === SysFlag.TRANSACTION_COMMIT;
 }
 
-/** Bytes of the property CRC block at a record's end: name, 0x01, ten digits, 0x02. */
+/** The property CRC at a record's end takes this many bytes: its name, 0x01, ten digits and 0x02. */
 export const CRC_PROPERTY_BYTES = 20;
-/** RocketMQ: MessageConst.PROPERTY_CRC32. */
+/** RocketMQ calls this MessageConst.PROPERTY_CRC32. */
 export const CRC_PROPERTY_NAME = '__CRC32#';
 
 export function bornHostBytes(sysFlag: number): number {

@@ -11,10 +11,12 @@ import { RecordOutcome, type RecordView, readRecord, type Verify } from './recor
 export const ENTRY_HEAD_BYTES = 48;
 export const ENTRY_MAGIC = 1;
 const ENTRY_FILLER = -1;
-/** Positions in the head of an entry. Channel and two CRCs lie at 32 to 44, and are always 0. */
+/**
+ * The fields lie at these positions in the head of an entry. A channel and two CRCs lie at 32 to 44, and are always 0.
+ */
 const EntryAt = { SIZE: 4, INDEX: 8, TERM: 16, POS: 24, BODY_SIZE: 44 } as const;
 
-/** DLedger's names. `pos` and `size` include the head. */
+/** The fields have DLedger's names. `pos` and `size` include the head. */
 export interface EntryHead {
   index: number;
   term: number;
@@ -22,7 +24,7 @@ export interface EntryHead {
   size: number;
 }
 
-/** As `readRecord`, and it sets `out.headBytes`. The next frame begins `out.frameSize` bytes later. */
+/** Does the same as `readRecord`, and sets `out.headBytes`. The next frame begins `out.frameSize` bytes later. */
 export function readFrame(
   bytes: Uint8Array,
   view: DataView,
@@ -55,12 +57,12 @@ export function readFrame(
   return RecordOutcome.BAD;
 }
 
-/** The length that the first eight bytes of a frame or filler claim. */
+/** Returns the length that the first eight bytes of a frame or filler claim. */
 export function frameSizeAt(view: DataView, at: number): number {
   return view.getInt32(isOfLedger(view, at) ? at + EntryAt.SIZE : at);
 }
 
-/** How far behind the start of a frame its record begins. Reads eight bytes. */
+/** Returns how far behind the start of a frame its record begins. Reads eight bytes. */
 export function headBytesAt(view: DataView, at: number): number {
   return view.getInt32(at) === ENTRY_MAGIC && isOfLedger(view, at) ? ENTRY_HEAD_BYTES : 0;
 }

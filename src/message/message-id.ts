@@ -5,9 +5,12 @@ import { GantryError, type PhysicalOffset, physicalOffset, readI64, toHex, viewO
 const OFFSET_DIGITS = 16;
 const COMMA = 0x2c;
 
-/** RocketMQ: MessageDecoder#createMessageId. Upper-case hex of the store host (address, port i32) and the physical offset. */
+/**
+ * Returns the store host (address, port i32) and the physical offset in upper-case hex. RocketMQ calls this
+ * createMessageId.
+ */
 export function createOffsetMessageId(storeHost: Uint8Array, offset: number): string {
-  // No DataView here: creating one costs more than all the rest.
+  // Creating a DataView here would cost more than all the rest.
   const bytes = new Uint8Array(storeHost.length + 8);
   bytes.set(storeHost);
   const high = Math.floor(offset / 0x1_0000_0000);
@@ -28,7 +31,7 @@ export class OffsetMessageIds {
     this.#host = Buffer.from(toHex(storeHost), 'latin1');
   }
 
-  /** ASCII, valid until the next call. */
+  /** Returns the ids in ASCII. They are valid until the next call. */
   write(offsets: readonly number[]): Uint8Array {
     const step = this.#host.length + OFFSET_DIGITS + 1;
     const count = offsets.length;
@@ -67,7 +70,7 @@ function putWord(bytes: Uint8Array, at: number, word: number): void {
   bytes[at + 3] = word;
 }
 
-/** `ip:port` of a host field (4 or 16 address bytes, port i32). */
+/** Returns `ip:port` for a host field, which has 4 or 16 address bytes and the port as i32. */
 export function hostText(host: Uint8Array): string {
   const at = host.length - 4;
   const port = (host[at]! << 24) | (host[at + 1]! << 16) | (host[at + 2]! << 8) | host[at + 3]!;
@@ -78,7 +81,7 @@ export function hostText(host: Uint8Array): string {
 }
 
 /**
- * The host field for an IP address and port. IPv4-mapped IPv6 addresses become IPv4.
+ * Returns the host field for an IP address and port. IPv4-mapped IPv6 addresses become IPv4.
  * @throws GantryError ADDRESS for anything that is not a literal IP address.
  */
 export function hostField(ip: string, port: number): Uint8Array {
@@ -116,18 +119,18 @@ function expandV6(text: string): number[] | undefined {
 
 /** What `UniqueIds` needs to know of its process. */
 export interface UniqueIdSeed {
-  /** 4 or 16 address bytes. */
+  /** The address has 4 or 16 bytes. */
   ip: Uint8Array;
   pid: number;
-  /** Any 32-bit value that differs between users of one process (Java: class loader hash). */
+  /** This is any 32-bit value that differs between users of one process. Java takes the hash of the class loader. */
   salt: number;
 }
 
 /** Makes UNIQ_KEY values as RocketMQ does: ip, pid i16, salt i32, ms since the local month began i32, counter i16. */
 export class UniqueIds {
-  /** Bytes of an id, which is ASCII. */
+  /** An id has this many bytes, all of them ASCII. */
   readonly length: number;
-  /** The last id generated: a fixed prefix, then 12 digits. */
+  /** This is the last id generated: a fixed prefix, then 12 digits. */
   readonly #text: Uint8Array;
   #counter: number;
   #monthStart = 0;
@@ -144,13 +147,13 @@ export class UniqueIds {
     this.#counter = firstCounter;
   }
 
-  /** A new id; `nowMs` is the wall clock. */
+  /** Returns a new id; `nowMs` is the wall clock. */
   next(nowMs: number): string {
     this.#make(nowMs);
     return Buffer.from(this.#text).toString('latin1');
   }
 
-  /** As `next`, written to `target[at, at + length)`. */
+  /** Does the same as `next`, and writes the id to `target[at, at + length)`. */
   writeNext(nowMs: number, target: Uint8Array, at: number): void {
     this.#make(nowMs);
     target.set(this.#text, at);
@@ -170,13 +173,13 @@ export class UniqueIds {
 }
 
 const HEX_DIGITS = Buffer.from('0123456789ABCDEF');
-/** The two digits of each byte. */
+/** These are the two digits of each byte. */
 const HEX_PAIRS = Uint16Array.from(
   { length: 256 },
   (_, byte) => (HEX_DIGITS[byte >> 4]! << 8) | HEX_DIGITS[byte & 15]!,
 );
 
-/** The eight hex digits of a whole number below 2^32. */
+/** Writes the eight hex digits of a whole number below 2^32. */
 export function writeHexWord(view: DataView, at: number, value: number): void {
   view.setUint16(at, HEX_PAIRS[value >>> 24]!);
   view.setUint16(at + 2, HEX_PAIRS[(value >>> 16) & 255]!);
@@ -184,7 +187,7 @@ export function writeHexWord(view: DataView, at: number, value: number): void {
   view.setUint16(at + 6, HEX_PAIRS[value & 255]!);
 }
 
-/** The last `digits` hex digits of a whole number below 2^32. */
+/** Writes the last `digits` hex digits of a whole number below 2^32. */
 function writeHex(target: Uint8Array, at: number, value: number, digits: number): void {
   for (let i = at + digits - 1, rest = value; i >= at; i--, rest >>>= 4) target[i] = HEX_DIGITS[rest & 15]!;
 }

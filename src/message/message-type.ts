@@ -1,8 +1,8 @@
 // The type of a message, which its properties show. A topic declares the type that it takes in its attribute
 // `message.type`. RocketMQ calls both TopicMessageType.
 //
-// As in RocketMQ, the proxy compares the two. The broker does so only with `gantryTopicMessageTypeCheck`. Neither checks
-// retry and dead-letter topics, which take messages of every type.
+// As in RocketMQ, the proxy compares the two. The broker does so only with `gantryTopicMessageTypeCheck`. Neither
+// checks retry and dead-letter topics, which take messages of every type.
 
 import { nameBytes, type PropertyTable } from './properties.ts';
 import { PropertyName } from './property-names.ts';

@@ -6,30 +6,30 @@ import { parsePropertyBytes } from './properties.ts';
 import { PropertyName } from './property-names.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from './record-reader.ts';
 
-/** A stored message. RocketMQ: MessageExt. */
+/** This describes a stored message. RocketMQ calls this MessageExt. */
 export interface StoredMessage {
   topic: string;
   queueId: number;
   queueOffset: number;
   physicalOffset: number;
-  /** Bytes of the record. */
+  /** The record has this many bytes. */
   storeSize: number;
   flag: number;
   sysFlag: number;
   bodyCrc: number;
   bornTimestamp: number;
-  /** `ip:port`. */
+  /** Hosts are given as `ip:port`. */
   bornHost: string;
   storeTimestamp: number;
   storeHost: string;
   reconsumeTimes: number;
   preparedTransactionOffset: number;
   properties: Map<string, string>;
-  /** As stored: still compressed if the sysFlag says so. */
+  /** The body is as it was stored, so it is still compressed if the sysFlag says so. */
   body: Uint8Array;
-  /** Hex of store host and physical offset. */
+  /** This is the store host and the physical offset, in hex. */
   offsetMessageId: string;
-  /** UNIQ_KEY if there is one, else the offset message id. */
+  /** This is UNIQ_KEY if there is one, or else the offset message id. */
   messageId: string;
 }
 
@@ -58,7 +58,7 @@ class RepeatedFields {
   readonly storeHost = new RepeatedField(hostText);
 }
 
-/** The message that `view` describes; copies what it needs out of `bytes`. */
+/** Returns the message that `view` describes; copies what it needs out of `bytes`. */
 export function toMessage(bytes: Uint8Array, view: RecordView): StoredMessage {
   return decode(bytes, view, new RepeatedFields(), false);
 }

@@ -1,5 +1,5 @@
-// A message's properties, stored as text: name 0x01 value 0x02 ... (docs/formats/commit-log.md). RocketMQ:
-// MessageDecoder#string2messageProperties, #messageProperties2String.
+// A message's properties are stored as text: name 0x01 value 0x02 ... (docs/formats/commit-log.md). RocketMQ has this
+// in MessageDecoder#string2messageProperties and messageProperties2String.
 //
 // Java stores them in the order of its HashMap. PropertyTable reproduces that order to write the same bytes:
 //
@@ -13,7 +13,7 @@ import { copy } from './record-writer.ts';
 
 const NAME_END = 0x01;
 const PAIR_END = 0x02;
-/** RocketMQ: the capacity of a HashMap made by string2messageProperties. */
+/** A Java broker reads properties into a HashMap of this capacity. */
 const BROKER_CAPACITY = 128;
 /** From this many properties on, linear scans are too slow for lookups and ordering. */
 const MANY = 48;
@@ -24,17 +24,16 @@ function spread(hash: number): number {
   return hash ^ (hash >>> 16);
 }
 
-/** FNV-1a. Anyone can generate thousands of names with the same Java hash; this hash tells them apart. */
+/** Computes FNV-1a. Anyone can generate thousands of names with the same Java hash, and this hash tells them apart. */
 function indexHash(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5 | 0;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
   return hash ^ (hash >>> 15);
 }
 
-/** A property name as the hot path wants it. */
 export interface NameBytes {
   readonly bytes: Uint8Array;
-  /** Java hash of the name. */
+  /** This is the Java hash of the name. */
   readonly hash: number;
 }
 
@@ -43,28 +42,34 @@ export function nameBytes(name: string): NameBytes {
 }
 
 /**
- * The properties of one message as ranges over bytes, in insertion order, without an object per property. `read` fills it, `put`
- * adds or replaces, `write` gives the stored text in Java's order. One table is reused for all messages of an owner.
+ * This holds the properties of one message as ranges over bytes, in insertion order, without an object per property.
+ * `read` fills it, `put` adds or replaces, `write` gives the stored text in Java's order. One table is reused for all
+ * messages of an owner.
  */
 export class PropertyTable {
-  /** Number of entries. */
   count = 0;
   #source: Uint8Array[] = [];
   #hash = new Int32Array(32);
-  /** nameStart, nameEnd, valueStart, valueEnd. */
+  /** Each entry has four numbers: nameStart, nameEnd, valueStart and valueEnd. */
   #range = new Int32Array(32 * 4);
-  /** Insertion indexes in stored order, made by `write`. */
+  /** These are the insertion indexes in stored order, made by `write`. */
   #order = new Int32Array(32);
   #slot = new Int32Array(32);
-  /** The hashes that `#order` was made for. */
+  /** These are the hashes that `#order` was made for. */
   #sortedHash = new Int32Array(32);
   #sortedCount = -1;
-  /** One bit for each entry's hash. It quickly rules out absent names, which most lookups ask for. */
+  /** Each entry's hash sets one bit. That quickly rules out absent names, which most lookups ask for. */
   #bits = 0;
-  /** With MANY entries and more: entry number + 1 by `indexHash`, 0 where free; open addressing, at most half full. */
+  /**
+   * From MANY entries on, this hash table holds each entry's number + 1, by `indexHash`, and 0 in free slots. It uses
+   * open addressing and is at most half full.
+   */
   #index = new Int32Array(0);
 
-  /** Replaces the content by the pairs in `bytes[start, end)`; pairs that RocketMQ's reader drops (no or empty name or value) are dropped. */
+  /**
+   * Replaces the content by the pairs in `bytes[start, end)`; pairs that RocketMQ's reader drops (no or empty name or
+   * value) are dropped.
+   */
   read(bytes: Uint8Array, start: number, end: number): void {
     this.count = 0;
     this.#bits = 0;
@@ -92,7 +97,9 @@ export class PropertyTable {
     }
   }
 
-  /** Sets a property from bytes that stay unchanged until `write`. A replaced property keeps its place, as in a HashMap. */
+  /**
+   * Sets a property from bytes that stay unchanged until `write`. A replaced property keeps its place, as in a HashMap.
+   */
   put(name: NameBytes, value: Uint8Array): void {
     const index = this.find(name);
     if (index >= 0) {
@@ -105,7 +112,10 @@ export class PropertyTable {
     this.#append(pair, name.hash, 0, name.bytes.length, name.bytes.length + 1, pair.length);
   }
 
-  /** As `put`, with name and value already side by side in `pair[0, end)` (name 0x01 value): no copy. */
+  /**
+   * Does the same as `put` without a copy, for a name and a value that lie side by side in `pair[0, end)` (name 0x01
+   * value).
+   */
   putPair(name: NameBytes, pair: Uint8Array, end: number = pair.length): void {
     const index = this.find(name);
     const nameLength = name.bytes.length;
@@ -125,7 +135,7 @@ export class PropertyTable {
     if (this.count >= MANY) this.#addToIndex(MANY - 1);
   }
 
-  /** Index of a property, -1 if absent. */
+  /** Returns the index of a property, -1 if absent. */
   find(name: NameBytes): number {
     return this.#find(name.hash, name.bytes, 0, name.bytes.length);
   }
@@ -173,7 +183,7 @@ export class PropertyTable {
     }
   }
 
-  /** The text of a value; undefined if absent. */
+  /** Returns the text of a value, or undefined if absent. */
   get(name: NameBytes): string | undefined {
     const index = this.find(name);
     return index < 0 ? undefined : this.valueText(index);
@@ -190,7 +200,7 @@ export class PropertyTable {
     return Buffer.from(bytes).toString('utf8');
   }
 
-  /** The bytes that hold entry `index`; its value is `[valueStart(index), valueEnd(index))` of them. */
+  /** Returns the bytes that hold entry `index`; its value is `[valueStart(index), valueEnd(index))` of them. */
   sourceOf(index: number): Uint8Array {
     return this.#source[index]!;
   }
@@ -201,7 +211,7 @@ export class PropertyTable {
     return this.#range[index * 4 + 3]!;
   }
 
-  /** Java hash of entry `index`'s name. */
+  /** Returns the Java hash of entry `index`'s name. */
   hashAt(index: number): number {
     return this.#hash[index]!;
   }
@@ -212,7 +222,7 @@ export class PropertyTable {
     return false;
   }
 
-  /** Bytes that `write` will take. */
+  /** Returns how many bytes `write` will take. */
   bytes(): number {
     let total = 0;
     for (let i = 0; i < this.count; i++) {
@@ -275,7 +285,7 @@ export class PropertyTable {
       this.#sortedCount = count;
       return;
     }
-    // A stable insertion sort by slot.
+    // This is a stable insertion sort by slot.
     for (let i = 0; i < count; i++) {
       const s = spread(hash[i]!) & (capacity - 1);
       let j = i - 1;
@@ -374,12 +384,12 @@ export function parseProperties(text: string): Map<string, string> {
   return map;
 }
 
-/** As `parseProperties`, from UTF-8 bytes. */
+/** Does the same as `parseProperties`, from UTF-8 bytes. */
 export function parsePropertyBytes(bytes: Uint8Array, start: number, end: number): Map<string, string> {
   return parseProperties(bufferOf(bytes).toString('utf8', start, end));
 }
 
-/** Property text in the map's own order. */
+/** Returns the property text in the map's own order. */
 export function propertiesText(properties: ReadonlyMap<string, string>): string {
   let text = '';
   for (const [name, value] of properties) text += `${name}\u0001${value}\u0002`;
@@ -387,7 +397,7 @@ export function propertiesText(properties: ReadonlyMap<string, string>): string 
 }
 
 /**
- * Property text in the order of a Java HashMap.
+ * Returns the property text in the order of a Java HashMap.
  * @param capacity 128 for maps that a broker re-read from text, 16 for maps that a client built.
  */
 export function propertiesTextInJavaOrder(

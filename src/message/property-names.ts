@@ -1,4 +1,4 @@
-// RocketMQ: MessageConst. The stored names of the properties that brokers and clients set (store-format page, 2.11).
+// Brokers and clients set the properties with these names. RocketMQ has them in MessageConst.
 
 export const PropertyName = {
   KEYS: 'KEYS',
@@ -55,7 +55,7 @@ export const PropertyName = {
   CRC32: '__CRC32#',
 } as const;
 
-/** RocketMQ: MessageConst.STRING_HASH_SET. Names that brokers or clients set themselves. */
+/** Users may not set these names, because brokers or clients set them themselves. */
 export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
   (
     'KEYS TAGS WAIT DELAY RETRY_TOPIC ORIGIN_GROUP REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET MAX_OFFSET BUYER_ID ' +

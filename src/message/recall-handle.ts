@@ -1,5 +1,5 @@
-// The handle with which a sender cancels a timer message: base64url of `v1 TOPIC BROKER TIME UNIQ_KEY`. TIME is 1 ms
-// after the slot's start. RocketMQ: RecallMessageHandle.
+// A sender cancels a timer message with a recall handle, which is the base64url of `v1 TOPIC BROKER TIME UNIQ_KEY`.
+// TIME is 1 ms after the slot's start. RocketMQ calls this RecallMessageHandle.
 
 import { isRetryTopic } from '../protocol/index.ts';
 import { PropertyName } from './property-names.ts';
@@ -17,7 +17,7 @@ export function encodeRecallHandle({ topic, brokerName, timestamp, messageId }: 
   return text + '='.repeat((4 - (text.length % 4)) % 4);
 }
 
-/** undefined if it is none. */
+/** Returns undefined if the text is no handle. */
 export function decodeRecallHandle(text: string): RecallHandle | undefined {
   if (!/^[\w-]+={0,2}$/.test(text)) return undefined;
   const items = Buffer.from(text, 'base64url').toString('utf8').split(' ');
@@ -28,7 +28,7 @@ export function decodeRecallHandle(text: string): RecallHandle | undefined {
   return { topic: items[1]!, brokerName, timestamp: items[time]!, messageId: items[time + 1]! };
 }
 
-/** The handle of a message that went to the timer's topic; undefined if it did not, or waits for a retry. */
+/** Returns the handle of a message that went to the timer's topic, or undefined if it did not, or waits for a retry. */
 export function recallHandleOf(properties: ReadonlyMap<string, string>, brokerName: string): string | undefined {
   const out = properties.get(PropertyName.TIMER_OUT_MS);
   const topic = properties.get(PropertyName.REAL_TOPIC);

@@ -5,9 +5,9 @@ import { bornHostBytes, MAGIC_BLANK, MAGIC_V1, MAGIC_V2, SysFlag, storeHostBytes
 import { hostText } from './message-id.ts';
 
 export interface RecordField {
-  /** As in docs/formats/commit-log.md. Each property is a field of its own, named PROPERTY. */
+  /** The names are those of docs/formats/commit-log.md. Each property is a field of its own, named PROPERTY. */
   readonly name: string;
-  /** Counted from the record's first byte. */
+  /** Positions count from the record's first byte. */
   readonly start: number;
   readonly length: number;
   /** May hold any text of the sender: escape it before showing it. */
@@ -22,7 +22,9 @@ const MAGICS = new Map([
 const TRANSACTIONS = ['', 'prepared', 'committed', 'rolled back'];
 const CODECS = ['zlib', 'LZ4', 'zstd', 'zlib'];
 
-/** The fields of the record that begins at `bytes[0]`. They cover all bytes; what fits no field is named REST. */
+/**
+ * Returns the fields of the record that begins at `bytes[0]`. They cover all bytes; what fits no field is named REST.
+ */
 export function describeRecord(bytes: Uint8Array): RecordField[] {
   const read = new FieldReader(bytes);
   read.int('TOTALSIZE', 4);

@@ -1,5 +1,6 @@
-// Reads one record in place: no object and no copy, the fields land in a RecordView that the caller keeps. Dispatch, recovery,
-// reads and the offline tools all judge bytes by this one function. RocketMQ: CommitLog#checkMessageAndReturnSize.
+// Reads one record in place: no object and no copy, the fields land in a RecordView that the caller keeps. Dispatch,
+// recovery, reads and the offline tools all judge bytes by this one function. RocketMQ calls this
+// CommitLog#checkMessageAndReturnSize.
 
 import { crc32, peekI64 } from '../common/index.ts';
 import {
@@ -22,35 +23,35 @@ import { crcPropertyMatches } from './property-crc.ts';
 
 /** What the bytes at a position are. */
 export const RecordOutcome = {
-  /** A sound record of `view.totalSize` bytes. */
+  /** A sound record of `view.totalSize` bytes was found. */
   RECORD: 0,
-  /** The filler at the end of a file; `view.totalSize` is its length. */
+  /** The filler at the end of a file was found. `view.totalSize` is its length. */
   BLANK: 1,
-  /** Not a record; `view.reason` says why. */
+  /** The bytes are not a record, and `view.reason` says why. */
   BAD: 2,
   /**
-   * The buffer ends inside the record or its head. Only a caller that knows where the data ends can treat this as
-   * damage.
+   * The buffer ends inside the record or its head. Only a caller that knows where the data ends can treat
+   * this as damage.
    */
   SHORT: 3,
 } as const;
 export type RecordOutcome = (typeof RecordOutcome)[keyof typeof RecordOutcome];
 
-/** How closely to look. */
+/** This says how closely a record is checked. */
 export const Verify = {
-  /** Size, magic and the sum of the fields. */
+  /** Size, magic and the sum of the fields are checked. */
   STRUCTURE: 0,
-  /** Also the CRC of the body. */
+  /** The CRC of the body is checked too. */
   BODY_CRC: 1,
-  /** Also requires and checks the property CRC at the record's end. The body CRC is then skipped. */
+  /** The record must end in a correct property CRC. The body CRC is then skipped. */
   PROPERTY_CRC: 2,
 } as const;
 export type Verify = (typeof Verify)[keyof typeof Verify];
 
-/** The fields of the record read last. Ranges are positions in the buffer that was read. */
+/** This holds the fields of the record read last. Ranges are positions in the buffer that was read. */
 export class RecordView {
   totalSize = 0;
-  /** 1 or 2. */
+  /** The version is 1 or 2. */
   version = 1;
   bodyCrc = 0;
   queueId = 0;
@@ -73,7 +74,10 @@ export class RecordView {
   propertiesStart = 0;
   propertiesEnd = 0;
   reason = '';
-  /** Set by `readFrame`: the length of the DLedger entry head before the record, and what it says. 0 in a plain log. */
+  /**
+   * `readFrame` sets these to the length of the DLedger entry head before the record, and to what it says. They are 0
+   * in a plain log.
+   */
   headBytes = 0;
   entryIndex = 0;
   entryTerm = 0;
@@ -124,7 +128,7 @@ export function readRecord(
   const bodyStart = afterHosts + 16;
   if (bodyStart > limit) return bad(out, 'fields run past the size');
   const bodyLength = view.getInt32(afterHosts + 12);
-  // RocketMQ: takes it for an empty body, and looks for the topic in it.
+  // Unlike Gantry, RocketMQ takes a negative length for an empty body, and looks for the topic in it.
   if (bodyLength < 0) return bad(out, `a body of ${bodyLength} bytes`);
   const bodyEnd = bodyStart + bodyLength;
   if (bodyEnd + version + 2 > limit) return bad(out, 'the body runs past the size');

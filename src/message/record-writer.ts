@@ -1,5 +1,5 @@
-// Writes one record. The only encoder there is: single sends, batch members, and what the broker itself stores all pass here.
-// RocketMQ: MessageExtEncoder#encode and CommitLog's append callback, which patches offsets and time into the encoded bytes.
+// Writes one record. This is the only encoder: single sends, batch members, and what the broker itself stores all pass
+// here. RocketMQ has this in MessageExtEncoder and in the append callback of its CommitLog.
 
 import { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, setBytes, viewOf, writeI64 } from '../common/index.ts';
 import {
@@ -20,21 +20,24 @@ const EMPTY = new Uint8Array(0);
 /** What goes into a record, apart from the place it gets. Byte ranges are borrowed for the length of a call. */
 export class RecordSource {
   topic = '';
-  /** UTF-8 of `topic`. */
+  /** This is `topic` in UTF-8. */
   topicBytes: Uint8Array = EMPTY;
   queueId = 0;
   flag = 0;
   sysFlag = 0;
   /** Milliseconds, the producer's clock. */
   bornTimestamp = 0;
-  /** 4 or 16 address bytes, then the port as i32. */
+  /** A host has 4 or 16 address bytes, then the port as i32. */
   bornHost: Uint8Array = EMPTY;
   storeHost: Uint8Array = EMPTY;
   reconsumeTimes = 0;
   preparedTransactionOffset = 0;
   bodyStart = 0;
   bodyEnd = 0;
-  /** The stored text: name 0x01 value 0x02 ..., in `properties[propertiesStart, propertiesEnd)`, without a property CRC. */
+  /**
+   * This is the stored text: name 0x01 value 0x02 ..., in `properties[propertiesStart, propertiesEnd)`, without a
+   * property CRC.
+   */
   properties: Uint8Array = EMPTY;
   propertiesStart = 0;
   propertiesEnd = 0;
@@ -53,22 +56,22 @@ export class RecordSource {
     this.#body = bytes;
   }
 
-  /** A view of exactly `body`. Consecutive bodies in one array (a socket's chunk, a batch) share it. */
+  /** Returns a view of exactly `body`. Consecutive bodies in one array (a socket's chunk, a batch) share it. */
   get bodyView(): DataView {
     this.#bodyView ??= viewOf(this.#body);
     return this.#bodyView;
   }
 }
 
-/** Property text that is written directly into the record (PropertyTable). */
+/** This describes the property text that is written directly into the record (PropertyTable). */
 export interface PropertyText {
-  /** Bytes that `write` takes. */
+  /** Returns how many bytes `write` takes. */
   bytes(): number;
   /** Writes the text at `target[at...]`, and returns its end. */
   write(target: Uint8Array, at: number): number;
 }
 
-/** The sysFlag with the host bits set from the addresses' widths. */
+/** Returns the sysFlag with the host bits set from the addresses' widths. */
 export function sysFlagWithHosts(source: RecordSource): number {
   let sysFlag = source.sysFlag & ~(SysFlag.BORNHOST_V6 | SysFlag.STOREHOST_V6);
   if (source.bornHost.length === 20) sysFlag |= SysFlag.BORNHOST_V6;
@@ -76,14 +79,17 @@ export function sysFlagWithHosts(source: RecordSource): number {
   return sysFlag;
 }
 
-/** 2 for a topic that needs it (and when V2 is allowed), else 1. Counted in UTF-16 units, as Java does. */
+/**
+ * Returns 2 for a topic that needs that version, if it is allowed, or else 1. The length is counted in UTF-16 units, as
+ * in Java.
+ */
 export function recordVersion(topic: string, allowV2: boolean): 1 | 2 {
   return allowV2 && topic.length > MAX_V1_TOPIC_CHARS ? 2 : 1;
 }
 
 /**
- * Size of the property block. A property CRC adds 20 bytes, and with `separator` a 0x02 if the text doesn't end in one.
- * RocketMQ adds that separator only to single messages, never to batch members.
+ * Returns the size of the property block. A property CRC adds 20 bytes, and with `separator` a 0x02 if the text doesn't
+ * end in one. RocketMQ adds that separator only to single messages, never to batch members.
  */
 export function propertiesBytes(source: RecordSource, propertyCrc: boolean, separator: boolean): number {
   const table = source.propertyTable;
@@ -95,7 +101,7 @@ export function propertiesBytes(source: RecordSource, propertyCrc: boolean, sepa
   return length + (needsSeparator ? 1 : 0) + CRC_PROPERTY_BYTES;
 }
 
-/** Bytes of the whole record, given its property block's bytes. */
+/** Returns the bytes of the whole record, given its property block's bytes. */
 export function recordBytes(source: RecordSource, version: 1 | 2, propertyBlockBytes: number): number {
   return (
     FIXED_BYTES +
@@ -208,7 +214,7 @@ export function copy(source: Uint8Array, start: number, end: number, target: Uin
   if (length <= (whole ? LOOP_COPY_WHOLE : LOOP_COPY_PART)) {
     let from = start;
     let to = at;
-    // Unrolled to eight bytes, because the loop overhead costs as much as several bytes.
+    // The loop is unrolled to eight bytes, because its overhead costs as much as several bytes.
     for (const last = end - 8; from <= last; from += 8, to += 8) {
       target[to] = source[from]!;
       target[to + 1] = source[from + 1]!;

@@ -84,7 +84,9 @@ export function isNotAllowedSendTopic(topic: string): boolean {
   return NOT_ALLOWED_SEND.has(topic);
 }
 
-/** The topics that a broker uses for itself. Each broker adds those that are named after it or its cluster. */
+/**
+ * This holds the topics that a broker uses for itself. Each broker adds those that are named after it or its cluster.
+ */
 export class SystemTopics {
   readonly #names = new Set<string>(ALWAYS_SYSTEM);
 

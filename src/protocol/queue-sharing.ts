@@ -1,6 +1,6 @@
 // How the members of a consumer group share the queues of a topic. Each client works out its own share, or asks a
-// broker to. All must come to the same result, Java clients too, so the order of queues and clients is part of the rule.
-// RocketMQ has these rules in AllocateMessageQueueAveragely, its ByCircle variant, and QueryAssignmentProcessor.
+// broker to. All must come to the same result, Java clients too, so the order of queues and clients is part of the
+// rule. RocketMQ has these rules in AllocateMessageQueueAveragely, its ByCircle variant, and QueryAssignmentProcessor.
 
 export interface MessageQueue {
   readonly topic: string;
@@ -50,9 +50,9 @@ export const STRATEGIES: ReadonlyMap<string, AllocateStrategy> = new Map([
 export const ANY_QUEUE = -1;
 
 /**
- * For pop consumers, several clients may share a queue. A client gets its own queues and those of the next `shareQueueNum`
- * clients. If that is 0 or less, or includes everybody, all clients share all queues; the result then has one entry for each
- * broker. With more clients than queues, each client gets one queue.
+ * For pop consumers, several clients may share a queue. A client gets its own queues and those of the next
+ * `shareQueueNum` clients. If that is 0 or less, or includes everybody, all clients share all queues; the result then
+ * has one entry for each broker. With more clients than queues, each client gets one queue.
  */
 export function allocateForPop(
   strategy: AllocateStrategy,

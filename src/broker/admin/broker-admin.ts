@@ -1,4 +1,5 @@
-// The broker itself: its settings, its state, the units of its queues. RocketMQ: AdminBrokerProcessor.
+// These admin requests concern the broker itself: its settings, its state and the units of its queues. RocketMQ has
+// them in AdminBrokerProcessor.
 
 import { javaStringHash } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -18,7 +19,7 @@ type Context = SnapshotSource &
   GroupSource &
   Pick<BrokerContext, 'filters' | 'logger' | 'settings' | 'unread'>;
 
-/** Most queue units in one response. RocketMQ has no limit. */
+/** A response holds at most this many queue units. Unlike Gantry, RocketMQ has no limit. */
 const MAX_UNITS = 1024;
 
 export function registerBrokerAdmin(registry: HandlerRegistry, context: Context): void {
@@ -111,7 +112,10 @@ function queryConsumeQueue(context: Context, request: Request): void {
   });
 }
 
-/** The unit that a record has in its queue: place, size, and the hash of its tag or, in a schedule queue, the due time. */
+/**
+ * Returns the unit that a record has in its queue: place, size, and the hash of its tag or, in a schedule queue, the
+ * due time.
+ */
 function unitOf(context: Context, message: StoredMessage): object {
   const tag = message.properties.get(PropertyName.TAGS) ?? '';
   const tagsCode =

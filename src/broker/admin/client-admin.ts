@@ -1,4 +1,4 @@
-// Admin requests that list connected clients, or are forwarded to a client. RocketMQ: AdminBrokerProcessor.
+// These admin requests list connected clients, or are forwarded to a client. RocketMQ has them in AdminBrokerProcessor.
 
 import { errorText, GantryError, wallTimeOf } from '../../common/index.ts';
 import { decodeOffsetMessageId } from '../../message/index.ts';
@@ -17,7 +17,7 @@ import { answerLater, type HandlerRegistry } from '../requests/handler-registry.
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'peerClock' | 'producers' | 'store' | 'topics'>;
 
-/** Timeout for a request that is forwarded to a client. */
+/** A client has this long to answer a request that is forwarded to it. */
 const CLIENT_ANSWER_MS = 10_000;
 
 export function registerClientAdmin(registry: HandlerRegistry, context: Context): void {
@@ -80,7 +80,7 @@ function getAllProducers(context: Context, request: Request): void {
         clientId: client.clientId,
         language: client.language,
         lastUpdateTimestamp: wallTimeOf(context.peerClock, client.lastUpdateMs),
-        // RocketMQ: Java's text of a socket address begins with a slash.
+        // As in RocketMQ, Java's text of a socket address begins with a slash.
         remoteIP: `/${client.channel.remoteAddress}`,
         version: client.version,
       })),
@@ -89,7 +89,7 @@ function getAllProducers(context: Context, request: Request): void {
   request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ data }));
 }
 
-/** A question for one client of a group. */
+/** This describes a question for one client of a group. */
 interface Question {
   readonly code: number;
   readonly ext: ExtFields;
@@ -139,7 +139,7 @@ function getRunningInfo(context: Context, request: Request): void {
   answerLater(request, (responder) => passOn(client, question, responder));
 }
 
-/** Finds a message by offset id or by the producer's id. RocketMQ: treats every id as an offset id. */
+/** Finds a message by offset id or by the producer's id. Unlike Gantry, RocketMQ treats every id as an offset id. */
 async function messageWithId(context: Context, topic: string, msgId: string): Promise<Uint8Array | undefined> {
   const { store } = context;
   const offset = offsetIn(msgId);
@@ -149,7 +149,7 @@ async function messageWithId(context: Context, topic: string, msgId: string): Pr
   return found.records[0];
 }
 
-/** The physical offset in an offset id; undefined if `msgId` is not an offset id. */
+/** Returns the physical offset in an offset id, or undefined if `msgId` is not an offset id. */
 function offsetIn(msgId: string): number | undefined {
   try {
     return decodeOffsetMessageId(msgId).offset;

@@ -1,4 +1,5 @@
-// Admin requests that show and change the limits for reading old data, and read-ahead. RocketMQ: AdminBrokerProcessor.
+// These admin requests show and change the limits for reading old data, and read-ahead. RocketMQ has them in
+// AdminBrokerProcessor.
 
 import { decodeProperties, parseProperties } from '../../common/config/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
@@ -7,7 +8,7 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'coldData' | 'logger' | 'store'>;
 
-/** RocketMQ: the values of madvise, MADV_NORMAL and MADV_RANDOM. */
+/** As in RocketMQ, these are the values of MADV_NORMAL and MADV_RANDOM for madvise. */
 const READ_AHEAD = 0;
 const READ_AT_RANDOM = 1;
 
@@ -18,7 +19,7 @@ export function registerColdDataAdmin(registry: HandlerRegistry, context: Contex
     request.respond(ResponseCode.SUCCESS);
   });
   registry.register(RequestCode.GET_COLD_DATA_FLOW_CTR_INFO, (request) => {
-    // RocketMQ: in the order in which its fields are set, which mqadmin shows.
+    // The fields keep the order in which RocketMQ sets them, because mqadmin shows them in that order.
     request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(new Map(Object.entries(context.coldData.info()))));
   });
   registry.register(RequestCode.SET_COMMITLOG_READ_MODE, (request) => setReadMode(context, request));

@@ -12,10 +12,10 @@ import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registr
 
 export type DoubleWriteContext = Pick<BrokerContext, 'doubleWriteCheck' | 'fs' | 'settings' | 'store'>;
 
-/** The answer to a request with `gantryReport`. */
+/** This describes the answer to a request with `gantryReport`. */
 export interface DoubleWriteReport {
   readonly layout: QueueLayout;
-  /** The copying of older units; absent without double writes. */
+  /** This tells how far older units have been copied. It is absent unless queues are written twice. */
   readonly fill?: { queuesLeft: number; unitsLeft: number; isComplete: boolean } | undefined;
   readonly comparison?: Comparison | undefined;
   /** Whether this request has begun that comparison. */
@@ -41,7 +41,7 @@ export function registerDoubleWriteAdmin(registry: HandlerRegistry, context: Dou
       request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, null, toJsonBytes(body));
     const wish = header.get('gantryReport');
     if (wish === undefined) {
-      // RocketMQ: the result comes in the log.
+      // As in RocketMQ, the result appears in the log and not in the answer.
       check.begin({
         topic: header.get('topic')?.trim() || undefined,
         since: Number(header.get('checkStoreTime')) || 0,
@@ -56,7 +56,8 @@ export function registerDoubleWriteAdmin(registry: HandlerRegistry, context: Dou
 }
 
 /**
- * Saves the settings of an UPDATE_BROKER_CONFIG for the next start, if they are all about where queues lie. False if not.
+ * Saves the settings of an UPDATE_BROKER_CONFIG for the next start, if they are all about where queues lie. False if
+ * not.
  * @throws GantryError if that start would rely on queues that are not known to be complete, or would fail.
  */
 export function saveQueueLayout(

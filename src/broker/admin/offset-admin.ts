@@ -1,4 +1,4 @@
-// Admin requests that list, copy and compare consumer offsets. RocketMQ: AdminBrokerProcessor.
+// These admin requests list, copy and compare consumer offsets. RocketMQ has them in AdminBrokerProcessor.
 
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -47,7 +47,7 @@ function queryCorrectionOffset(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const compare = context.offsets.find(header.required('compareGroup'), topic);
-  // RocketMQ: deletes the filtered groups' offsets from its table. Here they are only passed over.
+  // Unlike Gantry, RocketMQ deletes the filtered groups' offsets from its table. Gantry only passes them over.
   const filtered = new Set((header.get('filterGroups') ?? '').split(','));
   const lowest = new Map<number, number | bigint>();
   for (const offsets of context.offsets.entries()) {

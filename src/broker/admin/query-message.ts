@@ -1,4 +1,4 @@
-// Messages by key, by unique id, by tag, and by physical offset. RocketMQ: QueryMessageProcessor.
+// Finds messages by key, by unique id, by tag, and by physical offset. RocketMQ calls this QueryMessageProcessor.
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -15,13 +15,14 @@ export function registerQueryMessage(registry: HandlerRegistry, context: Context
 
 function queryMessage(context: Context, request: Request): void {
   const { header } = request;
-  // RocketMQ: finds nothing without them.
+  // As in RocketMQ, a query without a topic or a key finds nothing.
   const topic = header.get('topic') ?? '';
   const key = header.get('key') ?? '';
   const asked = header.long('beginTimestamp');
   const end = header.long('endTimestamp');
   const { rows, config } = context.store;
-  // RocketMQ: finds nothing in a longer range.
+  // An index in RocksDB is searched for a limited number of days. Unlike Gantry, RocketMQ finds nothing in a longer
+  // range.
   const earliest = Math.min(end, context.clock.now()) - Math.max(1, config.maxRocksDBIndexQueryDays) * DAY_MS;
   const begin = rows?.answersQueries ? Math.max(asked, earliest) : asked;
   const lastKey = header.get('lastKey');
@@ -31,7 +32,7 @@ function queryMessage(context: Context, request: Request): void {
   answerLater(request, async (responder) => {
     const found = await context.store.queryMessage(topic, key, maxMessages, begin, end, indexType, lastKey);
     if (found.records.length === 0) {
-      // RocketMQ: the header is there, with zeros whatever the index holds.
+      // As in RocketMQ, the answer has these fields, and they are 0 whatever the index holds.
       const ext = { indexLastUpdateTimestamp: 0, indexLastUpdatePhyoffset: 0 };
       responder.respond(ResponseCode.QUERY_NOT_FOUND, 'can not find message, maybe time range not correct', ext);
       return;

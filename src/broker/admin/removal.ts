@@ -38,10 +38,13 @@ const MAX_ASK_MS = 1000;
 /** The deletion of a retry topic belongs to that of its group if it comes within this time. */
 const MAX_FOLLOW_MS = 60_000;
 
-/** Resolves when the deletion is on disk, or with the reason why the topic is kept. @throws GantryError IO or DISK_FULL. */
+/**
+ * Resolves when the deletion is on disk, or with the reason why the topic is kept. @throws GantryError IO or DISK_FULL.
+ */
 export async function removeTopic(context: TopicRemovalContext, topic: string): Promise<string | undefined> {
   const { clock, config, lite, logger, offsets, store, topics } = context;
-  // `mqadmin deleteSubGroup` goes on to delete the group's retry topic, without knowing that another group may share it.
+  // `mqadmin deleteSubGroup` goes on to delete the group's retry topic, without knowing that another group may share
+  // it.
   const owner = topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
   const followsGroup = topic === retryTopic(owner) && clock.now() - offsets.starts.deletedMs(owner) < MAX_FOLLOW_MS;
   if (followsGroup && topics.has(topic) && isUsedByOthers(context, topic, owner)) {
@@ -70,8 +73,8 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
 }
 
 /**
- * Resolves when the deletion is on disk, with a sentence about what was kept, if anything was. Unlike RocketMQ, which keeps
- * the retry topics, request modes and locks of a deleted group. @throws GantryError IO or DISK_FULL.
+ * Resolves when the deletion is on disk, with a sentence about what was kept, if anything was. Unlike RocketMQ, which
+ * keeps the retry topics, request modes and locks of a deleted group. @throws GantryError IO or DISK_FULL.
  */
 export async function removeGroup(
   context: GroupRemovalContext,
@@ -129,7 +132,9 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
   for (const table of [topics, offsets.starts, offsets]) await table.saved();
 }
 
-/** A name such as `%RETRY%pay_order` may be that of another group, so the group must have read the topic or its origin. */
+/**
+ * A name such as `%RETRY%pay_order` may be that of another group, so the group must have read the topic or its origin.
+ */
 function isRetryOf(context: TopicRemovalContext, topic: string, group: string): boolean {
   if (topic === retryTopic(group) || topic.startsWith(popRetryTopicV2('', group))) return true;
   if (!mayBeRetryTopicOf(topic, group)) return false;
@@ -148,7 +153,7 @@ function isUsedByOthers({ groups, offsets }: TopicRemovalContext, retry: string,
   return name !== group && groups.has(name);
 }
 
-/** The number of messages in a topic, or of those that `reader` has not consumed. */
+/** Returns the number of messages in a topic, or of those that `reader` has not consumed. */
 function countMessages({ offsets, store, topics }: TopicRemovalContext, topic: string, reader?: string): number {
   let count = 0;
   for (let queueId = 0; queueId < (topics.select(topic)?.readQueueNums ?? 0); queueId++) {
@@ -159,8 +164,8 @@ function countMessages({ offsets, store, topics }: TopicRemovalContext, topic: s
 }
 
 /**
- * Name servers keep a topic until they are told to delete it, and they delete it for a whole cluster. So the topic stays
- * there while another broker still has it.
+ * Name servers keep a topic until they are told to delete it, and they delete it for a whole cluster. So the topic
+ * stays there while another broker still has it.
  */
 async function unregister({ config, logger, reach }: GroupRemovalContext, topic: string): Promise<void> {
   const hasTopic = async (brokerName: string, route: JsonObject): Promise<boolean> => {

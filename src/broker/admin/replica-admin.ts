@@ -6,7 +6,7 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'role' | 'store'>;
 
-/** Of a slave's connection to its master. */
+/** These values stand in for a slave's connection to its master where there is none. */
 const NO_SLAVE = {
   lastReadTimestamp: 0,
   lastWriteTimestamp: 0,
@@ -39,6 +39,6 @@ export function registerReplicaAdmin(registry: HandlerRegistry, context: Context
   for (const code of [RequestCode.NOTIFY_BROKER_ROLE_CHANGED, RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE]) {
     registry.register(code, (request) => request.respond(ResponseCode.SUCCESS));
   }
-  // RocketMQ: notes the number, and never reads it.
+  // The request has no effect. RocketMQ notes the number, but never reads it either.
   registry.register(RequestCode.RESET_MASTER_FLUSH_OFFSET, (request) => request.respond(ResponseCode.SUCCESS));
 }

@@ -1,5 +1,5 @@
 // INVOKE_BROKER_TO_RESET_OFFSET (222) moves a group to a time or an offset. INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223)
-// asks its clients for their offsets. RocketMQ: AdminBrokerProcessor, Broker2Client.
+// asks its clients for their offsets. RocketMQ has this in AdminBrokerProcessor and Broker2Client.
 //
 //   222 ─ useServerSideResetOffset ─► pending reset and committed offset; the next pull of each queue is told (any client, online or not)
 //       └ else ─► RESET_CONSUMER_CLIENT_OFFSET (220) to every client of the group, which moves itself
@@ -27,9 +27,9 @@ type Context = Pick<
   'config' | 'consumers' | 'groups' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics'
 >;
 
-/** Timeout for a client to report its offsets. */
+/** A client has this long to report its offsets. */
 const STATUS_ANSWER_MS = 5_000;
-/** Queues that a remark names one by one. */
+/** A remark names at most this many queues one by one. */
 const NAMED_QUEUES = 64;
 
 export function registerResetOffset(registry: HandlerRegistry, context: Context): void {
@@ -41,23 +41,23 @@ export function registerResetOffset(registry: HandlerRegistry, context: Context)
 }
 
 /**
- * Gantry's own header field `gantryDryRun`. If it is present, the remark lists each queue's old and new offset. If it
- * is "true", nothing is changed.
+ * Reads Gantry's own header field `gantryDryRun`. If it is present, the remark lists each queue's old and new offset.
+ * If it is "true", nothing is changed.
  */
 function isDryRun(request: Request): boolean {
   return request.header.bool('gantryDryRun', false);
 }
 
-/** What a reset asks for. */
+/** This describes what a reset asks for. */
 interface ResetWish {
   readonly topic: string;
-  /** All queues if below 0. */
+  /** A negative id means all queues. */
   readonly queueId: number;
-  /** Ms since 1970; below 0: the end. */
+  /** The time is in ms since 1970. A negative one means the end of the queue. */
   readonly timestamp: number;
-  /** -1: by time. */
+  /** This is -1 if the reset goes by time. */
   readonly offset: number;
-  /** Read queues of the topic. */
+  /** The topic has this many read queues. */
   readonly queues: number;
 }
 
@@ -80,7 +80,7 @@ async function resetTargets(context: Context, wish: ResetWish): Promise<Map<numb
   if (offset < min || offset > max + 1) {
     return `Target offset ${offset} not in consume queue range [${min}-${max}]`;
   }
-  // RocketMQ: takes max + 1 too, which the next pull finds outside the queue.
+  // Unlike Gantry, RocketMQ also accepts max + 1, which the next pull finds to be outside the queue.
   targets.set(queueId, Math.min(offset, max));
   return targets;
 }
@@ -129,7 +129,7 @@ function resetHere(context: Context, request: Request): void {
     }
     if (!dryRun) {
       context.logger.info(`offsets of group ${group} on topic ${topic} are reset`, { queues: moves.join(', ') });
-      // RocketMQ: waiting pops see the reset only when they time out.
+      // Unlike in RocketMQ, waiting pops see the reset at once, and not only when they time out.
       for (const queueId of targets.keys()) context.pop.wakeIfAny(topic, group, queueId);
     }
     const remark = wantsRemark ? `${dryRun ? 'dry run, ' : ''}queues ${movesText(moves)}` : null;
@@ -142,7 +142,7 @@ function movesText(moves: readonly string[]): string {
   return moves.slice(0, NAMED_QUEUES).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
 
-/** Sends the new offsets to every client of the group. RocketMQ: Broker2Client#resetOffset. */
+/** Sends the new offsets to every client of the group. RocketMQ calls this Broker2Client#resetOffset. */
 function resetAtClients(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
@@ -176,7 +176,7 @@ function resetAtClients(context: Context, request: Request): void {
       responder.respond(ResponseCode.CONSUMER_NOT_ONLINE, remark);
       return;
     }
-    // RocketMQ: still notifies the clients that come before the first outdated one.
+    // Nobody is notified if one client is outdated. Unlike Gantry, RocketMQ still notifies those that come before it.
     const old = clients.find(isTooOld);
     if (old !== undefined) {
       responder.respond(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
@@ -192,7 +192,7 @@ function resetAtClients(context: Context, request: Request): void {
   });
 }
 
-/** RocketMQ: ResetOffsetBodyForC. */
+/** Builds the form that C++ clients read. RocketMQ calls this ResetOffsetBodyForC. */
 function listOf(offsetTable: ReadonlyMap<MessageQueue, number>): object[] {
   return [...offsetTable].map(([queue, offset]) => ({ ...queue, offset }));
 }
@@ -205,13 +205,13 @@ function tooOldRemark(client: ClientChannelInfo): string {
   return `the client does not support this feature. version=${client.version} (${client.clientId})`;
 }
 
-/** Asks a group's clients for their offsets. RocketMQ: Broker2Client#getConsumeStatus. */
+/** Asks a group's clients for their offsets. RocketMQ calls this Broker2Client#getConsumeStatus. */
 function consumerStatus(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const group = header.required('group');
   const wanted = header.get('clientAddr') ?? '';
-  // RocketMQ: a group that is not online ends in a NullPointerException.
+  // Unlike Gantry, RocketMQ ends in a NullPointerException if the group is not online.
   const all = [...(context.consumers.find(group)?.channels.values() ?? [])];
   if (all.length === 0) {
     const remark = `No Any Consumer online in the consumer group: [${group}]`;
@@ -234,7 +234,7 @@ function consumerStatus(context: Context, request: Request): void {
   });
 }
 
-/** One client's table; undefined if it gives none. */
+/** Returns one client's table, or undefined if it gives none. */
 async function statusOf(
   { logger }: Context,
   client: ClientChannelInfo,

@@ -1,5 +1,5 @@
-// Runtime information for monitors, in RocketMQ's names and formats. Gantry's own keys start with `gantry`. All keys
-// exist from startup. RocketMQ: AdminBrokerProcessor#prepareRuntimeInfo, StoreStatsService, DefaultMessageStore.
+// Builds the runtime information for monitors, in the names and formats of RocketMQ's prepareRuntimeInfo. Gantry's own
+// keys start with `gantry`. All keys exist from startup.
 
 import { bytesText } from '../../common/index.ts';
 import { MQ_VERSION, type Request, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
@@ -19,10 +19,10 @@ import {
 
 type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'settings' | 'unread'>;
 
-/** What a tool shows as the broker's version. */
+/** Tools show this as the broker's version. */
 const VERSION_DESCRIPTION = 'V5_5_0';
 
-/** RocketMQ's thread pool queues, and the settings for their capacities. Gantry has no such pools. */
+/** RocketMQ reports the queues of these thread pools, and their capacities. Gantry has no such pools. */
 const POOLS = ['send', 'pull', 'litePull', 'query', 'ack'];
 
 type Lines = Record<string, string | undefined>;
@@ -67,10 +67,10 @@ export function runtimeTable(context: Context, broker: BrokerSnapshot): Lines {
     ...(context.store.rows && { gantryRocksDbRowsBehindBytes: String(context.store.rows.behind) }),
     ...context.timer.runtime(),
     brokerActive: String(context.role.isActive),
-    // RocketMQ: 5.x leaves it out, and rocketmq-exporter then drops the whole table.
+    // Unlike Gantry, RocketMQ 5 leaves this key out, and rocketmq-exporter then drops the whole table.
     brokerVersion: String(MQ_VERSION),
     brokerVersionDesc: VERSION_DESCRIPTION,
-    // RocketMQ: -1 for an empty log; tools parse it.
+    // As in RocketMQ, an empty log gives -1, because tools parse the value.
     earliestMessageTimeStamp: String(broker.log.firstMs ?? -1),
     startAcceptSendRequestTimeStamp: String(context.config.startAcceptSendRequestTimeStamp),
     ...gantryInfo(context, broker),
@@ -89,7 +89,7 @@ function storeInfo({ store, schedule }: Context, { log, stages: { append } }: Br
     putLatency99: append.p99Ms.toFixed(2),
     putLatency999: append.p999Ms.toFixed(2),
     putMessageEntireTimeMax: String(Math.floor(append.maxMs)),
-    // RocketMQ: only with the transient store pool.
+    // As in RocketMQ, this key exists only with the transient store pool.
     remainHowManyDataToCommit: store.hasPool ? bytesText(marks.wrote - marks.committed) : undefined,
     remainHowManyDataToFlush: bytesText(Math.max(0, marks.wrote - marks.flushed)),
     remainTransientStoreBufferNumbs: String(store.remainTransientStoreBufferNumbs),
@@ -99,7 +99,7 @@ function storeInfo({ store, schedule }: Context, { log, stages: { append } }: Br
   return lines;
 }
 
-/** Disk usage, if the system reports it. */
+/** Returns the disk usage, if the system reports it. */
 function diskInfo({ disk, log }: BrokerSnapshot): Lines {
   if (disk === undefined) return {};
   const { used, totalBytes: bytes } = disk;

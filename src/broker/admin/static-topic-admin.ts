@@ -1,6 +1,6 @@
-// Handles UPDATE_AND_CREATE_STATIC_TOPIC (513), which mqadmin's updateStaticTopic and remappingStaticTopic send to every broker
-// concerned. Topic and mapping are on disk before the response. RocketMQ: AdminBrokerProcessor#updateAndCreateStaticTopic keeps
-// the topic even if the mapping is refused.
+// Handles UPDATE_AND_CREATE_STATIC_TOPIC (513), which mqadmin's updateStaticTopic and remappingStaticTopic send to
+// every broker concerned. Topic and mapping are on disk before the response. Unlike Gantry, RocketMQ keeps the topic
+// even if the mapping is refused.
 
 import { GantryError } from '../../common/index.ts';
 import { parseJson, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -51,8 +51,8 @@ function updateStaticTopic(context: Context, request: Request): void {
 }
 
 /**
- * Reads the mapping from the body; undefined without a body. @throws GantryError JSON or CONFIG_FILE (responseCode 1) if it is
- * invalid or belongs to another topic.
+ * Reads the mapping from the body; undefined without a body. @throws GantryError JSON or CONFIG_FILE (responseCode 1)
+ * if it is invalid or belongs to another topic.
  */
 function detailOf(request: Request, topic: string): TopicQueueMappingDetail | undefined {
   if (request.bodyEnd === request.bodyStart) return undefined;

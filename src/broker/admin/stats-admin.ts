@@ -1,4 +1,4 @@
-// Admin requests for queue sizes and the progress of groups. RocketMQ: AdminBrokerProcessor.
+// These admin requests tell the sizes of queues and the progress of groups. RocketMQ has them in AdminBrokerProcessor.
 
 import type { MessageQueue } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
@@ -72,7 +72,7 @@ function getTopicStats(context: Context, request: Request): void {
   });
 }
 
-/** Where a group stands on one queue. RocketMQ: OffsetWrapper. */
+/** This says where a group stands in one queue. The name is RocketMQ's. */
 interface OffsetWrapper {
   readonly brokerOffset: number;
   readonly consumerOffset: number;
@@ -82,8 +82,8 @@ interface OffsetWrapper {
 
 async function standOf(context: Context, group: string, topic: string, queueId: number): Promise<OffsetWrapper> {
   const committed = context.offsets.query(group, topic, queueId);
-  // RocketMQ: in a static topic, the group may be in another part of the logic queue, and 0 would be mistaken for its
-  // offset.
+  // As in RocketMQ, a missing offset stays negative in a static topic. The group may be in another part of the logic
+  // queue, and 0 would be mistaken for its offset.
   const consumerOffset = context.mappings.find(topic) === undefined ? Math.max(0, committed) : committed;
   const time = consumerOffset > 0 ? await context.store.messageStoreTimestamp(topic, queueId, consumerOffset - 1) : 0;
   return {
@@ -94,7 +94,7 @@ async function standOf(context: Context, group: string, topic: string, queueId: 
   };
 }
 
-/** The topics that a request about a group names, or those that the group has offsets for. */
+/** Returns the topics that a request about a group names, or those that the group has offsets for. */
 function topicsAskedFor(context: Context, request: Request, group: string): string[] {
   const list = (request.header.get('topicList') ?? '').split(';').filter((topic) => topic.trim() !== '');
   if (list.length > 0) return list;
@@ -136,7 +136,8 @@ function getBrokerConsumeStats(context: Context, request: Request): void {
         const offsetTable = new Map<MessageQueue, OffsetWrapper>();
         for (let queueId = 0; queueId < topic.writeQueueNums; queueId++) {
           const stand = await standOf(context, group, name, queueId);
-          // RocketMQ: leaves pullOffset at 0 here, so that its total of messages in flight comes out negative.
+          // Unlike Gantry, RocketMQ leaves pullOffset at 0 here, so that its total of messages in flight comes out
+          // negative.
           offsetTable.set(messageQueue(name, context.config.brokerName, queueId), stand);
           totalDiff += stand.brokerOffset - stand.consumerOffset;
           totalInflightDiff += stand.pullOffset - stand.consumerOffset;
@@ -169,7 +170,8 @@ function getConsumeTimeSpan(context: Context, request: Request): void {
       const minTimeStamp = await store.earliestMessageTime(name, queueId);
       const max = store.maxOffsetInQueue(name, queueId);
       const consumed = offsets.query(group, name, queueId);
-      // A group without an offset starts at the queue's minimum. RocketMQ: reports the time since 1970 as its delay.
+      // A group without an offset starts at the queue's minimum. Unlike Gantry, RocketMQ reports the time since 1970 as
+      // its delay.
       const next = Math.max(consumed, store.minOffsetInQueue(name, queueId));
       consumeTimeSpanSet.push({
         consumeTimeStamp: consumed > 0 ? await timeAt(consumed - 1) : minTimeStamp,

@@ -1,4 +1,4 @@
-// Consumer groups as administrators see them: create, change, delete, show. RocketMQ: AdminBrokerProcessor.
+// These admin requests create, change, delete and show consumer groups. RocketMQ has them in AdminBrokerProcessor.
 
 import { groupNameFault } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
@@ -34,7 +34,7 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
   });
   registry.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => getAllGroups(context, request));
   registry.register(RequestCode.DELETE_SUBSCRIPTIONGROUP, (request) => {
-    // RocketMQ: without cleanOffset, a look-up after the deletion recreates the group. Here it stays deleted.
+    // The group stays deleted. Unlike Gantry, RocketMQ creates it again by a look-up unless cleanOffset is set.
     const group = request.header.required('groupName');
     const cleanOffset = request.header.bool('cleanOffset', false);
     answerLater(request, async (responder) => {
@@ -42,7 +42,8 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
     });
   });
   registry.register(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, (request) => {
-    // An unknown group gets the defaults, which Java's proxy needs. RocketMQ: also creates the group, typos included.
+    // An unknown group gets the defaults, which Java's proxy needs. Unlike Gantry, RocketMQ also creates the group,
+    // typos included.
     const group = context.groups.findOrDefault(request.header.required('group'));
     if (group === undefined) {
       request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'No group in this broker');

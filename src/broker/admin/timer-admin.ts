@@ -1,4 +1,4 @@
-// Timer requests from slaves and tools. RocketMQ: AdminBrokerProcessor.
+// Slaves and tools ask about the timer with these requests. RocketMQ has them in AdminBrokerProcessor.
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -6,7 +6,7 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'settings' | 'store' | 'timer'>;
 
-/** RocketMQ: the field of SWITCH_TIMER_ENGINE, and its values. */
+/** RocketMQ gives the field of SWITCH_TIMER_ENGINE this name, and the values below. */
 const ENGINE_FIELD = 'E_T';
 const FILE_ENGINE = 'F';
 const ROCKSDB_ENGINE = 'R';

@@ -1,4 +1,4 @@
-// Topics as administrators see them: create, change, delete, show. RocketMQ: AdminBrokerProcessor.
+// These admin requests create, change, delete and show topics. RocketMQ has them in AdminBrokerProcessor.
 
 import { GantryError } from '../../common/index.ts';
 import { topicNameFault } from '../../protocol/index.ts';
@@ -26,7 +26,10 @@ export function registerTopicAdmin(registry: HandlerRegistry, context: Context):
   });
 }
 
-/** Returns why an administrator may not change a topic of this name, or undefined. `beside` are the request's other topics. */
+/**
+ * Returns why an administrator may not change a topic of this name, or undefined. `beside` are the request's other
+ * topics.
+ */
 export function topicFault(
   context: Pick<Context, 'config' | 'topics'>,
   topic: string,
@@ -106,7 +109,8 @@ function updateTopicList(context: Context, request: Request): void {
       return;
     }
     names.push(topic.topicName);
-    // RocketMQ: one unchanged topic ends the whole request with success, and the others are not created.
+    // Unlike Gantry, RocketMQ ends the whole request with success at an unchanged topic, and does not create the
+    // others.
     if (context.topics.select(topic.topicName)?.equals(topic)) continue;
     wishes.push({ topic, attributes: topic.attributes });
   }
@@ -161,7 +165,7 @@ function getAllTopics(context: Context, request: Request): void {
   });
 }
 
-/** RocketMQ: TopicConfigAndMappingSerializeWrapper. */
+/** Yields the JSON that RocketMQ calls TopicConfigAndMappingSerializeWrapper. */
 function* topicPieces(
   dataVersion: string,
   mappingVersion: string,

@@ -1,5 +1,5 @@
-// Whether a group pulls or pops a topic, as set by an administrator (config/messageRequestMode.json). RocketMQ:
-// MessageRequestModeManager.
+// Keeps whether a group pulls or pops a topic, as an administrator has set it (config/messageRequestMode.json).
+// RocketMQ calls this MessageRequestModeManager.
 
 import type { JsonObject, PrettyDocument } from '../../common/index.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
@@ -7,17 +7,16 @@ import { readInt32, readObject, readText } from '../json-fields.ts';
 
 export type MessageRequestMode = 'PULL' | 'POP';
 
-/** RocketMQ: SetMessageRequestModeRequestBody. */
+/** RocketMQ calls this SetMessageRequestModeRequestBody. */
 export type RequestModeSetting = {
   readonly topic: string;
   readonly consumerGroup: string;
   readonly mode: MessageRequestMode;
-  /** For POP: with how many other clients a client shares its queues; 0 or less means all. */
+  /** A client that pops shares its queues with this many other clients. With 0 or less it shares them with all. */
   readonly popShareQueueNum: number;
 };
 
 export class MessageRequestModeManager extends ConfigManager {
-  /** By topic and group. */
   readonly #modes = new Map<string, Map<string, RequestModeSetting>>();
 
   constructor(deps: ConfigDependencies) {
@@ -28,7 +27,10 @@ export class MessageRequestModeManager extends ConfigManager {
     return this.#modes.get(topic)?.get(group);
   }
 
-  /** Changes a setting, and saves before it returns. @throws GantryError IO or DISK_FULL; the next save includes the change. */
+  /**
+   * Changes a setting, and saves before it returns. @throws GantryError IO or DISK_FULL; the next save includes the
+   * change.
+   */
   set(setting: RequestModeSetting): void {
     this.#put(setting.topic, setting.consumerGroup, setting);
     this.markChanged();
@@ -44,7 +46,7 @@ export class MessageRequestModeManager extends ConfigManager {
     if (this.changed) this.persist();
   }
 
-  /** The table for a slave. RocketMQ: encode(false). */
+  /** Returns the table in the form that a slave asks for. */
   toJson(): JsonObject {
     const groups = [...this.#modes].map(([topic, modes]) => [topic, Object.fromEntries(modes)] as const);
     return { messageRequestModeMap: Object.fromEntries(groups) };
@@ -79,7 +81,8 @@ export class MessageRequestModeManager extends ConfigManager {
 }
 
 /**
- * @throws GantryError CONFIG_FILE if a field has the wrong type. RocketMQ: an unknown mode becomes null; here it becomes PULL.
+ * @throws GantryError CONFIG_FILE if a field has the wrong type. RocketMQ: an unknown mode becomes null; here it
+ * becomes PULL.
  */
 export function readRequestMode(json: JsonObject): RequestModeSetting {
   return {

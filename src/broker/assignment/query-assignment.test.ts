@@ -1,4 +1,5 @@
-// Clients that ask the broker for their queues, and administrators who say how they fetch: as Java answered, and with bad input.
+// Clients that ask the broker for their queues, and administrators who say how they fetch: as Java answered, and with
+// bad input.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// Tells clients which queues to consume, and whether to pull or pop them. RocketMQ: QueryAssignmentProcessor.
+// Tells clients which queues to consume, and whether to pull or pop them. RocketMQ calls this QueryAssignmentProcessor.
 
 import { GantryError } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
@@ -13,7 +13,7 @@ import type { TopicRoutes } from './topic-routes.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'requestModes' | 'revive' | 'topics'>;
 
-/** RocketMQ: QueryAssignmentRequestBody. */
+/** RocketMQ calls this QueryAssignmentRequestBody. */
 interface AssignmentRequest {
   readonly topic: string;
   readonly group: string;
@@ -43,7 +43,7 @@ function queryAssignment(context: Context, routes: TopicRoutes, request: Request
   const answer = (respond: Request['respond'], known: readonly MessageQueue[] | undefined): void => {
     const setting = modeOf(context, wanted);
     const queues = assigned(context, wanted, setting, known);
-    // RocketMQ: no list at all says "keep what you have", an empty one "you have none".
+    // As in RocketMQ, no list at all tells the client to keep its queues, and an empty list tells it that it has none.
     const messageQueueAssignments = queues?.map((messageQueue) => ({ messageQueue, mode: setting.mode }));
     respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ messageQueueAssignments }));
   };
@@ -88,7 +88,7 @@ function modeOf({ config, requestModes }: Context, { topic, group }: AssignmentR
   return { topic, consumerGroup: group, mode, popShareQueueNum };
 }
 
-/** Returns undefined if the assignment can't be determined. RocketMQ: doLoadBalance. */
+/** Returns undefined if the assignment can't be determined. RocketMQ calls this doLoadBalance. */
 function assigned(
   context: Context,
   { group, clientId, strategyName, messageModel }: AssignmentRequest,

@@ -1,6 +1,6 @@
-// The queues of topics in the whole cluster, as name servers know them. A topic is looked up when a client first asks for its
-// share of the queues, and then every `loadBalancePollNameServerInterval` ms while clients keep asking. RocketMQ:
-// TopicRouteInfoManager.
+// Keeps the queues of topics in the whole cluster, as name servers know them. A topic is looked up when a client first
+// asks for its share of the queues, and then every `loadBalancePollNameServerInterval` ms while clients keep asking.
+// RocketMQ calls this TopicRouteInfoManager.
 
 import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
@@ -28,7 +28,6 @@ export class TopicRoutes {
   readonly #intervalMs: number;
   readonly #warnings: SeldomWarning;
   readonly #known = new Map<string, KnownTopic>();
-  /** Queries in progress. */
   readonly #asking = new Map<string, Promise<readonly MessageQueue[] | undefined>>();
   #timer: Timer | undefined;
   #stopped = false;
@@ -40,7 +39,7 @@ export class TopicRoutes {
     this.#warnings = new SeldomWarning(deps.clock, deps.logger);
   }
 
-  /** The readable queues of a topic, if they are already known. */
+  /** Returns the readable queues of a topic, if they are already known. */
   find(topic: string): readonly MessageQueue[] | undefined {
     const known = this.#known.get(topic);
     if (known === undefined || known.queues.length === 0) return undefined;
@@ -48,7 +47,10 @@ export class TopicRoutes {
     return known.queues;
   }
 
-  /** Same as `find`, but asks a name server if necessary; undefined if there is no route. Never rejects. */
+  /**
+   * Does the same as `find`, but asks a name server if necessary. The result is undefined if there is no route. It
+   * never rejects.
+   */
   async queuesOf(topic: string): Promise<readonly MessageQueue[] | undefined> {
     return this.find(topic) ?? (await this.#ask(topic)) ?? this.#known.get(topic)?.queues;
   }
@@ -71,7 +73,7 @@ export class TopicRoutes {
     try {
       const route = await topicRoute(this.#deps, topic);
       if (route === undefined) {
-        // RocketMQ: keeps the known queues of a retry topic.
+        // As in RocketMQ, the known queues of a retry topic are kept.
         if (!isRetryTopic(topic)) this.#known.delete(topic);
         return undefined;
       }
@@ -105,7 +107,8 @@ export class TopicRoutes {
 }
 
 /**
- * RocketMQ: topicRouteData2TopicSubscribeInfo, without static mappings. @throws GantryError CONFIG_FILE if the route is invalid.
+ * Returns the queues of a route that can be read, without regard to static topics.
+ * @throws GantryError CONFIG_FILE if the route is invalid.
  */
 function readableQueues(topic: string, route: JsonObject): MessageQueue[] {
   const queues: MessageQueue[] = [];

@@ -1,12 +1,13 @@
-// Records which groups each client connection belongs to, so that a closed connection leaves all of them. The tables of consumers
-// and of producers have one each. RocketMQ: ConsumerManager#doChannelCloseEvent, ProducerManager#doChannelCloseEvent.
+// Records which groups each client connection belongs to, so that a closed connection leaves all of them. The tables of
+// consumers and of producers have one each. RocketMQ has this in ConsumerManager#doChannelCloseEvent and
+// ProducerManager#doChannelCloseEvent.
 
 import type { Logger } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 
-/** Ms between two checks for clients without a heartbeat. */
+/** The broker looks this often for clients without a heartbeat. */
 export const CLIENT_SCAN_INTERVAL_MS = 10_000;
-/** RocketMQ: connections with fewer groups are never logged. */
+/** As in RocketMQ, connections with fewer groups are never logged. */
 const MIN_LOGGED_GROUPS = 5;
 
 export interface ChannelGroupSettings {
@@ -48,7 +49,7 @@ export class ChannelGroups {
     this.#groups.get(channel)?.delete(group);
   }
 
-  /** Whether the connection still belongs to any group. */
+  /** Tells whether the connection still belongs to any group. */
   hasAny(channel: Channel): boolean {
     return (this.#groups.get(channel)?.size ?? 0) > 0;
   }

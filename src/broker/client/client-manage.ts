@@ -1,4 +1,4 @@
-// Handles heartbeats, unregistration, and the subscription check before a consumer starts. RocketMQ:
+// Handles heartbeats, unregistration, and the subscription check before a consumer starts. RocketMQ calls this
 // ClientManageProcessor.
 
 import { errorText } from '../../common/index.ts';
@@ -30,7 +30,7 @@ export function registerClientManage(registry: HandlerRegistry, context: Context
 
 class ClientManageProcessor {
   readonly #context: Context;
-  /** Fingerprint of the last version 2 heartbeat, by group. */
+  /** This is the fingerprint of the last version 2 heartbeat, by group. */
   readonly #fingerprints = new Map<string, number>();
 
   constructor(context: Context) {
@@ -76,7 +76,8 @@ class ClientManageProcessor {
       const before = this.#fingerprints.get(consumer.groupName);
       if (before !== undefined && before !== fingerprint) changed = true;
       const isGroup = this.#registerConsumer(consumer, { ...client }, fingerprint !== 0 && heartbeat.withoutSub);
-      // RocketMQ: after a restart of the broker such a client is never asked again for its subscriptions, and reads nothing.
+      // Unlike Gantry, RocketMQ never asks such a client for its subscriptions again after a restart, so that it reads
+      // nothing.
       if (isGroup && !this.#context.consumers.find(consumer.groupName)!.hasNamedTopics(client.channel)) changed = true;
       // Store nothing for groups that don't exist.
       if (isGroup) this.#fingerprints.set(consumer.groupName, fingerprint);
@@ -100,7 +101,7 @@ class ClientManageProcessor {
     traffic.producerRegistrations.add(config.brokerClusterName, Math.trunc(clock.monotonic() - began));
   }
 
-  /** False if there is no such group and none may be made. */
+  /** Returns false if there is no such group and none may be made. */
   #registerConsumer(consumer: ConsumerData, client: ClientChannelInfo, keepSubscriptions: boolean): boolean {
     const { clock, config, topics, groups, consumers, traffic } = this.#context;
     const group = groups.findOrCreate(consumer.groupName);

@@ -1,14 +1,13 @@
-// A consumer group as its connected clients describe it: its members and their subscriptions. RocketMQ: ConsumerGroupInfo.
+// Keeps a consumer group as its connected clients describe it: its members and their subscriptions. The name is
+// RocketMQ's.
 
 import type { Logger } from '../../common/index.ts';
 import { type SubscriptionData, type TagFilter, tagFilterOf } from '../../filter/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 
-/** RocketMQ: ConsumeType. */
+/** The names of these three types, and their values, are RocketMQ's. */
 export type ConsumeType = 'CONSUME_ACTIVELY' | 'CONSUME_PASSIVELY' | 'CONSUME_POP';
-/** RocketMQ: MessageModel. */
 export type MessageModel = 'BROADCASTING' | 'CLUSTERING' | 'LITE_SELECTIVE';
-/** RocketMQ: ConsumeFromWhere. */
 export type ConsumeFromWhere =
   | 'CONSUME_FROM_LAST_OFFSET'
   | 'CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST'
@@ -17,25 +16,25 @@ export type ConsumeFromWhere =
   | 'CONSUME_FROM_FIRST_OFFSET'
   | 'CONSUME_FROM_TIMESTAMP';
 
-/** How a group's clients consume. A field is undefined if the client sent an unknown name. */
+/** This says how a group's clients consume. A field is undefined if the client sent an unknown name. */
 export interface ConsumeBehaviour {
   readonly consumeType: ConsumeType | undefined;
   readonly messageModel: MessageModel | undefined;
   readonly consumeFromWhere: ConsumeFromWhere | undefined;
 }
 
-/** A client on a connection. RocketMQ: ClientChannelInfo. */
+/** This describes a client on one connection. The name is RocketMQ's. */
 export interface ClientChannelInfo {
   readonly channel: Channel;
   readonly clientId: string;
-  /** Language and version from the client's requests. */
+  /** Language and version come from the client's requests. */
   readonly language: string;
   readonly version: number;
-  /** Monotonic time of the last heartbeat. */
+  /** This is the monotonic time of the last heartbeat. */
   lastUpdateMs: number;
 }
 
-/** A subscription, with the compiled filter for pulls. */
+/** This describes a subscription, with the compiled filter for pulls. */
 export interface LiveSubscription {
   readonly data: SubscriptionData;
   readonly filter: TagFilter;
@@ -46,9 +45,9 @@ export class ConsumerGroupInfo {
   behaviour: ConsumeBehaviour;
   readonly subscriptions: Map<string, LiveSubscription> = new Map();
   readonly channels: Map<Channel, ClientChannelInfo> = new Map();
-  /** The topics in each member's last heartbeat. Members that never sent subscriptions are missing. */
+  /** These are the topics in each member's last heartbeat. Members that never sent subscriptions are missing. */
   readonly #topics = new Map<Channel, ReadonlySet<string>>();
-  /** Disagreements between members that were already logged. Cleared when the group drops a topic. */
+  /** These disagreements between members have been logged. They are forgotten when the group drops a topic. */
   readonly #told = new Set<string>();
   readonly #logger: Logger;
 
@@ -62,7 +61,7 @@ export class ConsumerGroupInfo {
     return this.behaviour.messageModel === 'BROADCASTING';
   }
 
-  /** Client ids, one for each connection. */
+  /** Returns the client ids, one for each connection. */
   clientIds(): string[] {
     return [...this.channels.values()].map((client) => client.clientId);
   }
@@ -99,10 +98,11 @@ export class ConsumerGroupInfo {
   }
 
   /**
-   * Applies the subscriptions of a member: adds new topics, and replaces subscriptions by newer versions. Drops topics that no
-   * member subscribes to any more. Returns true if the set of topics has changed.
+   * Applies the subscriptions of a member: adds new topics, and replaces subscriptions by newer versions. Drops topics
+   * that no member subscribes to any more. Returns true if the set of topics has changed.
    *
-   * RocketMQ: the last heartbeat replaces the group's topics, so members with different topics keep removing each other's.
+   * Unlike in Gantry, the last heartbeat replaces the group's topics in RocketMQ, so members with different topics keep
+   * removing each other's.
    */
   updateSubscriptions(channel: Channel, subscriptions: readonly SubscriptionData[]): boolean {
     let changed = false;

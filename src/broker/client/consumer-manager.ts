@@ -1,8 +1,8 @@
-// The connected consumers, by group. Heartbeats add them. They are removed when they unregister, when their connection closes, or
-// after two minutes without a heartbeat.
-// When the members or topics of a group change, all its clients are notified, so that they divide the queues again ("rebalance").
+// Keeps the connected consumers, by group. Heartbeats add them. They are removed when they unregister, when
+// their connection closes, or after two minutes without a heartbeat. When the members or topics of a group change, all
+// its clients are notified, so that they divide the queues again ("rebalance").
 //
-// RocketMQ: ConsumerManager, DefaultConsumerIdsChangeListener, ClientHousekeepingService.
+// RocketMQ has this in ConsumerManager, DefaultConsumerIdsChangeListener and ClientHousekeepingService.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import type { SubscriptionData } from '../../filter/index.ts';
@@ -17,10 +17,13 @@ import {
   type LiveSubscription,
 } from './consumer-group-info.ts';
 
-/** Ms between two rounds of notifications if `realTimeNotifyConsumerChange` is off. */
+/** Notifications go out this often if `realTimeNotifyConsumerChange` is off. */
 const NOTIFY_INTERVAL_MS = 15_000;
 
-/** Called with the subscriptions in heartbeats, and when a group's last client is gone. `topics`: the topics of all members. */
+/**
+ * This is told the subscriptions in heartbeats, and when a group's last client is gone. `topics` holds the topics of
+ * all members.
+ */
 export interface SubscriptionListener {
   register(group: string, subscriptions: readonly SubscriptionData[], topics: { has(topic: string): boolean }): void;
   unregister(group: string): void;
@@ -67,20 +70,21 @@ export class ConsumerManager {
     return this.#groups.values();
   }
 
-  /** A connected group's subscription to a topic, with its filter. */
+  /** Returns a connected group's subscription to a topic, with its filter. */
   subscription(group: string, topic: string): LiveSubscription | undefined {
     return this.#groups.get(group)?.subscriptions.get(topic);
   }
 
-  /** True if the group is connected but no longer subscribes to the topic. */
+  /** Returns true if the group is connected but no longer subscribes to the topic. */
   hasLeft(group: string, topic: string): boolean {
     const subscriptions = this.#groups.get(group)?.subscriptions;
     if (subscriptions === undefined || subscriptions.size === 0 || subscriptions.has(topic)) return false;
-    // A pop consumer of a topic also reads its retry topic, without subscribing to it. RocketMQ: compensateSubscribeData.
+    // A pop consumer of a topic also reads its retry topic, without subscribing to it. RocketMQ calls this
+    // compensateSubscribeData.
     return !subscriptions.has(normalTopicOf(topic, group));
   }
 
-  /** Connected groups that subscribe to a topic. */
+  /** Returns the connected groups that subscribe to a topic. */
   groupsOfTopic(topic: string): string[] {
     const groups: string[] = [];
     for (const info of this.#groups.values()) if (info.subscriptions.has(topic)) groups.push(info.groupName);
@@ -140,7 +144,7 @@ export class ConsumerManager {
     const info = this.#groups.get(group);
     if (info === undefined) return;
     this.#remove(info, channel, 'gone');
-    // RocketMQ: notifies here even if the group has turned `notifyConsumerIdsChangedEnable` off.
+    // As in RocketMQ, the members are notified here even if the group has turned `notifyConsumerIdsChangedEnable` off.
     if (!info.isBroadcasting) this.#notify(info);
   }
 

@@ -1,6 +1,5 @@
-// Reads the body of a heartbeat. Java and Go clients send enums as names. C++ clients send them as numbers, write numbers as
-// text, and leave out empty sets.
-// RocketMQ: HeartbeatData, ConsumerData, ProducerData.
+// Reads the body of a heartbeat. Java and Go clients send enums as names. C++ clients send them as numbers, write
+// numbers as text, and leave out empty sets. RocketMQ has this in HeartbeatData, ConsumerData and ProducerData.
 
 import { GantryError } from '../../common/index.ts';
 import { buildSubscription, isTagType, type SubscriptionData } from '../../filter/index.ts';
@@ -17,9 +16,9 @@ export interface ConsumerData {
 
 export interface HeartbeatData {
   readonly clientId: string;
-  /** 0 for version 1 of the heartbeat. */
+  /** This is 0 in version 1 of the heartbeat. */
   readonly heartbeatFingerprint: number;
-  /** True if the heartbeat leaves out the subscriptions; the known ones stay valid. */
+  /** This is true if the heartbeat leaves out the subscriptions; the known ones stay valid. */
   readonly withoutSub: boolean;
   readonly producerGroups: readonly string[];
   readonly consumers: readonly ConsumerData[];
@@ -78,7 +77,9 @@ function readConsumer(json: JsonObject): ConsumerData {
   };
 }
 
-/** Reads a subscription. The client's hashes of tags are used; if it sent none, they are computed from the expression. */
+/**
+ * Reads a subscription. The client's hashes of tags are used; if it sent none, they are computed from the expression.
+ */
 export function readSubscription(json: JsonObject): SubscriptionData {
   const topic = readText(json, 'topic') ?? '';
   const subString = readText(json, 'subString') ?? '*';
@@ -109,7 +110,7 @@ export function objectsOf(json: JsonObject, field: string): JsonObject[] {
   return objects(json, field);
 }
 
-/** The objects in a list field; null becomes an empty object. */
+/** Returns the objects in a list field; null becomes an empty object. */
 export function objects(json: JsonObject, field: string): JsonObject[] {
   return (readList(json, field) ?? []).map((value) => readObject({ [field]: value } as JsonObject, field) ?? {});
 }

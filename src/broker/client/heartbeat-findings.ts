@@ -3,7 +3,7 @@
 import { type Logger, raiseFinding } from '../../common/index.ts';
 import type { Request } from '../../remoting/index.ts';
 
-/** Three periods of heartbeats. */
+/** A finding is kept for three periods of heartbeats. */
 const KEPT_MS = 90_000;
 const MAX_FINDINGS = 20;
 const MAX_TEXT_LENGTH = 1000;

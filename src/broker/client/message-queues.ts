@@ -1,4 +1,5 @@
-// RocketMQ: MessageQueue, as it stands in bodies: a value in lists, and a key in maps (raw, see remoting's toJson).
+// Reads and writes a queue as RocketMQ's MessageQueue appears in bodies: as a value in lists, and as an unquoted key in
+// maps (see remoting's toJson).
 
 import type { MessageQueue } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';

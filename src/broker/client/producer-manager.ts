@@ -1,12 +1,12 @@
-// The connected producers, by group. Transaction checks, replies and tools find their connections here. RocketMQ:
-// ProducerManager.
+// Keeps the connected producers, by group. Transaction checks, replies and tools find their connections here. The name
+// is RocketMQ's.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import { type ChannelGroupSettings, ChannelGroups, CLIENT_SCAN_INTERVAL_MS } from './channel-groups.ts';
 import type { ClientChannelInfo } from './consumer-group-info.ts';
 
-/** Ms without a heartbeat after which a producer's connection is closed. */
+/** A producer's connection is closed after this long without a heartbeat. */
 const CHANNEL_EXPIRED_TIMEOUT_MS = 120_000;
 
 export class ProducerManager {
@@ -35,7 +35,7 @@ export class ProducerManager {
     this.#timer?.cancel();
   }
 
-  /** The clients of a group; undefined if none is connected. */
+  /** Returns the clients of a group, or undefined if none is connected. */
   find(group: string): ReadonlyMap<Channel, ClientChannelInfo> | undefined {
     return this.#groups.get(group);
   }
@@ -44,12 +44,12 @@ export class ProducerManager {
     return this.#groups.entries();
   }
 
-  /** The connection of a client id, in any group. */
+  /** Returns the connection of a client id, in any group. */
   findChannel(clientId: string): Channel | undefined {
     return this.#channelOfClient.get(clientId);
   }
 
-  /** An open connection of a group, a different one each time; undefined if there is none. */
+  /** Returns an open connection of a group, a different one each time, or undefined if there is none. */
   availableChannel(group: string): Channel | undefined {
     const channels = [...(this.#groups.get(group)?.keys() ?? [])];
     for (let i = 0; i < channels.length; i++) {
@@ -106,7 +106,8 @@ export class ProducerManager {
     if (channels === undefined || client === undefined) return;
     channels.delete(channel);
     if (channels.size === 0) this.#groups.delete(group);
-    // RocketMQ: forgets the client id even if it still has another group or connection; replies to that client then fail.
+    // Unlike Gantry, RocketMQ forgets the client id even if it still has another group or connection. Replies to that
+    // client then fail.
     if (this.#channelOfClient.get(client.clientId) === channel && !this.#channelGroups.hasAny(channel)) {
       this.#channelOfClient.delete(client.clientId);
     }

@@ -1,12 +1,12 @@
-// Locks on queues, for groups that consume in order: only the client that holds a queue's lock may consume it. Clients renew a
-// lock every 20 s; it expires after a minute. RocketMQ: RebalanceLockManager.
+// Keeps the locks on queues, for groups that consume in order: only the client that holds a queue's lock may consume
+// it. Clients renew a lock every 20 s, and it expires after a minute. The name is RocketMQ's.
 
 import type { Clock, Logger } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 
 interface Lock {
   clientId: string;
-  /** Monotonic time. */
+  /** This is a time of the monotonic clock. */
   renewedMs: number;
 }
 
@@ -18,7 +18,7 @@ export class RebalanceLockManager {
   readonly #logger: Logger;
   readonly #config: { readonly gantryRebalanceLockMaxLiveTime: number };
   readonly #groups = new Map<string, Map<string, Lock>>();
-  /** Number of locks, including expired ones. */
+  /** This is the number of locks, including expired ones. */
   #count = 0;
   #sweepAt = SWEEP_AT_LEAST;
 
@@ -77,7 +77,7 @@ export class RebalanceLockManager {
     return now - lock.renewedMs > this.#config.gantryRebalanceLockMaxLiveTime;
   }
 
-  /** Removes expired locks. RocketMQ: keeps them for ever. */
+  /** Removes expired locks. Unlike Gantry, RocketMQ keeps them for ever. */
   #sweep(): void {
     const now = this.#clock.monotonic();
     for (const [group, locks] of this.#groups) {

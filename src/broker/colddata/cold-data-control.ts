@@ -1,12 +1,14 @@
 // Limits how much old ("cold") data groups may read, since that is slow and disturbs others. Active only with
-// `coldDataFlowControlEnable`. The bytes that each group reads from the cold part of the log are counted in windows of 5 s. A
-// group above its threshold must wait for the end of the window; so must everybody if the total is above the global threshold.
+// `coldDataFlowControlEnable`. The bytes that each group reads from the cold part of the log are counted in windows of
+// 5 s. A group above its threshold must wait for the end of the window; so must everybody if the total is above the
+// global threshold.
 //
 //   threshold of a group: set by an operator (2001), else adapted automatically (`coldCtrStrategyEnable`), else
 // cgColdReadThreshold
 //
 // The store decides what is cold (`accessMessageInMemoryHotRatio`). Push consumers are refused, pull consumers wait.
-// RocketMQ: ColdDataCgCtrService, ColdDataPullRequestHoldService, PIDAdaptiveColdCtrStrategy, SimpleColdCtrStrategy.
+// RocketMQ has this in ColdDataCgCtrService, ColdDataPullRequestHoldService, PIDAdaptiveColdCtrStrategy and
+// SimpleColdCtrStrategy.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import { isSystemPullGroup } from '../../protocol/index.ts';
@@ -14,31 +16,33 @@ import type { MessageStoreConfig } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { WaitingRequest } from '../longpolling/waiting-request.ts';
 
-/** RocketMQ: length of a window, and time after which a group without cold reads is removed. */
+/** As in RocketMQ, reads are counted in windows of this length. The next value says when an idle group is forgotten. */
 const WINDOW_MS = 5000;
 const RESIDE_MS = 60_000;
-/** RocketMQ: a waiting pull runs again after this time, at the next end of a window. */
+/** As in RocketMQ, a waiting pull runs again after this time, at the next end of a window. */
 const HOLD_MS = 3000;
 const MAX_HELD = 10_000;
-/** RocketMQ's mark for automatically adapted thresholds. */
+/** RocketMQ marks automatically adapted thresholds with this text. */
 const ADAPTIVE = '||adaptive';
 const MAX_DECELERATED = 3;
 const PROMOTE = 1.5;
 const DECELERATE = 0.8;
-/** RocketMQ: a PID controller over the deviations of this many windows, with the weights of its three parts. */
+/**
+ * As in RocketMQ, a PID controller works on the deviations of this many windows. The weights of its three terms follow.
+ */
 const WINDOWS = 10;
 const KP = 0.5;
 const KI = 0.3;
 const KD = 0.2;
 
 interface Account {
-  /** Cold bytes read in this window. */
+  /** These are the cold bytes read in this window. */
   bytes: number;
   createdAt: number;
   lastReadAt: number;
 }
 
-/** A pull that waits for the next windows. */
+/** This describes a pull that waits for the next windows. */
 export type ColdPull = Pick<WaitingRequest, 'resume' | 'forget'>;
 
 export class ColdDataControl {
@@ -93,14 +97,16 @@ export class ColdDataControl {
     return account.bytes >= this.#threshold(group) || this.#globalBytes >= this.#config.globalColdReadThreshold;
   }
 
-  /** Lets a pull wait. Returns false if too many are waiting. RocketMQ: drops such a pull, and its client gets a timeout. */
+  /**
+   * Lets a pull wait. Returns false if too many are waiting. Unlike Gantry, RocketMQ drops such a pull, and its client
+   * gets a timeout.
+   */
   hold(pull: ColdPull): boolean {
     if (this.#held.length >= MAX_HELD) return false;
     this.#held.push({ pull, since: this.#clock.now() });
     return true;
   }
 
-  /** Number of waiting pulls. */
   get held(): number {
     return this.#held.length;
   }
@@ -114,7 +120,7 @@ export class ColdDataControl {
     if (group.endsWith(ADAPTIVE)) this.#found.delete(group.slice(0, -ADAPTIVE.length));
   }
 
-  /** RocketMQ: getColdDataFlowCtrInfo. */
+  /** Returns what RocketMQ's getColdDataFlowCtrInfo does. */
   info(): object {
     const runtimeTable: Record<string, object> = {};
     for (const [group, { bytes, createdAt, lastReadAt }] of this.#accounts) {
@@ -173,7 +179,7 @@ export class ColdDataControl {
     return !this.#config.usePIDColdCtrStrategy || this.#factor() > 0;
   }
 
-  /** Above 0 if more cold reads are possible; 0 until there are enough windows. */
+  /** The result is above 0 if more cold reads are possible, and 0 until there are enough windows. */
   #factor(): number {
     if (this.#errors.length < WINDOWS) return 0;
     const last = this.#errors.at(-1)!;

@@ -1,11 +1,12 @@
-// Compares the queues in files with those in RocksDB while both are written, and knows whether a switch is safe.
-// A queue that is wrong on the following side is copied again. RocketMQ: CombineConsumeQueueStore.doCheckCqWriteProgress.
+// Compares the queues in files with those in RocksDB while both are written, and knows whether a switch is safe. A
+// queue that is wrong on the following side is copied again. RocketMQ calls this
+// CombineConsumeQueueStore.doCheckCqWriteProgress.
 
 import { type Clock, countOf, errorText, type Logger, type Timer } from '../../common/index.ts';
 import { type MessageStore, queueName, SIDE_NAMES } from '../../store/index.ts';
 import { comparePair, type Pair } from './compare-pair.ts';
 
-/** RocketMQ: CheckRocksdbCqWriteResult.CheckStatus. */
+/** RocketMQ calls this CheckRocksdbCqWriteResult.CheckStatus. */
 export const CheckStatus = { OK: 0, NOT_OK: 1, IN_PROGRESS: 2, ERROR: 3 } as const;
 
 const SELF_CHECK_MS = 600_000;
@@ -24,12 +25,12 @@ export interface Comparison extends CheckScope {
   comparedQueues: number;
   comparedUnits: number;
   differentQueues: number;
-  /** The first few. */
+  /** Only the first few differences are listed. */
   readonly differences: string[];
 }
 
 export class DoubleWriteCheck {
-  /** The one that runs, or else the last one. */
+  /** This is the comparison that is running, or else the last one. */
   comparison: Comparison | undefined;
   readonly #store: MessageStore;
   readonly #clock: Clock;

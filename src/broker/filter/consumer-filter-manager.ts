@@ -1,7 +1,8 @@
-// The SQL92 filters of consumer groups, by topic and group (config/consumerFilter.json). Heartbeats bring them, and pulls use
-// them. The store also writes filter bits into the queues (in "ext units"), which say which groups a message matches.
-// The filters are saved because these bits refer to them. The filter of a disconnected group counts as dead, but is kept for a
-// day, so that its bits are still valid when it returns. RocketMQ: ConsumerFilterManager.
+// Keeps the SQL92 filters of consumer groups, by topic and group (config/consumerFilter.json). Heartbeats bring
+// them, and pulls use them. The store also writes filter bits into the queues (in "ext units"), which say which groups
+// a message matches. The filters are saved because these bits refer to them. The filter of a disconnected group counts
+// as dead, but is kept for a day, so that its bits are still valid when it returns. RocketMQ calls this
+// ConsumerFilterManager.
 
 import {
   errorText,
@@ -28,24 +29,24 @@ import { compileExpression, ExpressionFilter, type Prepared, preparedKey, RetryF
 
 /** After a restart, a group that was alive counts as silent for this long. */
 const SILENT_AT_LOAD_MS = 30_000;
-/** Most characters of an expression in a log line. */
+/** A log line shows at most this many characters of an expression. */
 const LOGGED_CHARS = 1024;
 const NONE_PREPARED: Prepared = new Map();
 
-/** The filter of one group for one topic. RocketMQ: ConsumerFilterData. */
+/** This describes the filter of one group for one topic. RocketMQ calls this ConsumerFilterData. */
 export interface ConsumerFilterData {
   readonly consumerGroup: string;
   readonly topic: string;
   readonly expression: string;
   readonly expressionType: string;
-  /** Ms since 1970. Messages stored later have bits for this expression. */
+  /** Messages stored after this time, in ms since 1970, have bits for this expression. */
   readonly bornTime: number;
-  /** When the group disconnected; 0 or before `bornTime` while it is alive. */
+  /** The group disconnected at this time. While it is connected, this is 0 or before `bornTime`. */
   deadTime: number;
   readonly bloomFilterData: BloomFilterData;
-  /** RocketMQ: the subVersion of the subscription. */
+  /** This is the subVersion of the subscription, under the name that RocketMQ's file gives it. */
   clientVersion: number;
-  /** Undefined if the file contains an invalid expression; then every message matches. */
+  /** This is undefined if the file contains an invalid expression. Every message matches then. */
   readonly filter: ExpressionFilter | undefined;
 }
 
@@ -57,7 +58,6 @@ type Config = Pick<
 export class ConsumerFilterManager extends ConfigManager {
   readonly #config: Config;
   readonly #bloom: BloomFilter;
-  /** By topic and group. */
   #topics = new Map<string, Map<string, ConsumerFilterData>>();
   readonly #bits: Uint8Array;
   #prepared: Prepared = NONE_PREPARED;
@@ -75,8 +75,8 @@ export class ConsumerFilterManager extends ConfigManager {
   }
 
   /**
-   * With `filterSupportRetry`: the filter of a pull. If it reads a retry topic, retried messages must also match the group's
-   * filter for their original topic.
+   * Returns the filter of a pull under `filterSupportRetry`. If it reads a retry topic, retried messages must also
+   * match the group's filter for their original topic.
    */
   retryFilterOf(topic: string, own: TagFilter): TagFilter {
     if (!isRetryTopic(topic)) return own;
@@ -84,7 +84,10 @@ export class ConsumerFilterManager extends ConfigManager {
     return new RetryFilter(own, (retried) => this.find(retried, group)?.filter);
   }
 
-  /** Applies the subscriptions in a heartbeat. Filters for topics outside `topics`, the group's complete list, become dead. */
+  /**
+   * Applies the subscriptions in a heartbeat. Filters for topics outside `topics`, the group's complete list, become
+   * dead.
+   */
   register(
     group: string,
     subscriptions: readonly SubscriptionData[],
@@ -132,8 +135,8 @@ export class ConsumerFilterManager extends ConfigManager {
   }
 
   /**
-   * The filter bits of a message: those of each group whose filter matches. Undefined if no group filters the topic. The returned
-   * bytes are reused by the next call. RocketMQ: CommitLogDispatcherCalcBitMap.
+   * Returns the filter bits of a message: those of each group whose filter matches, or undefined if no group filters
+   * the topic. The returned bytes are reused by the next call. RocketMQ calls this CommitLogDispatcherCalcBitMap.
    */
   bitsOf(topic: string, bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
     if (!this.#config.enableCalcFilterBitMap) return undefined;
@@ -146,7 +149,7 @@ export class ConsumerFilterManager extends ConfigManager {
     return bits;
   }
 
-  /** A group's filter in Java's JSON, for request 321. */
+  /** Returns a group's filter in Java's JSON, for request 321. */
   describe(topic: string, group: string): string {
     const data = this.find(topic, group);
     return data === undefined ? 'null' : prettyJson(beanOf(data));
@@ -190,7 +193,7 @@ export class ConsumerFilterManager extends ConfigManager {
     const { clock, logger } = this.deps;
     const program = this.#compile(topic, group, type, expression);
     if (program === undefined) {
-      // RocketMQ: removes the old filter, so that pulls report the error.
+      // As in RocketMQ, the old filter is removed, so that pulls report the error.
       if (old !== undefined && this.#topics.get(topic)!.delete(group)) this.markChanged();
       return;
     }
@@ -262,7 +265,7 @@ export class ConsumerFilterManager extends ConfigManager {
     }
     const all = [...topics.values()].flatMap((groups) => [...groups.values()]);
     if (!all.every(({ bloomFilterData }) => this.#bloom.isValid(bloomFilterData))) {
-      // RocketMQ: the stored bits are no longer usable, and groups registered from now on don't trust them.
+      // As in RocketMQ, the stored bits are no longer usable, and groups registered from now on don't trust them.
       this.deps.logger.info(`${this.path} was written with other bits (maxErrorRateOfBloomFilter): it is not used`);
       topics.clear();
     }
@@ -280,7 +283,7 @@ export class ConsumerFilterManager extends ConfigManager {
     };
     const dead = readInteger(json, 'deadTime') ?? 0;
     const silentSince = Math.max(bornTime, this.deps.clock.now() - SILENT_AT_LOAD_MS);
-    // No length limit: an expression in the file was accepted before.
+    // There is no limit on the length here, since an expression in the file was accepted before.
     const program = this.#compile(topic, group, expressionType, expression, Number.POSITIVE_INFINITY);
     return {
       consumerGroup: group,

@@ -1,24 +1,27 @@
-// Filters by SQL92 expression, in the form that the store and waiting pulls use. RocketMQ: ExpressionMessageFilter,
-// ExpressionForRetryMessageFilter.
+// Filters by SQL92 expression, in the form that the store and waiting pulls use. RocketMQ has this in
+// ExpressionMessageFilter and ExpressionForRetryMessageFilter.
 
 import { GantryError } from '../../common/index.ts';
 import { type BloomFilterData, hasBits, type RecordFilter, Sql92Filter, type TagFilter } from '../../filter/index.ts';
 import { parsePropertyBytes } from '../../message/index.ts';
 
 const NO_CODES: ReadonlySet<number> = new Set();
-/** The property with the original topic of a retried message. RocketMQ: MessageConst.PROPERTY_RETRY_TOPIC. */
+/** This property names the original topic of a retried message. */
 const RETRY_TOPIC = 'RETRY_TOPIC';
 
-/** RocketMQ: ExpressionType.SQL92, the only type besides tags. */
+/** This is the only type of expression besides tags. */
 export const SQL92 = 'SQL92';
 
-/** Most characters of an expression. One of this length takes some ms to compile, and all other work waits meanwhile. */
+/**
+ * An expression may have this many characters. One of this length takes some ms to compile, and all other work waits
+ * meanwhile.
+ */
 export const MAX_EXPRESSION_LENGTH = 32_768;
 
 /**
  * Compiles an expression.
- * @throws GantryError SUBSCRIPTION (responseCode 23) for an unknown type, an invalid expression, or one longer than `longest`.
- * RocketMQ has no length limit.
+ * @throws GantryError SUBSCRIPTION (responseCode 23) for an unknown type, an invalid expression, or one longer than
+ * `longest`. RocketMQ has no length limit.
  */
 export function compileExpression(
   type: string,
@@ -71,8 +74,8 @@ export class ExpressionFilter implements TagFilter, RecordFilter {
 }
 
 /**
- * The filter for a retry topic with `filterSupportRetry`. A message must match the subscription to the retry topic, which usually
- * accepts everything, and the group's filter for the message's original topic.
+ * This holds the filter for a retry topic with `filterSupportRetry`. A message must match the subscription to the retry
+ * topic, which usually accepts everything, and the group's filter for the message's original topic.
  */
 export class RetryFilter implements TagFilter, RecordFilter {
   readonly all: boolean;

@@ -1,4 +1,5 @@
-// SQL92 filters in the whole broker: the check when a consumer starts, heartbeats, pulls, waiting pulls, and filter bits.
+// SQL92 filters in the whole broker: the check when a consumer starts, heartbeats, pulls, waiting pulls, and filter
+// bits.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,6 +1,6 @@
-// Keeps long SQL92 expressions from blocking the event loop. Compiling the longest takes some ms, and ten times as long shortly
-// after startup. So they are compiled in several turns, and further requests of the same connection wait. A client with many
-// expressions thus delays only itself. RocketMQ: compiles them in its request threads.
+// Keeps long SQL92 expressions from blocking the event loop. Compiling the longest takes some ms, and ten times as long
+// shortly after startup. So they are compiled in several turns, and further requests of the same connection wait. A
+// client with many expressions thus delays only itself. Unlike Gantry, RocketMQ compiles them in its request threads.
 
 import type { Clock } from '../../common/index.ts';
 import { isTagType, type Sql92Filter, type SubscriptionData } from '../../filter/index.ts';
@@ -12,14 +12,17 @@ import { compileExpression, type Prepared, preparedKey } from './expression-filt
 const LIGHT_CHARS = 4096;
 const CHARS_PER_MS = 2000;
 
-/** After compiling `chars` characters for a connection: delays its next requests for as long as the others had to wait. */
+/**
+ * Delays the next requests of a connection for as long as others had to wait while `chars` characters were compiled for
+ * it.
+ */
 export function restAfter(channel: Channel, clock: Clock, chars: number): void {
   if (chars <= LIGHT_CHARS) return;
   channel.holdInput();
   clock.soon(() => channel.resumeInput(chars / CHARS_PER_MS));
 }
 
-/** The expressions in a heartbeat that must be compiled, if they are long in total; otherwise none. */
+/** Returns the expressions in a heartbeat that must be compiled, if they are long in total; otherwise none. */
 export function heavyExpressions(
   filters: ConsumerFilterManager,
   groups: ReadonlyArray<{ groupName: string; subscriptions: readonly SubscriptionData[] }>,

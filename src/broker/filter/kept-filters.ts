@@ -5,16 +5,19 @@ import { SUB_ALL } from '../../protocol/index.ts';
 import type { TagFilter } from '../../store/index.ts';
 import { compileExpression, ExpressionFilter } from './expression-filter.ts';
 
-/** Most characters of all cached expressions. A filter takes many times the memory of its text. */
+/** All cached expressions together may have this many characters. A filter takes many times the memory of its text. */
 const KEPT_CHARS = 512 * 1024;
 
 export class KeptFilters {
   readonly #kept = new Map<string, TagFilter>();
   #keptChars = 0;
-  /** Number of characters that the last `of` had to compile. */
+  /** This is the number of characters that the last `of` had to compile. */
   compiledChars = 0;
 
-  /** An empty tag expression matches all messages. @throws GantryError SUBSCRIPTION if the expression is invalid */
+  /**
+   * Returns the filter of an expression. An empty tag expression matches all messages.
+   * @throws GantryError SUBSCRIPTION if the expression is invalid
+   */
   of(topic: string, text: string, type: string | undefined): TagFilter {
     this.compiledChars = 0;
     const isTag = isTagType(type);

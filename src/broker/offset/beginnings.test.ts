@@ -18,7 +18,9 @@ const HEARTBEAT = JSON.stringify({
   ],
 });
 
-/** The topic T has old messages in two queues. The groups `Pops` and `Pulls` want new ones only, and have seen queue 0. */
+/**
+ * The topic T has old messages in two queues. The groups `Pops` and `Pulls` want new ones only, and have seen queue 0.
+ */
 async function begun(t: TestContext) {
   const cluster = new Group(t);
   const readers = new Readers(cluster);

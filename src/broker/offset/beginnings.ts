@@ -1,5 +1,6 @@
-// Decides where a group begins in a queue in which it has no offset. A group is new to a topic once, when it first reads
-// it on any broker. Every message that is stored after that moment is the group's, also in queues that come later.
+// Decides where a group begins in a queue in which it has no offset. A group is new to a topic once, when it first
+// reads it on any broker. Every message that is stored after that moment is the group's, also in queues that come
+// later.
 //
 // Unlike RocketMQ, which applies the client's wish ("new messages only") to each queue when the client first sees it.
 // There, a group skips what was sent to a new queue or broker before its client noticed that.
@@ -26,7 +27,7 @@ export interface BeginningDependencies {
   readonly store: MessageStore;
   readonly reach: NameServers;
   readonly topics: TopicConfigManager;
-  /** The static topics. */
+  /** This table has the static topics. */
   readonly mappings: { find(topic: string): unknown };
   readonly consumers: ConsumerManager;
   readonly offsets: ConsumerOffsetManager;
@@ -35,7 +36,7 @@ export interface BeginningDependencies {
 export class Beginnings {
   readonly #deps: BeginningDependencies;
   readonly #seldom: SeldomWarning;
-  /** The questions to other brokers that are under way, by `topic@group`. */
+  /** These are the questions to other brokers that are under way, by `topic@group`. */
   readonly #asking = new Map<string, Promise<number | undefined>>();
 
   constructor(deps: BeginningDependencies) {
@@ -43,7 +44,10 @@ export class Beginnings {
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
-  /** When the group began to read the topic, as far as this broker knows. Offsets without a noted start count as very old. */
+  /**
+   * Returns when the group began to read the topic, as far as this broker knows. Offsets without a noted start count as
+   * very old.
+   */
   sinceMs(group: string, topic: string): number | undefined {
     const { offsets } = this.#deps;
     return offsets.starts.sinceMs(group, topic) ?? (offsets.find(group, topic)?.committed.size ? 0 : undefined);
@@ -60,7 +64,8 @@ export class Beginnings {
   }
 
   /**
-   * The first offset of a queue that the group must not skip. It is undefined if the group is new, or begins with this call.
+   * Returns the first offset of a queue that the group must not skip. It is undefined if the group is new, or begins
+   * with this call.
    * @param isReading false if the request may come from a tool, which must not fix the group's beginning
    * @throws GantryError IO
    */
@@ -68,7 +73,8 @@ export class Beginnings {
     const { offsets, store } = this.#deps;
     let sinceMs: number | undefined;
     if (isRetryTopic(topic)) {
-      // A retry topic outlives a deleted group if another group uses it too. The next group of that name skips the old retries.
+      // A retry topic outlives a deleted group if another group uses it too. The next group of that name skips the old
+      // retries.
       const deletedMs = offsets.starts.deletedMs(group);
       sinceMs = deletedMs < 0 ? undefined : deletedMs;
     } else if (this.#hasBeginning(group, topic)) {
@@ -137,7 +143,7 @@ export class Beginnings {
   }
 }
 
-/** One address for each broker group in a route but this broker's own: the master's, or else a slave's. */
+/** Returns one address for each broker group in a route but this broker's own: the master's, or else a slave's. */
 function otherBrokers(route: JsonObject, ownName: string): string[] {
   const others = brokerNames(route).filter((name) => name !== ownName);
   return others.flatMap((name) => [...brokerAddresses(route, name).values()].slice(0, 1));

@@ -1,30 +1,29 @@
-// Pull progress of each client in a broadcasting group. Such clients store their offsets themselves. The broker records them too,
-// so that a client that switches between broker and proxy continues where it was, and a new client behind a proxy starts at the
-// slowest one.
-// Every five seconds the lowest offset of a group's live clients is committed for the group `GROUP@broadcast`. RocketMQ:
-// BroadcastOffsetManager.
+// Keeps the pull progress of each client in a broadcasting group. Such clients store their offsets themselves.
+// The broker records them too, so that a client that switches between broker and proxy continues where it was, and a
+// new client behind a proxy starts at the slowest one. Every five seconds the lowest offset of a group's live clients
+// is committed for the group `GROUP@broadcast`. RocketMQ calls this BroadcastOffsetManager.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { broadcastGroup, type ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
-/** Ms between two commits. */
+/** Offsets are committed this often. */
 export const BROADCAST_SCAN_MS = 5000;
 
-/** Results of `initial` that are not offsets. */
+/** `initial` returns one of these when it has no offset to give. */
 export const InitialOffset = {
-  /** Use the offset that the pull asks for. */
+  /** The pull starts at the offset that it asks for. */
   NONE: -1,
   /** Neither client nor group is known: start by the rule for new groups. */
   OF_QUEUE: -2,
 } as const;
 
 interface ClientOffsets {
-  /** Wall-clock time of the last pull. */
+  /** This is the wall-clock time of the last pull. */
   lastPullMs: number;
   fromProxy: boolean;
-  /** The offset that the client has reached, by queue id. It never decreases. */
+  /** This is the offset that the client has reached, by queue id. It never decreases. */
   readonly offsets: Map<number, number>;
 }
 
@@ -39,7 +38,6 @@ export class BroadcastOffsetManager {
   readonly #clock: Clock;
   readonly #consumers: ConsumerManager;
   readonly #offsets: ConsumerOffsetManager;
-  /** By `topic@group`. */
   readonly #groups = new Map<string, BroadcastGroup>();
   #timer: Timer | undefined;
 
@@ -73,8 +71,8 @@ export class BroadcastOffsetManager {
   }
 
   /**
-   * Returns the offset where a client must start instead of the requested one, or a value of `InitialOffset`. This happens when a
-   * proxy requests no offset (below 0), and when the client has switched between proxy and broker.
+   * Returns the offset where a client must start instead of the requested one, or a value of `InitialOffset`. This
+   * happens when a proxy requests no offset (below 0), and when the client has switched between proxy and broker.
    */
   initial(topic: string, group: string, queueId: number, clientId: string, asked: number, fromProxy: boolean): number {
     const known = this.#groups.get(`${topic}@${group}`);

@@ -1,5 +1,5 @@
-// Consumer requests for group members, consumer offsets and queue bounds. RocketMQ: ConsumerManageProcessor, and the
-// offset look-ups of AdminBrokerProcessor.
+// Consumers ask with these requests for the members of their group, their offsets, and the bounds of queues. RocketMQ
+// has them in ConsumerManageProcessor and AdminBrokerProcessor.
 
 import { isRetryTopic, lightQueueOf } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
@@ -31,7 +31,7 @@ export function registerConsumerManage(registry: HandlerRegistry, context: Conte
   });
   registry.register(RequestCode.GET_MIN_OFFSET, (request) => {
     const offset = context.store.minOffsetInQueue(request.header.required('topic'), request.header.int('queueId'));
-    // RocketMQ: an empty remark here, none everywhere else.
+    // As in RocketMQ, this answer has an empty remark, where the others have none.
     request.respond(ResponseCode.SUCCESS, '', { offset });
   });
   registry.register(RequestCode.GET_EARLIEST_MSG_STORETIME, (request) => {
@@ -47,7 +47,7 @@ export function registerConsumerManage(registry: HandlerRegistry, context: Conte
 function getConsumerList(context: Context, request: Request): void {
   const group = request.header.required('consumerGroup');
   const consumerIdList = context.consumers.find(group)?.clientIds() ?? [];
-  // RocketMQ: an unknown group is an error and no empty list; a client takes an empty list for "nobody consumes".
+  // As in RocketMQ, an unknown group gets an error. A client would take an empty list to mean that nobody consumes.
   if (consumerIdList.length === 0) {
     request.respond(ResponseCode.SYSTEM_ERROR, `no consumer for this group, ${group}`, {});
     return;
@@ -58,7 +58,7 @@ function getConsumerList(context: Context, request: Request): void {
 function updateConsumerOffset(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
-  // RocketMQ: a missing group name counts as an unknown group.
+  // As in RocketMQ, a missing group name counts as an unknown group.
   const group = header.get('consumerGroup') ?? 'null';
   if (!context.groups.has(group)) {
     request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} not exist!`, {});
@@ -87,7 +87,7 @@ function updateConsumerOffset(context: Context, request: Request): void {
   request.respond(ResponseCode.SUCCESS, null, {});
 }
 
-/** RocketMQ: an invalid or out-of-range number counts as missing. */
+/** As in RocketMQ, an invalid or out-of-range number counts as missing. */
 function numberOrNone(read: () => number): number | undefined {
   try {
     return read();

@@ -1,13 +1,14 @@
-// Consumer offsets: how far each group has consumed each queue (config/consumerOffset.json). Every pull commits, so a commit
-// costs only two map lookups. The file is saved every few seconds if anything changed.
+// Keeps the consumer offsets, which say how far each group has consumed each queue (config/consumerOffset.json). Every
+// pull commits, so a commit costs only two map lookups. The file is saved every few seconds if anything changed.
 //
-// Two more tables exist in memory only. One says how far each group has pulled; it is written into the file for tools, but never
-// loaded. The other holds pending resets by an administrator: a reset overrides every commit until the next pull has received it.
+// Two more tables exist in memory only. One says how far each group has pulled; it is written into the file for tools,
+// but never loaded. The other holds pending resets by an administrator: a reset overrides every commit until the next
+// pull has received it.
 //
-// With enableLmq the file is config/lmqConsumerOffset.json. Its `lmqOffsetTable` holds the offsets of groups named like a light
-// queue (LMQ), one per topic. In RocksDB they are rows like all others.
+// With enableLmq the file is config/lmqConsumerOffset.json. Its `lmqOffsetTable` holds the offsets of groups named like
+// a light queue (LMQ), one per topic. In RocksDB they are rows like all others.
 //
-// RocketMQ: ConsumerOffsetManager, LmqConsumerOffsetManager.
+// RocketMQ has this in ConsumerOffsetManager and LmqConsumerOffsetManager.
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic } from '../../protocol/index.ts';
@@ -24,21 +25,25 @@ import { GroupStarts } from './group-starts.ts';
 type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
 
 /**
- * The offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true it no longer counts.
+ * This holds the offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true it
+ * no longer counts.
  */
 export class GroupOffsets {
   readonly topic: string;
   readonly group: string;
-  /** The next offset to consume. */
+  /** Each queue is consumed next from this offset. */
   readonly committed: Map<number, number> = new Map();
-  /** The next offset to pull. */
+  /** Each queue is pulled next from this offset. */
   readonly pulled: Map<number, number> = new Map();
-  /** Lower offsets to save where the committed ones are ahead of durable messages (I5). Undefined until this has happened. */
+  /**
+   * Lower offsets to save where the committed ones are ahead of durable messages (I5). Undefined until this has
+   * happened.
+   */
   unsaved: Map<number, number> | undefined;
-  /** Pending resets; undefined if there are none. */
+  /** These are the pending resets, or undefined if there are none. */
   resets: Map<number, number> | undefined;
   removed = false;
-  /** Traffic of the group's pulls; undefined before the first one. */
+  /** This is the traffic of the group's pulls, or undefined before the first one. */
   got: TrafficCount | undefined;
 
   constructor(topic: string, group: string) {
@@ -46,7 +51,6 @@ export class GroupOffsets {
     this.group = group;
   }
 
-  /** The key in the file. */
   get key(): string {
     return `${this.topic}@${this.group}`;
   }
@@ -77,14 +81,16 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.#changeListeners.push(listener);
   }
 
-  /** Calls `listener` before each save, to update `unsaved`. It returns true if it holds offsets back for a later save. */
+  /**
+   * Calls `listener` before each save, to update `unsaved`. It returns true if it holds offsets back for a later save.
+   */
   beforeEachSave(listener: () => boolean): void {
     this.#saveListeners.push(listener);
   }
 
   /**
-   * With enableLmq just turned on, the new file doesn't exist yet: take the offsets from the old one. RocketMQ: starts without
-   * any offsets.
+   * With enableLmq just turned on, the new file doesn't exist yet: take the offsets from the old one. Unlike Gantry,
+   * RocketMQ starts without any offsets.
    */
   override load(): ConfigSource {
     this.starts.load();
@@ -113,12 +119,11 @@ export class ConsumerOffsetManager extends ConfigManager {
     await Promise.all([this.starts.persistLast(), super.persistLast()]);
   }
 
-  /** The offsets of a group in a topic, or undefined. */
   find(group: string, topic: string): GroupOffsets | undefined {
     return this.#byGroup.get(group)?.get(topic);
   }
 
-  /** Same as `find`, but creates the entry if it is missing. */
+  /** Does the same as `find`, but creates the entry if it is missing. */
   of(group: string, topic: string): GroupOffsets {
     let topics = this.#byGroup.get(group);
     if (topics === undefined) {
@@ -138,7 +143,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.commitTo(this.of(group, topic), clientAddress, queueId, offset);
   }
 
-  /** Same as `commit`, for a caller that keeps the entry. */
+  /** Does the same as `commit`, for a caller that keeps the entry. */
   commitTo(offsets: GroupOffsets, clientAddress: string, queueId: number, wanted: number): void {
     // Larger numbers would be rounded, and a rounded Long.MAX_VALUE or MIN_VALUE is no i64 when it is read again.
     const offset = Math.max(Number.MIN_SAFE_INTEGER, Math.min(wanted, Number.MAX_SAFE_INTEGER));
@@ -170,7 +175,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     return this.find(key.slice(at + 1), key.slice(0, at)) !== undefined;
   }
 
-  /** The pending reset, else the committed offset, else -1. */
+  /** Returns the pending reset, else the committed offset, else -1. */
   query(group: string, topic: string, queueId: number): number {
     const offsets = this.find(group, topic);
     if (offsets === undefined) return -1;
@@ -211,7 +216,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     return reset;
   }
 
-  /** Topics in which a group has committed offsets. */
+  /** Returns the topics in which a group has committed offsets. */
   topicsOf(group: string): string[] {
     const topics: string[] = [];
     for (const offsets of this.#byGroup.get(group)?.values() ?? []) {
@@ -220,7 +225,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     return topics;
   }
 
-  /** Groups with committed offsets in a topic, without broadcasting groups. */
+  /** Returns the groups with committed offsets in a topic, without broadcasting groups. */
   groupsOf(topic: string): string[] {
     const groups: string[] = [];
     for (const [group, topics] of this.#byGroup) {
@@ -254,7 +259,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * As `removeTopic`, but if the topic is created again, its groups begin at its first message.
+   * Does the same as `removeTopic`, but if the topic is created again, its groups begin at its first message.
    * @param readers groups whose clients still ask for the topic, and would go on at their old offsets
    */
   topicDeleted(topic: string, readers: readonly string[]): void {
@@ -272,8 +277,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * Sends the clients that still know the offsets of a deleted topic to the start of its queues. Resets are not saved, so a new
-   * master must call this too. A queue that has got an offset since then needs no reset.
+   * Sends the clients that still know the offsets of a deleted topic to the start of its queues. Resets are not saved,
+   * so a new master must call this too. A queue that has got an offset since then needs no reset.
    */
   resetStaleClients(only?: string): void {
     for (const { group, topic, queueId } of this.starts.staleQueues()) {
@@ -295,8 +300,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * Lowers offsets that lie beyond the end of their queue, after a start. Their messages were lost with the unsynced end of the
-   * log, and new messages would be skipped. Logs each one, and returns how many.
+   * Lowers offsets that lie beyond the end of their queue, after a start. Their messages were lost with the unsynced
+   * end of the log, and new messages would be skipped. Logs each one, and returns how many.
    */
   clampTo(store: QueueEnds): number {
     let lowered = 0;
@@ -316,7 +321,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     return lowered;
   }
 
-  /** The table for a slave, as compact JSON in pieces. It includes offsets that are not durable yet. RocketMQ: encode. */
+  /** Yields the table for a slave, as compact JSON in pieces. It includes offsets that are not durable yet. */
   *compactPieces(): Generator<string> {
     yield `{"dataVersion":${toJson(this.dataVersion.fields())},"groupTopicMap":`;
     yield* mapPieces(this.#groupTopics(true));
@@ -367,7 +372,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     if (version !== undefined) this.dataVersion.assign(version);
   }
 
-  /** As `adopt`, for all offsets of one group in one topic. An empty map removes the entry. */
+  /** Does the same as `adopt`, for all offsets of one group in one topic. An empty map removes the entry. */
   adoptEntry(group: string, topic: string, offsets: ReadonlyMap<number, number>, store: QueueEnds): void {
     const entry = this.of(group, topic);
     if (offsets.size === 0) return this.#remove(entry);
@@ -436,8 +441,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * These generators yield undefined for entries that they skip, so that the consumer can pause between any two. `light` includes
-   * groups named like light queues.
+   * These generators yield undefined for entries that they skip, so that the consumer can pause between any two.
+   * `light` includes groups named like light queues.
    */
   *#groupTopics(light: boolean): Generator<[string, string[]] | undefined> {
     for (const group of this.#byGroup.keys()) {
@@ -471,7 +476,7 @@ function inOrder(table: ReadonlyMap<number, number>): Map<number, number> {
   return new Map([...table].sort((a, b) => a[0] - b[0]));
 }
 
-/** The offsets that may be saved. */
+/** Returns the offsets that may be saved. */
 function durableOf({ committed, unsaved }: GroupOffsets): ReadonlyMap<number, number> {
   if (unsaved === undefined || unsaved.size === 0) return committed;
   const durable = new Map(committed);
@@ -479,7 +484,9 @@ function durableOf({ committed, unsaved }: GroupOffsets): ReadonlyMap<number, nu
   return durable;
 }
 
-/** The group name that holds the lowest offsets of a broadcasting group's clients. No real group can have it. */
+/**
+ * Returns the group name that holds the lowest offsets of a broadcasting group's clients. No real group can have it.
+ */
 export function broadcastGroup(group: string): string {
   return `${group}${BROADCAST_SUFFIX}`;
 }
@@ -488,7 +495,7 @@ export function isBroadcast(group: string): boolean {
   return group.endsWith(BROADCAST_SUFFIX);
 }
 
-/** Skips keys without "@". RocketMQ: splits at every "@" and skips keys that don't give two parts; valid names contain none. */
+/** Skips keys without "@". Unlike Gantry, RocketMQ also skips keys with several. Valid names contain none. */
 function keysOf(table: JsonObject): string[] {
   return Object.keys(table).filter((key) => key.indexOf('@') > 0);
 }

@@ -14,7 +14,10 @@ interface TopicStart {
   /** This is 0 for a group that had offsets before its start was noted. */
   sinceMs: number;
   topicDeletedMs?: number;
-  /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
+  /**
+   * These are the queues that the group's clients were pulling when the topic was deleted. They still know the old
+   * offsets.
+   */
   staleQueues?: number[];
 }
 
@@ -37,7 +40,7 @@ export class GroupStarts extends ConfigManager {
     this.#changeListeners.push(listener);
   }
 
-  /** When the group began to read the topic; undefined if that was never noted. */
+  /** Returns when the group began to read the topic, or undefined if that was never noted. */
   sinceMs(group: string, topic: string): number | undefined {
     return this.#table.get(group)?.topics.get(topic)?.sinceMs;
   }
@@ -83,7 +86,7 @@ export class GroupStarts extends ConfigManager {
     this.#changed(group);
   }
 
-  /** The groups whose start in a topic is noted. */
+  /** Returns the groups whose start in a topic is noted. */
   groupsOf(topic: string): string[] {
     return [...this.#table].filter(([, { topics }]) => topics.has(topic)).map(([group]) => group);
   }

@@ -1,17 +1,18 @@
-// The client of a group that wants new messages only asks for the group's offset (request 14), gets "not found", then asks for
-// the queue's maximum offset (request 30) and starts there. It would skip what has arrived since the group began.
-// So the second request of the same connection gets the end that the queue had then. Unlike RocketMQ, which tells the present end.
+// The client of a group that wants new messages only asks for the group's offset (request 14), gets "not found", then
+// asks for the queue's maximum offset (request 30) and starts there. It would skip what has arrived since the group
+// began. So the second request of the same connection gets the end that the queue had then. Unlike RocketMQ, which
+// tells the present end.
 
 import type { Clock } from '../../common/index.ts';
 import { MAX_RETRY_TOPIC_LENGTH } from '../../protocol/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 
-/** Ms after which a client no longer sends the second request. */
+/** A client sends its second request within this time, or not at all. */
 const VALID_MS = 5000;
-/** Most queues remembered for a connection; then the oldest is dropped. */
+/** At most this many queues are remembered for a connection. Beyond that, the oldest is dropped. */
 const MAX_QUEUES = 4096;
 
-/** Which connections got "not found" for which queues, and the end that each is to be told. */
+/** Remembers which connections got "not found" for which queues, and the end that each is to be given. */
 export class RememberedEnds {
   readonly #clock: Clock;
   readonly #byChannel = new WeakMap<Channel, Map<string, { end: number; notedMs: number }>>();
@@ -32,7 +33,7 @@ export class RememberedEnds {
     if (queues.size > MAX_QUEUES) queues.delete(queues.keys().next().value!);
   }
 
-  /** The end to tell, if this is the second request of such a connection. It is told only once. */
+  /** Returns the remembered end, if this is the second request of such a connection. It is returned only once. */
   take(channel: Channel, topic: string, queueId: number): number | undefined {
     const queues = this.#byChannel.get(channel);
     const key = keyOf(topic, queueId);

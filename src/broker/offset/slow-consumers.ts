@@ -1,11 +1,11 @@
-// Suspends groups that read too far behind the end of the log (consumeEnable=false), if `disableConsumeIfConsumerReadSlowly` is
-// on. An administrator has to resume them. RocketMQ: BrokerController#protectBroker, with the statistics GROUP_GET_FALL_SIZE.
+// Suspends groups that read too far behind the end of the log (consumeEnable=false), if
+// `disableConsumeIfConsumerReadSlowly` is on. An administrator has to resume them. RocketMQ calls this protectBroker.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 
-/** Ms between two checks. */
+/** Groups are checked this often. */
 export const PROTECT_MS = 180_000;
 
 export class SlowConsumers {
@@ -13,7 +13,7 @@ export class SlowConsumers {
   readonly #groups: SubscriptionGroupManager;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** Bytes between the last pulled message and the end of the log, by group and queue. */
+  /** These are the bytes between the last pulled message and the end of the log, by group and queue. */
   readonly #behind = new Map<string, Map<string, number>>();
   #timer: Timer | undefined;
 
@@ -55,7 +55,8 @@ export class SlowConsumers {
         break;
       }
     }
-    // RocketMQ: keeps the last value of a group that stopped pulling, and so suspends it again each time it is resumed.
+    // Unlike Gantry, RocketMQ keeps the last value of a group that stopped pulling, and so suspends it again each time
+    // it is resumed.
     this.#behind.clear();
   }
 }

@@ -1,5 +1,6 @@
-// Counts and logs messages that retention deletes before a group has consumed them. The warning names the groups and comes before
-// the deletion. Messages that a client has received but not committed count as unread. RocketMQ doesn't report them.
+// Counts and logs messages that retention deletes before a group has consumed them. The warning names the groups and
+// comes before the deletion. Messages that a client has received but not committed count as unread. RocketMQ doesn't
+// report them.
 
 import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { Removal } from '../../store/index.ts';
@@ -10,9 +11,8 @@ import type { ConsumerOffsetManager, GroupOffsets } from './consumer-offset-mana
 const NAMED = 5;
 
 export class UnreadRemoved {
-  /** Number of messages since startup, by group. */
+  /** This is the number of messages since startup, by group. */
   readonly byGroup: Map<string, number> = new Map();
-  /** Sum over all groups. */
   total = 0;
   readonly #offsets: ConsumerOffsetManager;
   readonly #seldom: SeldomWarning;
@@ -24,7 +24,10 @@ export class UnreadRemoved {
     this.#seldom = new SeldomWarning(clock, logger);
   }
 
-  /** To be called before a file is deleted, or when that is near. With very many queues, counting continues in later turns. */
+  /**
+   * To be called before a file is deleted, or when that is near. With very many queues, counting continues in later
+   * turns.
+   */
   note(removal: Removal): void {
     this.#counting.run(this.#note(removal));
   }

@@ -1,5 +1,5 @@
 // Checks whether a group may pull from a queue. A waiting pull is checked again when it is woken, so a group that was
-// suspended meanwhile gets nothing more. RocketMQ: PullMessageProcessor.
+// suspended meanwhile gets nothing more. RocketMQ calls this PullMessageProcessor.
 
 import { isSystemPullGroup } from '../../protocol/index.ts';
 import { type Channel, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -10,17 +10,16 @@ import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'topics'>;
 
-/** RocketMQ: ForbiddenType. */
+/** A refusal tells the client by one of these who has forbidden the pull. RocketMQ calls this ForbiddenType. */
 export const Forbidden = { BROKER: 1, GROUP: 2, TOPIC: 3, BROADCASTING: 4, SUBSCRIPTION: 5 } as const;
 
-/** A pull that may not be. */
+/** This says why a pull is not allowed. */
 export interface PullRefusal {
   readonly code: number;
   readonly remark: string;
   readonly forbiddenType?: number;
 }
 
-/** The settings of the group and the topic of a pull that is allowed. */
 interface PullTarget {
   readonly code?: undefined;
   readonly group: SubscriptionGroupConfig;

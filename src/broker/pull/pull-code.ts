@@ -3,7 +3,7 @@
 import { ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus } from '../../store/index.ts';
 
-/** RocketMQ: composeResponseHeader. */
+/** Turns the store's status into the code of the response, as RocketMQ's composeResponseHeader does. */
 export function pullCode(status: GetMessageStatus, offset: number): number {
   switch (status) {
     case GetMessageStatus.FOUND:

@@ -1,5 +1,5 @@
 // Finds the filter of a pull: the expression in the request, or else the group's subscription. A waiting pull looks it
-// up again when it is woken. RocketMQ: PullMessageProcessor.
+// up again when it is woken. RocketMQ calls this PullMessageProcessor.
 
 import { isTagType, MATCH_ALL } from '../../filter/index.ts';
 import { SUB_ALL } from '../../protocol/index.ts';
@@ -24,7 +24,7 @@ export class PullFilters {
     this.#context = context;
   }
 
-  /** Length of the expression that the last `refusalOfSent` had to compile. */
+  /** Returns the length of the expression that the last `refusalOfSent` had to compile. */
   get compiledChars(): number {
     return this.#kept.compiledChars;
   }
@@ -43,7 +43,7 @@ export class PullFilters {
     try {
       return this.#take(group, topic, this.#kept.of(topic, text, expressionType));
     } catch (error) {
-      // RocketMQ: returns all messages if the expression is invalid.
+      // Unlike Gantry, RocketMQ returns all messages if the expression is invalid.
       return {
         code: ResponseCode.SUBSCRIPTION_PARSE_FAILED,
         remark: `parse the consumer's subscription failed: ${(error as Error).message}`,

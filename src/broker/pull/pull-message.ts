@@ -1,10 +1,10 @@
-// PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361). RocketMQ: PullMessageProcessor.
+// Answers PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361). RocketMQ calls this PullMessageProcessor.
 //
 //   checks ─► select (positions) ─► answer's header ─► copyRecords, straight into the answer
 //                │ nothing there, and the client may wait ─► held until an arrival or its time (longpolling/)
 //                └ bytes must come from disk first ─► the same pull again when they are there
 //
-// One object per pull, none per message.
+// A pull allocates a few objects, and none for each message.
 
 import { assert, type GantryError, guarded } from '../../common/index.ts';
 import { lightQueueOf } from '../../protocol/index.ts';
@@ -59,7 +59,7 @@ type Context = Pick<
   | 'unordered'
 >;
 
-/** RocketMQ: PullSysFlag. */
+/** These are the bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
 const COMMIT_OFFSET = 1;
 const SUSPEND = 2;
 const SUBSCRIPTION = 4;
@@ -68,13 +68,13 @@ const SUBSCRIPTION = 4;
 const MAX_PULL_BYTES = 128 * 1024 * 1024;
 const SPARE_RESULTS = 64;
 const MASTER_ID = 0;
-/** RocketMQ: RequestSource. */
+/** The field requestSource has this value if a proxy pulls for a broadcasting client. */
 const PROXY_FOR_BROADCAST = 1;
 
 const COLD_DATA_REMARK =
   'This consumer group is reading cold data. It has been flow control (coldDataFlowControlEnable is true; see cgColdReadThreshold)';
 
-/** Enough for a response header, plus the spare room that its writer reserves. */
+/** This is enough for a response header, plus the spare room that its writer reserves. */
 const HEADER_ROOM = 1024;
 /** Longer answers get a buffer of their own: making room in the connection's output would copy what it holds. */
 const OUTPUT_BYTES = 64 * 1024;
@@ -92,7 +92,7 @@ export class PullMessageProcessor {
   readonly #filters: PullFilters;
   readonly #hold: PullRequestHold;
   #result = new GetResult();
-  /** Reusable result objects, left by pulls that had to wait for the disk. */
+  /** Pulls that had to wait for the disk have left these result objects for reuse. */
   readonly #spareResults: GetResult[] = [];
 
   constructor(context: Context, hold: PullRequestHold) {
@@ -137,7 +137,7 @@ export class PullMessageProcessor {
     forwardPull(this.#context, request, mapped);
   }
 
-  /** RocketMQ: mistakes the logic offset for an offset of the physical queue. */
+  /** Unlike Gantry, RocketMQ mistakes the logic offset for an offset of the physical queue. */
   #commitLogic(request: Request, mapped: MappedPull, group: string, logicOffset: number): void {
     const { offsets } = this.#context;
     const place = mapped.committed(logicOffset);
@@ -146,7 +146,7 @@ export class PullMessageProcessor {
     offsets.commit(request.channel.remoteAddress, group, topic, place.queueId, place.offset);
   }
 
-  /** `mapped`: the part of a logic queue to read. */
+  /** For a static topic, `mapped` is the part of the logic queue to read. */
   #pull(request: Request, mapped: MappedPull | undefined): void {
     const { header } = request;
     const { config } = this.#context;
@@ -158,7 +158,7 @@ export class PullMessageProcessor {
     const maxMsgNums = header.int('maxMsgNums');
     const maxMessages = mapped === undefined ? maxMsgNums : mapped.limit(maxMsgNums);
     const sysFlag = header.int('sysFlag');
-    // RocketMQ: those three are 0 in a request without them.
+    // As in RocketMQ, these three are 0 in a request without them.
     const commitOffset = header.longOr('commitOffset', 0);
     const suspendMs = header.longOr('suspendTimeoutMillis', 0);
     const subVersion = header.longOr('subVersion', 0);
@@ -208,7 +208,9 @@ export class PullMessageProcessor {
     pull.run(true);
   }
 
-  /** Identifies the client of a broadcasting group, whether direct or behind a proxy. RocketMQ: isBroadcast. */
+  /**
+   * Identifies the client of a broadcasting group, whether direct or behind a proxy. RocketMQ calls this isBroadcast.
+   */
   #noteBroadcaster(request: Request, wants: PullWants): void {
     wants.fromProxy = request.header.intOr('requestSource', -1) === PROXY_FOR_BROADCAST;
     if (wants.fromProxy) {
@@ -259,7 +261,10 @@ export class PullMessageProcessor {
     result.suggestPullingFromSlave = false;
   }
 
-  /** Start offset of a broadcasting client; -1: the one it asked for. Undefined: the pull reruns after a disk read. */
+  /**
+   * Returns the offset at which a broadcasting client starts, or -1 for the one that it asked for. The result is
+   * undefined if the pull runs again after a disk read.
+   */
   #initialOffset(pull: Pull): number | undefined {
     const { wants } = pull;
     const { store, broadcasts } = this.#context;
@@ -296,8 +301,8 @@ export class PullMessageProcessor {
     const reset = config.useServerSideResetOffset ? taken : -1;
     const moved = reset >= 0 || wants.broadcaster === undefined ? reset : this.#initialOffset(pull);
     if (moved === undefined) return;
-    // This comes before any wait for the disk, during which the client may commit a newer offset.
-    // After a reset the pull's offset is outdated. RocketMQ: commits it, which undoes the reset for a while.
+    // This comes before any wait for the disk, during which the client may commit a newer offset. After a reset the
+    // pull's offset is outdated. Unlike Gantry, RocketMQ commits it, which undoes the reset for a while.
     if (mayHold && wants.commitOffset >= 0 && reset < 0) {
       offsets.commit(pull.channel.remoteAddress, wants.group, wants.askedTopic, wants.queueId, wants.commitOffset);
       wants.commitOffset = -1;
@@ -333,7 +338,7 @@ export class PullMessageProcessor {
     guarded(this.#context.logger, () => this.step(pull, mayHold))();
   }
 
-  /** Records the requested offset as the client's progress. RocketMQ: updateBroadcastPulledOffset. */
+  /** Records the requested offset as the client's progress. RocketMQ calls this updateBroadcastPulledOffset. */
   #noteBroadcastOffset(wants: PullWants, result: GetResult): void {
     const isMoved = pullCode(result.status, wants.offset) === ResponseCode.PULL_OFFSET_MOVED;
     const offset = isMoved ? result.nextBeginOffset : wants.offset;
@@ -357,7 +362,9 @@ export class PullMessageProcessor {
     return true;
   }
 
-  /** Whether a pull of old data is refused, or waits, since its group has read too much of it. RocketMQ: PullMessageProcessor. */
+  /**
+   * Refuses a pull of old data, or lets it wait, if its group has read too much of it. Returns true if it did either.
+   */
   #isHeldUp(pull: Pull, result: GetResult): boolean {
     const { coldData, consumers, store } = this.#context;
     const { group } = pull.wants;
@@ -366,7 +373,7 @@ export class PullMessageProcessor {
     if (type === 'CONSUME_ACTIVELY') {
       if (pull.hasBeenCold) {
         if (pull.wants.maxMessages === 1) return false;
-        // RocketMQ: after the wait, one message at a time.
+        // As in RocketMQ, the pull gets one message at a time after its wait.
         pull.wants.maxMessages = 1;
         pull.run(false);
         return true;
@@ -471,7 +478,6 @@ export class PullMessageProcessor {
     return this.#context.role.hasMaster ? MASTER_ID : wants.brokerId;
   }
 
-  /** An answer without messages. */
   #answer(pull: Pull, code: number, result: GetResult): void {
     const writer = new FrameWriter();
     this.#header(writer, code, pull, result);
@@ -499,39 +505,40 @@ function refuse(request: Request, { code, remark, forbiddenType }: PullRefusal):
   request.respond(code, remark, { forbiddenType });
 }
 
-/** What a pull asks for; `topic` is the queue's in the store, which may be a light one. */
+/** This is what a pull asks for. `topic` names the queue in the store, which may be a light queue. */
 interface PullWants extends GetRequest {
   group: string;
-  /** The topic in the request. Permissions and offsets use this name. */
+  /** This is the topic in the request. Permissions and offsets use this name. */
   askedTopic: string;
-  /** True if the pull uses the group's subscription instead of its own. */
+  /** This is true if the pull uses the group's subscription instead of its own. */
   ofGroup: boolean;
-  /** The subscription's version that its client knows. */
+  /** This is the subscription's version that its client knows. */
   subVersion: number;
-  /** With `slaveReadEnable`: the broker to pull from next, and the one for messages no longer in memory. */
+  /**
+   * With `slaveReadEnable`, the client is sent to the first broker, or to the second for messages that are no longer in
+   * memory.
+   */
   brokerId: number;
   slowBrokerId: number;
-  /** Client of a broadcasting group whose offsets are kept; undefined for all others. */
+  /** This is the client of a broadcasting group whose offsets are kept. It is undefined for all others. */
   broadcaster: string | undefined;
   fromProxy: boolean;
-  /** Offset to commit with the pull, -1 for none. */
+  /** The pull commits this offset, unless it is -1. */
   commitOffset: number;
-  /** Monotonic time until which it may wait; 0: not at all. */
+  /** The pull may wait until this time of the monotonic clock. With 0 it may not wait. */
   deadline: number;
   topicSysFlag: number;
   groupSysFlag: number;
-  /** For a static topic: the part of the logic queue to read. */
+  /** For a static topic, this is the part of the logic queue to read. */
   mapped: MappedPull | undefined;
 }
 
-/** A pull under way. */
 class Pull implements HeldPull, ColdPull {
-  /** True if the pull was already delayed because its group read too much old data. */
+  /** This is true if the pull was already delayed because its group read too much old data. */
   hasBeenCold = false;
   /** Whether its queue's first message is recent, once that has been looked up. */
   youngQueue: boolean | undefined;
   readonly requestCode: number;
-  isDue = false;
   readonly channel: Channel;
   readonly opaque: number;
   readonly wants: PullWants;

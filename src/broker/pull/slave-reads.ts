@@ -6,8 +6,8 @@ import type { BrokerContext } from '../broker-context.ts';
 
 /**
  * Returns the code in place of a master's `code`. A slave may lack either end of a queue, so it moves no consumer to
- * another offset. It sends the consumer back to the master. RocketMQ: does that even if the master is down, and the
- * consumer asks again without a pause.
+ * another offset. It sends the consumer back to the master. Unlike Gantry, RocketMQ does that even if the master is
+ * down, and the consumer asks again without a pause.
  */
 export function slaveCode(
   { config, role }: Pick<BrokerContext, 'config' | 'role'>,

@@ -1,8 +1,8 @@
-// The registration with one name server. Each has its own connection and sends one request at a time, so a failing name server
-// doesn't affect the others. Changes are kept until the name server has confirmed them.
+// The registration with one name server. Each has its own connection and sends one request at a time, so a failing name
+// server doesn't affect the others. Changes are kept until the name server has confirmed them.
 //
-// The first request on a new connection always contains all topics, because a name server forgets a broker when the connection
-// ends or after its own restart.
+// The first request on a new connection always contains all topics, because a name server forgets a broker when the
+// connection ends or after its own restart.
 
 import { type Clock, errorText, GantryError, type Logger, type Timer } from '../../common/index.ts';
 import {
@@ -16,16 +16,16 @@ import {
 import { refused } from '../name-servers.ts';
 import type { RegistrationBodies, RegistrationBody } from './registration-body.ts';
 
-/** How the broker identifies itself. */
+/** This says how the broker identifies itself. */
 export interface BrokerIdentity {
   readonly clusterName: string;
   readonly brokerName: string;
-  /** `host:port` that clients connect to. */
+  /** Clients connect to this `host:port`. */
   readonly brokerAddr: string;
   readonly brokerId: number;
-  /** `host:port` that replicas connect to. */
+  /** Replicas connect to this `host:port`. */
   readonly haServerAddr: string;
-  /** Set with enableSlaveActingMaster: ms without a heartbeat after which name servers drop the broker. */
+  /** With enableSlaveActingMaster, name servers drop the broker after this many ms without a heartbeat. */
   readonly heartbeatTimeoutMillis?: number | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface PeerOptions {
   readonly requestTimeoutMs: number;
   /** Whether changed topics are sent one by one, with REGISTER_TOPIC_IN_NAMESRV. */
   readonly singleTopics: boolean;
-  /** Called with the response to each successful registration. */
+  /** This is called with the response to each successful registration. */
   readonly registered: (peer: NameServerPeer, response: RemotingResponse) => void;
 }
 
@@ -49,7 +49,7 @@ type Whole = 'no' | 'if changed' | 'yes';
 
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 5_000;
-/** On a stop: ms to wait for the request in progress, and then for the response to the unregistration. */
+/** A stop waits this long for the request in progress, and then for the response to the unregistration. */
 const UNDER_WAY_MS = 1_000;
 const UNREGISTER_TIMEOUT_MS = 2_000;
 
@@ -62,7 +62,7 @@ export class NameServerPeer {
   #channel: Channel | undefined;
   #connectedAt = 0;
   #whole: Whole = 'yes';
-  /** Changed topics that are not confirmed yet. */
+  /** These are the changed topics that are not confirmed yet. */
   readonly #owed = new Set<string>();
   #running: Promise<void> | undefined;
   #waiting: Array<() => void> = [];
@@ -77,17 +77,19 @@ export class NameServerPeer {
     this.#options = options;
   }
 
-  /** Whether the name server currently knows this broker. */
+  /** Tells whether the name server currently knows this broker. */
   get isRegistered(): boolean {
     return this.#channel !== undefined && this.#failures === 0 && this.#everRegistered;
   }
 
-  /** Reason of the last failure; undefined after a success. */
+  /** Returns the reason of the last failure, or undefined after a success. */
   get error(): string | undefined {
     return this.#error;
   }
 
-  /** Sends all topics; with `ifChanged` only if the name server has another version. Resolves after success or failure. */
+  /**
+   * Sends all topics; with `ifChanged` only if the name server has another version. Resolves after success or failure.
+   */
   registerWhole(ifChanged: boolean): Promise<void> {
     if (this.#whole !== 'yes') this.#whole = ifChanged ? 'if changed' : 'yes';
     return this.#workAndWait();

@@ -1,10 +1,10 @@
-// Registers the broker and its topics with all name servers, so that clients can find it. All topics are sent at startup, after
-// 10 s and then periodically; new or changed topics are sent at once. A stop begins with the unregistration. RocketMQ:
-// BrokerOuterAPI, BrokerController.
+// Registers the broker and its topics with all name servers, so that clients can find it. All topics are sent at
+// startup, after 10 s and then periodically; new or changed topics are sent at once. A stop begins with the
+// unregistration. RocketMQ has this in BrokerOuterAPI and BrokerController.
 //
-// RocketMQ: after a failure or a lost connection, it registers again only in the next period, and until then clients find no
-// route. Here it is repeated at once when a connection ends, every second while the name server is down, and after 1, 2, 4 and
-// then every 5 s while it refuses.
+// Unlike Gantry, RocketMQ registers again only in the next period after a failure or a lost connection, and until then
+// clients find no route. Gantry does so at once when a connection ends, every second while the name server is down, and
+// after 1, 2, 4 and then every 5 s while it refuses.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import { type Channel, parseJson, type RemotingResponse } from '../../remoting/index.ts';
@@ -24,19 +24,30 @@ export interface RegistrationDependencies {
 export interface RegistrationOptions {
   readonly identity: BrokerIdentity;
   readonly topics: TopicTable;
-  /** The broker's static topics. Default: none. */
+  /** This table has the broker's static topics. By default there are none. */
   readonly mappings?: MappingTable;
   /** Addresses as in `a:1;b:2`. If empty, nothing happens until `setNameServers`. */
   readonly nameServers: string;
-  /** The broker's own permission bits, read at each registration (brokerPermission). Default: read and write. */
+  /**
+   * Returns the broker's own permission bits (brokerPermission) at each registration. The default is read and write.
+   */
   readonly permission?: () => number;
-  /** Ms between two registrations, limited to 10 to 60 s (registerNameServerPeriod). Default 30,000. */
+  /**
+   * The broker registers this often, within the limits of 10 and 60 s (registerNameServerPeriod). The default is
+   * 30,000.
+   */
   readonly periodMs?: number;
-  /** Ms after startup without periodic registrations (disappearTimeAfterStart). Default 0. */
+  /**
+   * For this long after its start, the broker makes no periodic registrations (disappearTimeAfterStart). The default is
+   * 0.
+   */
   readonly quietMs?: number;
-  /** Timeout of one request in ms (registerBrokerTimeoutMills). Default 24,000. */
+  /** A request may take this long (registerBrokerTimeoutMills). The default is 24,000. */
   readonly requestTimeoutMs?: number;
-  /** If false, a periodic registration first asks whether the name server has another version (forceRegister). Default true. */
+  /**
+   * If false, a periodic registration first asks whether the name server has another version (forceRegister). Default
+   * true.
+   */
   readonly forceRegister?: boolean;
   /**
    * If true, changed topics are registered one by one (enableSingleTopicRegister). Name servers with
@@ -44,29 +55,32 @@ export interface RegistrationOptions {
    */
   readonly singleTopicRegister?: boolean;
   /**
-   * Called with the names of ordered topics, if a registration's response contains them. Only one name server is used for this.
+   * This is called with the names of ordered topics, if a registration's response contains them. Only one name server
+   * is used for this.
    */
   readonly onOrderTopics?: (topics: Iterable<string>) => void;
 }
 
-/** The state of the registration with one name server. */
 export interface NameServerState {
   readonly address: string;
   readonly registered: boolean;
-  /** Reason of the last failure; undefined after a success. */
+  /** This is the reason of the last failure, or undefined after a success. */
   readonly error: string | undefined;
 }
 
 const SECOND_REGISTRATION_MS = 10_000;
 const MIN_PERIOD_MS = 10_000;
 const MAX_PERIOD_MS = 60_000;
-/** Most ms that `registerTopics` waits for a name server that has answered so far. */
+/** `registerTopics` waits at most this long for a name server that has answered so far. */
 const TOPIC_WAIT_MS = 3_000;
 const READ_WRITE = 6;
 
 export class NameServerRegistration {
   readonly #masterListeners: Array<(masterAddr: string, haServerAddr: string) => void> = [];
-  /** The last DLedger term in which this broker was master. Of two masters, a name server believes the later one. */
+  /**
+   * This is the last DLedger term in which this broker was master. Of two masters, a name server believes the later
+   * one.
+   */
   term: number | undefined;
   readonly #options: RegistrationOptions;
   readonly #deps: RegistrationDependencies;
@@ -74,7 +88,7 @@ export class NameServerRegistration {
   #peers: NameServerPeer[] = [];
   #timers: Timer[] = [];
   #started = false;
-  /** Monotonic time from which on periodic registrations run. */
+  /** Periodic registrations run from this time of the monotonic clock. */
   #periodsFrom = 0;
   #stopped = false;
 
@@ -105,7 +119,9 @@ export class NameServerRegistration {
     this.#masterListeners.push(listener);
   }
 
-  /** Registers with all name servers, and starts the periodic registrations. Resolves when each has succeeded or failed. */
+  /**
+   * Registers with all name servers, and starts the periodic registrations. Resolves when each has succeeded or failed.
+   */
   async start(): Promise<void> {
     if (this.#started || this.#stopped) return this.registerAll();
     this.#started = true;
@@ -126,14 +142,14 @@ export class NameServerRegistration {
     await Promise.all(this.#peers.map((peer) => peer.registerWhole(false)));
   }
 
-  /** As `registerAll`, for one name server of the list. */
+  /** Does the same as `registerAll`, for one name server of the list. */
   async registerAt(address: string): Promise<void> {
     await this.#peers.find((peer) => peer.address === address)?.registerWhole(false);
   }
 
   /**
-   * Sends new or changed topics to every name server. Resolves when all that are not failing have confirmed them, at the latest
-   * after 3 s. Unconfirmed topics are sent again. Calls during a request share the next one.
+   * Sends new or changed topics to every name server. Resolves when all that are not failing have confirmed them, at
+   * the latest after 3 s. Unconfirmed topics are sent again. Calls during a request share the next one.
    */
   async registerTopics(names: Iterable<string>): Promise<void> {
     if (!this.#started || this.#stopped) return;
@@ -143,8 +159,8 @@ export class NameServerRegistration {
   }
 
   /**
-   * Replaces the list of name servers, as in `a:1;b:2`. Resolves when the registration with new ones has succeeded or failed. The
-   * broker doesn't unregister from removed ones, since their clients may still need the routes for a while.
+   * Replaces the list of name servers, as in `a:1;b:2`. Resolves when the registration with new ones has succeeded or
+   * failed. The broker doesn't unregister from removed ones, since their clients may still need the routes for a while.
    */
   async setNameServers(list: string): Promise<void> {
     const addresses = [...new Set(splitAddresses(list))];
@@ -161,17 +177,19 @@ export class NameServerRegistration {
     for (const peer of this.#peers) peer.heartbeat(isOld);
   }
 
-  /** The registration state of every name server. */
+  /** Returns the registration state of every name server. */
   states(): NameServerState[] {
     return this.#peers.map((peer) => ({ address: peer.address, registered: peer.isRegistered, error: peer.error }));
   }
 
-  /** The name servers that currently know this broker, in the order of the list. */
+  /** Returns the name servers that currently know this broker, in the order of the list. */
   knownAt(): string[] {
     return this.#peers.filter((peer) => peer.isRegistered).map((peer) => peer.address);
   }
 
-  /** Unregisters from all name servers, so that clients use other brokers. Takes at most about 3 s, and never rejects. */
+  /**
+   * Unregisters from all name servers, so that clients use other brokers. Takes at most about 3 s, and never rejects.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const timer of this.#timers) timer.cancel();
@@ -182,7 +200,7 @@ export class NameServerRegistration {
     if (this.#deps.clock.monotonic() < this.#periodsFrom) return;
     const ifChanged = this.#options.forceRegister === false;
     for (const peer of this.#peers) {
-      // Failing ones repeat by themselves.
+      // A registration that has failed is repeated anyway.
       if (peer.error === undefined) void peer.registerWhole(ifChanged);
     }
   }
@@ -191,7 +209,8 @@ export class NameServerRegistration {
     const { masterAddr, haServerAddr } = response.ext;
     if (masterAddr && haServerAddr) for (const listener of this.#masterListeners) listener(masterAddr, haServerAddr);
     if (this.#options.onOrderTopics === undefined || response.body.length === 0) return;
-    // Name servers may have different lists. Only the first registered one counts, so that the result doesn't alternate.
+    // Name servers may have different lists. Only the first registered one counts, so that the result doesn't
+    // alternate.
     const first = this.#peers.find((other) => other === peer || other.isRegistered);
     if (first !== peer) return;
     try {
@@ -209,7 +228,7 @@ function splitAddresses(list: string): string[] {
     .filter((address) => address !== '');
 }
 
-/** The keys of a KVTable: `{"table":{topic:"broker-a:4;broker-b:4"}}`. */
+/** Returns the keys of a KVTable: `{"table":{topic:"broker-a:4;broker-b:4"}}`. */
 function orderTopics(body: Uint8Array): string[] {
   const root = parseJson(body);
   const table = typeof root === 'object' && root !== null && 'table' in root ? root['table'] : undefined;

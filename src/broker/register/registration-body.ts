@@ -1,5 +1,5 @@
-// Builds the body of a registration: RegisterBrokerBody in JSON, with the topics as RocketMQ writes them. With many topics, it is
-// built in slices between other work. All name servers share the result until the topics change.
+// Builds the body of a registration: RegisterBrokerBody in JSON, with the topics as RocketMQ writes them. With many
+// topics, it is built in slices between other work. All name servers share the result until the topics change.
 
 import { type Clock, crc32, crc32On } from '../../common/index.ts';
 import { toJson, toJsonBytes } from '../../remoting/index.ts';
@@ -7,21 +7,21 @@ import { infoFields, type TopicQueueMappingDetail } from '../statictopic/topic-q
 import { isReadable, isWriteable, type TopicConfig } from '../topic/topic-config.ts';
 import { topicFields } from '../topic/topic-json.ts';
 
-/** The topics of a broker; implemented by TopicConfigManager. Its TopicConfig objects are never modified. */
+/** TopicConfigManager implements this. Its TopicConfig objects are never modified. */
 export interface TopicTable {
   readonly dataVersion: { fields(): { counter: number; stateVersion: number; timestamp: number } };
   all(): Iterable<TopicConfig>;
   select(topic: string): TopicConfig | undefined;
 }
 
-/** The static topics of a broker; implemented by TopicQueueMappingManager. */
+/** TopicQueueMappingManager implements this for the static topics of a broker. */
 export interface MappingTable {
   readonly dataVersion: { readonly counter: number };
   all(): Iterable<TopicQueueMappingDetail>;
   find(topic: string): TopicQueueMappingDetail | undefined;
 }
 
-/** The body and its checksum for REGISTER_BROKER. */
+/** This describes the body and its checksum for REGISTER_BROKER. */
 export interface RegistrationBody {
   readonly bytes: Uint8Array;
   readonly crc: number;
@@ -30,7 +30,8 @@ export interface RegistrationBody {
 /** Topics per slice, which takes about 0.5 ms. */
 const SLICE_TOPICS = 500;
 const FILTER_SERVERS = '{"filterServerList":[],"topicConfigSerializeWrapper":{"dataVersion":';
-// RocketMQ: sends a new mapping version with each registration. A constant makes equal tables give equal bytes.
+// Unlike Gantry, RocketMQ sends a new mapping version with each registration. A constant makes equal tables give equal
+// bytes.
 const BEFORE_TOPICS = ',"mappingDataVersion":{"counter":0,"stateVersion":0,"timestamp":0},"topicConfigTable":{';
 const AFTER_TOPICS = '},"topicQueueMappingDetailMap":{},"topicQueueMappingInfoMap":{';
 const AFTER_MAPPINGS = '}}}';
@@ -51,12 +52,11 @@ export class RegistrationBodies {
     this.#clock = clock;
   }
 
-  /** The table's version as JSON. */
   dataVersion(): string {
     return toJson(this.#topics.dataVersion.fields());
   }
 
-  /** The body with all topics at the time of the call. */
+  /** Returns the body with all topics at the time of the call. */
   whole(): Promise<RegistrationBody> {
     const key = `${this.dataVersion()}/${this.#permission()}/${this.#mappings?.dataVersion.counter}`;
     if (this.#whole === undefined || key !== this.#wholeKey) {
@@ -66,7 +66,7 @@ export class RegistrationBodies {
     return this.#whole;
   }
 
-  /** The body with some topics, under the version of the table. Topics that no longer exist are left out. */
+  /** Returns the body with some topics, under the version of the table. Topics that no longer exist are left out. */
   some(names: Iterable<string>): RegistrationBody {
     const parts: string[] = [];
     const mappings: TopicQueueMappingDetail[] = [];
@@ -80,7 +80,9 @@ export class RegistrationBodies {
     return assemble(this.dataVersion(), parts, mappings);
   }
 
-  /** TopicRouteData of one topic for REGISTER_TOPIC_IN_NAMESRV; undefined if the topic no longer exists. */
+  /**
+   * Returns the TopicRouteData of one topic for REGISTER_TOPIC_IN_NAMESRV, or undefined if the topic no longer exists.
+   */
   route(name: string, brokerName: string): Buffer | undefined {
     const topic = this.#topics.select(name);
     if (topic === undefined) return undefined;

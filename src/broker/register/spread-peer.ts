@@ -1,6 +1,6 @@
-// Creates new topics on one other broker (see topic-spread.ts). It sends one request at a time, and asks before it creates
-// anything: an existing topic keeps its settings. A broker that doesn't answer doesn't delay the others. The requests are those
-// of mqadmin, so Java brokers understand them too.
+// Creates new topics on one other broker (see topic-spread.ts). It sends one request at a time, and asks before it
+// creates anything: an existing topic keeps its settings. A broker that doesn't answer doesn't delay the others. The
+// requests are those of mqadmin, so Java brokers understand them too.
 
 import { decodeProperties, parseProperties } from '../../common/config/index.ts';
 import { type Clock, errorText, type Logger, type SeldomWarning } from '../../common/index.ts';
@@ -18,11 +18,11 @@ export interface SpreadDependencies {
 
 export type TopicNow = (topic: string) => TopicConfig | undefined;
 
-/** Timeout of one request in ms. */
+/** A request may take this long. */
 const TIMEOUT_MS = 3_000;
 
 export class SpreadPeer {
-  /** `host:port` from the name server. */
+  /** The name server has given this `host:port`. */
   address = '';
   readonly #name: string;
   readonly #select: TopicNow;
@@ -91,7 +91,7 @@ export class SpreadPeer {
     return !this.#stopped && this.#select(topic.topicName) === topic;
   }
 
-  /** Whether that broker would create topics for sends, too. */
+  /** Tells whether that broker would create topics for sends, too. */
   async #createsTopics(): Promise<boolean> {
     const response = await this.#ask(RequestCode.GET_BROKER_CONFIG, {});
     if (response.code !== ResponseCode.SUCCESS) throw refused(response);

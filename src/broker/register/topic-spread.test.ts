@@ -25,7 +25,10 @@ interface Other {
   topics?: string[];
 }
 
-/** A name server that answers at once, brokers that do so unless `hold` is set, and the broker `a`, whose new topics spread. */
+/**
+ * A name server that answers at once, brokers that do so unless `hold` is set, and the broker `a`, whose new topics
+ * spread.
+ */
 class World {
   readonly clock: FakeClock = new FakeClock();
   readonly logger: CollectingLogger = new CollectingLogger();

@@ -1,12 +1,13 @@
-// When a send creates a topic, this also creates it on the other masters of the cluster, so that they share the load. It selects
-// the brokers that the first send could have used: those with a writable TBW102 in its route. This excludes brokers that create
-// no topics, and brokers that are being taken out of service. The other brokers don't spread the topic further.
+// When a send creates a topic, this also creates it on the other masters of the cluster, so that they share
+// the load. It selects the brokers that the first send could have used: those with a writable TBW102 in its route. This
+// excludes brokers that create no topics, and brokers that are being taken out of service. The other brokers don't
+// spread the topic further.
 //
 //   send ─► topic ─► waiting ─► route of TBW102 ─┬─► SpreadPeer broker-b
 //                    (a round takes them all)    └─► SpreadPeer broker-c
 //
-// The send doesn't wait for this, and succeeds even if it fails. RocketMQ: such a topic stays on one broker until an
-// administrator creates it on others.
+// The send doesn't wait for this, and succeeds even if it fails. Unlike in Gantry, such a topic stays on one broker in
+// RocketMQ until an administrator creates it on others.
 
 import { errorText, SeldomWarning } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
@@ -19,11 +20,10 @@ import { MAX_WAITING, TwoTries } from './two-tries.ts';
 
 export interface SpreadOptions {
   readonly clusterName: string;
-  /** Name of this broker. */
   readonly brokerName: string;
-  /** Addresses of the name servers that currently know this broker. */
+  /** These are the addresses of the name servers that currently know this broker. */
   readonly nameServers: () => readonly string[];
-  /** The present state of a topic. It spreads only while unchanged. */
+  /** This is the present state of a topic. It spreads only while unchanged. */
   readonly select: TopicNow;
 }
 
@@ -41,7 +41,9 @@ export class TopicSpread {
     this.#waiting = new TwoTries(deps.clock, (topics) => this.#giveToPeers(topics));
   }
 
-  /** Adds a topic that a send has just created. Never throws, and sends nothing before the end of this event-loop turn. */
+  /**
+   * Adds a topic that a send has just created. Never throws, and sends nothing before the end of this event-loop turn.
+   */
   add(topic: TopicConfig): void {
     if (this.#waiting.add(topic)) return;
     this.#warnings.warn('waiting', `${MAX_WAITING} new topics wait to spread: ${topic.topicName} stays here alone`);
@@ -77,7 +79,10 @@ export class TopicSpread {
     return peer;
   }
 
-  /** Addresses of the cluster's other masters that accept new topics, by broker name. Empty without a name server. */
+  /**
+   * Returns the addresses of the cluster's other masters that accept new topics, by broker name. Without a name server
+   * there are none.
+   */
   async #masters(): Promise<Map<string, string>> {
     const { nameServers, clusterName, brokerName } = this.#options;
     if (nameServers().length === 0) return new Map();
@@ -89,7 +94,10 @@ export class TopicSpread {
   }
 }
 
-/** A cluster's writable masters in a TopicRouteData, name to address. @throws GantryError CONFIG_FILE if it is invalid. */
+/**
+ * Returns a cluster's writable masters in a TopicRouteData, name to address. @throws GantryError CONFIG_FILE if it is
+ * invalid.
+ */
 function writableMasters(route: JsonObject, clusterName: string): Map<string, string> {
   const writable = new Set<string>();
   for (const queue of (readList(route, 'queueDatas') ?? []) as readonly JsonObject[]) {

@@ -1,20 +1,20 @@
-// A queue of topics for work that may fail. One round at a time handles all waiting topics. Failed ones get a second try some
-// seconds later, and are then dropped. At most 1000 topics wait.
+// A queue of topics for work that may fail. One round at a time handles all waiting topics. Failed ones get a second
+// try some seconds later, and are then dropped. At most 1000 topics wait.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 
-/** Most waiting topics; further ones are refused. */
+/** At most this many topics wait. Further ones are refused. */
 export const MAX_WAITING = 1_000;
-/** Ms until the second try. */
+/** The second try comes after this time. */
 export const SECOND_TRY_MS = 5_000;
 
 export class TwoTries {
   readonly #clock: Clock;
   readonly #work: (topics: readonly TopicConfig[]) => Promise<readonly TopicConfig[]>;
-  /** Waiting topics. True: this is the second try. */
+  /** These topics wait. The value is true for a second try. */
   #waiting = new Map<TopicConfig, boolean>();
-  /** Topics that wait for the time of their second try. */
+  /** These are the topics that wait for the time of their second try. */
   #failed: TopicConfig[] = [];
   #running = false;
   #timer: Timer | undefined;

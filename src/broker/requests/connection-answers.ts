@@ -51,7 +51,6 @@ interface LocalAnswer {
 export class ConnectionAnswers implements AckTarget {
   channel: Channel;
   readonly writer: FrameWriter = new FrameWriter();
-  /** Answers that wait. */
   count = 0;
   #local: LocalAnswer[] = [];
   readonly #pool: ConnectionAnswersPool;
@@ -134,7 +133,7 @@ export function lacksOnlyReplicas(status: PutMessageStatus): boolean {
   return status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE;
 }
 
-/** The code that answers a put's final status. RocketMQ: handlePutMessageResult. */
+/** Returns the code that answers a put's final status. RocketMQ calls this handlePutMessageResult. */
 export function ackCode(status: PutMessageStatus): number {
   switch (status) {
     case PutMessageStatus.PUT_OK:

@@ -8,7 +8,7 @@ export interface HandlerRegistry {
   register(code: number, handler: RequestHandler): void;
 }
 
-/** RocketMQ: the default remark when a handler sets only a code. Most such responses are successes. */
+/** RocketMQ sends this remark when a handler sets only a code. Most such responses are successes. */
 export const NO_REMARK_SET = 'not set any response code';
 
 /**

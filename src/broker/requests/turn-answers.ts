@@ -19,7 +19,9 @@ export class TurnAnswers {
   /** This is undefined if the answers wait for something other than the store's log. */
   readonly #store: MessageStore | undefined;
 
-  /** With `flush`, the answers wait for the sync if the settings ask for one. They wait for `log`, or else the store. */
+  /**
+   * With `flush`, the answers wait for the sync if the settings ask for one. They wait for `log`, or else the store.
+   */
   constructor(store: MessageStore, pool: ConnectionAnswersPool, flush: boolean, log?: Pick<MessageStore, 'park'>) {
     this.#log = log ?? store;
     this.#store = log === undefined ? store : undefined;

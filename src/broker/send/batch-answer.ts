@@ -6,7 +6,7 @@ import { type FrameWriter, ResponseCode } from '../../remoting/index.ts';
 import type { PutResult } from '../../store/index.ts';
 
 export class BatchAnswer {
-  /** The fields up to the ids. */
+  /** These bytes are the fields that come before the ids. */
   readonly #head: Uint8Array;
   readonly #ids: OffsetMessageIds;
 

@@ -1,4 +1,5 @@
-// Copies the properties of a batch to each of its messages; a message's own value wins. RocketMQ: drops them.
+// Copies the properties of a batch to each of its messages; a message's own value wins. Unlike Gantry, RocketMQ drops
+// them.
 
 import { viewOf } from '../../common/index.ts';
 import {
@@ -11,12 +12,12 @@ import {
   readBatchMember,
 } from '../../message/index.ts';
 
-/** Reserved names that describe the message itself, not how it is sent. */
+/** These reserved names describe the message itself, not how it is sent. */
 const OF_MESSAGES = new Set<string>([PropertyName.KEYS, PropertyName.TAGS]);
 const PAIR_END = 0x02;
 
 /**
- * Returns `body` with the properties of `own` added to each message. Undefined if there are none, or the batch is
+ * Returns `body` with the properties of `own` added to each message, or undefined if there are none, or the batch is
  * invalid.
  */
 export function withBatchProperties(own: ReadonlyMap<string, string>, body: Uint8Array): Uint8Array | undefined {

@@ -1,5 +1,5 @@
-// Sends that start a transaction. The half message waits in RMQ_SYS_TRANS_HALF_TOPIC until its producer commits it. Its
-// real topic and queue are kept in properties. RocketMQ: TransactionalMessageBridge#parseHalfMessageInner.
+// Handles sends that start a transaction. The half message waits in RMQ_SYS_TRANS_HALF_TOPIC until its producer commits
+// it. Its real topic and queue are kept in properties. RocketMQ has this in TransactionalMessageBridge.
 
 import { copy, type NameBytes, nameBytes, PropertyName, type PropertyTable, SysFlag } from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
@@ -26,14 +26,13 @@ const TIMED = [
 const TRUE = Buffer.from('true');
 /** Turns an ASCII capital letter into a small one. */
 const SMALL = 0x20;
-/** Initial room for a value, in bytes. */
+/** A value gets this many bytes of room at first. */
 const FIRST_ROOM = 256;
 
 export class HalfSends {
   readonly #context: Context;
   #idPair: Uint8Array = pairOf(TRANSACTION_ID, FIRST_ROOM);
   #topicPair: Uint8Array = pairOf(REAL_TOPIC, FIRST_ROOM);
-  /** By queue id. */
   readonly #queuePairs: Uint8Array[] = [];
   readonly #halfTopic: Uint8Array = Buffer.from(TRANS_HALF_TOPIC);
   readonly #rowTopic: Uint8Array = Buffer.from(ROCKSDB_TRANS_HALF_TOPIC);
@@ -43,8 +42,9 @@ export class HalfSends {
   }
 
   /**
-   * Whether a send starts a transaction. Clients before 4.6.1 send a failed message back with its old TRAN_MSG; a delay level
-   * reveals that. RocketMQ: their last attempt, to the dead-letter topic, has no delay level and becomes a half message for good.
+   * Tells whether a send starts a transaction. Clients before 4.6.1 send a failed message back with its old TRAN_MSG,
+   * which a delay level reveals. Their last attempt, to the dead-letter topic, has no delay level. Unlike Gantry,
+   * RocketMQ makes it a half message for good.
    */
   isHalf(table: PropertyTable, isRetry: boolean, reconsumeTimes: number): boolean {
     const index = table.find(TRAN_MSG);
@@ -53,7 +53,8 @@ export class HalfSends {
   }
 
   /**
-   * Why a half message is refused, or undefined. RocketMQ: accepts one with a delay, and never delivers it.
+   * Why a half message is refused, or undefined. Unlike Gantry, RocketMQ accepts one with a delay, and never delivers
+   * it.
    */
   refusalOf(table: PropertyTable): Refusal | undefined {
     const { config } = this.#context;
@@ -109,7 +110,7 @@ function delayLevelIn(table: PropertyTable): number {
   return parseDelayLevel(table.get(DELAY)) ?? 0;
 }
 
-/** A buffer that contains the name and has room for a value. */
+/** Returns a buffer that contains the name and has room for a value. */
 function pairOf({ bytes }: NameBytes, valueBytes: number): Uint8Array {
   const pair = new Uint8Array(bytes.length + 1 + valueBytes);
   pair.set(bytes);

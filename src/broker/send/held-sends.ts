@@ -8,7 +8,7 @@ import { refuse } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'stats' | 'store' | 'topics'>;
 
-/** Limit for held requests. A connection that exceeds it is paused until its request is done. */
+/** Held requests may take this much memory. A connection that exceeds it is paused until its request is done. */
 const MAX_BYTES = 16 * 1024 * 1024;
 
 export class HeldSends {

@@ -3,7 +3,8 @@
 //   INNER_MULTI_DISPATCH.
 // - A lite topic is a small topic below a parent topic. Its messages are listed in one light queue, `%LMQ%$parent$lite`.
 //
-// A send is refused if its message would not be listed. RocketMQ: stores it and reports success, and the consumer waits for ever.
+// A send is refused if its message would not be listed. Unlike Gantry, RocketMQ stores it and reports success, and the
+// consumer waits for ever.
 
 import { holdsAnyName } from '../../io/index.ts';
 import { nameBytes, PropertyName, type PropertyTable } from '../../message/index.ts';

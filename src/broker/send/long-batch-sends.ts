@@ -17,8 +17,8 @@ type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'stats' | 'st
 /** Longer batches are encoded in shares. */
 export const LONG_BATCH_BYTES: number = 256 * 1024;
 /**
- * Limit for one connection's batches while others send too: about a quarter of the loop's capacity. Without it, the
- * slowest sends of the others took three to six times as long.
+ * One connection's batches are limited to this while others send too. It is about a quarter of the loop's capacity.
+ * Without it, the slowest sends of the others took three to six times as long.
  */
 const SHARED_BYTES_PER_MS = 256 * 1024;
 

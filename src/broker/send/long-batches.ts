@@ -4,10 +4,10 @@
 import { type Clock, errorText, InvariantError, type Logger } from '../../common/index.ts';
 import type { LongBatch } from '../../store/index.ts';
 
-/** Bytes of batch bodies that are encoded in one turn: some 100 microseconds. */
+/** One turn encodes this many bytes of batch bodies, which takes some 100 microseconds. */
 const TURN_BYTES = 128 * 1024;
 
-/** Called once, when the batch is ready to put. `fault` describes an internal error, if there was one. */
+/** This is called once, when the batch is ready to put. `fault` describes an internal error, if there was one. */
 export type BatchReady = (batch: LongBatch, fault: string | undefined) => void;
 
 export class LongBatches {
@@ -20,7 +20,6 @@ export class LongBatches {
     this.#logger = logger;
   }
 
-  /** Batches that are not ready yet. */
   get size(): number {
     return this.#waiting.length;
   }

@@ -1,8 +1,9 @@
-// RECALL_MESSAGE (370) cancels a timer message that is not due yet. A delete order is stored in the same timer slot, so
-// the recall survives a restart. The timer service is also told directly, so it works up to the last tick.
+// RECALL_MESSAGE (370) cancels a timer message that is not due yet. A delete order is stored in the
+// same timer slot, so the recall survives a restart. The timer service is also told directly, so it works up to the
+// last tick.
 //
-// The answer is success (also for a repeated recall), or 604 with "already delivered" or "unknown". RocketMQ:
-// RecallMessageProcessor accepts unknown messages, and refuses in the last tick.
+// The answer is success (also for a repeated recall), or 604 with "already delivered" or "unknown". Unlike Gantry,
+// RocketMQ accepts unknown messages, and refuses in the last tick.
 
 import {
   decodeMessages,
@@ -24,7 +25,7 @@ type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 
 
 const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
-/** Most records to read for one key: the message, its rolled copies, and delete orders. */
+/** At most this many records are read for one key: the message, its rolled copies, and delete orders. */
 const MAX_RECORDS = 32;
 /** The index does not move while replicas confirm nothing. */
 const MAX_INDEX_WAIT_MS = 3000;
@@ -72,7 +73,8 @@ function recall(context: Context, request: Request): void {
       if (status === PutMessageStatus.PUT_OK) return done(responder, handle, common);
       if (status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE)
         return done(responder, handle, common);
-      // RocketMQ: reports success. An unsynced delete order may be lost, but takes effect if it survives.
+      // Unlike Gantry, RocketMQ reports success here. An unsynced delete order may be lost, but takes effect if it
+      // survives.
       if (status !== PutMessageStatus.FLUSH_DISK_TIMEOUT) context.timer.uncancel(slotMs, key);
       responder.respond(ResponseCode.SYSTEM_ERROR, `recall failed, execute error (${reason})`, common);
     });
@@ -84,7 +86,7 @@ function done(responder: Responder, handle: RecallHandle, common: Record<string,
   responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, { ...common, msgId: handle.messageId });
 }
 
-/** RocketMQ's checks, in its order. */
+/** Makes RocketMQ's checks, in its order. */
 function refusalOf({ config, topics, clock, timer }: Context, topic: string): Refusal | undefined {
   if (!config.recallMessageEnable) {
     return {
@@ -165,7 +167,7 @@ function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: numbe
   );
 }
 
-/** The order to delete, as RocketMQ stores it. */
+/** Returns the order to delete, as RocketMQ stores it. */
 function orderOf(
   { clock }: Context,
   handle: RecallHandle,

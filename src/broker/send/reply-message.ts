@@ -1,5 +1,5 @@
-// SEND_REPLY_MESSAGE (324, 325): a consumer replies to a request message. The reply is pushed to the waiting client
-// (PUSH_REPLY_MESSAGE_TO_CLIENT, 326), and stored too. RocketMQ: ReplyMessageProcessor.
+// With SEND_REPLY_MESSAGE (324, 325), a consumer replies to a request message. The reply is pushed to the waiting
+// client (PUSH_REPLY_MESSAGE_TO_CLIENT, 326), and stored too. RocketMQ calls this ReplyMessageProcessor.
 //
 //   reply ─► checks of a send ─► REPLY_TO_CLIENT's connection ─► 326, waited for ─► stored (storeReplyMessageEnable) ─► answer
 
@@ -24,7 +24,7 @@ type Context = Pick<
   'clock' | 'config' | 'logger' | 'producers' | 'random' | 'schedule' | 'stats' | 'store' | 'storeHost' | 'traffic'
 >;
 
-/** Ms that a client has to take its reply. */
+/** A client has this long to take its reply. */
 const CLIENT_ANSWER_MS = 10_000;
 /** A client that leaves more than this unread gets no replies: they would fill the memory. */
 const MAX_UNSENT_BYTES = 8 * 1024 * 1024;
@@ -59,7 +59,7 @@ export class ReplyMessageProcessor {
       topic: topic.name,
       queueId,
       flag: header.flag,
-      // RocketMQ: the reply's own flags go to the client and are not stored.
+      // As in RocketMQ, the reply's own flags go to the client and are not stored.
       sysFlag: 0,
       bornTimestamp: header.bornTimestamp,
       bornHost: request.channel.remoteHost,
@@ -92,7 +92,7 @@ export class ReplyMessageProcessor {
     const fault = await this.#push(message, push);
     const code = fault === null ? ResponseCode.SUCCESS : ResponseCode.SYSTEM_ERROR;
     const ext: ExtFields = { MSG_REGION: config.regionId, TRACE_ON: config.traceOn };
-    // RocketMQ: zeros, since a client cannot read an answer without them.
+    // As in RocketMQ, the position is given as zeros, since a client cannot read an answer without one.
     if (fault === null) Object.assign(ext, { msgId: '0', queueId: message.queueId, queueOffset: 0 });
     if (!config.storeReplyMessageEnable) {
       responder.respond(code, fault, ext);
@@ -137,7 +137,9 @@ export class ReplyMessageProcessor {
     }
   }
 
-  /** Stores the reply. `done` gets its position, or undefined on failure. RocketMQ: the reply still succeeds. */
+  /**
+   * Stores the reply. `done` gets its position, or undefined on failure. As in RocketMQ, the reply succeeds either way.
+   */
   #store(message: InternalMessage, done: (stored: PutResult | undefined) => void): void {
     const { logger, schedule, stats, store, storeHost, traffic } = this.#context;
     applyDelayLevel(message, schedule.maxDelayLevel);

@@ -15,7 +15,7 @@ const FLAG_OPAQUE = Buffer.from('"},"flag":1,"language":"JAVA","opaque":');
 const TAIL = Buffer.from(`,"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSION}}`);
 const FRAME_HEAD_BYTES = 8;
 const OFFSET_DIGITS = 16;
-/** The physical offset's digits, and those of three decimal numbers. */
+/** This is room for the digits of the physical offset, and those of three decimal numbers. */
 const VALUE_BYTES = OFFSET_DIGITS + 3 * 20;
 /** The ids of a block differ only in their last two bytes. */
 const ID_BLOCK_BYTES = 0x1_0000;
@@ -24,9 +24,9 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const MINUS = 0x2d;
 const ZERO = 0x30;
-/** The two digits of each number below 100. */
+/** These are the two digits of each number below 100. */
 const DIGIT_PAIRS = Uint16Array.from({ length: 100 }, (_, n) => ((ZERO + Math.floor(n / 10)) << 8) | (ZERO + (n % 10)));
-/** 1 for each byte that a JSON string can't hold unescaped. */
+/** The entry is 1 for each byte that a JSON string can't hold unescaped. */
 const NOT_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
   byte < 0x20 || byte > 0x7e || byte === QUOTE || byte === BACKSLASH ? 1 : 0,
 );
@@ -35,7 +35,7 @@ const NOT_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
  * Keeps the last frame and overwrites its values. The frame is rebuilt only when a value's length changes.
  */
 export class SendAnswer {
-  /** Everything up to the physical offset's digits, with room for the two lengths in front. */
+  /** This holds everything up to the physical offset's digits, with room for the two lengths in front. */
   readonly #head: Uint8Array;
   readonly #offsetAt: number;
   readonly #fixedBytes: number;
@@ -43,10 +43,10 @@ export class SendAnswer {
   #room = new Uint8Array(0);
   #frame: Uint8Array = this.#room;
   #view: DataView = viewOf(this.#room);
-  /** The array that held the last UNIQ_KEY. The next one mostly lies there too. */
+  /** This is the array that held the last UNIQ_KEY. The next one mostly lies there too. */
   #ids: Uint8Array = this.#room;
   #idsView: DataView = this.#view;
-  /** The upper half of the physical offset in the frame; -1: none is there yet. */
+  /** The frame holds this upper half of a physical offset, or none yet if it is -1. */
   #high = -1;
   #queueIdAt = 0;
   #queueIdEnd = 0;
@@ -57,7 +57,7 @@ export class SendAnswer {
   #opaqueAt = 0;
   #opaqueEnd = 0;
   readonly #storeHost: Uint8Array;
-  /** What the ids within one block of the log share, and the block's number. */
+  /** This is what the ids within one block of the log share, and the block's number. */
   #idStart = '';
   #idBlock = -1;
 
@@ -107,7 +107,7 @@ export class SendAnswer {
     return true;
   }
 
-  /** The field msgId, for answers that `write` does not make. */
+  /** Returns the field msgId, for answers that `write` does not make. */
   messageId(physicalOffset: number): string {
     const block = Math.floor(physicalOffset / ID_BLOCK_BYTES);
     if (block !== this.#idBlock) this.#idStart = createOffsetMessageId(this.#storeHost, physicalOffset).slice(0, -4);

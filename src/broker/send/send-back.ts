@@ -1,5 +1,5 @@
-// A consumer returns a message that failed. A delayed copy goes to the group's retry topic, or after too many tries to
-// its dead-letter topic. RocketMQ: AbstractSendMessageProcessor#consumerSendMsgBack.
+// A consumer returns a message that failed. A delayed copy goes to the group's retry topic, or after too
+// many tries to its dead-letter topic. RocketMQ calls this AbstractSendMessageProcessor#consumerSendMsgBack.
 
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { dlqTopic, retryTopic, SCHEDULE_TOPIC } from '../../protocol/index.ts';
@@ -18,14 +18,13 @@ type Context = Pick<
   'config' | 'groups' | 'logger' | 'random' | 'schedule' | 'stats' | 'store' | 'storeHost' | 'topics' | 'traffic'
 >;
 
-/** Queues of a dead-letter topic. */
 const DLQ_QUEUES = 1;
 
 export function registerSendBack(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => sendBack(context, request));
 }
 
-/** The request's fields, read before the first await. */
+/** This describes the request's fields, read before the first await. */
 interface Wish {
   readonly group: string;
   readonly offset: number;
@@ -77,8 +76,8 @@ function sendBack(context: Context, request: Request): void {
     owner: header.get('Owner') ?? null,
     originTopic: header.get('originTopic') ?? null,
   };
-  // RocketMQ: picks among the group's retry queues even if the topic is older and has fewer. Nobody reads the extra
-  // queues.
+  // Unlike Gantry, RocketMQ picks among the group's retry queues even if the topic is older and has fewer. Nobody reads
+  // the extra queues.
   const queueId = context.random.int(Math.max(1, Math.min(group.retryQueueNums, topic.readQueueNums)));
   answerLater(request, async (responder) => {
     const message = await messageAt(context.store, wish.offset);
@@ -100,7 +99,7 @@ function sendBack(context: Context, request: Request): void {
   });
 }
 
-/** RocketMQ: counts a copy in its topic only while it is delayed. */
+/** Counts a copy. As in RocketMQ, it counts for its topic only while it is delayed. */
 function count(
   { stats, traffic }: Context,
   { group, owner, originTopic }: Wish,
@@ -122,7 +121,9 @@ function count(
   traffic.sendBacks.add(traffic.groupKey(message.properties.get(PropertyName.RETRY_TOPIC) ?? message.topic, group));
 }
 
-/** The copy to store: in the dead-letter topic at once, or in the schedule topic on its way to the retry topic. */
+/**
+ * Returns the copy to store: in the dead-letter topic at once, or in the schedule topic on its way to the retry topic.
+ */
 function makeCopy(context: Context, message: StoredMessage, wish: Wish, queueId: number): InternalMessage {
   const copy = copyOf(message);
   const { properties } = copy;
@@ -137,7 +138,8 @@ function makeCopy(context: Context, message: StoredMessage, wish: Wish, queueId:
   if (origin === undefined || origin.trim() === '') {
     properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
   }
-  // RocketMQ: doesn't wait for the flush, so a power cut can lose the copy after the consumer has moved on.
+  // Unlike Gantry, RocketMQ doesn't wait for the flush, so a power cut can lose the copy after the consumer has moved
+  // on.
   copy.waitStoreMsgOK = true;
   if (!dead) {
     copy.topic = retryTopic(wish.group);

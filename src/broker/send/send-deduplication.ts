@@ -1,9 +1,11 @@
-// Send de-duplication (`gantrySendDeduplication...`, off by default): a message whose UNIQ_KEY (or KEYS) was already sent to the
-// same topic within the last minutes is not stored again. The response names the position of the first message, once that is as
-// durable as the request demands. So a producer can safely repeat a send if it got no response. RocketMQ has no such feature.
+// Send de-duplication (`gantrySendDeduplication...`, off by default): a message whose UNIQ_KEY (or KEYS) was already
+// sent to the same topic within the last minutes is not stored again. The response names the position of the first
+// message, once that is as durable as the request demands. So a producer can safely repeat a send if it got no
+// response. RocketMQ has no such feature.
 //
-// The remembered messages follow the log: an append adds an entry, a failed write removes it, and a start reads them from the end
-// of the log. Retry and dead-letter topics are excluded, because clients send the same UNIQ_KEY there after each failure.
+// The remembered messages follow the log: an append adds an entry, a failed write removes it, and a start reads them
+// from the end of the log. Retry and dead-letter topics are excluded, because clients send the same UNIQ_KEY there
+// after each failure.
 
 import { type Clock, copyBytes, viewOf } from '../../common/index.ts';
 import {
@@ -39,20 +41,20 @@ import { type FirstSend, SendWindow } from './send-window.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'random' | 'role' | 'stats' | 'store' | 'storeHost'>;
 
-/** System topics whose messages wait to be stored in another topic. */
+/** The messages of these system topics wait to be stored in another topic. */
 const WAITING_TOPICS: readonly string[] = [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, ROCKSDB_TRANS_HALF_TOPIC];
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS];
 /** This bit is set for both commits and rollbacks. */
 const TRANSACTION_ENDED = SysFlag.TRANSACTION_COMMIT & SysFlag.TRANSACTION_ROLLBACK;
 
-/** The keys of a batch, in order; undefined for members without a key. */
+/** This holds the keys of a batch, in order. A member without a key has undefined. */
 export interface BatchKeys {
   topic: string;
   keys: ReadonlyArray<Uint8Array | undefined>;
 }
 
 interface Members extends BatchKeys {
-  /** Start of each member in the body, followed by the end of the last. */
+  /** This is the start of each member in the body, followed by the end of the last. */
   starts: number[];
 }
 
@@ -85,7 +87,8 @@ export class SendDeduplication {
   }
 
   /**
-   * Reads recent messages from the end of the log. Returns undefined if the feature is off. Must run before the first put.
+   * Reads recent messages from the end of the log. Returns undefined if the feature is off. Must run before the first
+   * put.
    * @throws GantryError IO.
    */
   static async open(context: Context): Promise<SendDeduplication | undefined> {
@@ -123,8 +126,8 @@ export class SendDeduplication {
   }
 
   /**
-   * Checks a send before it is stored; `table` contains its properties. Returns true if it is a duplicate, which gets its
-   * response here. Otherwise it must be stored, and then remembered with `ended` or `keep`.
+   * Checks a send before it is stored; `table` contains its properties. Returns true if it is a duplicate, which gets
+   * its response here. Otherwise it must be stored, and then remembered with `ended` or `keep`.
    */
   begin(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
     this.#isPending = false;
@@ -159,14 +162,14 @@ export class SendDeduplication {
     this.#window.keep(result.wroteOffset, result.wroteBytes, result.queueOffset, queueId, this.#clock.now());
   }
 
-  /** The batch of the last `begin`, which will be stored later. */
+  /** Returns the batch of the last `begin`, which will be stored later. */
   takeBatch(): BatchKeys | undefined {
     const batch = this.#batch;
     this.#batch = undefined;
     return batch;
   }
 
-  /** Positions of a waiting batch's members, if all of them were stored meanwhile. */
+  /** Returns the positions of a waiting batch's members, if all of them were stored meanwhile. */
   foundBatch({ topic, keys }: BatchKeys): FirstSend[] | undefined {
     const firsts: FirstSend[] = [];
     for (const key of keys) {
@@ -189,7 +192,8 @@ export class SendDeduplication {
   }
 
   /**
-   * Responds with the positions of the first messages, once all are durable as `waits` demands. `mapping`: set for static topics.
+   * Responds with the positions of the first messages, once all are durable as `waits` demands. `mapping`: set for
+   * static topics.
    */
   answerFirsts(
     responder: Responder,
@@ -234,8 +238,8 @@ export class SendDeduplication {
   }
 
   /**
-   * Same as `answerFirsts`, with the recall handle of the first message. It comes from that record, since the duplicate may ask
-   * for another time.
+   * Does the same as `answerFirsts`, with the recall handle of the first message. It comes from that record, since the
+   * duplicate may ask for another time.
    */
   #answerTimer(
     responder: Responder,
@@ -363,7 +367,7 @@ export class SendDeduplication {
 
   /** Adds a record from the end of the log. */
   #learn(bytes: Uint8Array, record: RecordView): void {
-    // The end of a transaction. The half message is what was sent.
+    // This record ends a transaction. What the client sent is the half message.
     if ((record.sysFlag & TRANSACTION_ENDED) !== 0) return;
     const table = this.#table;
     table.read(bytes, record.propertiesStart, record.propertiesEnd);
@@ -377,7 +381,7 @@ export class SendDeduplication {
       topic = realTopic;
       queueId = Number(table.get(this.#realQueue)) | 0;
     } else if (realTopic === topic) {
-      // The broker's own copy of a message that waited in a system topic.
+      // This is the broker's own copy of a message that waited in a system topic.
       return;
     }
     if (isLeftOut(topic)) return;

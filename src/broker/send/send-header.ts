@@ -1,11 +1,11 @@
 // Reads the header fields of a send in one pass. Codes 310 and 320 use one-letter names, code 10 long ones
-// (docs/formats/remoting.md). RocketMQ: SendMessageRequestHeader(V2).
+// (docs/formats/remoting.md). RocketMQ calls this SendMessageRequestHeader(V2).
 
 import { GantryError } from '../../common/index.ts';
 import { type HeaderLayout, HeaderView, missingText, notANumberText, unescapeInto } from '../../remoting/index.ts';
 import type { SendPattern } from './send-pattern.ts';
 
-/** Long names in the order of the letters a to n. */
+/** These are the long names, in the order of the letters from a on. */
 const LONG_NAMES = [
   'producerGroup',
   'topic',
@@ -26,7 +26,7 @@ const A = 0x61;
 const LETTER_F = 0x66;
 const SLOTS = LONG_NAMES.length;
 
-/** Most digits parsed here. A number holds this many without losing precision. */
+/** At most this many digits are parsed here. A number holds this many without losing precision. */
 const MAX_DIGITS = 15;
 const PART_DIGITS = 9;
 const PART = 10 ** PART_DIGITS;
@@ -45,12 +45,12 @@ const UNIT_MODE = 10;
 const MAX_RECONSUME_TIMES = 11;
 const BATCH = 12;
 
-/** Fields that may change between sends while the header's other numbers stay cached. */
+/** These fields may change between sends while the header's other numbers stay cached. */
 const OFTEN_DIFFERENT = [PRODUCER_GROUP, TOPIC, DEFAULT_TOPIC, QUEUE_ID, BORN_TIMESTAMP, PROPERTIES];
 
-/** Cached values that all headers of one layout share. */
+/** All headers of one layout share these cached values. */
 export class SendNotes {
-  /** The stored properties of the last such message; null if they can't be reused for the next one. */
+  /** This is the pattern of the last such message, or null if none can be made for this layout. */
   pattern: SendPattern | null | undefined = undefined;
   readonly slots: Int32Array;
   readonly sysFlag: number;
@@ -67,7 +67,7 @@ export class SendNotes {
   }
 }
 
-/** The header of a send, reused for each request. Strings are created only on demand. */
+/** Reads the header of a send. One object is reused for all requests, and strings are created only on demand. */
 export class SendHeader {
   queueId = 0;
   sysFlag = 0;
@@ -75,7 +75,7 @@ export class SendHeader {
   flag = 0;
   reconsumeTimes = 0;
   batch = false;
-  /** Cached values for this header's layout; undefined until one such header was read. */
+  /** These are the cached values for this header's layout, or undefined until one such header was read. */
   notes: SendNotes | undefined = undefined;
   /** After `readProperties`, [propertiesStart, propertiesEnd) holds the unescaped text. Valid until the next `read`. */
   properties: Uint8Array = new Uint8Array(0);
@@ -84,12 +84,14 @@ export class SendHeader {
 
   #view = new HeaderView();
   #names: readonly string[] = LETTERS;
-  /** Range index of each field, -1 if absent. */
+  /** Each field has the index of its range in the header here, or -1 if it is absent. */
   #slots: Int32Array = new Int32Array(SLOTS);
   readonly #ownSlots: Int32Array = this.#slots;
   #scratch = new Uint8Array(4096);
 
-  /** Reads the header. @throws GantryError HEADER (answered with code 1) when a required field is missing or no number. */
+  /**
+   * Reads the header. @throws GantryError HEADER (answered with code 1) when a required field is missing or no number.
+   */
   read(view: HeaderView, v2: boolean): void {
     this.#view = view;
     this.#names = v2 ? LETTERS : LONG_NAMES;
@@ -100,7 +102,7 @@ export class SendHeader {
     }
     this.#slots = this.#ownSlots;
     const slots = this.#slots;
-    // A loop, because `fill` calls out of the compiled code.
+    // This is a loop because `fill` would call out of the compiled code.
     for (let slot = 0; slot < SLOTS; slot++) slots[slot] = -1;
     if (view.parsed === undefined) {
       const { base, buffer, count, ranges } = view;
@@ -136,13 +138,15 @@ export class SendHeader {
     this.batch = notes.batch;
   }
 
-  /** Start of the raw properties value in the header; -1 if it is missing. */
+  /** Returns the start of the raw properties value in the header, or -1 if it is missing. */
   get rawProperties(): number {
     const index = this.#slots[PROPERTIES]!;
     return index < 0 ? -1 : this.#view.valueStart(index);
   }
 
-  /** Marks the bytes of that value that may change in the next header. Undefined if the topic may change. */
+  /**
+   * Marks the bytes of that value that may change in the next header. The result is undefined if the topic may change.
+   */
   get freeProperties(): Uint8Array | undefined {
     const { layout } = this.#view;
     const index = this.#slots[PROPERTIES]!;
@@ -154,7 +158,7 @@ export class SendHeader {
     return this.#slots.every((index, slot) => index < 0 || OFTEN_DIFFERENT.includes(slot) || !layout.varies(index));
   }
 
-  /** RocketMQ: with short names, all numbers are parsed at once, even unused ones. */
+  /** As in RocketMQ, with short names, all numbers are parsed at once, even unused ones. */
   #checkUnused(): void {
     if (this.#has(DEFAULT_TOPIC_QUEUE_NUMS)) this.#int(DEFAULT_TOPIC_QUEUE_NUMS);
     if (this.#has(MAX_RECONSUME_TIMES)) this.#int(MAX_RECONSUME_TIMES);
@@ -168,7 +172,10 @@ export class SendHeader {
     return this.#required(TOPIC);
   }
 
-  /** Start of the topic's bytes in the header's buffer; -1 if they are escaped or parsed (then use `topic`). */
+  /**
+   * Returns the start of the topic's bytes in the header's buffer, or -1 if they are escaped or parsed (then use
+   * `topic`).
+   */
   get topicStart(): number {
     const slot = this.#slots[TOPIC]!;
     return slot < 0 || this.#view.escaped[slot] === 1 ? -1 : this.#view.valueStart(slot);
@@ -208,7 +215,7 @@ export class SendHeader {
     return index >= 0 ? this.#view.valueAt(index) : (this.#view.get(this.#names[slot]!) ?? '');
   }
 
-  /** RocketMQ: Boolean.parseBoolean. No string is created for the usual plain "false". */
+  /** Reads a field as Java's Boolean.parseBoolean does. No string is created for the usual plain "false". */
   #isTrue(slot: number): boolean {
     const index = this.#slots[slot]!;
     if (index >= 0 && this.#view.buffer[this.#view.valueStart(index)] === LETTER_F) return false;
@@ -228,7 +235,7 @@ export class SendHeader {
     return value;
   }
 
-  /** A decimal number; short runs of digits are read from the bytes. */
+  /** Reads a decimal number. Short runs of digits are read from the bytes. */
   #long(slot: number): number {
     const index = this.#slots[slot]!;
     if (index < 0) {
@@ -279,7 +286,7 @@ export class SendHeader {
   }
 }
 
-/** The value of at most nine decimal digits, -1 if other bytes are among them. */
+/** Returns the value of at most nine decimal digits, -1 if other bytes are among them. */
 function digitsIn(buffer: Uint8Array, start: number, end: number): number {
   let value = 0;
   for (let i = start; i < end; i++) {

@@ -9,8 +9,8 @@
 //      ▼
 //   store.put ─► the answer is encoded at once, and leaves when the message is safe
 //
-// The ways part only after the checks, so a check that is added to `#handle` or `#admits` holds for every send.
-// A normal message allocates no objects: the processor reuses its header, properties, request and result.
+// The ways part only after the checks, so a check that is added to `#handle` or `#admits` holds for every send. A
+// normal message allocates no objects: the processor reuses its header, properties, request and result.
 
 import { bufferOf, viewOf } from '../../common/index.ts';
 import {
@@ -97,9 +97,9 @@ export class SendMessageProcessor {
   readonly #once: SendDeduplication | undefined;
   /** Where the last message or batch went, as its answer says. */
   #queueId = 0;
-  /** For metrics: whether the current message has a sharding key. */
+  /** Metrics need to know whether the current message has a sharding key. */
   #isFifo = false;
-  /** The logic queue of the current send, if its topic is static. */
+  /** This is the logic queue of the current send, if its topic is static. */
   #logic: LogicQueue | undefined;
 
   readonly #answer: SendAnswer;
@@ -107,7 +107,7 @@ export class SendMessageProcessor {
   readonly #longBatches: LongBatchSends;
 
   readonly #acks: TurnAnswers;
-  /** Of those that wait for the flush. */
+  /** These answers wait for the flush. */
   readonly #waitingAcks: TurnAnswers;
 
   /** `held` tells how long requests waited for the store. `once` recognises repeated sends. */
@@ -275,7 +275,10 @@ export class SendMessageProcessor {
     answers.response(ResponseCode.SUCCESS, opaque, null, more === undefined ? fields : { ...fields, ...more });
   }
 
-  /** The answer for a client in this process, or with extra fields, a static topic's queue or an escaped id. */
+  /**
+   * Builds the answer that SendAnswer can't write: for a client in this process, with extra fields, for a static topic,
+   * or with an id that needs escapes.
+   */
   #fieldsOf(topic: SendTopic, queueId: number, transactionId: string): ExtFields {
     const { config } = this.#context;
     const { queueOffset, wroteOffset } = this.#result;
@@ -329,8 +332,8 @@ export class SendMessageProcessor {
   }
 
   /**
-   * Checks in the order of RocketMQ's msgCheck. Returns false if it has refused the send, or holds it until its topic
-   * is saved.
+   * Checks a send in the order of RocketMQ's msgCheck. Returns false if it has refused the send, or holds it until its
+   * topic is saved.
    */
   #check(request: Request, header: SendHeader, topic: SendTopic): boolean {
     const { config, topics, clock } = this.#context;
@@ -464,7 +467,7 @@ export class SendMessageProcessor {
   }
 
   /**
-   * Returns the body with the batch's properties added to each message. Undefined if they have them already, as is
+   * Returns the body with the batch's properties added to each message, or undefined if they have them already, as is
    * usual.
    */
   #bodyWithProperties(request: Request, header: SendHeader): Uint8Array | undefined {
@@ -533,14 +536,14 @@ export class SendMessageProcessor {
     return this.#table.valueText(index).toLowerCase() === 'true';
   }
 
-  /** For the answer to the put at hand. */
+  /** Returns the place for the answer to the current put. */
   #answersOf(channel: Channel): Pick<ConnectionAnswers, 'response' | 'writer'> {
     const { wroteOffset, wroteBytes } = this.#result;
     const acks = this.#put.waitStoreMsgOK ? this.#waitingAcks : this.#acks;
     return acks.writerOf(channel, wroteOffset + wroteBytes);
   }
 
-  /** Called at the end of each turn of the server. */
+  /** This is called at the end of each turn of the server. */
   endTurn(): void {
     this.#acks.endTurn();
     this.#waitingAcks.endTurn();

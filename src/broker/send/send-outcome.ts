@@ -35,14 +35,14 @@ export function refuse(context: Context, responder: Responder, code: number, rem
   responder.respond(code, remark, common(context));
 }
 
-/** What every answer to a send names. */
+/** Returns the fields that every answer to a send has. */
 function common({ config }: Context): ExtFields {
   return { MSG_REGION: config.regionId, TRACE_ON: config.traceOn };
 }
 
 /**
- * Refuses a send that has waited too long, if the store is still behind. Returns true if it did. RocketMQ:
- * BrokerFastFailure refuses it even if the store has caught up.
+ * Refuses a send that has waited too long, if the store is still behind. Returns true if it did. Unlike Gantry,
+ * RocketMQ refuses it even if the store has caught up.
  */
 export function isTooLate(context: Context, request: Request, held: HeldInput): boolean {
   const { config, store, stats } = context;
@@ -60,7 +60,7 @@ export function isTooLate(context: Context, request: Request, held: HeldInput): 
 /** Refuses a send with the store's put status. */
 export function refuseStatus(context: Context, request: Request, status: PutMessageStatus, reason: string): void {
   context.stats.putFailed++;
-  // RocketMQ: rejectRequest, asked before a send is decoded.
+  // As in RocketMQ's rejectRequest, this is asked before a send is decoded.
   if (context.store.remainTransientStoreBufferNumbs === 0) {
     const remark = `[REJECTREQUEST]system busy, start flow control for a while (${reason})`;
     return refuse(context, request, ResponseCode.SYSTEM_BUSY, remark);
@@ -68,7 +68,7 @@ export function refuseStatus(context: Context, request: Request, status: PutMess
   refuse(context, request, ackCode(status), remarkOf(context, status, reason));
 }
 
-/** RocketMQ's remark, followed by the measured values. */
+/** Returns RocketMQ's remark, followed by the measured values. */
 function remarkOf(context: Context, status: PutMessageStatus, reason: string): string {
   switch (status) {
     case PutMessageStatus.MESSAGE_ILLEGAL:

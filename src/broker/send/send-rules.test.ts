@@ -44,7 +44,7 @@ test('a topic whose write queues shrink takes sends to the old ones while they c
   await updateTopic(setup, 'T', {});
   assert.equal((await setup.send('T', { e: 3 })).code, 0);
   await updateTopic(setup, 'T', { writeQueueNums: 2 });
-  // RocketMQ: a producer with the route of a moment ago is not refused.
+  // As in RocketMQ, a producer with the route of a moment ago is not refused.
   assert.equal((await setup.send('T', { e: 3 })).code, 0);
   for (let i = 0; i < 20; i++) assert.ok(Number((await setup.send('T', { e: -1 })).ext['queueId']) < 2);
   await updateTopic(setup, 'T', { writeQueueNums: 2, readQueueNums: 2 });

@@ -1,4 +1,5 @@
-// What the broker changes in a message before it stores it. Every message that a client sends takes these steps, in this order:
+// The broker changes a message before it stores it. Every message that a client sends takes these
+// steps, in this order:
 //
 //   which messages     what happens
 //   all                MSG_REGION and TRACE_ON are set
@@ -10,7 +11,8 @@
 //   TRAN_MSG           half of a transaction goes to RMQ_SYS_TRANS_HALF_TOPIC
 //   DELAY, TIMER_...   a message for later goes to the schedule topic or the timer's topic
 //
-// Most messages need only the common steps, which allocate nothing. RocketMQ: SendMessageProcessor, HookUtils.
+// Most messages need only the common steps, which allocate nothing. RocketMQ has this in SendMessageProcessor and
+// HookUtils.
 
 import {
   messageTypeIn,
@@ -77,17 +79,19 @@ const SPECIAL: readonly NameBytes[] = [
 ];
 
 export class SendRules {
-  /** Whether the last message needed more than the common steps. */
+  /** This says whether the last message needed more than the common steps. */
   isSpecial = false;
-  /** Index of UNIQ_KEY in its table. */
+  /** UNIQ_KEY has this index in the table of the last message. */
   uniqKey = 0;
-  /** The generator of its UNIQ_KEY; undefined if the client sent one. */
+  /** This is the generator of its UNIQ_KEY, or undefined if the client sent one. */
   ids: UniqueIds | undefined = undefined;
-  /** The queue id for the response. RocketMQ: for a dead-lettered message, the requested queue. */
+  /**
+   * The response names this queue. As in RocketMQ, that is the requested one even if the message became a dead letter.
+   */
   queueId = 0;
   /** Where consumers will find it, whatever topic it waits in until then. */
   topic = '';
-  /** Response fields in addition to the message's position. */
+  /** The response gets these fields in addition to the message's position. */
   more: Record<string, string> | undefined = undefined;
   readonly #context: Context;
   readonly #uniqueIds: UniqueIds;
@@ -96,9 +100,9 @@ export class SendRules {
   readonly #regionPair: Uint8Array;
   readonly #tracePair: Uint8Array;
   readonly #clusterPair: Uint8Array;
-  /** UNIQ_KEY and a generated id. The buffer is reused for each message that arrives without an id. */
+  /** This holds UNIQ_KEY and a generated id. It is reused for each message that arrives without an id. */
   readonly #idPair: Uint8Array;
-  /** 1 at the low hash byte of each special name. One lookup rules out nearly every other property. */
+  /** The entry is 1 at the low hash byte of each special name. One lookup rules out nearly every other property. */
   readonly #specialBytes = new Uint8Array(256);
 
   constructor(context: Context, uniqueIds: UniqueIds, unsaved: HeldSends) {
@@ -115,7 +119,8 @@ export class SendRules {
   }
 
   /**
-   * Runs all steps on `put` and its properties in `table`. False: it was refused, or waits for its topic's save.
+   * Runs all steps on `put` and its properties in `table`. Returns false if the send was refused, or waits for its
+   * topic's save.
    */
   apply(request: Request, header: SendHeader, topic: SendTopic, put: PutRequest, table: PropertyTable): boolean {
     const special = topic.isRetry || (put.sysFlag & SysFlag.INNER_BATCH) !== 0 || this.#hasSpecialName(table);
@@ -156,7 +161,7 @@ export class SendRules {
     return true;
   }
 
-  /** The same for a batch of `count` messages that is stored as one record; consumers split it. */
+  /** Does the same for a batch of `count` messages that is stored as one record; consumers split it. */
   applyToInnerBatch(put: PutRequest, table: PropertyTable, count: number): void {
     this.queueId = put.queueId;
     this.topic = put.topic;
@@ -207,11 +212,14 @@ export class SendRules {
     table.putPair(UNIQ_KEY, pair);
   }
 
-  /** RocketMQ: handleRetryAndDLQ: a client's own send to a retry topic. False if it was answered or is held. */
+  /**
+   * Makes a client's send to a retry topic a dead letter if it has failed too often. Returns false if the send was
+   * answered or is held. RocketMQ calls this handleRetryAndDLQ.
+   */
   #buryIfDead(request: Request, header: SendHeader, topic: string, put: PutRequest, table: PropertyTable): boolean {
     const { groups, topics, locks } = this.#context;
     const groupName = topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
-    // RocketMQ: takes %RETRY%group_topic, the retry topic of pops, for that of a new group.
+    // Unlike Gantry, RocketMQ takes %RETRY%group_topic, the retry topic of pops, for that of a new group.
     const popsIt = (reader: string): boolean => topic.startsWith(`${retryTopic(reader)}_`);
     if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
     // A retry of a pop that an acting slave hands over must not become a dead letter of a group that shares the topic.
@@ -238,7 +246,7 @@ export class SendRules {
     return true;
   }
 
-  /** RocketMQ: whatever the topic's type is. */
+  /** As in RocketMQ, the priority chooses the queue whatever the topic's type is. */
   #applyPriority(topic: SendTopic, put: PutRequest, table: PropertyTable): void {
     const priority = parsePriority(table.get(PRIORITY));
     if (priority < 0) return;
@@ -254,7 +262,7 @@ export class SendRules {
   #delay(request: Request, put: PutRequest, table: PropertyTable): boolean {
     if (table.find(DELAY) < 0 && TIMER_WISHES.every((name) => table.find(name) < 0)) return true;
     const context = this.#context;
-    // An object, since the same functions delay the broker's own messages.
+    // The message becomes an object here, since the same functions delay the broker's own messages.
     const text = new Uint8Array(table.bytes());
     const properties = parsePropertyBytes(text, 0, table.write(text, 0));
     const message = { topic: put.topic, queueId: put.queueId, sysFlag: put.sysFlag, properties };
@@ -274,7 +282,7 @@ export class SendRules {
   }
 }
 
-/** RocketMQ: a NumberFormatException, which it answers with this code. */
+/** As in RocketMQ, where it is a NumberFormatException, this is answered as a system error. */
 export function badDelayLevel(text: string | undefined): Refusal {
   return { code: ResponseCode.SYSTEM_ERROR, remark: `the delay level (property DELAY) is no number: "${text}"` };
 }

@@ -15,25 +15,25 @@ import type { SendHeader } from './send-header.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'mappings' | 'store' | 'topics' | 'traffic'>;
 
-/** The topic data that sends need, looked up by the name's bytes. */
+/** This describes the topic data that sends need, looked up by the name's bytes. */
 export interface SendTopic {
-  /** The topic's config and its most used fields. They are reloaded when the table's version changes. */
+  /** This is the topic's config and its most used fields. They are reloaded when the table's version changes. */
   config: TopicConfig | undefined;
   version: number;
   queueNums: number;
   isMultiTag: boolean;
-  /** True for a compacted topic, which can't keep messages without a key. */
+  /** This is true for a compacted topic, which can't keep messages without a key. */
   needsKey: boolean;
-  /** What the store's `queuesOf` said. */
+  /** The store's `queuesOf` has returned these. */
   queues: readonly ConsumeQueue[] | undefined;
   readonly name: string;
   readonly bytes: Uint8Array;
-  /** The refusal, if the topic's name forbids sending to it or creating it. */
+  /** This is the refusal, if the topic's name forbids sending to it or creating it. */
   fault: { code: number; remark: string } | undefined;
   readonly isRetry: boolean;
-  /** For a static topic: the mapping of its logic queues. */
+  /** Only a static topic has a mapping of its logic queues. */
   mapping: TopicQueueMappingDetail | undefined;
-  /** The type that its messages must have; undefined: any. */
+  /** Its messages must have this type. If it is undefined, any type is allowed. */
   expectedType: string | undefined;
   /** Counts the sends to the topic. It is a private counter until the topic exists. */
   puts: TrafficCount;
@@ -42,16 +42,14 @@ export interface SendTopic {
 export class SendTopics {
   readonly #context: Context;
   readonly #topics = new ByteTable<SendTopic>();
-  /** Buffers for the current topic's name, indexed by length. */
+  /** These are the buffers for the current topic's name, indexed by length. */
   readonly #names: Uint8Array[] = [];
-  /** The last name that came as a string. */
   #lastText = { name: '', bytes: Buffer.alloc(0) };
 
   constructor(context: Context) {
     this.#context = context;
   }
 
-  /** The topic that a send names. */
   find(header: SendHeader): SendTopic {
     const start = header.topicStart;
     if (start < 0) {

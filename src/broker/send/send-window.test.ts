@@ -10,8 +10,8 @@ function windowOf(options: { windowMs?: number; maxBytes?: number } = {}): SendW
 }
 
 /**
- * Sends `key` at `now`. Returns the offset of the first message with this key; undefined if this is the first, which is then
- * remembered at `offset`.
+ * Sends `key` at `now`. Returns the offset of the first message with this key; undefined if this is the first, which is
+ * then remembered at `offset`.
  */
 function send(window: SendWindow, key: string, offset: number, now: number, topic = 'T'): number | undefined {
   const bytes = Buffer.from(key);

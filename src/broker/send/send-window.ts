@@ -1,20 +1,20 @@
-// The memory of send de-duplication: which keys were sent to which topics within the last minutes, and where the messages are
-// stored. Entries are in the order of the log. So expired entries are removed at the front, and entries of failed writes at the
-// end.
+// The memory of send de-duplication: which keys were sent to which topics within the last minutes, and where the
+// messages are stored. Entries are in the order of the log. So expired entries are removed at the front, and entries of
+// failed writes at the end.
 //
 //   chunk       chunk       chunk                     heads: bucket of the key's hash ─► its newest entry
 //   |oooooooo|  |oooooooo|  |ooo     |                each entry ─► the previous one in its bucket
 //   ^ removed as a whole        newest ^
 //
-// Keys are compared completely (long ones by their SHA-256), so an equal hash never makes a duplicate. Invariant: physical
-// offsets increase from entry to entry. There is no file; a start reads the window from the end of the log
+// Keys are compared completely (long ones by their SHA-256), so an equal hash never makes a duplicate. Invariant:
+// physical offsets increase from entry to entry. There is no file; a start reads the window from the end of the log
 // (send-deduplication.ts).
 
 import { createHash } from 'node:crypto';
 import { copyBytes, sameBytes } from '../../common/index.ts';
 
 const CHUNK_ENTRIES = 1024;
-/** Bytes of an entry without its key. */
+/** An entry takes this many bytes without its key. */
 const ENTRY_BYTES = 44;
 const HEAD_BYTES = 4;
 /** The key starts with the topic's number. */
@@ -23,17 +23,17 @@ const MIN_HEADS = 4096;
 /** Longer keys are replaced by their SHA-256. */
 const LONG_KEY_BYTES = 256;
 
-/** Position of the first message with a key. */
+/** This describes the position of the first message with a key. */
 export interface FirstSend {
   physicalOffset: number;
-  /** Bytes of its record. The message is safe when the log is safe up to the record's end. */
+  /** Its record has this many bytes. The message is safe when the log is safe up to the record's end. */
   bytes: number;
   queueOffset: number;
   queueId: number;
 }
 
 interface Chunk {
-  /** Number of its first entry. Entries are numbered from 0, including removed ones. */
+  /** This is the number of its first entry. Entries are numbered from 0, including removed ones. */
   first: number;
   count: number;
   physicalOffsets: Float64Array;
@@ -42,16 +42,16 @@ interface Chunk {
   sizes: Int32Array;
   queueIds: Int32Array;
   hashes: Int32Array;
-  /** Low 32 bits of the number of the previous entry in the bucket. */
+  /** These are the low 32 bits of the number of the previous entry in the bucket. */
   before: Int32Array;
   keyEnds: Int32Array;
   keys: Uint8Array;
 }
 
 export interface SendWindowOptions {
-  /** Ms for which a key is remembered. */
+  /** A key is remembered for this long. */
   windowMs: number;
-  /** Memory limit in bytes. The oldest entries are removed first. */
+  /** Beyond this much memory, the oldest entries are removed. */
   maxBytes: number;
   /** Keeps clients from choosing keys with equal hashes. */
   seed: number;
@@ -63,14 +63,17 @@ export class SendWindow {
   readonly #seed: number;
   readonly #chunks: Chunk[] = [];
   #heads = new Int32Array(MIN_HEADS).fill(-1);
-  /** Numbers of the next entry and of the oldest remaining one. */
+  /** These are the numbers of the next entry and of the oldest remaining one. */
   #next = 0;
   #oldest = 0;
   #bytes = 0;
-  /** Topic numbers. A topic that is deleted and created again gets a new one, so that its old entries don't match. */
+  /**
+   * Each topic has a number. A topic that is deleted and created again gets a new one, so that its old entries don't
+   * match.
+   */
   readonly #topics = new Map<string, number>();
   #topicNumbers = 0;
-  /** The key of the last lookup, after the topic number. */
+  /** This is the key of the last lookup, after the topic number. */
   #key = new Uint8Array(TOPIC_BYTES + LONG_KEY_BYTES);
   #keyEnd = 0;
   #hash = 0;
@@ -81,17 +84,18 @@ export class SendWindow {
     this.#seed = options.seed;
   }
 
-  /** Number of entries. */
   get size(): number {
     return this.#next - this.#oldest;
   }
 
-  /** Memory in bytes. */
   get bytes(): number {
     return this.#bytes + this.#heads.length * HEAD_BYTES;
   }
 
-  /** Position of the message with this key, if it was stored within the window. A following `keep` uses the same key. */
+  /**
+   * Returns the position of the message with this key, if it was stored within the window. A following `keep` uses the
+   * same key.
+   */
   find(topic: string, key: Uint8Array, start: number, end: number, nowMs: number): FirstSend | undefined {
     this.#setKey(topic, key, start, end);
     const since = nowMs - this.#windowMs;
@@ -184,7 +188,7 @@ export class SendWindow {
     return end - start === this.#keyEnd && sameBytes(chunk.keys, start, this.#key, 0, this.#keyEnd);
   }
 
-  /** The complete number of an entry from its low 32 bits: the newest possible one. */
+  /** Returns the complete number of an entry from its low 32 bits: the newest possible one. */
   #numberOf(low: number): number {
     return this.#next - 1 - ((this.#next - 1 - low) >>> 0);
   }
@@ -212,7 +216,7 @@ export class SendWindow {
     }
   }
 
-  /** The chunk for the next entry, with room for its key. */
+  /** Returns the chunk for the next entry, with room for its key. */
   #chunkFor(keyBytes: number): Chunk {
     let chunk = this.#chunks.at(-1);
     if (chunk === undefined || chunk.count === CHUNK_ENTRIES) {

@@ -6,7 +6,10 @@ import type { Answer, BrokerFixture, FakeChannel } from '../broker-fixture.test.
 import type { SendDeduplication } from './send-deduplication.ts';
 import { SendMessageProcessor } from './send-message.ts';
 
-/** Fields of SEND_MESSAGE_V2 by their short names: b topic, e queue id, f sysFlag, i properties, j reconsumeTimes, m batch. */
+/**
+ * Fields of SEND_MESSAGE_V2 by their short names: b topic, e queue id, f sysFlag, i properties, j reconsumeTimes, m
+ * batch.
+ */
 export type SendFields = Record<string, string | number | boolean>;
 
 /** A header of SEND_MESSAGE_V2: a message for queue 0 of T, but for what `fields` says. */

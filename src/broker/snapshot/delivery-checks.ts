@@ -62,7 +62,7 @@ export function* hangingTransactions({ transactions: { oldest, open } }: BrokerS
   };
 }
 
-/** Groups whose consumers are connected, and still leave queues alone. */
+/** Finds groups whose consumers are connected, but do not read some queues. */
 export function* queuesNotRead(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
   for (const { group, topic } of worst(groups, isLeftAlone)) {
     const queues = topic.queues.filter(({ isNeglected }) => isNeglected);
@@ -96,7 +96,7 @@ function isLeftAlone({ clients, consumeEnable }: GroupSnapshot, { queues }: Topi
   return consumeEnable && clients.length > 0 && queues.some(({ isNeglected }) => isNeglected);
 }
 
-/** The pairs of a group and one of its topics that `isBad` chooses, those with most lag first. */
+/** Returns the pairs of a group and one of its topics that `isBad` chooses, those with most lag first. */
 function worst(
   groups: readonly GroupSnapshot[],
   isBad: (group: GroupSnapshot, topic: TopicLag) => boolean,

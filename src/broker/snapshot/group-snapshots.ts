@@ -1,4 +1,5 @@
-// How far consumer groups are behind. RocketMQ: ConsumerLagCalculator, which leaves out groups that are offline.
+// Works out how far consumer groups are behind. Unlike Gantry, RocketMQ's ConsumerLagCalculator leaves out groups that
+// are offline.
 //
 //   minOffset ... consumer offset ... next to deliver ... maxOffset
 //                        └── in flight ──┘└──── ready ────┘
@@ -44,7 +45,7 @@ const REPLAY_READER = 'gantry-replay-';
 /** The disk reads of so many groups run together. Then other work gets a turn. */
 const GROUPS_PER_TURN = 32;
 
-/** All groups, or only the named one. */
+/** Returns all groups, or only the named one. */
 export async function groupSnapshots(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
   const { clock, groups } = context;
   const configs = [...groups.all()].filter(({ groupName }) => only === undefined || groupName === only);

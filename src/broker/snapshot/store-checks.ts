@@ -6,7 +6,10 @@ import type { BrokerSnapshot, Finding } from './types.ts';
 
 /** A watermark that has waited this long stands still. */
 export const STALL_MS = 5000;
-/** Mean duration of syncs that is too long: when senders wait for them, and when they don't. */
+/**
+ * Syncs count as slow if they take this long on average. The first value holds when senders wait for them, the second
+ * when they don't.
+ */
 const SLOW_SYNC_MS = 100;
 const SLOW_ASYNC_MS = 2000;
 /** The warning comes when this fraction of the disk is left before its first limit. */

@@ -6,7 +6,7 @@ import type { TopicSnapshot } from './types.ts';
 
 type TopicSource = Pick<BrokerContext, 'clock' | 'store' | 'topics' | 'traffic'>;
 
-/** All topics, or only the named one. */
+/** Returns all topics, or only the named one. */
 export async function topicSnapshots(context: TopicSource, only?: string): Promise<TopicSnapshot[]> {
   const { clock, topics } = context;
   const snapshots: TopicSnapshot[] = [];

@@ -11,7 +11,7 @@ export interface BrokerSnapshot {
   readonly bootMs: number;
   readonly name: string;
   readonly cluster: string;
-  /** `ip:port` that clients are told. */
+  /** Clients are told to connect to this `ip:port`. */
   readonly address: string;
   readonly permission: number;
   readonly topicCount: number;
@@ -21,23 +21,23 @@ export interface BrokerSnapshot {
   readonly disk: DiskState | undefined;
   readonly retention: RetentionState;
   readonly totals: Totals;
-  /** Over the last ten seconds. */
+  /** The rates are those of the last ten seconds. */
   readonly rates: Totals | undefined;
   /** How much each total has grown in the last minute. */
   readonly lastMinute: Totals;
   /** Why sends are refused now. */
   readonly unwritableReason: string | undefined;
-  /** Refused sends by cause. */
+  /** These are the refused sends by cause. */
   readonly refusals: Readonly<Record<string, number>>;
-  /** The last group that read messages too old for the page cache. */
+  /** This is the last group that read messages too old for the page cache. */
   readonly coldGroup: string | undefined;
   readonly readCache: { readonly bytes: number; readonly limitBytes: number };
   readonly stages: Readonly<Record<'append' | 'flush' | 'dispatch' | 'wake', Durations>>;
-  /** The levels that have ever had a message. */
+  /** These are the levels that have ever had a message. */
   readonly delayLevels: readonly DelayLevelState[];
   readonly timer: TimerState | undefined;
   readonly transactions: TransactionState;
-  /** The revive queues that have work to do. */
+  /** These are the revive queues that have work to do. */
   readonly revive: ReadonlyArray<{ queueId: number; position: number; behind: number; behindMs: number }>;
   readonly replication: ReplicationState;
   readonly start: { clean: boolean; tookMs: number; scannedBytes: number; reason: string };
@@ -49,11 +49,11 @@ export interface NetworkState {
   readonly listenHost: string | undefined;
   readonly connections: number;
   readonly nameServers: ReadonlyArray<{ address: string; registered: boolean; error: string | undefined }>;
-  /** Set if other machines can use the broker without a key. */
+  /** This is set if other machines can use the broker without a key. */
   readonly exposure: string | undefined;
 }
 
-/** The watermarks that follow another one. */
+/** Each of these watermarks follows another one. */
 export type Follower = 'flushed' | 'confirmed' | 'dispatched' | 'indexed';
 
 export interface LogState {
@@ -69,7 +69,7 @@ export interface LogState {
   readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
   readonly files: number;
   readonly fileBytes: number;
-  /** Store time of the oldest message. */
+  /** This is the store time of the oldest message. */
   readonly firstMs: number | undefined;
 }
 
@@ -95,15 +95,15 @@ export interface Totals {
   readonly messagesIn: number;
   readonly bytesIn: number;
   readonly messagesOut: number;
-  /** Growth of the CommitLog, with the broker's own records. */
+  /** This is the growth of the CommitLog, with the broker's own records. */
   readonly logBytes: number;
-  /** Sends that the store refused or could not confirm. Invalid messages don't count. */
+  /** These are the sends that the store refused or could not confirm. Invalid messages don't count. */
   readonly refused: number;
   readonly syncs: number;
   readonly syncMs: number;
-  /** Delivered bytes that were too old for the page cache. */
+  /** These are the delivered bytes that were too old for the page cache. */
   readonly coldBytes: number;
-  /** Records that look-ups by key have read, and those of them that had another key. */
+  /** These are the records that look-ups by key have read, and those of them that had another key. */
   readonly keyReads: number;
   readonly keyStrangers: number;
 }
@@ -118,7 +118,7 @@ export interface Durations {
 
 export interface DelayLevelState {
   readonly level: number;
-  /** Undefined if `messageDelayLevel` no longer has this level. */
+  /** This is undefined if `messageDelayLevel` no longer has this level. */
   readonly delayMs: number | undefined;
   readonly waiting: number;
   /** For how long the first waiting message has been due. */
@@ -126,9 +126,9 @@ export interface DelayLevelState {
 }
 
 export interface TimerState {
-  /** Messages in the wheel, without the records that pops keep there. */
+  /** These are the messages in the wheel, without the records that pops keep there. */
   readonly waiting: number;
-  /** Messages that are not in the wheel yet, and the age of the first. */
+  /** These are the messages that are not in the wheel yet, and the age of the first. */
   readonly unread: number;
   readonly unreadMs: number | undefined;
   /** How far delivery is behind the clock. */
@@ -137,7 +137,7 @@ export interface TimerState {
 
 export interface TransactionState {
   readonly open: number;
-  /** Transactions that were given up. */
+  /** These are the transactions that were given up. */
   readonly parked: number;
   readonly oldest:
     | { ageMs: number; topic: string; group: string; hasProducer: boolean; isOverdue: boolean }
@@ -147,9 +147,9 @@ export interface TransactionState {
 export interface ReplicationState {
   readonly role: string;
   readonly brokerId: number;
-  /** The connected slaves of a master. */
+  /** These are the connected slaves of a master. */
   readonly replicas: ReadonlyArray<{ address: string; behindBytes: number; inSync: boolean }>;
-  /** Number of slaves that must have a message before it is acknowledged. */
+  /** This is the number of slaves that must have a message before it is acknowledged. */
   readonly needed: number;
   /** Only a slave has one. */
   readonly master: { address: string | undefined; connected: boolean; error: string | undefined } | undefined;
@@ -159,10 +159,10 @@ export interface TopicSnapshot {
   readonly topic: string;
   readonly kind: 'normal' | 'retry' | 'deadLetter' | 'system';
   readonly perm: number;
-  /** Messages that the queues hold now. */
+  /** These are the messages that the queues hold now. */
   readonly messages: number;
   readonly messagesIn: number;
-  /** Over the last minute. */
+  /** The rate is that of the last minute. */
   readonly rateIn: number;
   readonly queues: ReadonlyArray<{ queueId: number; minOffset: number; maxOffset: number }>;
 }
@@ -171,24 +171,27 @@ export interface QueueLag extends Lag {
   readonly queueId: number;
   readonly maxOffset: number;
   readonly consumerOffset: number | undefined;
-  /** True if messages have been ready for long, and no consumer has any of this queue or asks for one. */
+  /** This is true if messages have been ready for long, and no consumer has any of this queue or asks for one. */
   readonly isNeglected?: boolean;
 }
 
 export interface TopicLag extends Lag {
   readonly topic: string;
   readonly isRetry: boolean;
-  /** The topic whose popped messages come back through this retry topic. */
+  /** This is the topic whose popped messages come back through this retry topic. */
   readonly retryOf: string | undefined;
   readonly messagesOut: number;
-  /** Over the last minute. */
+  /** The rate is that of the last minute. */
   readonly rateOut: number;
   readonly queues: readonly QueueLag[];
-  /** True for the parent of lite topics, whose own queues the group does not read. */
+  /** This is true for the parent of lite topics, whose own queues the group does not read. */
   readonly isLite?: boolean;
-  /** True if the group reads this topic on other brokers, and has no position on this one. */
+  /** This is true if the group reads this topic on other brokers, and has no position on this one. */
   readonly isUntouched?: boolean;
-  /** Unread messages in queues that take sends but lie beyond `readQueueNums`. They are not part of the lag. */
+  /**
+   * These are the unread messages in queues that take sends but lie beyond `readQueueNums`. They are not part of the
+   * lag.
+   */
   readonly unreadable?: number;
 }
 
@@ -200,7 +203,7 @@ export interface GroupSnapshot extends Lag {
   readonly mode: 'push' | 'pull' | 'pop' | undefined;
   readonly clients: ReadonlyArray<{ clientId: string; address: string; language: string; version: number }>;
   readonly deadLetters: number;
-  /** The topics in which it has a position, or to which its connected consumers subscribe. */
+  /** These are the topics in which it has a position, or to which its connected consumers subscribe. */
   readonly topics: readonly TopicLag[];
 }
 
@@ -232,15 +235,15 @@ export interface Finding {
   /** An error stops messages now, and a warning delays or endangers them. With only notes a broker is healthy. */
   readonly severity: 'error' | 'warning' | 'note';
   readonly watermark?: keyof Watermarks;
-  /** The values in `text`, for programs and translations. */
+  /** These are the values in `text`, for programs and translations. */
   readonly figures: Readonly<Record<string, string | number | undefined>>;
-  /** What stands still, and why. */
+  /** The text says what is wrong, and why. */
   readonly text: string;
-  /** The command or setting that helps. */
+  /** This is the command or setting that helps. */
   readonly advice: string;
 }
 
-/** What a broker tells the command line. */
+/** This describes what a broker tells the command line. */
 export interface BrokerReport {
   readonly broker: BrokerSnapshot;
   readonly groups: readonly GroupSnapshot[];

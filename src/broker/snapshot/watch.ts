@@ -96,7 +96,9 @@ export class Watch {
     };
   }
 
-  /** Store time of a message, if it can be read. The cache spares disk reads for groups that stand still. */
+  /**
+   * Returns the store time of a message, if it can be read. The cache spares disk reads for groups that stand still.
+   */
   async storeTime(topic: string, queueId: number, offset: number): Promise<number | undefined> {
     const key = `${offset} ${queueId} ${topic}`;
     const known = this.#storeTimes.get(key);

@@ -1,6 +1,6 @@
-// Sends requests to other brokers. A static topic needs this, because older parts of a logic queue may lie on them. Addresses
-// come from the name servers: they are asked for an unknown broker, and again after a broker didn't answer.
-// RocketMQ: RpcClientImpl and ClientMetadata, which ask for the whole cluster every few seconds, even if nothing is forwarded.
+// Sends requests to other brokers. A static topic needs this, because older parts of a logic queue may lie on them.
+// Addresses come from the name servers: they are asked for an unknown broker, and again after a broker didn't answer.
+// Unlike Gantry, RocketMQ asks for the whole cluster every few seconds, even if nothing is forwarded.
 
 import { type Clock, GantryError } from '../../common/index.ts';
 import {
@@ -17,16 +17,15 @@ export interface BrokerPeersDependencies extends NameServers {
   readonly clock: Clock;
 }
 
-/** RocketMQ: the broker id of a master. */
+/** As in RocketMQ, a master has this broker id. */
 const MASTER = '0';
-/** Shortest time between two queries to the name servers. */
+/** The name servers are asked at most this often. */
 const ASK_AGAIN_MS = 1_000;
 
 export class BrokerPeers {
   readonly #deps: BrokerPeersDependencies;
   #addresses = new Map<string, string>();
   #askedAt = Number.NEGATIVE_INFINITY;
-  /** The query in progress. */
   #asking: Promise<void> | undefined;
 
   constructor(deps: BrokerPeersDependencies) {
@@ -35,7 +34,8 @@ export class BrokerPeers {
 
   /**
    * Sends a request to the master of a broker.
-   * @throws GantryError REMOTING_... or RESPONSE (responseCode 1) if the broker is unknown, unreachable or doesn't answer in time
+   * @throws GantryError REMOTING_... or RESPONSE (responseCode 1) if the broker is unknown, unreachable or doesn't
+   * answer in time
    */
   async invoke(
     brokerName: string,
@@ -54,7 +54,10 @@ export class BrokerPeers {
     }
   }
 
-  /** TopicRouteData of a topic. @throws GantryError if no name server has it. */
+  /**
+   * Returns the TopicRouteData of a topic.
+   * @throws GantryError if no name server has it.
+   */
   async route(topic: string, timeoutMs: number): Promise<JsonObject> {
     const route = await topicRoute(this.#deps, topic, timeoutMs);
     if (route !== undefined) return route;
@@ -85,7 +88,7 @@ export class BrokerPeers {
   }
 }
 
-/** Addresses of the masters in a ClusterInfo, by broker name. */
+/** Returns the addresses of the masters in a ClusterInfo, by broker name. */
 function masters(info: JsonObject): Map<string, string> {
   const found = new Map<string, string>();
   const table = readObject(info, 'brokerAddrTable') ?? {};
@@ -96,7 +99,7 @@ function masters(info: JsonObject): Map<string, string> {
   return found;
 }
 
-/** The error for a response code that was not expected. */
+/** Returns the error for a response code that was not expected. */
 export function unexpected(response: RemotingResponse): GantryError {
   const text = `unexpected remote response code ${response.code}${response.remark ? `, ${response.remark}` : ''}`;
   return new GantryError('RESPONSE', text, { responseCode: ResponseCode.SYSTEM_ERROR });

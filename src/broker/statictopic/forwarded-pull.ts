@@ -1,5 +1,6 @@
-// Forwards a pull to another broker if it reads an older part of a logic queue that lies there. Offsets are translated in both
-// directions. The other broker never lets such a pull wait. RocketMQ: PullMessageProcessor#rewriteRequestForStaticTopic.
+// Forwards a pull to another broker if it reads an older part of a logic queue that lies there. Offsets are translated
+// in both directions. The other broker never lets such a pull wait. RocketMQ calls this
+// PullMessageProcessor#rewriteRequestForStaticTopic.
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -9,7 +10,7 @@ import type { MappedPull } from './mapped-pull.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'peers'>;
 
-/** RocketMQ: PullSysFlag. */
+/** These are the bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
 const COMMIT_OFFSET = 1;
 const SUSPEND = 2;
 const ANSWERS: readonly number[] = [
@@ -42,7 +43,8 @@ export function forwardPull(context: Context, request: Request, mapped: MappedPu
       minOffset: Number(ext['minOffset']),
       maxOffset: Number(ext['maxOffset']),
     });
-    // The part has ended and the next one isn't decided yet. Without this pause, a waiting client would ask again at once.
+    // The part has ended and the next one isn't decided yet. Without this pause, a waiting client would ask again at
+    // once.
     if (code === ResponseCode.PULL_NOT_FOUND && waits) await pause(context);
     const answer = { ...ext, ...place, offsetDelta: mapped.offsetDelta };
     responder.respond(code, response.remark ?? null, answer, response.body.length === 0 ? null : response.body);

@@ -1,6 +1,5 @@
-// A pull from a logic queue of a static topic: determines which part of the queue it reads, and translates the response to logic
-// offsets. At the end of an older part, the client is sent to the next one. RocketMQ: the methods rewriteRequestForStaticTopic
-// and rewriteResponseForStaticTopic of PullMessageProcessor.
+// Works out which part of a logic queue a pull reads, and translates the response to logic offsets. At the end of an
+// older part, the client is sent to the next one. RocketMQ has this in PullMessageProcessor.
 
 import { type ExtFields, ResponseCode } from '../../remoting/index.ts';
 import { itemAt, type LogicQueue } from './mapping-context.ts';
@@ -14,23 +13,23 @@ import {
   queueOffsetOf,
 } from './topic-queue-mapping.ts';
 
-/** The offsets in a pull response. */
+/** This describes the offsets in a pull response. */
 export interface QueuePlace {
   nextBeginOffset: number;
   minOffset: number;
   maxOffset: number;
 }
 
-/** The same as logic offsets, with the response code. */
+/** This is the same place in logic offsets, with the response code. */
 export interface LogicPlace extends QueuePlace {
   code: number;
 }
 
 export class MappedPull {
   readonly queue: LogicQueue;
-  /** The part of the logic queue that is read. */
+  /** This is the part of the logic queue that is read. */
   readonly item: LogicQueueMappingItem;
-  /** The requested offset, in the logic queue and in the physical queue. */
+  /** This is the requested offset, in the logic queue and in the physical queue. */
   readonly logicOffset: number;
   readonly queueOffset: number;
 
@@ -46,12 +45,12 @@ export class MappedPull {
     return this.item.bname === this.queue.detail.bname;
   }
 
-  /** The difference that clients add to the offsets of messages. RocketMQ: computeOffsetDelta. */
+  /** Returns the difference that clients add to the offsets of messages. RocketMQ calls this computeOffsetDelta. */
   get offsetDelta(): number {
     return this.item.logicOffset - this.item.startOffset;
   }
 
-  /** Response fields that make a client repeat the request. */
+  /** Returns the response fields that make a client repeat the request. */
   samePlace(): ExtFields {
     const { logicOffset } = this;
     return {
@@ -63,7 +62,7 @@ export class MappedPull {
     };
   }
 
-  /** Most messages that may be requested. */
+  /** Returns how many messages may be requested at most. */
   limit(maxMessages: number): number {
     const { item } = this;
     return hasEnd(item) ? Math.min(item.endOffset - item.startOffset, maxMessages) : maxMessages;
@@ -111,7 +110,8 @@ export class MappedPull {
           code = ResponseCode.PULL_OFFSET_MOVED;
           nextBeginOffset = minOffset;
         } else if (queueOffset >= maxOffset && !isLeader) {
-          // RocketMQ: also does this in the newest part, so a client beyond its end waits there instead of being sent back.
+          // Unlike Gantry, RocketMQ also does this in the newest part, so a client beyond its end waits there instead
+          // of being sent back.
           moveOn();
         }
       }
@@ -133,8 +133,8 @@ export class MappedPull {
 }
 
 /**
- * The queue offset up to which an ended part is read. Messages may have arrived while the end was being decided. RocketMQ:
- * returns to the end, and delivers these messages again and again.
+ * Returns the queue offset up to which an ended part is read. Messages may have arrived while the end was being
+ * decided. Unlike Gantry, RocketMQ returns to the end, and delivers these messages again and again.
  */
 function roomOf(items: readonly LogicQueueMappingItem[], item: LogicQueueMappingItem): number {
   const next = findNext(items, item);

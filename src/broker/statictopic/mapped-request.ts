@@ -1,5 +1,5 @@
-// Wraps a request for a logic queue of a static topic, so that the ordinary handler sees a request for a physical queue. Some
-// fields are replaced, and the response is translated back.
+// Wraps a request for a logic queue of a static topic, so that the ordinary handler sees a request for a physical
+// queue. Some fields are replaced, and the response is translated back.
 
 import {
   type Channel,

@@ -1,7 +1,7 @@
-// Removes parts of static topics that are no longer needed: the oldest part of a logic queue when all its messages are deleted,
-// and logic queues that have moved to another broker and then on to a third. It runs in the hour in which old files are deleted
-// (deleteWhen). It asks the brokers concerned; if one doesn't answer, nothing is removed. RocketMQ:
-// TopicQueueMappingCleanService.
+// Removes parts of static topics that are no longer needed: the oldest part of a logic queue when all its messages are
+// deleted, and logic queues that have moved to another broker and then on to a third. It runs in the hour in which old
+// files are deleted (deleteWhen). It asks the brokers concerned; if one doesn't answer, nothing is removed. RocketMQ
+// calls this TopicQueueMappingCleanService.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import {
@@ -83,7 +83,10 @@ export class MappingCleanService {
     }
   }
 
-  /** Logic queues of this broker whose oldest part is empty, each with its remaining parts. RocketMQ: cleanItemExpired. */
+  /**
+   * Returns the logic queues of this broker whose oldest part is empty, each with its remaining parts. RocketMQ calls
+   * this cleanItemExpired.
+   */
   async #emptyPlaces(detail: TopicQueueMappingDetail): Promise<Places> {
     const places: Places = new Map();
     const tables = new Map<string, readonly QueueStats[]>();
@@ -102,7 +105,10 @@ export class MappingCleanService {
     return readStats(parseJson((await this.#ask(bname, RequestCode.GET_TOPIC_STATS_INFO, topic, false)).body));
   }
 
-  /** Logic queues that have left this broker and since then also the next one. RocketMQ: cleanItemListMoreThanSecondGen. */
+  /**
+   * Returns the logic queues that have left this broker and since then also the next one. RocketMQ calls this
+   * cleanItemListMoreThanSecondGen.
+   */
   async #movedOn(detail: TopicQueueMappingDetail): Promise<number[]> {
     const gone = [...detail.hostedQueues].filter(([, items]) => items.length > 0 && !isLeader(items, detail));
     if (gone.length === 0) return [];
@@ -159,7 +165,7 @@ function readStats(json: JsonValue): QueueStats[] {
 }
 
 /**
- * The broker that currently leads a logic queue, by the newest mapping in a route. RocketMQ:
+ * Returns the broker that currently leads a logic queue, by the newest mapping in a route. RocketMQ calls this
  * topicRouteData2EndpointsForStaticTopic.
  */
 function leaderInRoute(route: JsonObject, id: number): string | undefined {

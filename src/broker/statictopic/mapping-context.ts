@@ -1,5 +1,6 @@
-// Finds the logic queue of a static topic that a request refers to. (Static topics are explained in topic-queue-mapping.ts.)
-// RocketMQ: TopicQueueMappingContext, TopicQueueMappingManager#buildTopicQueueMappingContext.
+// Finds the logic queue of a static topic that a request refers to. (Static topics are explained in
+// topic-queue-mapping.ts.) RocketMQ has this in TopicQueueMappingContext and
+// TopicQueueMappingManager#buildTopicQueueMappingContext.
 
 import { GantryError } from '../../common/index.ts';
 import { type HeaderView, ResponseCode } from '../../remoting/index.ts';
@@ -14,15 +15,18 @@ import type { TopicQueueMappingManager } from './topic-queue-mapping-manager.ts'
 
 export interface LogicQueue {
   readonly detail: TopicQueueMappingDetail;
-  /** The queue id that clients use. */
+  /** This is the queue id that clients use. */
   readonly globalId: number;
-  /** Its parts, oldest first; empty if this broker knows none. */
+  /** These are its parts, oldest first. The list is empty if this broker knows none. */
   readonly items: readonly LogicQueueMappingItem[];
-  /** The newest part, if it lies on this broker. Otherwise requests get NOT_LEADER_FOR_QUEUE. */
+  /** This is the newest part, if it lies on this broker. Otherwise requests get NOT_LEADER_FOR_QUEUE. */
   readonly leader: LogicQueueMappingItem | undefined;
 }
 
-/** The static topic of a request. Undefined for ordinary topics, and if the request refers to physical queues (`lo` is false). */
+/**
+ * Returns the static topic of a request, or undefined for ordinary topics, and if the request refers to physical queues
+ * (`lo` is false).
+ */
 export function staticTopicOf(
   mappings: TopicQueueMappingManager,
   header: HeaderView,
@@ -35,7 +39,7 @@ export function staticTopicOf(
 /** @param selectOne a negative id means any queue */
 export function logicQueueOf(detail: TopicQueueMappingDetail, queueId: number, selectOne = false): LogicQueue {
   let globalId = queueId;
-  // RocketMQ: takes the first queue of its table, even if this broker doesn't lead it.
+  // Unlike Gantry, RocketMQ takes the first queue of its table, even if this broker doesn't lead it.
   if (globalId < 0 && selectOne) globalId = firstLed(detail) ?? globalId;
   const items = detail.hostedQueues.get(globalId) ?? [];
   return { detail, globalId, items, leader: isLeader(items, detail) ? items.at(-1)! : undefined };
@@ -46,14 +50,15 @@ function firstLed(detail: TopicQueueMappingDetail): number | undefined {
   return undefined;
 }
 
-/** RocketMQ's text for NOT_LEADER_FOR_QUEUE. */
+/** Returns RocketMQ's text for NOT_LEADER_FOR_QUEUE. */
 export function notLeaderText({ detail, globalId }: LogicQueue): string {
   return `${detail.topic}-${globalId} does not exit in request process of current broker ${detail.bname}`;
 }
 
 /**
- * The part that contains a logic offset. @throws GantryError RESPONSE (responseCode 1) if no part has a known start. RocketMQ: a
- * NullPointerException, with the same response code.
+ * Returns the part that contains a logic offset.
+ * @throws GantryError RESPONSE if no part has a known start. Its response code is 1, as for RocketMQ's
+ * NullPointerException.
  */
 export function itemAt(queue: LogicQueue, logicOffset: number): LogicQueueMappingItem {
   const item = findItem(queue.items, logicOffset);

@@ -1,6 +1,6 @@
-// Handles requests about offsets for static topics: minimum, maximum, offset by time, and the group's offset. Only the broker
-// that leads a logic queue answers. For older parts on other brokers, it asks there. RocketMQ: the methods
-// rewriteRequestForStaticTopic of AdminBrokerProcessor and ConsumerManageProcessor.
+// Handles requests about offsets for static topics: minimum, maximum, offset by time, and the group's offset. Only the
+// broker that leads a logic queue answers. For older parts on other brokers, it asks there. RocketMQ calls this
+// rewriteRequestForStaticTopic.
 
 import {
   type ExtFields,
@@ -74,7 +74,7 @@ class StaticOffsets {
         return;
       }
       case RequestCode.GET_MAX_OFFSET: {
-        // RocketMQ: asks for the newest part's queue, even if the offset lies in another part.
+        // Unlike Gantry, RocketMQ asks for the newest part's queue, even if the offset lies in another part.
         const item = itemAt(queue, Number.MAX_SAFE_INTEGER);
         this.#pass(
           request,
@@ -99,7 +99,7 @@ class StaticOffsets {
         return;
       }
       case RequestCode.GET_EARLIEST_MSG_STORETIME:
-        // RocketMQ: forwards the logic queue id, even to itself.
+        // Unlike Gantry, RocketMQ forwards the logic queue id, even to itself.
         this.#pass(request, handler, queue, itemAt(queue, 0), {}, same);
         return;
       default:
@@ -135,7 +135,7 @@ class StaticOffsets {
     return peers.invoke(item.bname, code, fields, null, config.forwardTimeout);
   }
 
-  /** The group's offset, from the newest part that has one. */
+  /** Returns the group's offset, from the newest part that has one. */
   #query(request: Request, handler: RequestHandler, queue: LogicQueue): void {
     const { items, leader } = queue;
     if (items.length === 1 && leader!.logicOffset === 0) {
@@ -153,7 +153,7 @@ class StaticOffsets {
     const group = request.header.required('consumerGroup');
     answerLater(request, async (responder) => {
       for (const item of items.toReversed()) {
-        // The start of this part isn't decided. RocketMQ: computes with -1.
+        // The start of this part isn't decided. Unlike Gantry, RocketMQ computes with -1.
         if (item.logicOffset < 0) continue;
         const offset = await this.#committed(queue, item, group, fields);
         if (offset < 0) continue;
@@ -184,8 +184,8 @@ class StaticOffsets {
   }
 
   /**
-   * Offset by time: the first part with a message of that time or later. RocketMQ: continues after finding one on another broker,
-   * and skips the first message of a part on this one.
+   * Finds the offset for a time in the first part with a message of that time or later. Unlike Gantry, RocketMQ
+   * continues after finding one on another broker, and skips the first message of a part on this one.
    */
   #search(request: Request, { detail, items }: LogicQueue): void {
     const { header } = request;

@@ -1,6 +1,6 @@
-// The static topics of this broker (config/topicQueueMapping.json): its present and former logic queues, and where their parts
-// lie. Every change is saved before the response, since it can't be derived from anything else. RocketMQ:
-// TopicQueueMappingManager.
+// Keeps the static topics of this broker (config/topicQueueMapping.json): its present and former logic queues,
+// and where their parts lie. Every change is saved before the response, since it can't be derived from anything else.
+// RocketMQ calls this TopicQueueMappingManager.
 
 import { GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
@@ -74,7 +74,10 @@ export class TopicQueueMappingManager extends ConfigManager {
     return { ...detail, hostedQueues };
   }
 
-  /** Stores a mapping returned by `checked`, and saves before it returns. @throws GantryError IO or DISK_FULL if saving fails. */
+  /**
+   * Stores a mapping returned by `checked`, and saves before it returns. @throws GantryError IO or DISK_FULL if saving
+   * fails.
+   */
   update(detail: TopicQueueMappingDetail): void {
     this.deps.logger.info(`the queues of the static topic ${detail.topic} are mapped`, {
       epoch: detail.epoch,
@@ -100,8 +103,8 @@ export class TopicQueueMappingManager extends ConfigManager {
   }
 
   /**
-   * Removes a topic, and saves before it returns. Returns false if it was not static. @throws GantryError IO or DISK_FULL if
-   * saving fails.
+   * Removes a topic, and saves before it returns. Returns false if it was not static. @throws GantryError IO or
+   * DISK_FULL if saving fails.
    */
   delete(topic: string): boolean {
     if (!this.#table.delete(topic)) return false;

@@ -1,65 +1,56 @@
-// Static topics have a fixed number of logic queues, which can move from broker to broker. A logic queue consists of parts
-// ("items"), each in a physical queue of one broker. New messages go to the newest part; the broker that has it is the leader.
-// Each part covers the logic offsets from its `logicOffset` up to that of the next part. A broker keeps the complete list of
-// parts for each logic queue that it leads or has led.
+// Static topics have a fixed number of logic queues, which can move from broker to broker. A logic queue consists of
+// parts ("items"), each in a physical queue of one broker. New messages go to the newest part; the broker that has it
+// is the leader. Each part covers the logic offsets from its `logicOffset` up to that of the next part. A broker keeps
+// the complete list of parts for each logic queue that it leads or has led.
 //
 //   logic queue 0:   broker-a, queue 0, logic 0 to 57      broker-b, queue 3, from logic 20,000 (its queue offset 0)
 //
-// RocketMQ: TopicQueueMappingInfo, TopicQueueMappingDetail, LogicQueueMappingItem, TopicQueueMappingUtils.
+// RocketMQ has this in TopicQueueMappingInfo, TopicQueueMappingDetail, LogicQueueMappingItem and
+// TopicQueueMappingUtils.
 
 import type { JsonObject, PrettyBean } from '../../common/index.ts';
-import {
-  readBoolean,
-  readInt32,
-  readInteger,
-  readIntegerMap,
-  readList,
-  readObject,
-  readText,
-  toInteger,
-} from '../json-fields.ts';
+import { readObject, readInt32, readBoolean, readList, readText, toInteger, readInteger, readIntegerMap } from '../json-fields.ts';
 
-/** RocketMQ: MixAll.METADATA_SCOPE_GLOBAL. */
+/** RocketMQ calls this MixAll.METADATA_SCOPE_GLOBAL. */
 export const GLOBAL_SCOPE = '__global__';
 
-/** One part of a logic queue. Never modified. RocketMQ: LogicQueueMappingItem. */
+/** This is one part of a logic queue. It is never modified. The name is RocketMQ's. */
 export interface LogicQueueMappingItem {
-  /** Number of the part, increasing. */
+  /** Later parts have higher numbers. */
   readonly gen: number;
-  /** The physical queue. */
   readonly queueId: number;
   readonly bname: string;
-  /** Logic offset of its first message; -1 if not decided yet. */
+  /** This is the logic offset of its first message, or -1 if not decided yet. */
   readonly logicOffset: number;
-  /** Queue offset that corresponds to `logicOffset`. So far always 0. */
+  /** This queue offset corresponds to `logicOffset`. So far it is always 0. */
   readonly startOffset: number;
-  /** Queue offset after its last message; -1 if not decided yet. */
+  /** This is the queue offset after its last message, or -1 if not decided yet. */
   readonly endOffset: number;
-  /** Ms since 1970; reserved. */
+  /** These times are in ms since 1970. RocketMQ reserves them for later use. */
   readonly timeOfStart: number;
   readonly timeOfEnd: number;
 }
 
-/** One broker's knowledge of a static topic. Never modified. RocketMQ: TopicQueueMappingDetail. */
+/** This is what one broker knows of a static topic. It is never modified. The name is RocketMQ's. */
 export interface TopicQueueMappingDetail {
   readonly topic: string;
   readonly scope: string;
   readonly totalQueues: number;
-  /** The broker that this object belongs to. */
+  /** This is the broker that this object belongs to. */
   readonly bname: string;
-  /** Increases with each change of the mapping. */
+  /** This increases with each change of the mapping. */
   readonly epoch: number;
   readonly dirty: boolean;
   readonly currIdMap: ReadonlyMap<number, number>;
-  /** The parts of each logic queue, oldest first. */
+  /** These are the parts of each logic queue, oldest first. */
   readonly hostedQueues: ReadonlyMap<number, readonly LogicQueueMappingItem[]>;
 }
 
 // --- Offsets
 
 /**
- * Translates any queue offset to a logic offset within the part; -1 if the part's start isn't decided. RocketMQ:
- * computeStaticQueueOffsetLoosely.
+ * Translates any queue offset to a logic offset within the part; -1 if the part's start isn't decided. RocketMQ calls
+ * this computeStaticQueueOffsetLoosely.
  */
 export function looseLogicOffset(item: LogicQueueMappingItem, queueOffset: number): number {
   const { logicOffset, startOffset, endOffset } = item;
@@ -69,27 +60,30 @@ export function looseLogicOffset(item: LogicQueueMappingItem, queueOffset: numbe
   return logicOffset + (queueOffset - startOffset);
 }
 
-/** Translates a queue offset to a logic offset, even beyond the part's end. RocketMQ: computeStaticQueueOffsetStrictly. */
+/**
+ * Translates a queue offset to a logic offset, even beyond the part's end. RocketMQ calls this
+ * computeStaticQueueOffsetStrictly.
+ */
 export function logicOffsetOf(item: LogicQueueMappingItem, queueOffset: number): number {
   return item.logicOffset + Math.max(0, queueOffset - item.startOffset);
 }
 
-/** RocketMQ: computePhysicalQueueOffset. */
+/** RocketMQ calls this computePhysicalQueueOffset. */
 export function queueOffsetOf(item: LogicQueueMappingItem, logicOffset: number): number {
   return logicOffset - item.logicOffset + item.startOffset;
 }
 
-/** RocketMQ: computeMaxStaticQueueOffset. */
+/** RocketMQ calls this computeMaxStaticQueueOffset. */
 function maxLogicOffset({ logicOffset, startOffset, endOffset }: LogicQueueMappingItem): number {
   return endOffset >= startOffset ? logicOffset + endOffset - startOffset : logicOffset;
 }
 
-/** RocketMQ: checkIfEndOffsetDecided. */
+/** RocketMQ calls this checkIfEndOffsetDecided. */
 export function hasEnd(item: LogicQueueMappingItem): boolean {
   return item.endOffset > item.startOffset;
 }
 
-/** RocketMQ: computeMaxOffsetFromMapping, for the parts of one logic queue. */
+/** Returns the end of a logic queue as far as its parts tell it. RocketMQ calls this computeMaxOffsetFromMapping. */
 export function maxOffsetFromMapping(items: readonly LogicQueueMappingItem[]): number {
   const last = items.at(-1);
   return last === undefined ? -1 : maxLogicOffset(last);
@@ -98,8 +92,8 @@ export function maxOffsetFromMapping(items: readonly LogicQueueMappingItem[]): n
 // --- Find a part
 
 /**
- * The part that contains a logic offset, else the first one. Parts without a known start don't count. RocketMQ:
- * findLogicQueueMappingItem.
+ * Returns the part that contains a logic offset, else the first one. Parts without a known start don't count. RocketMQ
+ * calls this findLogicQueueMappingItem.
  */
 export function findItem(
   items: readonly LogicQueueMappingItem[],
@@ -111,7 +105,7 @@ export function findItem(
   );
 }
 
-/** The part after another one, if its start is known. RocketMQ: findNext. */
+/** Returns the part after another one, if its start is known. RocketMQ calls this findNext. */
 export function findNext(
   items: readonly LogicQueueMappingItem[],
   current: LogicQueueMappingItem,
@@ -120,12 +114,15 @@ export function findNext(
   return next === undefined || next.gen === current.gen || next.logicOffset < 0 ? undefined : next;
 }
 
-/** Whether the newest part lies on this broker. RocketMQ: checkIfLeader. */
+/** Tells whether the newest part lies on this broker. RocketMQ calls this checkIfLeader. */
 export function isLeader(items: readonly LogicQueueMappingItem[], detail: TopicQueueMappingDetail): boolean {
   return items.length > 0 && items.at(-1)!.bname === detail.bname;
 }
 
-/** The logic queues that this broker leads, with their physical queue ids, for the name servers. RocketMQ: buildIdMap. */
+/**
+ * Returns the logic queues that this broker leads, with their physical queue ids, for the name servers. RocketMQ calls
+ * this buildIdMap.
+ */
 export function leaderQueues(detail: TopicQueueMappingDetail): Map<number, number> {
   const queues = new Map<number, number>();
   for (const [id, items] of detail.hostedQueues) if (isLeader(items, detail)) queues.set(id, items.at(-1)!.queueId);
@@ -135,7 +132,7 @@ export function leaderQueues(detail: TopicQueueMappingDetail): Map<number, numbe
 // --- Check a requested mapping
 
 /**
- * Returns what is wrong with the parts of a logic queue, in RocketMQ's words, or undefined. RocketMQ:
+ * Returns what is wrong with the parts of a logic queue, in RocketMQ's words, or undefined. RocketMQ calls this
  * checkLogicQueueMappingItemOffset.
  */
 export function itemsFault(items: readonly LogicQueueMappingItem[]): string | undefined {
@@ -160,8 +157,8 @@ export function itemsFault(items: readonly LogicQueueMappingItem[]): string | un
 }
 
 /**
- * Returns why the parts of a logic queue may not be replaced by others, or undefined. Broker, queue and start of a part are
- * fixed. RocketMQ: makeSureLogicQueueMappingItemImmutable, whose check of the fixed fields is an assertion and normally off.
+ * Returns why the parts of a logic queue may not be replaced by others, or undefined. Broker, queue and start of a part
+ * are fixed. Unlike Gantry, RocketMQ checks these fields only in an assertion, which is normally off.
  */
 export function changeFault(
   before: readonly LogicQueueMappingItem[],
@@ -191,10 +188,10 @@ export function changeFault(
 
 // --- JSON
 
-/** TopicQueueMappingInfo, the form for name servers. RocketMQ: cloneAsMappingInfo. */
+/** Returns the form for name servers, which RocketMQ calls TopicQueueMappingInfo. */
 export function infoFields(detail: TopicQueueMappingDetail): PrettyBean {
   const { bname, epoch, topic, totalQueues } = detail;
-  // RocketMQ: this copy always has the default scope, and `dirty` is false.
+  // As in RocketMQ, this copy always has the default scope, and `dirty` is false.
   return { bname, currIdMap: leaderQueues(detail), dirty: false, epoch, scope: GLOBAL_SCOPE, topic, totalQueues };
 }
 

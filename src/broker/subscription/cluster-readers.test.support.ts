@@ -26,7 +26,10 @@ export interface Received {
 }
 
 export const INVISIBLE_MS = 600_000;
-/** Without these two, a group gets all of a queue whose first message is still in memory, which in a test is every queue. */
+/**
+ * Without these two, a group gets all of a queue whose first message is still in memory, which in a test is every
+ * queue.
+ */
 export const NO_YOUNG_QUEUES = { gantryYoungQueueFromZero: false, initPopOffsetByCheckMsgInMem: false };
 
 export class Readers {

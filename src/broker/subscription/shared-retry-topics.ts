@@ -1,8 +1,9 @@
-// RocketMQ's names for retry topics are ambiguous. `%RETRY%pay_order_events` holds the retries of the pops of group `pay` on
-// topic `order_events`, those of group `pay_order` on topic `events`, and those of the pulls of group `pay_order_events`.
+// RocketMQ's names for retry topics are ambiguous. `%RETRY%pay_order_events` holds the retries of the pops of group
+// `pay` on topic `order_events`, those of group `pay_order` on topic `events`, and those of the pulls of group
+// `pay_order_events`.
 //
-// The names are kept, since clients build them, and since a Java broker reads no other retry topic by default. Instead each
-// group reads only its own records, and passes the others. Unlike RocketMQ, where each group gets them all.
+// The names are kept, since clients build them, and since a Java broker reads no other retry topic by default. Instead
+// each group reads only its own records, and passes the others. Unlike RocketMQ, where each group gets them all.
 
 import { type Logger, raiseFinding } from '../../common/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../message/index.ts';
@@ -27,7 +28,10 @@ export function mayBeRetryTopicOf(topic: string, group: string): boolean {
   return topic.startsWith(own) && (topic.length === own.length || topic[own.length] === '_');
 }
 
-/** Narrows the filter of a pull or pop to the group's own records. Other topics, and readers such as tools, keep their filter. */
+/**
+ * Narrows the filter of a pull or pop to the group's own records. Other topics, and readers such as tools, keep their
+ * filter.
+ */
 export function ownRetries(deps: Dependencies, topic: string, group: string, filter: TagFilter): TagFilter {
   const isAmbiguous = isRetryTopic(topic) && topic.includes('_');
   return isAmbiguous && mayBeRetryTopicOf(topic, group) ? new OwnRetries(deps, topic, group, filter) : filter;

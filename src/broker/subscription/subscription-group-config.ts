@@ -1,11 +1,10 @@
-// The configuration of one consumer group: whether it may consume, and how failed messages come back. RocketMQ:
-// SubscriptionGroupConfig.
-// Like a TopicConfig it is never modified: an update puts a new object into the table.
+// The configuration of one consumer group says whether it may consume, and how failed messages come back. The name is
+// RocketMQ's. Like a TopicConfig it is never modified: an update puts a new object into the table.
 
 import type { JsonObject, PrettyBean } from '../../common/index.ts';
 import { readBoolean, readInt32, readInteger, readList, readObject, readStringMap, readText } from '../json-fields.ts';
 
-/** A subscription that an administrator has fixed for a group. */
+/** This describes a subscription that an administrator has fixed for a group. */
 export interface SimpleSubscription {
   readonly topic: string;
   readonly expressionType: string;
@@ -13,12 +12,12 @@ export interface SimpleSubscription {
   readonly version: number;
 }
 
-/** How long a message stays invisible to pop consumers after each failure. */
+/** This says how long a message stays invisible to pop consumers after each failure. */
 export interface GroupRetryPolicy {
-  /** EXPONENTIAL or CUSTOMIZED. */
+  /** The type is EXPONENTIAL or CUSTOMIZED. */
   readonly type: string;
   readonly exponential?: { readonly initial: number; readonly max: number; readonly multiplier: number };
-  /** Ms for the first failure, the second, and so on. */
+  /** These are the waits in ms after the first failure, the second, and so on. */
   readonly customizedNext?: readonly number[];
 }
 
@@ -28,9 +27,9 @@ export interface SubscriptionGroupConfig {
   readonly consumeFromMinEnable: boolean;
   readonly consumeBroadcastEnable: boolean;
   readonly consumeMessageOrderly: boolean;
-  /** Queues of the group's retry topic. If 0 or less, failed messages are dropped. */
+  /** The group's retry topic has this many queues. With 0 or less, failed messages are dropped. */
   readonly retryQueueNums: number;
-  /** Number of failures after which a message moves to the dead-letter topic. */
+  /** After this many failures a message moves to the dead-letter topic. */
   readonly retryMaxTimes: number;
   readonly groupRetryPolicy: GroupRetryPolicy;
   readonly brokerId: number;
@@ -42,7 +41,7 @@ export interface SubscriptionGroupConfig {
   readonly attributes: ReadonlyMap<string, string>;
 }
 
-/** A group with RocketMQ's defaults. */
+/** Returns a group with RocketMQ's defaults. */
 export function defaultGroupConfig(groupName: string): SubscriptionGroupConfig {
   return {
     groupName,
@@ -63,7 +62,7 @@ export function defaultGroupConfig(groupName: string): SubscriptionGroupConfig {
   };
 }
 
-/** The JSON form, used by files, requests and responses. */
+/** Returns the JSON form, used by files, requests and responses. */
 export function groupFields(group: SubscriptionGroupConfig): PrettyBean {
   const { exponential, customizedNext, type } = group.groupRetryPolicy;
   return {

@@ -1,7 +1,7 @@
-// The consumer groups that this broker knows (config/subscriptionGroup.json), and which groups are forbidden to read which
-// topics.
+// Keeps the consumer groups that this broker knows (config/subscriptionGroup.json), and which groups are
+// forbidden to read which topics.
 //
-// RocketMQ: SubscriptionGroupManager creates a group whenever an unknown name is looked up, so mistyped names stay and deleted
+// Unlike Gantry, RocketMQ creates a group whenever an unknown name is looked up, so mistyped names stay and deleted
 // groups come back. Here only requests that consume create a group (`findOrCreate`); other requests use `find`.
 
 import { type JsonObject, type PrettyDocument, PrettyTable, raiseFinding } from '../../common/index.ts';
@@ -21,7 +21,7 @@ import {
   type SubscriptionGroupConfig,
 } from './subscription-group-config.ts';
 
-/** Number of the bit that forbids a group to read a topic. RocketMQ: PermName.INDEX_PERM_READ. */
+/** This is the number of the bit that forbids a group to read a topic. RocketMQ calls this PermName.INDEX_PERM_READ. */
 export const FORBIDDEN_READ = 2;
 
 export class SubscriptionGroupManager extends ConfigManager {
@@ -59,7 +59,10 @@ export class SubscriptionGroupManager extends ConfigManager {
     return this.#table.values();
   }
 
-  /** The group, or the defaults it would be created with; undefined if it may not be created. For requests that only look. */
+  /**
+   * The group, or the defaults it would be created with; undefined if it may not be created. For requests that only
+   * look.
+   */
   findOrDefault(group: string): SubscriptionGroupConfig | undefined {
     const existing = this.find(group);
     if (existing !== undefined) return existing;
@@ -69,7 +72,9 @@ export class SubscriptionGroupManager extends ConfigManager {
       : undefined;
   }
 
-  /** Why a new group's retry topic can have no folder on the store's disk, or undefined. `beside` are other new groups. */
+  /**
+   * Why a new group's retry topic can have no folder on the store's disk, or undefined. `beside` are other new groups.
+   */
   diskFault(group: string, beside: readonly string[] = []): string | undefined {
     const { nameRules = ANY_NAME } = this.deps;
     if (holdsAnyName(nameRules) || this.has(group)) return undefined;
@@ -77,7 +82,10 @@ export class SubscriptionGroupManager extends ConfigManager {
     return fault && `The group ${group} cannot be created, because of its topic ${retryTopic(group)}: ${fault}.`;
   }
 
-  /** The group, created with defaults if it is missing; undefined if it may not be created. For requests that consume. */
+  /**
+   * Returns the group for a request that consumes, and creates it with defaults if it is missing. Returns undefined if
+   * it may not be created.
+   */
   findOrCreate(group: string): SubscriptionGroupConfig | undefined {
     const existing = this.find(group);
     if (existing !== undefined) return existing;
@@ -96,9 +104,10 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   /**
-   * Creates or replaces groups for an administrator, and saves them before it returns. Attributes are changes (`+name`, `-name`).
-   * @throws GantryError CONFIG_VALUE for an attribute that is not allowed (nothing is changed then), IO or DISK_FULL if saving
-   * fails
+   * Creates or replaces groups for an administrator, and saves them before it returns. Attributes are changes (`+name`,
+   * `-name`).
+   * @throws GantryError CONFIG_VALUE for an attribute that is not allowed (nothing is changed then), IO or DISK_FULL if
+   * saving fails
    */
   update(wishes: readonly SubscriptionGroupConfig[]): void {
     const kept = wishes.filter((wish) => !this.#isLight(wish.groupName));
@@ -126,7 +135,9 @@ export class SubscriptionGroupManager extends ConfigManager {
     return true;
   }
 
-  /** Removes a group, and saves before it returns. Returns false if there was none. @throws GantryError IO or DISK_FULL. */
+  /**
+   * Removes a group, and saves before it returns. Returns false if there was none. @throws GantryError IO or DISK_FULL.
+   */
   delete(group: string): boolean {
     this.#forbidden.delete(group);
     if (!this.#table.delete(group)) return false;
@@ -142,13 +153,15 @@ export class SubscriptionGroupManager extends ConfigManager {
     return bits > 0 && (bits & (1 << bit)) !== 0;
   }
 
-  /** Sets or clears a forbidden bit, and saves before it returns. @throws GantryError IO or DISK_FULL if saving fails. */
+  /**
+   * Sets or clears a forbidden bit, and saves before it returns. @throws GantryError IO or DISK_FULL if saving fails.
+   */
   setForbidden(group: string, topic: string, bit: number, set: boolean): void {
     const topics = this.#forbidden.get(group) ?? new Map<string, number>();
     const old = topics.get(topic) ?? 0;
     const bits = set ? old | (1 << bit) : old & ~(1 << bit);
     if (bits === old) return;
-    // RocketMQ: clearing the last bit of one topic also clears all other topics of the group.
+    // Unlike Gantry, RocketMQ clears all other topics of the group too when the last bit of one topic is cleared.
     if (bits > 0) topics.set(topic, bits);
     else topics.delete(topic);
     if (topics.size > 0) this.#forbidden.set(group, topics);
@@ -157,7 +170,7 @@ export class SubscriptionGroupManager extends ConfigManager {
     this.persist();
   }
 
-  /** The forbidden bits of all groups, or of some. */
+  /** Returns the forbidden bits of all groups, or of some. */
   forbiddenTable(groups?: ReadonlySet<string>): Map<string, ReadonlyMap<string, number>> {
     const table = new Map<string, ReadonlyMap<string, number>>();
     for (const [group, topics] of this.#forbidden) {
@@ -213,7 +226,10 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 }
 
-/** The refusal of a request that has waited, if its group was deleted meanwhile. Such a request must not create the group again. */
+/**
+ * Returns the refusal of a request that has waited, if its group was deleted meanwhile. Such a request must not create
+ * the group again.
+ */
 export function deletedGroup(
   groups: SubscriptionGroupManager,
   group: string,

@@ -1,5 +1,6 @@
-// Names the groups that read a FIFO topic without keeping its order. The group decides about order and the topic doesn't, so
-// a group that its first consumer has created gets the messages of one message group side by side. RocketMQ says nothing.
+// Names the groups that read a FIFO topic without keeping its order. The group decides about order and the topic
+// doesn't, so a group that its first consumer has created gets the messages of one message group side by side. RocketMQ
+// says nothing.
 
 import { type Clock, clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
 import { topicTypeOf } from '../../message/index.ts';
@@ -10,7 +11,9 @@ import type { TopicConfig } from '../topic/topic-config.ts';
 const ID = 'fifo-topic-read-without-order';
 /** The finding ends this long after the last such read. */
 const FINDING_MS = 300_000;
-/** The finding is renewed this often. It is also longer than the 20 s after which an orderly client renews its locks. */
+/**
+ * The finding is renewed this often. It is also longer than the 20 s after which an orderly client renews its locks.
+ */
 const RENEW_MS = 30_000;
 const MAX_READERS = 1000;
 
@@ -45,7 +48,9 @@ export class UnorderedReaders {
     });
   }
 
-  /** A push consumer keeps the order by locking its queues. Its code has chosen not to, so the finding is only a note. */
+  /**
+   * A push consumer keeps the order by locking its queues. Its code has chosen not to, so the finding is only a note.
+   */
   pulled(group: string, topic: TopicConfig): void {
     if (!isFifo(topic)) return;
     const { consumers, locks, logger } = this.#deps;

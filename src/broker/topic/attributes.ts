@@ -1,11 +1,9 @@
-// Attributes of topics and groups: which ones exist, which values they accept, and how a request changes them (`+name=value` sets
-// one, `-name` removes one).
-// RocketMQ: AttributeUtil, AttributeParser, TopicAttributes, SubscriptionGroupAttributes. Error texts are RocketMQ's, since
-// mqadmin shows them.
+// Defines the attributes of topics and groups: which ones exist, which values they accept, and how a request changes
+// them (`+name=value` sets one, `-name` removes one). RocketMQ has this in AttributeUtil. Error texts are RocketMQ's,
+// since mqadmin shows them.
 
 import { GantryError, javaStringHash } from '../../common/index.ts';
 
-/** One attribute. `verify` returns what is wrong with a value, or undefined. */
 export interface Attribute {
   /** Whether it may still be set after the topic or group was created. */
   readonly changeable: boolean;

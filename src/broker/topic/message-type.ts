@@ -14,7 +14,7 @@ export function expectedType(config: BrokerConfig, topic: TopicConfig): string |
 
 const INT_MAX = 0x7fff_ffff;
 
-/** Reads the property PRIORITY: 0 or more; -1 if the message has no priority. RocketMQ: Message#getPriority. */
+/** Reads the property PRIORITY, which is 0 or more. Returns -1 if the message has no priority. */
 export function parsePriority(text: string | undefined): number {
   const value = text !== undefined && /^\+?\d+$/.test(text) ? Number(text) : -1;
   return value > INT_MAX ? -1 : value;

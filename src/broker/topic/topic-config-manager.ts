@@ -1,11 +1,12 @@
-// The topics of this broker (config/topics.json): number of queues, permissions and attributes. The messages of a missing topic
-// can't be read, so a change is answered only after it is on disk, and a new topic accepts messages only then.
+// Keeps the topics of this broker (config/topics.json): number of queues, permissions and attributes. The messages of a
+// missing topic can't be read, so a change is answered only after it is on disk, and a new topic accepts messages only
+// then.
 //
 //   change ─► table, marked as unsaved ─► one save for all changes of the event-loop turn
 //                └─ sends to the topic wait (`afterSave`)   ├─ saved: name servers are informed, waiting sends continue
 //                                                           └─ failed: waiting sends get the error; the save is repeated later
 //
-// RocketMQ: TopicConfigManager saves the whole table before it continues, and reports success even if the save failed.
+// Unlike Gantry, RocketMQ saves the whole table before it continues, and reports success even if the save failed.
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import { ANY_NAME, nameFault } from '../../io/index.ts';
@@ -41,10 +42,13 @@ import { readTopicConfig, topicFields } from './topic-json.ts';
 
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 };
 
-/** Called with topics that are new or changed, so that name servers learn of them at once. */
+/** This is called with topics that are new or changed, so that name servers learn of them at once. */
 export type TopicsChanged = (topics: readonly TopicConfig[]) => void;
 
-/** Called with each topic that a send has created from the template TBW102, except retry, dead-letter and system topics. */
+/**
+ * This is called with each topic that a send has created from the template TBW102, except retry, dead-letter and system
+ * topics.
+ */
 export type TopicCreated = (topic: TopicConfig) => void;
 
 /** Called without an argument once a topic is on disk, or with the error. */
@@ -53,18 +57,21 @@ export type TopicSaved = (failure: GantryError | undefined) => void;
 export class TopicConfigManager extends ConfigManager {
   readonly dataVersion: DataVersion;
   readonly systemTopics: SystemTopics = new SystemTopics();
-  /** Increases with every change of any topic. Cached lookups from an older version are out of date. */
+  /** This increases with every change of any topic. Cached lookups from an older version are out of date. */
   version = 0;
   readonly #config: BrokerConfig;
   readonly #table = new Map<string, TopicConfig>();
   readonly #changed: TopicsChanged;
   readonly #created: TopicCreated | undefined;
   readonly #deletionListeners: Array<(topic: string) => void> = [];
-  /** New or changed topics that are not on disk yet, with the number of their last change. */
+  /** These are the new or changed topics that are not on disk yet, with the number of their last change. */
   readonly #unsaved = new Map<string, number>();
-  /** The new ones among `#unsaved`. Only they refuse messages: losing a change of an old topic loses no message. */
+  /**
+   * These are the new ones among `#unsaved`. Only they refuse messages: losing a change of an old topic loses no
+   * message.
+   */
   readonly #new = new Set<string>();
-  /** Callbacks of `afterSave`, by topic. */
+  /** These are the callbacks of `afterSave`, by topic. */
   readonly #waiting = new Map<string, TopicSaved[]>();
   #saving = false;
 
@@ -95,8 +102,9 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   /**
-   * Why a client may not create this topic on the store's disk; undefined if it may, or if the topic exists. `beside` are other
-   * topics that it creates at the same time. Unlike Gantry, RocketMQ accepts such names and mixes up their messages.
+   * Why a client may not create this topic on the store's disk; undefined if it may, or if the topic exists. `beside`
+   * are other topics that it creates at the same time. Unlike Gantry, RocketMQ accepts such names and mixes up their
+   * messages.
    */
   diskFault(topic: string, beside: readonly string[] = []): string | undefined {
     const { nameRules = ANY_NAME } = this.deps;
@@ -105,12 +113,15 @@ export class TopicConfigManager extends ConfigManager {
     return fault === undefined ? undefined : `The topic ${topic} cannot be created: ${fault}.`;
   }
 
-  /** True while a power failure could still lose the topic. It must not accept messages until then. */
+  /** Returns true while a power failure could still lose the topic. It must not accept messages until then. */
   isUnsaved(topic: string): boolean {
     return this.#new.has(topic);
   }
 
-  /** Calls `done` in a later event-loop turn, once the topic is on disk or saving has failed. Keeps the order of the calls. */
+  /**
+   * Calls `done` in a later event-loop turn, once the topic is on disk or saving has failed. Keeps the order of the
+   * calls.
+   */
   afterSave(topic: string, done: TopicSaved): void {
     if (!this.#unsaved.has(topic)) {
       this.deps.clock.soon(() => done(undefined));
@@ -143,9 +154,8 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   /**
-   * Creates the topic of a send from the template `defaultTopic`, if that exists and has the permission INHERIT. The new topic
-   * isn't saved yet.
-   * RocketMQ: createTopicInSendMessageMethod.
+   * Creates the topic of a send from the template `defaultTopic`, if that exists and has the permission INHERIT. The
+   * new topic isn't saved yet. RocketMQ calls this createTopicInSendMessageMethod.
    * @returns the topic, or undefined if it does not exist and may not be created
    */
   createInSend(
@@ -193,13 +203,13 @@ export class TopicConfigManager extends ConfigManager {
     return created;
   }
 
-  /** Whether a topic belongs to this broker alone, not to the whole cluster. */
+  /** Tells whether a topic belongs to this broker alone, not to the whole cluster. */
   #belongsHere(topic: string): boolean {
     return isRetryTopic(topic) || topic.startsWith(DLQ_GROUP_TOPIC_PREFIX) || this.systemTopics.isSystem(topic);
   }
 
   /**
-   * Creates a retry or dead-letter topic if it is missing. The new topic isn't saved yet. RocketMQ:
+   * Creates a retry or dead-letter topic if it is missing. The new topic isn't saved yet. RocketMQ calls this
    * createTopicInSendMessageBackMethod.
    * @param order whether it is an order topic; an existing topic is changed accordingly
    */
@@ -224,10 +234,12 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   /**
-   * Creates or replaces topics for an administrator. When it resolves, they are on disk and the name servers have been informed.
+   * Creates or replaces topics for an administrator. When it resolves, they are on disk and the name servers have been
+   * informed.
    * @param wishes each topic with its attribute changes (`+name`, `-name`)
    * @throws GantryError CONFIG_VALUE, synchronously, for an attribute that is not allowed; nothing is changed then
-   * @throws GantryError IO or DISK_FULL if saving fails; the topics exist but are unsaved, and the save is repeated later
+   * @throws GantryError IO or DISK_FULL if saving fails; the topics exist but are unsaved, and the save is repeated
+   * later
    */
   update(wishes: ReadonlyArray<{ topic: TopicConfig; attributes: ReadonlyMap<string, string> }>): Promise<void> {
     const kept = wishes.filter(({ topic }) => !this.#isLight(topic.topicName));
@@ -256,9 +268,7 @@ export class TopicConfigManager extends ConfigManager {
     return true;
   }
 
-  /**
-   * Marks topics as ordered that the name servers list as such. RocketMQ: updateOrderTopicConfig, which never removes the mark.
-   */
+  /** Marks topics as ordered that the name servers list as such. As in RocketMQ, the mark is never removed. */
   updateOrderTopics(topics: Iterable<string>): void {
     for (const topic of topics) {
       const config = this.#table.get(topic);
@@ -280,7 +290,7 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   protected override document(): PrettyDocument {
-    // A copy: a save takes several turns, and topics may be added meanwhile.
+    // This is a copy, because a save takes several turns, and topics may be added meanwhile.
     const topics = [...this.#table];
     return { dataVersion: this.dataVersion.fields(), topicConfigTable: PrettyTable.of(topics, topicFields) };
   }
@@ -361,7 +371,7 @@ export class TopicConfigManager extends ConfigManager {
     for (const name of topics) {
       const waiting = this.#waiting.get(name) ?? [];
       const made = this.#unsaved.get(name);
-      // Changed again since the save, or already handled.
+      // The topic has changed again since the save, or was already handled.
       if (made === undefined || made > change) continue;
       this.#waiting.delete(name);
       this.#isSaved(name);

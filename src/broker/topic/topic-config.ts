@@ -1,8 +1,7 @@
-// The configuration of one topic, and the permission bits. RocketMQ: TopicConfig, PermName.
-// A TopicConfig is never modified: an update puts a new object into the table. So code that keeps one can detect a change by
-// comparing objects, or by the table's `version`.
+// Defines the configuration of one topic, and the permission bits. RocketMQ calls them TopicConfig and PermName. A
+// TopicConfig is never modified: an update puts a new object into the table. So code that keeps one can detect a change
+// by comparing objects, or by the table's `version`.
 
-/** Permission bits of a topic or of the whole broker. */
 export const Perm = {
   PRIORITY: 8,
   READ: 4,
@@ -18,7 +17,7 @@ export function isWriteable(perm: number): boolean {
   return (perm & Perm.WRITE) !== 0;
 }
 
-/** RocketMQ: PermName#perm2String. */
+/** RocketMQ calls this PermName#perm2String. */
 function permText(perm: number): string {
   return `${isReadable(perm) ? 'R' : '-'}${isWriteable(perm) ? 'W' : '-'}${isInherited(perm) ? 'X' : '-'}`;
 }
@@ -27,7 +26,7 @@ export function isInherited(perm: number): boolean {
   return (perm & Perm.INHERIT) !== 0;
 }
 
-/** Bits of `topicSysFlag`. */
+/** These are the bits of `topicSysFlag`. */
 export const TopicSysFlag = { UNIT: 1, UNIT_SUB: 2 } as const;
 
 export function buildTopicSysFlag(unit: boolean, hasUnitSub: boolean): number {
@@ -35,8 +34,8 @@ export function buildTopicSysFlag(unit: boolean, hasUnitSub: boolean): number {
 }
 
 /**
- * Upper limit for the queues of a topic. RocketMQ has none. Some requests visit every queue, and clients do so with every queue
- * that a route lists.
+ * A topic may have this many queues, because some requests visit every queue, and clients do so with every queue that a
+ * route lists. Unlike Gantry, RocketMQ has no limit.
  */
 export const MAX_QUEUES = 65_536;
 
@@ -46,7 +45,7 @@ export function queueNumsFault(name: string, value: number): string | undefined 
   return `${name} is ${value}, a topic has 0 to ${MAX_QUEUES} queues`;
 }
 
-/** Fields of a new topic. Missing ones get RocketMQ's defaults (16 queues, read and write). */
+/** This describes the fields of a new topic. Missing ones get RocketMQ's defaults (16 queues, read and write). */
 export interface TopicConfigFields {
   readQueueNums?: number;
   writeQueueNums?: number;
@@ -61,21 +60,25 @@ const NO_ATTRIBUTES: ReadonlyMap<string, string> = new Map();
 
 export class TopicConfig {
   readonly topicName: string;
-  /** The name in UTF-8, as records store it. */
+  /** This is the name in UTF-8, as records store it. */
   readonly nameBytes: Uint8Array;
   readonly readQueueNums: number;
   readonly writeQueueNums: number;
   readonly perm: number;
-  /** SINGLE_TAG or MULTI_TAG. */
+  /** The type is SINGLE_TAG or MULTI_TAG. */
   readonly topicFilterType: string;
   readonly topicSysFlag: number;
   readonly order: boolean;
   /** Names without the `+` or `-` that requests put before them. */
   readonly attributes: ReadonlyMap<string, string>;
-  /** Whether its ConsumeQueues are batch queues (attribute queue.type). RocketMQ: QueueTypeUtils#isBatchCq. */
+  /**
+   * This says whether its ConsumeQueues are batch queues (attribute queue.type). RocketMQ calls this
+   * QueueTypeUtils#isBatchCq.
+   */
   readonly isBatchQueue: boolean;
   /**
-   * Whether only the newest message of each key is kept (attribute cleanup.policy). RocketMQ: CleanupPolicyUtils#isCompaction.
+   * This says whether only the newest message of each key is kept (attribute cleanup.policy). RocketMQ calls this
+   * CleanupPolicyUtils#isCompaction.
    */
   readonly isCompacted: boolean;
 
@@ -93,7 +96,6 @@ export class TopicConfig {
     this.isCompacted = this.attributes.get('cleanup.policy') === 'COMPACTION';
   }
 
-  /** A copy with some fields replaced. */
   with(fields: TopicConfigFields): TopicConfig {
     return new TopicConfig(this.topicName, {
       readQueueNums: fields.readQueueNums ?? this.readQueueNums,
@@ -106,7 +108,7 @@ export class TopicConfig {
     });
   }
 
-  /** The text that Java's toString gives; some error messages contain it. */
+  /** Returns the text that Java's toString gives; some error messages contain it. */
   toString(): string {
     const attributes = [...this.attributes].map(([name, value]) => `${name}=${value}`).join(', ');
     return (
