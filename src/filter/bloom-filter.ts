@@ -16,8 +16,8 @@ export class BloomFilter {
   readonly hashes: number;
 
   /**
-   * @param errorRate RocketMQ: maxErrorRateOfBloomFilter, in percent
-   * @param consumers RocketMQ: expectConsumerNumUseFilter
+   * @param errorRate the setting maxErrorRateOfBloomFilter, in percent
+   * @param consumers the setting expectConsumerNumUseFilter
    * @throws GantryError CONFIG_VALUE outside 1 to 99 % and below one consumer
    */
   constructor(errorRate: number, consumers: number) {

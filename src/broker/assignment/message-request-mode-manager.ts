@@ -81,7 +81,7 @@ export class MessageRequestModeManager extends ConfigManager {
 }
 
 /**
- * @throws GantryError CONFIG_FILE if a field has the wrong type. RocketMQ: an unknown mode becomes null; here it
+ * @throws GantryError CONFIG_FILE if a field has the wrong type. RocketMQ turns an unknown mode into null. Here it
  * becomes PULL.
  */
 export function readRequestMode(json: JsonObject): RequestModeSetting {

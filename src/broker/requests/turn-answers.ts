@@ -50,17 +50,26 @@ export class TurnAnswers {
   endTurn(): void {
     if (this.#acks.size === 0) return;
     if (this.#store !== undefined) {
-      assert(this.#end > this.#earlierEnd, 'answers to sends follow the order of the log');
-      assert(this.#end <= this.#store.watermarks.wrote, 'an answer to a send waits for bytes that were appended');
+      this.#assert(this.#end > this.#earlierEnd, 'answers to sends follow the order of the log');
+      this.#assert(this.#end <= this.#store.watermarks.wrote, 'an answer to a send waits for bytes that were appended');
       this.#earlierEnd = this.#end;
     }
     for (const acks of this.#acks.values()) this.#log.park(this.#end, this.#flush, acks);
     this.#clear();
   }
 
+  /** The answers are refused first. If they stayed, every later turn would end in the same throw. */
+  #assert(holds: boolean, invariant: string): void {
+    if (!holds) this.#refuseAll(`broken invariant: ${invariant}`);
+    assert(holds, invariant);
+  }
+
   #cut(offset: number, reason: string): void {
     this.#earlierEnd = Math.min(this.#earlierEnd, offset);
-    if (this.#acks.size === 0 || this.#end <= offset) return;
+    if (this.#acks.size > 0 && this.#end > offset) this.#refuseAll(reason);
+  }
+
+  #refuseAll(reason: string): void {
     const lost = [...this.#acks.values()];
     this.#clear();
     for (const acks of lost) acks.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, reason);

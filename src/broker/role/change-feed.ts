@@ -11,7 +11,7 @@ import { type Channel, type Request, ResponseCode } from '../../remoting/index.t
 import type { BrokerContext } from '../broker-context.ts';
 import { bytesInTurns } from '../in-turns.ts';
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
-import { type HandlerRegistry, answerLater } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { GET_LOG_TAIL, GET_PROGRESS_CHANGES } from './peer-broker.ts';
 
 type Dependencies = Pick<

@@ -4,12 +4,20 @@
 
 import type { ReplicaAccess } from '../../auth/index.ts';
 import { errorText } from '../../common/index.ts';
-import { DefaultHAService, type AutoSwitchHAService, guardedNetwork } from '../../ha/index.ts';
-import { addressText, ResponseCode, RequestCode, type RemotingClient, type Request, type ExtFields, toJsonBytes } from '../../remoting/index.ts';
+import { type AutoSwitchHAService, DefaultHAService, guardedNetwork } from '../../ha/index.ts';
+import {
+  addressText,
+  type ExtFields,
+  type RemotingClient,
+  type Request,
+  RequestCode,
+  ResponseCode,
+  toJsonBytes,
+} from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { toInteger, readList } from '../json-fields.ts';
+import { readList, toInteger } from '../json-fields.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
-import { type HandlerRegistry, answerLater } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { CopyBack, type CopyBackDependencies } from './copy-back.ts';
 import { MemberGroup } from './member-group.ts';
 import { PeerBroker } from './peer-broker.ts';

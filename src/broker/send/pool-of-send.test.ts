@@ -6,7 +6,7 @@ import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.
 import { Broker } from '../index.ts';
 import { sendHeader } from './sender.test.support.ts';
 
-test('an exhausted transient store pool is answered as from RocketMQ: code 2, whatever fastFailIfNoBufferInStorePool says', async (t) => {
+test('an exhausted transient store pool is answered as RocketMQ does, with code 2, whatever fastFailIfNoBufferInStorePool says', async (t) => {
   for (const fastFailIfNoBufferInStorePool of [false, true]) {
     const fs = new MemoryFileSystem({ directories: ['/store/config'] });
     const broker = await Broker.start({

@@ -9,7 +9,16 @@
 // TopicQueueMappingUtils.
 
 import type { JsonObject, PrettyBean } from '../../common/index.ts';
-import { readObject, readInt32, readBoolean, readList, readText, toInteger, readInteger, readIntegerMap } from '../json-fields.ts';
+import {
+  readBoolean,
+  readInt32,
+  readInteger,
+  readIntegerMap,
+  readList,
+  readObject,
+  readText,
+  toInteger,
+} from '../json-fields.ts';
 
 /** RocketMQ calls this MixAll.METADATA_SCOPE_GLOBAL. */
 export const GLOBAL_SCOPE = '__global__';
