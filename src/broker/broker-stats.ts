@@ -34,7 +34,7 @@ interface Sample {
   found: number;
   missed: number;
   transferred: number;
-  /** This is the number of puts below each limit of PUT_TIMES. */
+  /** The number of puts below each limit of PUT_TIMES. */
   shorter: readonly number[];
 }
 

@@ -72,7 +72,7 @@ export abstract class ConfigManager {
   #sliced: SlicedSave | SlicedRowSave | undefined;
   /** These are called when the current sliced save has ended. */
   readonly #waiting: Array<(failure: GantryError | undefined) => void> = [];
-  /** These are the fields of the file that the table doesn't know. */
+  /** The fields of the file that the table doesn't know. */
   #kept: Kept | undefined;
   /** True after the last save was requested. */
   #isClosed = false;

@@ -3,7 +3,7 @@
 
 export class DataVersion {
   stateVersion = 0;
-  /** This is a time in ms since 1970. */
+  /** A time in ms since 1970. */
   timestamp: number;
   counter = 0;
 

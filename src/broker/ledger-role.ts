@@ -21,7 +21,7 @@ export class LedgerRole {
   readonly #registration: NameServerRegistration;
   readonly #search: Rounds;
   #endRouteWatch: (() => void) | undefined;
-  /** This is the term in which this broker is master, or becomes it. */
+  /** The term in which this broker is master, or becomes it. */
   #masterTerm: number | undefined;
   /** Name servers may still name the old master when a new one is elected, so they are asked a few times. */
   #searchesLeft = 0;

@@ -23,7 +23,7 @@ export type Invoke = (
 
 export interface NameServers {
   readonly invoke: Invoke;
-  /** These are the addresses of the name servers that currently know this broker. */
+  /** The addresses of the name servers that currently know this broker. */
   readonly nameServers: () => readonly string[];
 }
 

@@ -3,7 +3,7 @@
 
 import type { AckTarget, MessageStore, PutMessageStatus, PutRequest, PutResult, Watermarks } from '../store/index.ts';
 
-/** This describes the part of the store that takes messages. */
+/** The part of the store that takes messages. */
 export interface MessageSink extends Pick<MessageStore, 'put' | 'park' | 'whenDurable'> {
   readonly watermarks: Pick<Watermarks, 'wrote' | 'committed' | 'flushed'>;
   /** A store has this. Its records behind `limit` are not confirmed, so another master may cut them. */

@@ -2,7 +2,7 @@ import { decodeMessages, PHYSICAL_OFFSET_AT, PropertyName } from '../message/ind
 import { isWaitingTopic } from '../protocol/index.ts';
 import type { MessageStore } from '../store/index.ts';
 
-/** These are the first bytes of the magic number, in both versions of a record. */
+/** The first bytes of the magic number, in both versions of a record. */
 const MAGIC = Buffer.from('daa320', 'hex');
 const MAGIC_AT = 4;
 

@@ -18,7 +18,7 @@ export class TrafficCount {
 }
 
 /**
- * This is the group under which deliveries from delay levels are counted. RocketMQ calls this
+ * The group under which deliveries from delay levels are counted. RocketMQ calls this
  * MixAll.SCHEDULE_CONSUMER_GROUP.
  */
 const SCHEDULE_CONSUMER = 'SCHEDULE_CONSUMER';
@@ -29,9 +29,9 @@ const MIN_IDLE_KEPT_MINUTES = 30;
 /** Values over a period. RocketMQ calls this BrokerStatsItem. */
 export interface TrafficRate {
   readonly sum: number;
-  /** This is the amount for each second. */
+  /** The amount for each second. */
   readonly tps: number;
-  /** This is the amount for each request. */
+  /** The amount for each request. */
   readonly avgpt: number;
 }
 
@@ -48,7 +48,7 @@ const MAX_DEAD_LETTER_LENGTH = 1024;
 
 type Measure = 'messages' | 'bytes';
 
-/** These are the intervals and numbers of samples for a minute, an hour and a day. */
+/** The intervals and numbers of samples for a minute, an hour and a day. */
 const SPANS = [
   { everyMs: 10_000, samples: 7 },
   { everyMs: 600_000, samples: 7 },
@@ -68,11 +68,11 @@ interface Sample {
 
 class TrafficItem {
   readonly count = new TrafficCount();
-  /** This is true if it was idle for too long and is no longer shown. */
+  /** True if it was idle for too long and is no longer shown. */
   hidden = false;
   /** Each period has a list, with the oldest sample first. */
   readonly #samples: readonly Sample[][] = SPANS.map(() => []);
-  /** These are the totals at the last change, and when that was noticed. */
+  /** The totals at the last change, and when that was noticed. */
   #lastMessages = 0;
   #lastRequests = 0;
   #movedAt = -1;
@@ -205,9 +205,9 @@ export class TrafficSet {
   }
 }
 
-/** This describes the data that TrafficStats needs from the rest of the broker. */
+/** The data that TrafficStats needs from the rest of the broker. */
 export interface TrafficSource {
-  /** This is the key of the broker's own statistics. */
+  /** The key of the broker's own statistics. */
   readonly clusterName: string;
   /** Read at each use, since most of these settings can change. */
   readonly config: {

@@ -3,7 +3,7 @@
 
 import { GantryError } from '../common/index.ts';
 
-/** This describes the positions of one group and topic, among `bitNum`. */
+/** The positions of one group and topic, among `bitNum`. */
 export interface BloomFilterData {
   readonly bitNum: number;
   readonly bitPos: readonly number[];

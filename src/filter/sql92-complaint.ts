@@ -45,9 +45,7 @@ class Walk {
   /** Up to this count an operand follows every plus. */
   #ledTo = 0;
   #expect: number[] = [];
-  /**
-   * These are the tokens that RocketMQ adds to the list afterwards, and up to which count of taken tokens each holds.
-   */
+  /** The tokens that RocketMQ adds to the list afterwards, and up to which count of taken tokens each holds. */
   #later: Array<{ kind: number; until: number; from: number }> = [];
 
   constructor(text: string) {

@@ -30,7 +30,7 @@ class Properties {
   starts: Int32Array = new Int32Array(0);
   ends: Int32Array = new Int32Array(0);
   /**
-   * These are the linked lists of slots by name length: the first slot of each length, and each slot's successor. -1
+   * The linked lists of slots by name length: the first slot of each length, and each slot's successor. -1
    * ends a list.
    */
   #first: Int32Array = new Int32Array(0);
@@ -99,7 +99,7 @@ class Properties {
   }
 }
 
-/** This is a compiled expression. RocketMQ calls it SqlFilter. */
+/** A compiled expression. RocketMQ calls it SqlFilter. */
 export class Sql92Filter {
   readonly #properties = new Properties();
   readonly #test: Test;

@@ -18,7 +18,7 @@ import { sql92Parser } from './sql92-parser.ts';
 export type Order = '>' | '>=' | '<' | '<=';
 export type Part = 'CONTAINS' | 'STARTSWITH' | 'ENDSWITH';
 
-/** This is an expression whose types are checked. `cast` is a property where a boolean is asked for. */
+/** An expression whose types are checked. `cast` is a property where a boolean is asked for. */
 export type Expression =
   | { kind: 'constant'; value: JavaValue }
   | { kind: 'property'; name: string }

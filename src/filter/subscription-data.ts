@@ -6,10 +6,10 @@ import { isOnlyBars, SUB_ALL, tagsOf } from '../protocol/index.ts';
 
 export interface SubscriptionData {
   readonly topic: string;
-  /** This is the expression as the client wrote it. */
+  /** The expression as the client wrote it. */
   readonly subString: string;
   readonly tagsSet: readonly string[];
-  /** These are the Java string hashes of the tags. */
+  /** The Java string hashes of the tags. */
   readonly codeSet: readonly number[];
   /** The client's clock showed this when the subscription was made, so a larger one is newer. */
   readonly subVersion: number;

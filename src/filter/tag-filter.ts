@@ -4,10 +4,7 @@
 import { SUB_ALL } from '../protocol/index.ts';
 import type { SubscriptionData } from './subscription-data.ts';
 
-/**
- * This describes the filter that the store applies to a record: to its ext unit's filter bits, and to its property
- * text.
- */
+/** The filter that the store applies to a record: to its ext unit's filter bits, and to its property text. */
 export interface RecordFilter {
   mayMatch(storeTimestamp: number, bytes: Uint8Array, at: number, length: number): boolean;
   matches(bytes: Uint8Array, start: number, end: number): boolean;

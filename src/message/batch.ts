@@ -1,13 +1,14 @@
 // The wire body of a batch send: member after member, each with sizes in front (docs/formats/commit-log.md).
 //
-//   0 TOTALSIZE i32 | 4 MAGIC i32 (0) | 8 BODYCRC i32 (0) | 12 FLAG i32 | 16 BODYLEN i32 | 20 BODY | PROPLEN i16 | PROPERTIES
+//   0 TOTALSIZE i32 | 4 MAGIC i32 (0) | 8 BODYCRC i32 (0) | 12 FLAG i32 | 16 BODYLEN i32 | 20 BODY
+//   PROPLEN i16 | PROPERTIES
 
 import { viewOf } from '../common/index.ts';
 
 /** A member takes this many bytes without body and properties. */
 export const BATCH_MEMBER_BYTES = 22;
 
-/** This holds one member, as ranges over the batch body; filled by `readBatchMember`. */
+/** One member, as ranges over the batch body; filled by `readBatchMember`. */
 export class BatchMember {
   flag = 0;
   bodyStart = 0;

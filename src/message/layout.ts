@@ -1,14 +1,15 @@
 // The CommitLog record: where each field lies. docs/formats/commit-log.md is the page behind this file.
 //
-//   0  TOTALSIZE i32 | 4 MAGIC i32 | 8 BODYCRC i32 | 12 QUEUEID i32 | 16 FLAG i32 | 20 QUEUEOFFSET i64 | 28 PHYSICALOFFSET i64
-//   36 SYSFLAG i32 | 40 BORNTIMESTAMP i64 | 48 BORNHOST 8 or 20 | STORETIMESTAMP i64 | STOREHOST 8 or 20 | RECONSUMETIMES i32
-//   PREPAREDTRANSACTIONOFFSET i64 | BODYLEN i32 | BODY | TOPICLEN i8 (V1) or i16 (V2) | TOPIC | PROPERTIESLEN i16 | PROPERTIES
+//   0  TOTALSIZE i32 | 4 MAGIC i32 | 8 BODYCRC i32 | 12 QUEUEID i32 | 16 FLAG i32 | 20 QUEUEOFFSET i64
+//   28 PHYSICALOFFSET i64 | 36 SYSFLAG i32 | 40 BORNTIMESTAMP i64 | 48 BORNHOST 8 or 20 | STORETIMESTAMP i64
+//   STOREHOST 8 or 20 | RECONSUMETIMES i32 | PREPAREDTRANSACTIONOFFSET i64 | BODYLEN i32 | BODY
+//   TOPICLEN i8 (V1) or i16 (V2) | TOPIC | PROPERTIESLEN i16 | PROPERTIES
 
-/** This is the magic of a record with a one-byte topic length. */
+/** The magic of a record with a one-byte topic length. */
 export const MAGIC_V1: number = 0xdaa320a7 | 0;
-/** This is the magic of a record with a two-byte topic length. */
+/** The magic of a record with a two-byte topic length. */
 export const MAGIC_V2: number = 0xdaa320ab | 0;
-/** This is the magic of the filler that closes a file; its size comes first. */
+/** The magic of the filler that closes a file; its size comes first. */
 export const MAGIC_BLANK: number = 0xcbd43194 | 0;
 /**
  * This many bytes always remain at the end of a file for the filler, which has a size and a magic of four bytes each.
@@ -33,7 +34,7 @@ export const MAX_PROPERTIES_BYTES = 32_767;
 /** A topic of more UTF-16 units than this needs a V2 record. */
 export const MAX_V1_TOPIC_CHARS = 127;
 
-/** These are the bits of a record's sysFlag. RocketMQ calls them MessageSysFlag. */
+/** The bits of a record's sysFlag. RocketMQ calls them MessageSysFlag. */
 export const SysFlag = {
   COMPRESSED: 0x1,
   MULTI_TAGS: 0x2,

@@ -130,7 +130,7 @@ export interface UniqueIdSeed {
 export class UniqueIds {
   /** An id has this many bytes, all of them ASCII. */
   readonly length: number;
-  /** This is the last id generated: a fixed prefix, then 12 digits. */
+  /** The last id generated: a fixed prefix, then 12 digits. */
   readonly #text: Uint8Array;
   #counter: number;
   #monthStart = 0;
@@ -173,7 +173,7 @@ export class UniqueIds {
 }
 
 const HEX_DIGITS = Buffer.from('0123456789ABCDEF');
-/** These are the two digits of each byte. */
+/** The two digits of each byte. */
 const HEX_PAIRS = Uint16Array.from(
   { length: 256 },
   (_, byte) => (HEX_DIGITS[byte >> 4]! << 8) | HEX_DIGITS[byte & 15]!,

@@ -6,7 +6,7 @@ import { parsePropertyBytes } from './properties.ts';
 import { PropertyName } from './property-names.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from './record-reader.ts';
 
-/** This describes a stored message. RocketMQ calls this MessageExt. */
+/** A stored message. RocketMQ calls this MessageExt. */
 export interface StoredMessage {
   topic: string;
   queueId: number;
@@ -27,7 +27,7 @@ export interface StoredMessage {
   properties: Map<string, string>;
   /** The body is as it was stored, so it is still compressed if the sysFlag says so. */
   body: Uint8Array;
-  /** This is the store host and the physical offset, in hex. */
+  /** The store host and the physical offset, in hex. */
   offsetMessageId: string;
   /** This is UNIQ_KEY if there is one, or else the offset message id. */
   messageId: string;

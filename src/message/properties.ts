@@ -4,7 +4,8 @@
 // Java stores them in the order of its HashMap. PropertyTable reproduces that order to write the same bytes:
 //
 //     slot = (h ^ h >>> 16) & (capacity - 1)      h = Java hash of the name
-//     slots upward; inside a slot by insertion; capacity 128 for maps that a broker re-reads, doubled when more than 3/4 full
+//     slots upward; inside a slot by insertion
+//     capacity 128 for maps that a broker re-reads, doubled when more than 3/4 full
 //
 // The hot path uses PropertyTable, and other code the functions on a Map. A test checks that they agree.
 
@@ -33,7 +34,7 @@ function indexHash(bytes: Uint8Array, start: number, end: number): number {
 
 export interface NameBytes {
   readonly bytes: Uint8Array;
-  /** This is the Java hash of the name. */
+  /** The Java hash of the name. */
   readonly hash: number;
 }
 
@@ -42,7 +43,7 @@ export function nameBytes(name: string): NameBytes {
 }
 
 /**
- * This holds the properties of one message as ranges over bytes, in insertion order, without an object per property.
+ * The properties of one message as ranges over bytes, in insertion order, without an object per property.
  * `read` fills it, `put` adds or replaces, `write` gives the stored text in Java's order. One table is reused for all
  * messages of an owner.
  */
@@ -52,10 +53,10 @@ export class PropertyTable {
   #hash = new Int32Array(32);
   /** Each entry has four numbers: nameStart, nameEnd, valueStart and valueEnd. */
   #range = new Int32Array(32 * 4);
-  /** These are the insertion indexes in stored order, made by `write`. */
+  /** The insertion indexes in stored order, made by `write`. */
   #order = new Int32Array(32);
   #slot = new Int32Array(32);
-  /** These are the hashes that `#order` was made for. */
+  /** The hashes that `#order` was made for. */
   #sortedHash = new Int32Array(32);
   #sortedCount = -1;
   /** Each entry's hash sets one bit. That quickly rules out absent names, which most lookups ask for. */
@@ -101,15 +102,7 @@ export class PropertyTable {
    * Sets a property from bytes that stay unchanged until `write`. A replaced property keeps its place, as in a HashMap.
    */
   put(name: NameBytes, value: Uint8Array): void {
-    const index = this.find(name);
-    if (index >= 0) {
-      // The name's range and the value's must lie in one buffer: store the pair anew in place.
-      const pair = this.#pair(name.bytes, value);
-      this.#set(index, pair, name.hash, 0, name.bytes.length, name.bytes.length + 1, pair.length);
-      return;
-    }
-    const pair = this.#pair(name.bytes, value);
-    this.#append(pair, name.hash, 0, name.bytes.length, name.bytes.length + 1, pair.length);
+    this.putPair(name, this.#pair(name.bytes, value));
   }
 
   /**
@@ -214,12 +207,6 @@ export class PropertyTable {
   /** Returns the Java hash of entry `index`'s name. */
   hashAt(index: number): number {
     return this.#hash[index]!;
-  }
-
-  /** Whether a name with this Java hash is there; hashes of different names may collide. */
-  hasHash(hash: number): boolean {
-    for (let i = 0; i < this.count; i++) if (this.#hash[i] === hash) return true;
-    return false;
   }
 
   /** Returns how many bytes `write` will take. */

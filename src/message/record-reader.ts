@@ -37,7 +37,7 @@ export const RecordOutcome = {
 } as const;
 export type RecordOutcome = (typeof RecordOutcome)[keyof typeof RecordOutcome];
 
-/** This says how closely a record is checked. */
+/** How closely a record is checked. */
 export const Verify = {
   /** Size, magic and the sum of the fields are checked. */
   STRUCTURE: 0,
@@ -48,7 +48,7 @@ export const Verify = {
 } as const;
 export type Verify = (typeof Verify)[keyof typeof Verify];
 
-/** This holds the fields of the record read last. Ranges are positions in the buffer that was read. */
+/** The fields of the record read last. Ranges are positions in the buffer that was read. */
 export class RecordView {
   totalSize = 0;
   /** The version is 1 or 2. */

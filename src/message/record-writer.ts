@@ -35,7 +35,7 @@ export class RecordSource {
   bodyStart = 0;
   bodyEnd = 0;
   /**
-   * This is the stored text: name 0x01 value 0x02 ..., in `properties[propertiesStart, propertiesEnd)`, without a
+   * The stored text: name 0x01 value 0x02 ..., in `properties[propertiesStart, propertiesEnd)`, without a
    * property CRC.
    */
   properties: Uint8Array = EMPTY;
@@ -63,7 +63,7 @@ export class RecordSource {
   }
 }
 
-/** This describes the property text that is written directly into the record (PropertyTable). */
+/** The property text that is written directly into the record (PropertyTable). */
 export interface PropertyText {
   /** Returns how many bytes `write` takes. */
   bytes(): number;

@@ -89,7 +89,7 @@ function getAllProducers(context: Context, request: Request): void {
   request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ data }));
 }
 
-/** This describes a question for one client of a group. */
+/** A question for one client of a group. */
 interface Question {
   readonly code: number;
   readonly ext: ExtFields;

@@ -12,7 +12,7 @@ import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registr
 
 export type DoubleWriteContext = Pick<BrokerContext, 'doubleWriteCheck' | 'fs' | 'settings' | 'store'>;
 
-/** This describes the answer to a request with `gantryReport`. */
+/** The answer to a request with `gantryReport`. */
 export interface DoubleWriteReport {
   readonly layout: QueueLayout;
   /** This tells how far older units have been copied. It is absent unless queues are written twice. */

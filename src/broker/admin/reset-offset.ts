@@ -1,7 +1,7 @@
 // INVOKE_BROKER_TO_RESET_OFFSET (222) moves a group to a time or an offset. INVOKE_BROKER_TO_GET_CONSUMER_STATUS (223)
 // asks its clients for their offsets. RocketMQ has this in AdminBrokerProcessor and Broker2Client.
 //
-//   222 ─ useServerSideResetOffset ─► pending reset and committed offset; the next pull of each queue is told (any client, online or not)
+//   222 ─ useServerSideResetOffset ─► reset is stored; the next pull of each queue learns of it, from any client
 //       └ else ─► RESET_CONSUMER_CLIENT_OFFSET (220) to every client of the group, which moves itself
 //   223 ─► GET_CONSUMER_STATUS_FROM_CLIENT (221) to one client or all, their answers in one body
 

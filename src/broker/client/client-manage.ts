@@ -30,7 +30,7 @@ export function registerClientManage(registry: HandlerRegistry, context: Context
 
 class ClientManageProcessor {
   readonly #context: Context;
-  /** This is the fingerprint of the last version 2 heartbeat, by group. */
+  /** The fingerprint of the last version 2 heartbeat, by group. */
   readonly #fingerprints = new Map<string, number>();
 
   constructor(context: Context) {

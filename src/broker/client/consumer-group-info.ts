@@ -16,25 +16,25 @@ export type ConsumeFromWhere =
   | 'CONSUME_FROM_FIRST_OFFSET'
   | 'CONSUME_FROM_TIMESTAMP';
 
-/** This says how a group's clients consume. A field is undefined if the client sent an unknown name. */
+/** How a group's clients consume. A field is undefined if the client sent an unknown name. */
 export interface ConsumeBehaviour {
   readonly consumeType: ConsumeType | undefined;
   readonly messageModel: MessageModel | undefined;
   readonly consumeFromWhere: ConsumeFromWhere | undefined;
 }
 
-/** This describes a client on one connection. The name is RocketMQ's. */
+/** A client on one connection. The name is RocketMQ's. */
 export interface ClientChannelInfo {
   readonly channel: Channel;
   readonly clientId: string;
   /** Language and version come from the client's requests. */
   readonly language: string;
   readonly version: number;
-  /** This is the monotonic time of the last heartbeat. */
+  /** The monotonic time of the last heartbeat. */
   lastUpdateMs: number;
 }
 
-/** This describes a subscription, with the compiled filter for pulls. */
+/** A subscription, with the compiled filter for pulls. */
 export interface LiveSubscription {
   readonly data: SubscriptionData;
   readonly filter: TagFilter;
@@ -45,7 +45,7 @@ export class ConsumerGroupInfo {
   behaviour: ConsumeBehaviour;
   readonly subscriptions: Map<string, LiveSubscription> = new Map();
   readonly channels: Map<Channel, ClientChannelInfo> = new Map();
-  /** These are the topics in each member's last heartbeat. Members that never sent subscriptions are missing. */
+  /** The topics in each member's last heartbeat. Members that never sent subscriptions are missing. */
   readonly #topics = new Map<Channel, ReadonlySet<string>>();
   /** These disagreements between members have been logged. They are forgotten when the group drops a topic. */
   readonly #told = new Set<string>();

@@ -18,7 +18,7 @@ export interface HeartbeatData {
   readonly clientId: string;
   /** This is 0 in version 1 of the heartbeat. */
   readonly heartbeatFingerprint: number;
-  /** This is true if the heartbeat leaves out the subscriptions; the known ones stay valid. */
+  /** True if the heartbeat leaves out the subscriptions; the known ones stay valid. */
   readonly withoutSub: boolean;
   readonly producerGroups: readonly string[];
   readonly consumers: readonly ConsumerData[];

@@ -6,7 +6,7 @@ import type { MessageQueue } from '../../protocol/index.ts';
 
 interface Lock {
   clientId: string;
-  /** This is a time of the monotonic clock. */
+  /** A time of the monotonic clock. */
   renewedMs: number;
 }
 
@@ -18,7 +18,7 @@ export class RebalanceLockManager {
   readonly #logger: Logger;
   readonly #config: { readonly gantryRebalanceLockMaxLiveTime: number };
   readonly #groups = new Map<string, Map<string, Lock>>();
-  /** This is the number of locks, including expired ones. */
+  /** The number of locks, including expired ones. */
   #count = 0;
   #sweepAt = SWEEP_AT_LEAST;
 

@@ -36,13 +36,13 @@ const KI = 0.3;
 const KD = 0.2;
 
 interface Account {
-  /** These are the cold bytes read in this window. */
+  /** The cold bytes read in this window. */
   bytes: number;
   createdAt: number;
   lastReadAt: number;
 }
 
-/** This describes a pull that waits for the next windows. */
+/** A pull that waits for the next windows. */
 export type ColdPull = Pick<WaitingRequest, 'resume' | 'forget'>;
 
 export class ColdDataControl {

@@ -30,7 +30,7 @@ export interface Comparison extends CheckScope {
 }
 
 export class DoubleWriteCheck {
-  /** This is the comparison that is running, or else the last one. */
+  /** The comparison that is running, or else the last one. */
   comparison: Comparison | undefined;
   readonly #store: MessageStore;
   readonly #clock: Clock;

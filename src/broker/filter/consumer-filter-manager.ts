@@ -33,7 +33,7 @@ const SILENT_AT_LOAD_MS = 30_000;
 const LOGGED_CHARS = 1024;
 const NONE_PREPARED: Prepared = new Map();
 
-/** This describes the filter of one group for one topic. RocketMQ calls this ConsumerFilterData. */
+/** The filter of one group for one topic. RocketMQ calls this ConsumerFilterData. */
 export interface ConsumerFilterData {
   readonly consumerGroup: string;
   readonly topic: string;
@@ -44,7 +44,7 @@ export interface ConsumerFilterData {
   /** The group disconnected at this time. While it is connected, this is 0 or before `bornTime`. */
   deadTime: number;
   readonly bloomFilterData: BloomFilterData;
-  /** This is the subVersion of the subscription, under the name that RocketMQ's file gives it. */
+  /** The subVersion of the subscription, under the name that RocketMQ's file gives it. */
   clientVersion: number;
   /** This is undefined if the file contains an invalid expression. Every message matches then. */
   readonly filter: ExpressionFilter | undefined;

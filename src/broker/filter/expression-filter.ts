@@ -9,7 +9,7 @@ const NO_CODES: ReadonlySet<number> = new Set();
 /** This property names the original topic of a retried message. */
 const RETRY_TOPIC = 'RETRY_TOPIC';
 
-/** This is the only type of expression besides tags. */
+/** The only type of expression besides tags. */
 export const SQL92 = 'SQL92';
 
 /**
@@ -74,7 +74,7 @@ export class ExpressionFilter implements TagFilter, RecordFilter {
 }
 
 /**
- * This holds the filter for a retry topic with `filterSupportRetry`. A message must match the subscription to the retry
+ * The filter for a retry topic with `filterSupportRetry`. A message must match the subscription to the retry
  * topic, which usually accepts everything, and the group's filter for the message's original topic.
  */
 export class RetryFilter implements TagFilter, RecordFilter {

@@ -11,7 +11,7 @@ const KEPT_CHARS = 512 * 1024;
 export class KeptFilters {
   readonly #kept = new Map<string, TagFilter>();
   #keptChars = 0;
-  /** This is the number of characters that the last `of` had to compile. */
+  /** The number of characters that the last `of` had to compile. */
   compiledChars = 0;
 
   /**

@@ -36,7 +36,7 @@ export interface BeginningDependencies {
 export class Beginnings {
   readonly #deps: BeginningDependencies;
   readonly #seldom: SeldomWarning;
-  /** These are the questions to other brokers that are under way, by `topic@group`. */
+  /** The questions to other brokers that are under way, by `topic@group`. */
   readonly #asking = new Map<string, Promise<number | undefined>>();
 
   constructor(deps: BeginningDependencies) {

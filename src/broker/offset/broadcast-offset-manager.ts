@@ -20,10 +20,10 @@ export const InitialOffset = {
 } as const;
 
 interface ClientOffsets {
-  /** This is the wall-clock time of the last pull. */
+  /** The wall-clock time of the last pull. */
   lastPullMs: number;
   fromProxy: boolean;
-  /** This is the offset that the client has reached, by queue id. It never decreases. */
+  /** The offset that the client has reached, by queue id. It never decreases. */
   readonly offsets: Map<number, number>;
 }
 

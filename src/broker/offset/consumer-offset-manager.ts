@@ -25,7 +25,7 @@ import { GroupStarts } from './group-starts.ts';
 type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
 
 /**
- * This holds the offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true it
+ * The offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true it
  * no longer counts.
  */
 export class GroupOffsets {
@@ -40,10 +40,10 @@ export class GroupOffsets {
    * happened.
    */
   unsaved: Map<number, number> | undefined;
-  /** These are the pending resets, or undefined if there are none. */
+  /** The pending resets, or undefined if there are none. */
   resets: Map<number, number> | undefined;
   removed = false;
-  /** This is the traffic of the group's pulls, or undefined before the first one. */
+  /** The traffic of the group's pulls, or undefined before the first one. */
   got: TrafficCount | undefined;
 
   constructor(topic: string, group: string) {

@@ -14,10 +14,7 @@ interface TopicStart {
   /** This is 0 for a group that had offsets before its start was noted. */
   sinceMs: number;
   topicDeletedMs?: number;
-  /**
-   * These are the queues that the group's clients were pulling when the topic was deleted. They still know the old
-   * offsets.
-   */
+  /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
   staleQueues?: number[];
 }
 

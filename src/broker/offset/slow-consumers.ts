@@ -13,7 +13,7 @@ export class SlowConsumers {
   readonly #groups: SubscriptionGroupManager;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** These are the bytes between the last pulled message and the end of the log, by group and queue. */
+  /** The bytes between the last pulled message and the end of the log, by group and queue. */
   readonly #behind = new Map<string, Map<string, number>>();
   #timer: Timer | undefined;
 

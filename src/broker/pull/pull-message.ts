@@ -59,7 +59,7 @@ type Context = Pick<
   | 'unordered'
 >;
 
-/** These are the bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
+/** The bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
 const COMMIT_OFFSET = 1;
 const SUSPEND = 2;
 const SUBSCRIPTION = 4;
@@ -508,11 +508,11 @@ function refuse(request: Request, { code, remark, forbiddenType }: PullRefusal):
 /** This is what a pull asks for. `topic` names the queue in the store, which may be a light queue. */
 interface PullWants extends GetRequest {
   group: string;
-  /** This is the topic in the request. Permissions and offsets use this name. */
+  /** The topic in the request. Permissions and offsets use this name. */
   askedTopic: string;
-  /** This is true if the pull uses the group's subscription instead of its own. */
+  /** True if the pull uses the group's subscription instead of its own. */
   ofGroup: boolean;
-  /** This is the subscription's version that its client knows. */
+  /** The subscription's version that its client knows. */
   subVersion: number;
   /**
    * With `slaveReadEnable`, the client is sent to the first broker, or to the second for messages that are no longer in
@@ -520,7 +520,7 @@ interface PullWants extends GetRequest {
    */
   brokerId: number;
   slowBrokerId: number;
-  /** This is the client of a broadcasting group whose offsets are kept. It is undefined for all others. */
+  /** The client of a broadcasting group whose offsets are kept. It is undefined for all others. */
   broadcaster: string | undefined;
   fromProxy: boolean;
   /** The pull commits this offset, unless it is -1. */

@@ -16,7 +16,7 @@ import {
 import { refused } from '../name-servers.ts';
 import type { RegistrationBodies, RegistrationBody } from './registration-body.ts';
 
-/** This says how the broker identifies itself. */
+/** How the broker identifies itself. */
 export interface BrokerIdentity {
   readonly clusterName: string;
   readonly brokerName: string;
@@ -62,7 +62,7 @@ export class NameServerPeer {
   #channel: Channel | undefined;
   #connectedAt = 0;
   #whole: Whole = 'yes';
-  /** These are the changed topics that are not confirmed yet. */
+  /** The changed topics that are not confirmed yet. */
   readonly #owed = new Set<string>();
   #running: Promise<void> | undefined;
   #waiting: Array<() => void> = [];

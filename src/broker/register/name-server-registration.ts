@@ -64,7 +64,7 @@ export interface RegistrationOptions {
 export interface NameServerState {
   readonly address: string;
   readonly registered: boolean;
-  /** This is the reason of the last failure, or undefined after a success. */
+  /** The reason of the last failure, or undefined after a success. */
   readonly error: string | undefined;
 }
 
@@ -77,10 +77,7 @@ const READ_WRITE = 6;
 
 export class NameServerRegistration {
   readonly #masterListeners: Array<(masterAddr: string, haServerAddr: string) => void> = [];
-  /**
-   * This is the last DLedger term in which this broker was master. Of two masters, a name server believes the later
-   * one.
-   */
+  /** The last DLedger term in which this broker was master. Of two masters, a name server believes the later one. */
   term: number | undefined;
   readonly #options: RegistrationOptions;
   readonly #deps: RegistrationDependencies;

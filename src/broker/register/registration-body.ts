@@ -21,7 +21,7 @@ export interface MappingTable {
   find(topic: string): TopicQueueMappingDetail | undefined;
 }
 
-/** This describes the body and its checksum for REGISTER_BROKER. */
+/** The body and its checksum for REGISTER_BROKER. */
 export interface RegistrationBody {
   readonly bytes: Uint8Array;
   readonly crc: number;

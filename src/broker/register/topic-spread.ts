@@ -21,9 +21,9 @@ import { MAX_WAITING, TwoTries } from './two-tries.ts';
 export interface SpreadOptions {
   readonly clusterName: string;
   readonly brokerName: string;
-  /** These are the addresses of the name servers that currently know this broker. */
+  /** The addresses of the name servers that currently know this broker. */
   readonly nameServers: () => readonly string[];
-  /** This is the present state of a topic. It spreads only while unchanged. */
+  /** The present state of a topic. It spreads only while unchanged. */
   readonly select: TopicNow;
 }
 

@@ -14,7 +14,7 @@ export class TwoTries {
   readonly #work: (topics: readonly TopicConfig[]) => Promise<readonly TopicConfig[]>;
   /** These topics wait. The value is true for a second try. */
   #waiting = new Map<TopicConfig, boolean>();
-  /** These are the topics that wait for the time of their second try. */
+  /** The topics that wait for the time of their second try. */
   #failed: TopicConfig[] = [];
   #running = false;
   #timer: Timer | undefined;

@@ -1,7 +1,8 @@
 // Sends to light queues and to lite topics. These are two features of RocketMQ with similar names:
 // - A light queue (LMQ, `%LMQ%name`) is an additional queue that lists a message. The producer names it in the property
 //   INNER_MULTI_DISPATCH.
-// - A lite topic is a small topic below a parent topic. Its messages are listed in one light queue, `%LMQ%$parent$lite`.
+// - A lite topic is a small topic below a parent topic. Its messages are listed in one light queue,
+//   `%LMQ%$parent$lite`.
 //
 // A send is refused if its message would not be listed. Unlike Gantry, RocketMQ stores it and reports success, and the
 // consumer waits for ever.

@@ -1,7 +1,8 @@
 // With SEND_REPLY_MESSAGE (324, 325), a consumer replies to a request message. The reply is pushed to the waiting
 // client (PUSH_REPLY_MESSAGE_TO_CLIENT, 326), and stored too. RocketMQ calls this ReplyMessageProcessor.
 //
-//   reply ─► checks of a send ─► REPLY_TO_CLIENT's connection ─► 326, waited for ─► stored (storeReplyMessageEnable) ─► answer
+//   reply ─► checks of a send ─► REPLY_TO_CLIENT's connection ─► 326, waited for
+//         ─► stored (storeReplyMessageEnable) ─► answer
 
 import { errorText } from '../../common/index.ts';
 import {

@@ -1,8 +1,9 @@
 // Writes the answer to a stored message from constant pieces and five values. This is faster than FrameWriter, and a
 // test checks that both give the same bytes.
 //
-//   length | header length | {"code":0,"extFields":{"MSG_REGION":..,"TRACE_ON":..,"msgId":"HOST PORT offset as 16 hex digits","queueId":"n",
-//   "queueOffset":"n","transactionId":"UNIQ_KEY"},"flag":1,"language":"JAVA","opaque":n,"serializeTypeCurrentRPC":"JSON","version":513}
+//   length | header length | {"code":0,"extFields":{"MSG_REGION":..,"TRACE_ON":..,
+//   "msgId":"HOST PORT offset as 16 hex digits","queueId":"n","queueOffset":"n","transactionId":"UNIQ_KEY"},
+//   "flag":1,"language":"JAVA","opaque":n,"serializeTypeCurrentRPC":"JSON","version":513}
 
 import { setBytes, toHex, viewOf } from '../../common/index.ts';
 import { copy, createOffsetMessageId, writeHexWord } from '../../message/index.ts';
@@ -24,7 +25,7 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const MINUS = 0x2d;
 const ZERO = 0x30;
-/** These are the two digits of each number below 100. */
+/** The two digits of each number below 100. */
 const DIGIT_PAIRS = Uint16Array.from({ length: 100 }, (_, n) => ((ZERO + Math.floor(n / 10)) << 8) | (ZERO + (n % 10)));
 /** The entry is 1 for each byte that a JSON string can't hold unescaped. */
 const NOT_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
@@ -43,7 +44,7 @@ export class SendAnswer {
   #room = new Uint8Array(0);
   #frame: Uint8Array = this.#room;
   #view: DataView = viewOf(this.#room);
-  /** This is the array that held the last UNIQ_KEY. The next one mostly lies there too. */
+  /** The array that held the last UNIQ_KEY. The next one mostly lies there too. */
   #ids: Uint8Array = this.#room;
   #idsView: DataView = this.#view;
   /** The frame holds this upper half of a physical offset, or none yet if it is -1. */

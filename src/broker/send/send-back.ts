@@ -24,7 +24,7 @@ export function registerSendBack(registry: HandlerRegistry, context: Context): v
   registry.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => sendBack(context, request));
 }
 
-/** This describes the request's fields, read before the first await. */
+/** The request's fields, read before the first await. */
 interface Wish {
   readonly group: string;
   readonly offset: number;

@@ -47,14 +47,14 @@ const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY
 /** This bit is set for both commits and rollbacks. */
 const TRANSACTION_ENDED = SysFlag.TRANSACTION_COMMIT & SysFlag.TRANSACTION_ROLLBACK;
 
-/** This holds the keys of a batch, in order. A member without a key has undefined. */
+/** The keys of a batch, in order. A member without a key has undefined. */
 export interface BatchKeys {
   topic: string;
   keys: ReadonlyArray<Uint8Array | undefined>;
 }
 
 interface Members extends BatchKeys {
-  /** This is the start of each member in the body, followed by the end of the last. */
+  /** The start of each member in the body, followed by the end of the last. */
   starts: number[];
 }
 

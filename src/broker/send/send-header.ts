@@ -5,7 +5,7 @@ import { GantryError } from '../../common/index.ts';
 import { type HeaderLayout, HeaderView, missingText, notANumberText, unescapeInto } from '../../remoting/index.ts';
 import type { SendPattern } from './send-pattern.ts';
 
-/** These are the long names, in the order of the letters from a on. */
+/** The long names, in the order of the letters from a on. */
 const LONG_NAMES = [
   'producerGroup',
   'topic',
@@ -50,7 +50,7 @@ const OFTEN_DIFFERENT = [PRODUCER_GROUP, TOPIC, DEFAULT_TOPIC, QUEUE_ID, BORN_TI
 
 /** All headers of one layout share these cached values. */
 export class SendNotes {
-  /** This is the pattern of the last such message, or null if none can be made for this layout. */
+  /** The pattern of the last such message, or null if none can be made for this layout. */
   pattern: SendPattern | null | undefined = undefined;
   readonly slots: Int32Array;
   readonly sysFlag: number;
@@ -75,7 +75,7 @@ export class SendHeader {
   flag = 0;
   reconsumeTimes = 0;
   batch = false;
-  /** These are the cached values for this header's layout, or undefined until one such header was read. */
+  /** The cached values for this header's layout, or undefined until one such header was read. */
   notes: SendNotes | undefined = undefined;
   /** After `readProperties`, [propertiesStart, propertiesEnd) holds the unescaped text. Valid until the next `read`. */
   properties: Uint8Array = new Uint8Array(0);

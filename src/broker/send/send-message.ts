@@ -5,7 +5,7 @@
 //                                                                                                  │
 //      ┌─ a message like an earlier one: that one's completed properties, with new values ◄────────┤ send-pattern.ts
 //      ├─ any other message: its properties are completed, and it may be redirected ◄──────────────┤ send-rules.ts
-//      ├─ a batch: stored as it came; above 256 KiB, in steps between other work ◄─────────────────┘ long-batch-sends.ts
+//      ├─ a batch: stored as it came; above 256 KiB, in steps between other work ◄─────────────────┘
 //      ▼
 //   store.put ─► the answer is encoded at once, and leaves when the message is safe
 //
@@ -99,7 +99,7 @@ export class SendMessageProcessor {
   #queueId = 0;
   /** Metrics need to know whether the current message has a sharding key. */
   #isFifo = false;
-  /** This is the logic queue of the current send, if its topic is static. */
+  /** The logic queue of the current send, if its topic is static. */
   #logic: LogicQueue | undefined;
 
   readonly #answer: SendAnswer;

@@ -79,11 +79,11 @@ const SPECIAL: readonly NameBytes[] = [
 ];
 
 export class SendRules {
-  /** This says whether the last message needed more than the common steps. */
+  /** Whether the last message needed more than the common steps. */
   isSpecial = false;
   /** UNIQ_KEY has this index in the table of the last message. */
   uniqKey = 0;
-  /** This is the generator of its UNIQ_KEY, or undefined if the client sent one. */
+  /** The generator of its UNIQ_KEY, or undefined if the client sent one. */
   ids: UniqueIds | undefined = undefined;
   /**
    * The response names this queue. As in RocketMQ, that is the requested one even if the message became a dead letter.

@@ -15,20 +15,20 @@ import type { SendHeader } from './send-header.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'mappings' | 'store' | 'topics' | 'traffic'>;
 
-/** This describes the topic data that sends need, looked up by the name's bytes. */
+/** The topic data that sends need, looked up by the name's bytes. */
 export interface SendTopic {
-  /** This is the topic's config and its most used fields. They are reloaded when the table's version changes. */
+  /** The topic's config and its most used fields. They are reloaded when the table's version changes. */
   config: TopicConfig | undefined;
   version: number;
   queueNums: number;
   isMultiTag: boolean;
-  /** This is true for a compacted topic, which can't keep messages without a key. */
+  /** True for a compacted topic, which can't keep messages without a key. */
   needsKey: boolean;
   /** The store's `queuesOf` has returned these. */
   queues: readonly ConsumeQueue[] | undefined;
   readonly name: string;
   readonly bytes: Uint8Array;
-  /** This is the refusal, if the topic's name forbids sending to it or creating it. */
+  /** The refusal, if the topic's name forbids sending to it or creating it. */
   fault: { code: number; remark: string } | undefined;
   readonly isRetry: boolean;
   /** Only a static topic has a mapping of its logic queues. */
@@ -42,7 +42,7 @@ export interface SendTopic {
 export class SendTopics {
   readonly #context: Context;
   readonly #topics = new ByteTable<SendTopic>();
-  /** These are the buffers for the current topic's name, indexed by length. */
+  /** The buffers for the current topic's name, indexed by length. */
   readonly #names: Uint8Array[] = [];
   #lastText = { name: '', bytes: Buffer.alloc(0) };
 

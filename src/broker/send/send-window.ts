@@ -23,7 +23,7 @@ const MIN_HEADS = 4096;
 /** Longer keys are replaced by their SHA-256. */
 const LONG_KEY_BYTES = 256;
 
-/** This describes the position of the first message with a key. */
+/** The position of the first message with a key. */
 export interface FirstSend {
   physicalOffset: number;
   /** Its record has this many bytes. The message is safe when the log is safe up to the record's end. */
@@ -33,7 +33,7 @@ export interface FirstSend {
 }
 
 interface Chunk {
-  /** This is the number of its first entry. Entries are numbered from 0, including removed ones. */
+  /** The number of its first entry. Entries are numbered from 0, including removed ones. */
   first: number;
   count: number;
   physicalOffsets: Float64Array;
@@ -42,7 +42,7 @@ interface Chunk {
   sizes: Int32Array;
   queueIds: Int32Array;
   hashes: Int32Array;
-  /** These are the low 32 bits of the number of the previous entry in the bucket. */
+  /** The low 32 bits of the number of the previous entry in the bucket. */
   before: Int32Array;
   keyEnds: Int32Array;
   keys: Uint8Array;
@@ -63,7 +63,7 @@ export class SendWindow {
   readonly #seed: number;
   readonly #chunks: Chunk[] = [];
   #heads = new Int32Array(MIN_HEADS).fill(-1);
-  /** These are the numbers of the next entry and of the oldest remaining one. */
+  /** The numbers of the next entry and of the oldest remaining one. */
   #next = 0;
   #oldest = 0;
   #bytes = 0;
@@ -73,7 +73,7 @@ export class SendWindow {
    */
   readonly #topics = new Map<string, number>();
   #topicNumbers = 0;
-  /** This is the key of the last lookup, after the topic number. */
+  /** The key of the last lookup, after the topic number. */
   #key = new Uint8Array(TOPIC_BYTES + LONG_KEY_BYTES);
   #keyEnd = 0;
   #hash = 0;

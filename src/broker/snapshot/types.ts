@@ -27,17 +27,17 @@ export interface BrokerSnapshot {
   readonly lastMinute: Totals;
   /** Why sends are refused now. */
   readonly unwritableReason: string | undefined;
-  /** These are the refused sends by cause. */
+  /** The refused sends by cause. */
   readonly refusals: Readonly<Record<string, number>>;
-  /** This is the last group that read messages too old for the page cache. */
+  /** The last group that read messages too old for the page cache. */
   readonly coldGroup: string | undefined;
   readonly readCache: { readonly bytes: number; readonly limitBytes: number };
   readonly stages: Readonly<Record<'append' | 'flush' | 'dispatch' | 'wake', Durations>>;
-  /** These are the levels that have ever had a message. */
+  /** The levels that have ever had a message. */
   readonly delayLevels: readonly DelayLevelState[];
   readonly timer: TimerState | undefined;
   readonly transactions: TransactionState;
-  /** These are the revive queues that have work to do. */
+  /** The revive queues that have work to do. */
   readonly revive: ReadonlyArray<{ queueId: number; position: number; behind: number; behindMs: number }>;
   readonly replication: ReplicationState;
   readonly start: { clean: boolean; tookMs: number; scannedBytes: number; reason: string };
@@ -69,7 +69,7 @@ export interface LogState {
   readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
   readonly files: number;
   readonly fileBytes: number;
-  /** This is the store time of the oldest message. */
+  /** The store time of the oldest message. */
   readonly firstMs: number | undefined;
 }
 
@@ -95,15 +95,15 @@ export interface Totals {
   readonly messagesIn: number;
   readonly bytesIn: number;
   readonly messagesOut: number;
-  /** This is the growth of the CommitLog, with the broker's own records. */
+  /** The growth of the CommitLog, with the broker's own records. */
   readonly logBytes: number;
-  /** These are the sends that the store refused or could not confirm. Invalid messages don't count. */
+  /** The sends that the store refused or could not confirm. Invalid messages don't count. */
   readonly refused: number;
   readonly syncs: number;
   readonly syncMs: number;
-  /** These are the delivered bytes that were too old for the page cache. */
+  /** The delivered bytes that were too old for the page cache. */
   readonly coldBytes: number;
-  /** These are the records that look-ups by key have read, and those of them that had another key. */
+  /** The records that look-ups by key have read, and those of them that had another key. */
   readonly keyReads: number;
   readonly keyStrangers: number;
 }
@@ -126,9 +126,9 @@ export interface DelayLevelState {
 }
 
 export interface TimerState {
-  /** These are the messages in the wheel, without the records that pops keep there. */
+  /** The messages in the wheel, without the records that pops keep there. */
   readonly waiting: number;
-  /** These are the messages that are not in the wheel yet, and the age of the first. */
+  /** The messages that are not in the wheel yet, and the age of the first. */
   readonly unread: number;
   readonly unreadMs: number | undefined;
   /** How far delivery is behind the clock. */
@@ -137,7 +137,7 @@ export interface TimerState {
 
 export interface TransactionState {
   readonly open: number;
-  /** These are the transactions that were given up. */
+  /** The transactions that were given up. */
   readonly parked: number;
   readonly oldest:
     | { ageMs: number; topic: string; group: string; hasProducer: boolean; isOverdue: boolean }
@@ -147,9 +147,9 @@ export interface TransactionState {
 export interface ReplicationState {
   readonly role: string;
   readonly brokerId: number;
-  /** These are the connected slaves of a master. */
+  /** The connected slaves of a master. */
   readonly replicas: ReadonlyArray<{ address: string; behindBytes: number; inSync: boolean }>;
-  /** This is the number of slaves that must have a message before it is acknowledged. */
+  /** The number of slaves that must have a message before it is acknowledged. */
   readonly needed: number;
   /** Only a slave has one. */
   readonly master: { address: string | undefined; connected: boolean; error: string | undefined } | undefined;
@@ -159,7 +159,7 @@ export interface TopicSnapshot {
   readonly topic: string;
   readonly kind: 'normal' | 'retry' | 'deadLetter' | 'system';
   readonly perm: number;
-  /** These are the messages that the queues hold now. */
+  /** The messages that the queues hold now. */
   readonly messages: number;
   readonly messagesIn: number;
   /** The rate is that of the last minute. */
@@ -171,27 +171,24 @@ export interface QueueLag extends Lag {
   readonly queueId: number;
   readonly maxOffset: number;
   readonly consumerOffset: number | undefined;
-  /** This is true if messages have been ready for long, and no consumer has any of this queue or asks for one. */
+  /** True if messages have been ready for long, and no consumer has any of this queue or asks for one. */
   readonly isNeglected?: boolean;
 }
 
 export interface TopicLag extends Lag {
   readonly topic: string;
   readonly isRetry: boolean;
-  /** This is the topic whose popped messages come back through this retry topic. */
+  /** The topic whose popped messages come back through this retry topic. */
   readonly retryOf: string | undefined;
   readonly messagesOut: number;
   /** The rate is that of the last minute. */
   readonly rateOut: number;
   readonly queues: readonly QueueLag[];
-  /** This is true for the parent of lite topics, whose own queues the group does not read. */
+  /** True for the parent of lite topics, whose own queues the group does not read. */
   readonly isLite?: boolean;
-  /** This is true if the group reads this topic on other brokers, and has no position on this one. */
+  /** True if the group reads this topic on other brokers, and has no position on this one. */
   readonly isUntouched?: boolean;
-  /**
-   * These are the unread messages in queues that take sends but lie beyond `readQueueNums`. They are not part of the
-   * lag.
-   */
+  /** The unread messages in queues that take sends but lie beyond `readQueueNums`. They are not part of the lag. */
   readonly unreadable?: number;
 }
 
@@ -203,7 +200,7 @@ export interface GroupSnapshot extends Lag {
   readonly mode: 'push' | 'pull' | 'pop' | undefined;
   readonly clients: ReadonlyArray<{ clientId: string; address: string; language: string; version: number }>;
   readonly deadLetters: number;
-  /** These are the topics in which it has a position, or to which its connected consumers subscribe. */
+  /** The topics in which it has a position, or to which its connected consumers subscribe. */
   readonly topics: readonly TopicLag[];
 }
 
@@ -235,11 +232,11 @@ export interface Finding {
   /** An error stops messages now, and a warning delays or endangers them. With only notes a broker is healthy. */
   readonly severity: 'error' | 'warning' | 'note';
   readonly watermark?: keyof Watermarks;
-  /** These are the values in `text`, for programs and translations. */
+  /** The values in `text`, for programs and translations. */
   readonly figures: Readonly<Record<string, string | number | undefined>>;
   /** The text says what is wrong, and why. */
   readonly text: string;
-  /** This is the command or setting that helps. */
+  /** The command or setting that helps. */
   readonly advice: string;
 }
 

@@ -10,7 +10,7 @@ import type { MappedPull } from './mapped-pull.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'peers'>;
 
-/** These are the bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
+/** The bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
 const COMMIT_OFFSET = 1;
 const SUSPEND = 2;
 const ANSWERS: readonly number[] = [

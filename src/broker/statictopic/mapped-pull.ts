@@ -13,23 +13,23 @@ import {
   queueOffsetOf,
 } from './topic-queue-mapping.ts';
 
-/** This describes the offsets in a pull response. */
+/** The offsets in a pull response. */
 export interface QueuePlace {
   nextBeginOffset: number;
   minOffset: number;
   maxOffset: number;
 }
 
-/** This is the same place in logic offsets, with the response code. */
+/** The same place in logic offsets, with the response code. */
 export interface LogicPlace extends QueuePlace {
   code: number;
 }
 
 export class MappedPull {
   readonly queue: LogicQueue;
-  /** This is the part of the logic queue that is read. */
+  /** The part of the logic queue that is read. */
   readonly item: LogicQueueMappingItem;
-  /** This is the requested offset, in the logic queue and in the physical queue. */
+  /** The requested offset, in the logic queue and in the physical queue. */
   readonly logicOffset: number;
   readonly queueOffset: number;
 

@@ -15,11 +15,11 @@ import type { TopicQueueMappingManager } from './topic-queue-mapping-manager.ts'
 
 export interface LogicQueue {
   readonly detail: TopicQueueMappingDetail;
-  /** This is the queue id that clients use. */
+  /** The queue id that clients use. */
   readonly globalId: number;
-  /** These are its parts, oldest first. The list is empty if this broker knows none. */
+  /** Its parts, oldest first. The list is empty if this broker knows none. */
   readonly items: readonly LogicQueueMappingItem[];
-  /** This is the newest part, if it lies on this broker. Otherwise requests get NOT_LEADER_FOR_QUEUE. */
+  /** The newest part, if it lies on this broker. Otherwise requests get NOT_LEADER_FOR_QUEUE. */
   readonly leader: LogicQueueMappingItem | undefined;
 }
 

@@ -23,17 +23,17 @@ import {
 /** RocketMQ calls this MixAll.METADATA_SCOPE_GLOBAL. */
 export const GLOBAL_SCOPE = '__global__';
 
-/** This is one part of a logic queue. It is never modified. The name is RocketMQ's. */
+/** One part of a logic queue. It is never modified. The name is RocketMQ's. */
 export interface LogicQueueMappingItem {
   /** Later parts have higher numbers. */
   readonly gen: number;
   readonly queueId: number;
   readonly bname: string;
-  /** This is the logic offset of its first message, or -1 if not decided yet. */
+  /** The logic offset of its first message, or -1 if not decided yet. */
   readonly logicOffset: number;
   /** This queue offset corresponds to `logicOffset`. So far it is always 0. */
   readonly startOffset: number;
-  /** This is the queue offset after its last message, or -1 if not decided yet. */
+  /** The queue offset after its last message, or -1 if not decided yet. */
   readonly endOffset: number;
   /** These times are in ms since 1970. RocketMQ reserves them for later use. */
   readonly timeOfStart: number;
@@ -45,13 +45,13 @@ export interface TopicQueueMappingDetail {
   readonly topic: string;
   readonly scope: string;
   readonly totalQueues: number;
-  /** This is the broker that this object belongs to. */
+  /** The broker that this object belongs to. */
   readonly bname: string;
   /** This increases with each change of the mapping. */
   readonly epoch: number;
   readonly dirty: boolean;
   readonly currIdMap: ReadonlyMap<number, number>;
-  /** These are the parts of each logic queue, oldest first. */
+  /** The parts of each logic queue, oldest first. */
   readonly hostedQueues: ReadonlyMap<number, readonly LogicQueueMappingItem[]>;
 }
 

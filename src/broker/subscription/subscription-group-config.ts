@@ -4,7 +4,7 @@
 import type { JsonObject, PrettyBean } from '../../common/index.ts';
 import { readBoolean, readInt32, readInteger, readList, readObject, readStringMap, readText } from '../json-fields.ts';
 
-/** This describes a subscription that an administrator has fixed for a group. */
+/** A subscription that an administrator has fixed for a group. */
 export interface SimpleSubscription {
   readonly topic: string;
   readonly expressionType: string;
@@ -12,12 +12,12 @@ export interface SimpleSubscription {
   readonly version: number;
 }
 
-/** This says how long a message stays invisible to pop consumers after each failure. */
+/** How long a message stays invisible to pop consumers after each failure. */
 export interface GroupRetryPolicy {
   /** The type is EXPONENTIAL or CUSTOMIZED. */
   readonly type: string;
   readonly exponential?: { readonly initial: number; readonly max: number; readonly multiplier: number };
-  /** These are the waits in ms after the first failure, the second, and so on. */
+  /** The waits in ms after the first failure, the second, and so on. */
   readonly customizedNext?: readonly number[];
 }
 

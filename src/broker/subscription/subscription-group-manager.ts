@@ -21,7 +21,7 @@ import {
   type SubscriptionGroupConfig,
 } from './subscription-group-config.ts';
 
-/** This is the number of the bit that forbids a group to read a topic. RocketMQ calls this PermName.INDEX_PERM_READ. */
+/** The number of the bit that forbids a group to read a topic. RocketMQ calls this PermName.INDEX_PERM_READ. */
 export const FORBIDDEN_READ = 2;
 
 export class SubscriptionGroupManager extends ConfigManager {

@@ -4,32 +4,13 @@
 //
 //   change ─► table, marked as unsaved ─► one save for all changes of the event-loop turn
 //                └─ sends to the topic wait (`afterSave`)   ├─ saved: name servers are informed, waiting sends continue
-//                                                           └─ failed: waiting sends get the error; the save is repeated later
+//                                                           └─ failed: waiting sends get the error; it is repeated later
 //
 // Unlike Gantry, RocketMQ saves the whole table before it continues, and reports success even if the save failed.
 
 import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import { ANY_NAME, nameFault } from '../../io/index.ts';
-import {
-  AUTO_CREATE_TOPIC_KEY_TOPIC,
-  BENCHMARK_TOPIC,
-  DLQ_GROUP_TOPIC_PREFIX,
-  isLightQueue,
-  isRetryTopic,
-  OFFSET_MOVED_EVENT_TOPIC,
-  REVIVE_TOPIC_PREFIX,
-  ROCKSDB_TRANS_HALF_TOPIC,
-  ROCKSDB_TRANS_OP_HALF_TOPIC,
-  replyTopic,
-  SCHEDULE_TOPIC,
-  SCHEDULE_TOPIC_QUEUES,
-  SELF_TEST_TOPIC,
-  SYNC_BROKER_MEMBER_PREFIX,
-  SystemTopics,
-  TIMER_TOPIC,
-  TRANS_HALF_TOPIC,
-  TRANS_OP_HALF_TOPIC,
-} from '../../protocol/index.ts';
+import { isLightQueue, isRetryTopic, topicNames as names, replyTopic, SystemTopics } from '../../protocol/index.ts';
 import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
@@ -64,14 +45,11 @@ export class TopicConfigManager extends ConfigManager {
   readonly #changed: TopicsChanged;
   readonly #created: TopicCreated | undefined;
   readonly #deletionListeners: Array<(topic: string) => void> = [];
-  /** These are the new or changed topics that are not on disk yet, with the number of their last change. */
+  /** The new or changed topics that are not on disk yet, with the number of their last change. */
   readonly #unsaved = new Map<string, number>();
-  /**
-   * These are the new ones among `#unsaved`. Only they refuse messages: losing a change of an old topic loses no
-   * message.
-   */
+  /** The new ones among `#unsaved`. Only they refuse messages: losing a change of an old topic loses no message. */
   readonly #new = new Set<string>();
-  /** These are the callbacks of `afterSave`, by topic. */
+  /** The callbacks of `afterSave`, by topic. */
   readonly #waiting = new Map<string, TopicSaved[]>();
   #saving = false;
 
@@ -181,7 +159,8 @@ export class TopicConfigManager extends ConfigManager {
     }
     // The file may contain a TBW102 from an earlier run that had autoCreateTopicEnable.
     const mayInherit =
-      isInherited(example.perm) && (defaultTopic !== AUTO_CREATE_TOPIC_KEY_TOPIC || this.#config.autoCreateTopicEnable);
+      isInherited(example.perm) &&
+      (defaultTopic !== names.AUTO_CREATE_TOPIC_KEY_TOPIC || this.#config.autoCreateTopicEnable);
     if (!mayInherit) {
       this.deps.logger.warn(
         `topic ${topic} is not created: its default topic ${defaultTopic} may not be inherited from (producer ${producerAddress})`,
@@ -199,13 +178,13 @@ export class TopicConfigManager extends ConfigManager {
     this.deps.logger.info(`topic ${topic} is created with ${queues} queues, for producer ${producerAddress}`);
     this.#put(created);
     // A producer that names another template may do so for certain brokers only; such a topic stays on this one.
-    if (defaultTopic === AUTO_CREATE_TOPIC_KEY_TOPIC && !this.#belongsHere(topic)) this.#created?.(created);
+    if (defaultTopic === names.AUTO_CREATE_TOPIC_KEY_TOPIC && !this.#belongsHere(topic)) this.#created?.(created);
     return created;
   }
 
   /** Tells whether a topic belongs to this broker alone, not to the whole cluster. */
   #belongsHere(topic: string): boolean {
-    return isRetryTopic(topic) || topic.startsWith(DLQ_GROUP_TOPIC_PREFIX) || this.systemTopics.isSystem(topic);
+    return isRetryTopic(topic) || topic.startsWith(names.DLQ_GROUP_TOPIC_PREFIX) || this.systemTopics.isSystem(topic);
   }
 
   /**
@@ -387,24 +366,24 @@ export class TopicConfigManager extends ConfigManager {
       this.#table.set(topic, new TopicConfig(topic, { readQueueNums: queues, writeQueueNums: queues, perm }));
     };
     const ownPerm = (enabled: boolean): number => Perm.INHERIT | (enabled ? Perm.READ | Perm.WRITE : 0);
-    add(SELF_TEST_TOPIC, 1);
+    add(names.SELF_TEST_TOPIC, 1);
     if (config.autoCreateTopicEnable) {
-      add(AUTO_CREATE_TOPIC_KEY_TOPIC, config.defaultTopicQueueNums, Perm.INHERIT | Perm.READ | Perm.WRITE);
+      add(names.AUTO_CREATE_TOPIC_KEY_TOPIC, config.defaultTopicQueueNums, Perm.INHERIT | Perm.READ | Perm.WRITE);
     }
-    add(BENCHMARK_TOPIC, 1024);
+    add(names.BENCHMARK_TOPIC, 1024);
     add(config.brokerClusterName, 16, ownPerm(config.clusterTopicEnable));
     add(config.brokerName, 1, ownPerm(config.brokerTopicEnable));
-    add(OFFSET_MOVED_EVENT_TOPIC, 1);
-    add(SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES);
+    add(names.OFFSET_MOVED_EVENT_TOPIC, 1);
+    add(names.SCHEDULE_TOPIC, names.SCHEDULE_TOPIC_QUEUES);
     if (config.traceTopicEnable) add(config.msgTraceTopicName, 1);
     add(replyTopic(config.brokerClusterName), 1);
-    add(REVIVE_TOPIC_PREFIX + config.brokerClusterName, config.reviveQueueNum);
-    add(SYNC_BROKER_MEMBER_PREFIX + config.brokerName, 1, Perm.INHERIT);
-    add(TRANS_HALF_TOPIC, 1);
-    add(TRANS_OP_HALF_TOPIC, 1);
-    add(ROCKSDB_TRANS_HALF_TOPIC, 1);
-    add(ROCKSDB_TRANS_OP_HALF_TOPIC, 1);
-    if (config.timerWheelEnable) add(TIMER_TOPIC, 1);
+    add(names.REVIVE_TOPIC_PREFIX + config.brokerClusterName, config.reviveQueueNum);
+    add(names.SYNC_BROKER_MEMBER_PREFIX + config.brokerName, 1, Perm.INHERIT);
+    add(names.TRANS_HALF_TOPIC, 1);
+    add(names.TRANS_OP_HALF_TOPIC, 1);
+    add(names.ROCKSDB_TRANS_HALF_TOPIC, 1);
+    add(names.ROCKSDB_TRANS_OP_HALF_TOPIC, 1);
+    if (config.timerWheelEnable) add(names.TIMER_TOPIC, 1);
   }
 }
 

@@ -26,7 +26,7 @@ export function isInherited(perm: number): boolean {
   return (perm & Perm.INHERIT) !== 0;
 }
 
-/** These are the bits of `topicSysFlag`. */
+/** The bits of `topicSysFlag`. */
 export const TopicSysFlag = { UNIT: 1, UNIT_SUB: 2 } as const;
 
 export function buildTopicSysFlag(unit: boolean, hasUnitSub: boolean): number {
@@ -45,7 +45,7 @@ export function queueNumsFault(name: string, value: number): string | undefined 
   return `${name} is ${value}, a topic has 0 to ${MAX_QUEUES} queues`;
 }
 
-/** This describes the fields of a new topic. Missing ones get RocketMQ's defaults (16 queues, read and write). */
+/** The fields of a new topic. Missing ones get RocketMQ's defaults (16 queues, read and write). */
 export interface TopicConfigFields {
   readQueueNums?: number;
   writeQueueNums?: number;
@@ -60,7 +60,7 @@ const NO_ATTRIBUTES: ReadonlyMap<string, string> = new Map();
 
 export class TopicConfig {
   readonly topicName: string;
-  /** This is the name in UTF-8, as records store it. */
+  /** The name in UTF-8, as records store it. */
   readonly nameBytes: Uint8Array;
   readonly readQueueNums: number;
   readonly writeQueueNums: number;
@@ -72,12 +72,12 @@ export class TopicConfig {
   /** Names without the `+` or `-` that requests put before them. */
   readonly attributes: ReadonlyMap<string, string>;
   /**
-   * This says whether its ConsumeQueues are batch queues (attribute queue.type). RocketMQ calls this
+   * Whether its ConsumeQueues are batch queues (attribute queue.type). RocketMQ calls this
    * QueueTypeUtils#isBatchCq.
    */
   readonly isBatchQueue: boolean;
   /**
-   * This says whether only the newest message of each key is kept (attribute cleanup.policy). RocketMQ calls this
+   * Whether only the newest message of each key is kept (attribute cleanup.policy). RocketMQ calls this
    * CleanupPolicyUtils#isCompaction.
    */
   readonly isCompacted: boolean;
