@@ -54,7 +54,7 @@ function numberIn(value: unknown): unknown {
   return typeof value === 'bigint' || (typeof value === 'string' && value.trim() !== '') ? Number(value) : value;
 }
 
-/** These are the rules that most arguments need. */
+/** The rules that most arguments need. */
 export const is = {
   text: { allowed: 'a string', passes: (value: unknown): boolean => typeof value === 'string' } as Rule,
   function: { allowed: 'a function', passes: (value: unknown): boolean => typeof value === 'function' } as Rule,

@@ -60,7 +60,7 @@ export function crc32(bytes: Uint8Array, start = 0, end: number = bytes.length):
   return (crc ^ -1) & 0x7fffffff;
 }
 
-/** This is the longest range for `copyWithCrc32`. Above it, two native calls are faster. */
+/** The longest range for `copyWithCrc32`. Above it, two native calls are faster. */
 export const COPY_WITH_CRC_LIMIT: number = NATIVE_FROM - 1;
 
 /** Copies `source[start, end)` to `target[at...]` and returns its `crc32`, in one pass. */

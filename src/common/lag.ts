@@ -2,15 +2,15 @@
 
 /** Counts the messages that a group has not finished. Filters are not applied. */
 export interface Lag {
-  /** This is the sum of `ready` and `inFlight`. */
+  /** The sum of `ready` and `inFlight`. */
   readonly lag: number;
   /** These messages are not delivered yet. */
   readonly ready: number;
   /** These messages are delivered, but not committed or acknowledged. */
   readonly inFlight: number;
-  /** This is the age of the message at the consumer offset, or 0 without lag. */
+  /** The age of the message at the consumer offset, or 0 without lag. */
   readonly lagMs: number | undefined;
-  /** This is the age of the oldest ready message, or 0 if there is none. */
+  /** The age of the oldest ready message, or 0 if there is none. */
   readonly readyMs: number | undefined;
 }
 

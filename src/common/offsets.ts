@@ -4,7 +4,7 @@
 /** This is a byte position in the CommitLog's whole address space (not in one file). */
 export type PhysicalOffset = number & { readonly __brand: 'PhysicalOffset' };
 
-/** This is the number of a message in its queue. A `maxOffset` is one more than that of the last message. */
+/** The number of a message in its queue. A `maxOffset` is one more than that of the last message. */
 export type QueueOffset = number & { readonly __brand: 'QueueOffset' };
 
 /** Marks a number as a position in the CommitLog. */

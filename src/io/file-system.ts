@@ -37,7 +37,7 @@ export interface FileHandle {
   readNoMore(): void;
 
   size(): number;
-  /** This is the descriptor on a real disk, -1 elsewhere. */
+  /** The descriptor on a real disk, -1 elsewhere. */
   readonly fd: number;
   close(): void;
 }

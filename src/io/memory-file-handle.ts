@@ -10,7 +10,7 @@ export class MemoryFileHandle implements FileHandle {
   readonly path: string;
   readonly fd = -1;
   readonly node: FileNode;
-  /** This is the simulated descriptor. `fd` stays -1, so that it is never passed to the real system. */
+  /** The simulated descriptor. `fd` stays -1, so that it is never passed to the real system. */
   readonly number: number;
   readonly #disk: MemoryFileSystem;
   readonly #epoch: number;

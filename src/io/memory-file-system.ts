@@ -47,9 +47,9 @@ export class MemoryFileSystem implements FileSystem {
     map: (handle, position, length, _options, done) => this.#map(handle, position, length, done),
   };
   readonly openDatabase: FileSystem['openDatabase'] = (fs, path, options) => new SimulatedEngine(fs, path, options);
-  /** This is the result of `usedFraction` while no capacity is set. */
+  /** The result of `usedFraction` while no capacity is set. */
   reportedUsedFraction = 0;
-  /** This is the result of `partitionBytes` while no capacity is set. */
+  /** The result of `partitionBytes` while no capacity is set. */
   reportedBytes = -1;
 
   #tree: MemoryTree;

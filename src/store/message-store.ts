@@ -47,12 +47,12 @@ import { defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
 
 /** The watermarks say how far the log has come. All are physical offsets, each the end of what its name says. */
 export interface Watermarks {
-  /** This is the start of the oldest file. */
+  /** The start of the oldest file. */
   minimum: number;
   wrote: number;
   committed: number;
   flushed: number;
-  /** This is the end of what dispatch and consumers may see. */
+  /** The end of what dispatch and consumers may see. */
   confirmed: number;
   dispatched: number;
   indexed: number;
@@ -74,7 +74,7 @@ export class MessageStore {
    */
   readonly names: QueueNames;
 
-  /** These are the logs of topics that are compacted by key. There are none if enableCompaction is off. */
+  /** The logs of topics that are compacted by key. There are none if enableCompaction is off. */
   readonly compaction: CompactionStore | undefined;
 
   /** Shows the log as DLedger entries. It is undefined without enableDLegerCommitLog. */

@@ -47,7 +47,7 @@ export interface CommitLogDependencies {
   /** Each file has this many bytes. */
   fileSize: number;
   files: SegmentFile[];
-  /** This is the end of the log after recovery. */
+  /** The end of the log after recovery. */
   end: number;
   cache: ReadCache;
   reads: ReadLane;
@@ -77,13 +77,13 @@ export interface CommitLogDependencies {
 }
 
 export class CommitLog {
-  /** This is the end of the appended bytes. */
+  /** The end of the appended bytes. */
   wrote: number;
-  /** This is the end of the bytes written to the files. They may not be durable. */
+  /** The end of the bytes written to the files. They may not be durable. */
   committed: number;
   /** Chunks above this offset must stay in memory, since dispatch needs them. */
   dispatched: number;
-  /** This is the time of the oldest append that is not written yet, or 0 if all are. */
+  /** The time of the oldest append that is not written yet, or 0 if all are. */
   uncommittedSince = 0;
   /**
    * The bytes that were written last had waited this many ms since their first append. It is -1 once that was noted.

@@ -23,7 +23,7 @@ interface ReadLog {
 }
 
 export class LogReads {
-  /** These are the block of the read cache that was copied from last, and its offset in the log. */
+  /** The block of the read cache that was copied from last, and its offset in the log. */
   lastBlock: Block | undefined;
   lastStart = 0;
   readonly #log: ReadLog;

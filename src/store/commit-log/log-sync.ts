@@ -22,9 +22,9 @@ export interface LogWrites {
 }
 
 export class LogSync {
-  /** This is the end of the durable bytes. */
+  /** The end of the durable bytes. */
   flushed: number;
-  /** This is the duration of the last sync in ms, as the event loop saw it. */
+  /** The duration of the last sync in ms, as the event loop saw it. */
   lastMs = 0;
   /** The last sync covered this many bytes. */
   lastBytes = 0;

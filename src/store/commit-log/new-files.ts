@@ -29,7 +29,7 @@ export interface NewFilesDependencies {
 export class NewFiles {
   readonly #deps: NewFilesDependencies;
   readonly #onReady: () => void;
-  /** This is the file after the log's last one. */
+  /** The file after the log's last one. */
   #ahead: SegmentFile | undefined;
   /** These files are still to be made. The first one is being made now. */
   readonly #creating: SegmentFile[] = [];

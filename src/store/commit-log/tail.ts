@@ -10,7 +10,7 @@ import type { Chunk, SegmentFile, SegmentMemory } from '../segment/index.ts';
 const TAIL_BYTES = 8 * 1024 * 1024;
 
 export class Tail {
-  /** This is the chunk for the next bytes, or undefined if they need a new one. */
+  /** The chunk for the next bytes, or undefined if they need a new one. */
   current: Chunk | undefined;
   readonly #memory: SegmentMemory;
   readonly #chunks: Chunk[] = [];

@@ -92,7 +92,7 @@ interface DispatchTopic {
   readonly isSchedule: boolean;
   /** Tells whether its records may go to further queues. */
   readonly mayGoFurther: boolean;
-  /** These are the unfinished Java hashes of `topic#` and `topic#T#`. */
+  /** The unfinished Java hashes of `topic#` and `topic#T#`. */
   readonly keySeed: number;
   readonly tagSeed: number;
   /**
@@ -142,7 +142,7 @@ export class LogDispatcher {
   dispatched = 0;
   /** Everything below this offset is in the index. */
   indexed = 0;
-  /** These are the store time and the start of the newest dispatched record. */
+  /** The store time and the start of the newest dispatched record. */
   lastStoreTimestamp = 0;
   lastPhysicalOffset = 0;
   /** Counts the units that did not follow their queue's end. */

@@ -20,7 +20,7 @@ const MAX_INNER_NUM = 32_767;
 export interface FurtherPlace {
   name: string;
   queueId: number;
-  /** This is the queue offset. The field's name is public, and so stays. */
+  /** The queue offset. The field's name is public, and so stays. */
   ordinal: number;
 }
 

@@ -45,7 +45,7 @@ export class RecordProperties {
   multiDispatchEnd = 0;
   multiOffsetStart = 0;
   multiOffsetEnd = 0;
-  /** This is the array that `#view` covers. Neighbouring records share one. */
+  /** The array that `#view` covers. Neighbouring records share one. */
   #bytes: Uint8Array = new Uint8Array(0);
   #view: DataView = viewOf(this.#bytes);
 

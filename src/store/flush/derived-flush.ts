@@ -76,7 +76,7 @@ export class DerivedFlush {
   readonly #seldom: SeldomWarning;
   #timers: Array<{ cancel(): void }> = [];
   #lastFlush: number;
-  /** These are the end and the duration of the last thorough flush. */
+  /** The end and the duration of the last thorough flush. */
   #ended: number;
   #tookMs = 0;
   /** After a failure, growth of the log starts no flush before this time. */

@@ -35,7 +35,7 @@ export interface DiskGuardDependencies {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  /** This is the store's root folder. */
+  /** The store's root folder. */
   root: string;
   /** The fullest partition of these folders counts. */
   folders: readonly string[];
@@ -54,7 +54,7 @@ export interface DiskGuardDependencies {
 }
 
 export class DiskGuard {
-  /** This is the used fraction at the last measurement, or -1 if the system does not tell. */
+  /** The used fraction at the last measurement, or -1 if the system does not tell. */
   used = 0;
   /** Tells why the last write failed. Sends are refused until a write succeeds. */
   #writeFault: string | undefined;

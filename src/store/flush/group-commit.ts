@@ -35,7 +35,7 @@ export class GroupCommit {
   readonly #acks: AckQueue;
   /** The next sync waits until this time. With 0 it does not wait. */
   #holdUntil = 0;
-  /** These are the number of waiting entries when the wait began, and the number that it waits for. */
+  /** The number of waiting entries when the wait began, and the number that it waits for. */
   #waitedBefore = 0;
   #expected = 0;
   #looks = 0;

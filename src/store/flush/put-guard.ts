@@ -15,7 +15,7 @@ import type { PoolCommit } from './pool-commit.ts';
 const PRESSED_UNCOMMITTED_BYTES = 2 * 1024 * 1024;
 const PRESSED_HELD_BYTES = 32 * 1024 * 1024;
 
-/** These are the causes for which puts are refused. */
+/** The causes for which puts are refused. */
 const REFUSAL_CAUSES = [
   'closing',
   'slave',

@@ -12,7 +12,7 @@ const FILE_BYTES = UNITS_PER_FILE * UNIT_BYTES;
 const BUFFER_UNITS = 8192;
 
 export class EntryIndex {
-  /** These are the first and the last entry, or -1 if there is none. */
+  /** The first and the last entry, or -1 if there is none. */
   begin = -1;
   end = -1;
   endTerm = -1;

@@ -43,7 +43,7 @@ export type LedgerDependencies = ReplicationDependencies &
 
 export class Ledger {
   readonly folder: string;
-  /** This is the last entry that a majority is known to have, or -1 if there is none. */
+  /** The last entry that a majority is known to have, or -1 if there is none. */
   committedIndex = -1;
   readonly #deps: LedgerDependencies;
   readonly #log: CommitLog;
@@ -52,7 +52,7 @@ export class Ledger {
   readonly #reader: RawReader;
   readonly #offsets: ReservedOffsets;
   readonly #record = new RecordView();
-  /** This is the start of the log when `index.begin` was last adjusted to it. */
+  /** The start of the log when `index.begin` was last adjusted to it. */
   #minimum = 0;
   #isCutting = false;
   #timer: Timer | undefined;
@@ -95,12 +95,10 @@ export class Ledger {
 
   /** This is called after the log has closed. */
   async close(): Promise<void> {
-    if (this.#timer !== undefined) {
-      this.#timer.cancel();
-      this.#timer = undefined;
-      if (!this.#log.isHalted)
-        await this.#save().catch((error) => this.#deps.logger.warn(`${this.folder}: ${errorText(error)}`));
-    }
+    const maySave = this.#timer !== undefined && !this.#log.isHalted;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    if (maySave) await this.#save().catch((error) => this.#deps.logger.warn(`${this.folder}: ${errorText(error)}`));
     this.#index.close();
   }
 

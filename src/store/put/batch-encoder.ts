@@ -38,7 +38,7 @@ export class BatchEncoder {
   #bodyEnd = 0;
   #version: 1 | 2 = 1;
   #sysFlag = 0;
-  /** These are the position of the next member, and its number. */
+  /** The position of the next member, and its number. */
   #at = 0;
   #next = 0;
 

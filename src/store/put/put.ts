@@ -52,21 +52,21 @@ export class PutRequest extends RecordSource {
    * store looks itself.
    */
   plain = false;
-  /** This is the current time, if the caller knows it. With 0 the store asks the clock. */
+  /** The current time, if the caller knows it. With 0 the store asks the clock. */
   now = 0;
   /**
    * Marks a message that the broker writes itself, with no sender waiting. Reads of old messages don't slow down for
    * it.
    */
   isOwn = false;
-  /** This is the result of `MessageStore.queuesOf` for `topic`. Without it, the store looks the queues up. */
+  /** The result of `MessageStore.queuesOf` for `topic`. Without it, the store looks the queues up. */
   queues: readonly ConsumeQueue[] | undefined = undefined;
 }
 
 /** Says what a put did. After a refusal only `status` and `reason` count. */
 export class PutResult {
   status: PutMessageStatus = PutMessageStatus.UNKNOWN_ERROR;
-  /** This is the start of the record, or of a batch's first record. */
+  /** The start of the record, or of a batch's first record. */
   wroteOffset = 0;
   /** Counts the appended bytes. The message is durable once the log is synced up to `wroteOffset + wroteBytes`. */
   wroteBytes = 0;

@@ -56,9 +56,9 @@ export class SpecialPuts {
   #known: Set<string> | undefined;
   readonly #table = new PropertyTable();
   #light: LightPlace[] = [];
-  /** This is the light queue of a message that takes the short way. */
+  /** The light queue of a message that takes the short way. */
   #one: ConsumeQueue | undefined;
-  /** This is the property INNER_MULTI_QUEUE_OFFSET as text, reused for each message of the short way. */
+  /** The property INNER_MULTI_QUEUE_OFFSET as text, reused for each message of the short way. */
   readonly #offsetPair = new Uint8Array(MULTI_QUEUE_OFFSET.bytes.length + 1 + MAX_DIGITS);
 
   constructor(kinds: QueueKinds, config: MessageStoreConfig, deleting: ReadonlySet<string>) {

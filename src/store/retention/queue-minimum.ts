@@ -13,7 +13,7 @@ import {
 
 const FILLER_STEP_UNITS = 1024;
 
-/** This is the first message of a queue at or above an offset of the log. */
+/** The first message of a queue at or above an offset of the log. */
 export interface QueueStart {
   /** This is its queue offset, or the queue's end if there is none. */
   queueOffset: number;

@@ -4,7 +4,7 @@
 export interface QueueMove {
   readonly topic: string;
   readonly queueId: number;
-  /** These are the queue's minimum before and after. */
+  /** The queue's minimum before and after. */
   readonly from: number;
   readonly to: number;
 }

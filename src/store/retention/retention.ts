@@ -85,7 +85,7 @@ export class Retention {
   /** This file has left the log and is still on disk. */
   #dropped: { file: SegmentFile; since: number; retryAt: number } | undefined;
   #forecastAt: number | undefined;
-  /** This is the log's minimum up to which queue and index files have been removed. */
+  /** The log's minimum up to which queue and index files have been removed. */
   #cleanedTo = -1;
 
   constructor(deps: RetentionDependencies) {

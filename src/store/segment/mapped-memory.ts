@@ -16,7 +16,7 @@ import type { FileMapper, Mapping } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
 
-/** These are the largest size of a pane, and its overlap with the next one. */
+/** The largest size of a pane, and its overlap with the next one. */
 const PANE_BYTES = 4 * 1024 * 1024;
 const OVERLAP_BYTES = 64 * 1024;
 /** This many panes are ready or being prepared ahead of the log's end. */

@@ -58,7 +58,7 @@ export class ReadCache {
   /** The block that was used last is remembered, so that neighbouring reads cost no look-up. */
   #lastKey = -1;
   #lastBlock: Block | undefined;
-  /** These are the last block's file, and its start in that file. */
+  /** The last block's file, and its start in that file. */
   #lastFile: SegmentFile | undefined;
   #lastStart = 0;
   readonly #free: Uint8Array[] = [];

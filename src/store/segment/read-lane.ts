@@ -48,7 +48,7 @@ export class ReadLane {
   inFlight = 0;
   /** Counts the reads since the start, for metrics. */
   count = 0;
-  /** This is the moving mean of the time that a read takes. */
+  /** The moving mean of the time that a read takes. */
   #meanMs = 0;
 
   /** The log sets this to the time of its last write. */

@@ -17,7 +17,7 @@ export interface InFolder {
 
 /** Stands for one file of such a folder. */
 export class SegmentFile {
-  /** This is the offset of the file's first byte in the whole range. */
+  /** The offset of the file's first byte in the whole range. */
   readonly base: number;
   readonly size: number;
   /** This is false while the file is being created off the event loop. Nothing may be written until then. */
