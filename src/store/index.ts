@@ -1,50 +1,15 @@
+// What the rest of Gantry may use of the store. src/offline needs its inner parts too, to read and build a stopped
+// store's files. What users get is listed in src/entry/store.ts.
+
 export { ROCKSDB_TRANS_HALF_TOPIC as ROW_HALF_TOPIC } from '../protocol/index.ts';
 export { DurableMark, StoreCheckpoint } from './checkpoint/index.ts';
 export { CompactionUnit, UNIT_BYTES as COMPACTION_UNIT_BYTES } from './compaction/compaction-format.ts';
 export { type CompactionFault, type CompactionReport, isBlankKey, verifyCompaction } from './compaction/index.ts';
 export { basesIn, logFolderOf, queueFolderOf } from './compaction/load-pairs.ts';
 export { KeyLook } from './compaction/record-copy.ts';
-export {
-  type AnyQueue,
-  BATCH_UNIT_BYTES,
-  BOUND_FAMILY,
-  CHECKPOINT_KEY,
-  CombinedQueues,
-  type ConsumeQueue,
-  ConsumeQueueStore,
-  CQ_UNIT_BYTES,
-  canBeFolder,
-  checkedDatabasePath,
-  EXT_UNIT_BYTES,
-  extPosition,
-  FILES,
-  FILLER_SIZE,
-  isExtAddress,
-  isLightQueue,
-  isUnit,
-  parseBoundRow,
-  parseCheckpoint,
-  QUEUE_SIDES,
-  type QueueKinds,
-  type QueueLayout,
-  type QueueSide,
-  queueDatabasePath,
-  queueLayout,
-  queueName,
-  queueOffsetOfKey,
-  ROW_UNIT_BYTES,
-  RocksDbQueues,
-  SIDE_NAMES,
-  UNIT_FAMILY,
-  unitDifference,
-  unitOffset,
-  unitRange,
-  unitSize,
-  unitTag,
-} from './consume-queue/index.ts';
+export * from './consume-queue/index.ts';
 export { delayLevel, deliveryTime, parseDelayLevels } from './dispatch/delay-levels.ts';
-export type { ArrivalListener, FilterBits } from './dispatch/dispatcher.ts';
-export { LogDispatcher } from './dispatch/dispatcher.ts';
+export { type ArrivalListener, type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
 export { furtherPlaces, innerRange, mayGoFurther, mayNameLightQueues } from './dispatch/multi-dispatch.ts';
 export { RecordProperties } from './dispatch/record-properties.ts';
 export type { LogWatcher } from './engine.ts';
@@ -67,16 +32,8 @@ export { nameRulesOf, sharedFolders, sharingText, withTopicFolders } from './nam
 export { DeletedTopics } from './notes/deleted-topics.ts';
 export { loadQueueBounds, noBounds, type QueueBounds } from './notes/queue-bounds.ts';
 export { type QueueSides, readQueueSides } from './notes/queue-sides.ts';
-export type { LongBatch } from './put/index.ts';
-export { isStored, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put/index.ts';
-export {
-  GetMessageStatus,
-  type GetRequest,
-  GetResult,
-  getStatusName,
-  type RecordFilter,
-  type TagFilter,
-} from './read/get.ts';
+export { isStored, type LongBatch, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put/index.ts';
+export * from './read/get.ts';
 export type { QueryResult } from './read/message-reader.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
@@ -102,20 +59,7 @@ export {
   type MessageStoreConfig,
 } from './store-config.ts';
 export { type Stretch, TimeOrder } from './time-order/index.ts';
-export {
-  checkTimerFiles,
-  type IdleTimer,
-  type RecoveredTimer,
-  readIdleTimer,
-  recoverTimer,
-  rollSlot,
-  rollWindow,
-  TimerLog,
-  TimerMagic,
-  TimerSlot,
-  TimerUnit,
-  TimerWheel,
-} from './timer/index.ts';
+export * from './timer/index.ts';
 export { TimerCheckpoint } from './timer/timer-checkpoint.ts';
 export { FILLER_BYTES, isFiller, UNIT_BYTES as TIMER_UNIT_BYTES } from './timer/timer-format.ts';
 export { SLOT_BYTES as WHEEL_SLOT_BYTES, SLOTS } from './timer/timer-wheel.ts';

@@ -4,13 +4,11 @@
 import { peekI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { BATCH_UNIT_BYTES } from '../../store/index.ts';
-import { type DamagedRuns, type Fault, noFilesFault } from './fault.ts';
+import { type DamagedRuns, type Fault, MAX_FAULTS, noFilesFault } from './fault.ts';
 import { FileBytes } from './file-bytes.ts';
 import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 
 const BLOCK_UNITS = 64;
-/** At most this many faults of one queue are named. */
-const MAX_FAULTS = 100;
 
 export class BatchCheck {
   faults: Fault[] = [];

@@ -13,12 +13,10 @@ import {
   queueFolderOf,
   segmentName,
 } from '../../store/index.ts';
-import type { Fault } from './fault.ts';
+import { type Fault, MAX_FAULTS } from './fault.ts';
 
 const BLOCK_UNITS = 256;
 const BLOCK_BYTES = 64 * 1024;
-/** At most this many faults of one queue are named. */
-const MAX_FAULTS = 100;
 
 export class CompactionCheck {
   readonly faults: Fault[] = [];

@@ -1,5 +1,8 @@
 // These are the faults that a check finds.
 
+/** The check of one queue, or of the timer, names at most this many faults. */
+export const MAX_FAULTS = 100;
+
 /** This is an invalid place in a file. */
 export interface Fault {
   /** This is the part of the store that the file belongs to. */

@@ -3,8 +3,7 @@
 export { type BuildInput, buildDerived, refuseDamage } from './build-derived.ts';
 export { buildTimer, type TimerSettings } from './build-timer.ts';
 export { byName, differences } from './compare-saved.ts';
-export type { Fault } from './fault.ts';
-export { faultOfPath } from './fault.ts';
+export { type Fault, faultOfPath } from './fault.ts';
 export { commonSize, FileBytes, readAt } from './file-bytes.ts';
 export { guessIndexSizes, keyCandidates, listIndexFiles } from './index-files.ts';
 export { type Damage, LogCursor } from './log-cursor.ts';

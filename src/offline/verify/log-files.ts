@@ -3,13 +3,10 @@
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
+import { ENTRY_HEAD_BYTES, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
 import { segmentName } from '../../store/index.ts';
 import type { Fault } from './fault.ts';
 import { commonSize, readAt, SEGMENT_NAME } from './file-bytes.ts';
-
-/** In a DLedger log, each record follows the head of its entry. */
-const ENTRY_HEAD_BYTES = 48;
 
 export interface LogFile {
   readonly path: string;

@@ -12,7 +12,7 @@ import {
   unitSize,
 } from '../../store/index.ts';
 import { ExtCheck } from './ext-check.ts';
-import { type DamagedRuns, type Fault, noFilesFault } from './fault.ts';
+import { type DamagedRuns, type Fault, MAX_FAULTS, noFilesFault } from './fault.ts';
 import type { UnitBytes } from './queue-files.ts';
 import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 
@@ -20,8 +20,6 @@ import { tagsCodeFault, type UnitOf } from './unit-of.ts';
 const LONG_UNITS = 1000;
 const LONG_BLOCK_UNITS = 800;
 const MAX_LONG_QUEUES = 2000;
-/** At most this many faults of one queue are named. */
-const MAX_FAULTS = 100;
 
 export class QueueCheck {
   /** This is the number of units that were compared. */

@@ -1,8 +1,8 @@
 // Plans the records that take the place of damaged ones. They are the same that `gantryDamagedRecord=skip` writes.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
-import { BLANK_BYTES, CRC_PROPERTY_NAME, MAGIC_BLANK } from '../../message/index.ts';
+import { BLANK_BYTES, CRC_PROPERTY_NAME, writeFiller } from '../../message/index.ts';
 import {
   type ConsumeQueueStore,
   type DamagedRun,
@@ -88,8 +88,7 @@ export function planReplacements(
 /** Returns the head of the filler that ends a file of the log. */
 export function fillerBytes(size: number): Uint8Array {
   const head = Buffer.alloc(BLANK_BYTES);
-  head.writeInt32BE(size, 0);
-  head.writeInt32BE(MAGIC_BLANK, 4);
+  writeFiller(viewOf(head), 0, size, false);
   return head;
 }
 

@@ -29,12 +29,10 @@ import {
   unitOffset,
   unitSize,
 } from '../../store/index.ts';
-import type { DamagedRuns, Fault } from './fault.ts';
+import { type DamagedRuns, type Fault, MAX_FAULTS } from './fault.ts';
 import { FileBytes } from './file-bytes.ts';
 import { compareWheel } from './wheel-check.ts';
 
-/** At most this many faults are named. */
-const MAX_FAULTS = 100;
 const RECORDS_BYTES = 256 * 1024;
 const SCAN_BYTES = 4096;
 /**

@@ -3,10 +3,9 @@
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { SLOTS, type TimerLog, TimerSlot, TimerUnit, type TimerWheel, WHEEL_SLOT_BYTES } from '../../store/index.ts';
+import { MAX_FAULTS } from './fault.ts';
 
 const BLOCK_SLOTS = 8192;
-/** At most this many faults are named. */
-const MAX_FAULTS = 100;
 
 export interface ComparedWheel {
   /** This is the number of slots that are not done. */

@@ -99,9 +99,7 @@ export function bytesAt(file: SegmentFile, offset: number, length: number): Uint
 
 export function isFiller(file: SegmentFile, offset: number): boolean {
   const head = bytesAt(file, offset, BLANK_BYTES);
-  if (head === undefined) return false;
-  const view = viewOf(head);
-  return isFillerAt(view, 0) && frameSizeAt(view, 0) === file.end - offset;
+  return head !== undefined && isFillerAt(viewOf(head), 0) && frameSizeAt(viewOf(head), 0) === file.end - offset;
 }
 
 /** Returns whether the head of a record lies at an offset. The rest of the record may be damaged. */
