@@ -79,7 +79,7 @@ class LogWriter {
   readonly #headBytes: number;
   #file: FileHandle | undefined;
   #base: number;
-  /** This is the number of bytes of the present file that are written, and those after them that wait in the buffer. */
+  /** The number of bytes of the present file that are written, and those after them that wait in the buffer. */
   #written = 0;
   #buffered = 0;
   #buffer = new Uint8Array(BUFFER_BYTES);

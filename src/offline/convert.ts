@@ -16,7 +16,7 @@ import { type Progress, StoreDirectory } from './store-directory.ts';
 import { buildDerived, buildTimer } from './verify/index.ts';
 
 export interface ConvertOptions {
-  /** This is the member whose DLedger log the copy gets, or undefined for a plain log. */
+  /** The member whose DLedger log the copy gets, or undefined for a plain log. */
   readonly dLegerSelfId: string | undefined;
   readonly progress?: Progress | undefined;
 }

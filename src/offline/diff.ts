@@ -35,7 +35,7 @@ export interface DiffOptions extends FinderOptions {
   onDifference(difference: Difference): void;
 }
 
-/** These are the messages of one queue that only one side has shown so far. */
+/** The messages of one queue that only one side has shown so far. */
 interface Waiting {
   readonly topic: string;
   readonly queueId: number;
@@ -49,7 +49,7 @@ class Side {
   readonly cursor: LogCursor;
   /** This second cursor reads a waiting message again when its partner turns up. */
   readonly lookup: LogCursor;
-  /** This is the topic of the cursor's record, or undefined at the end of the log. */
+  /** The topic of the cursor's record, or undefined at the end of the log. */
   topic: string | undefined;
   readonly #store: StoreDirectory;
   readonly #options: DiffOptions;

@@ -33,7 +33,7 @@ const WRITE_BYTES = 8 * 1024 * 1024;
 
 export interface Imported {
   readonly messages: number;
-  /** This is the offsets [from, to) that the messages get. */
+  /** The offsets [from, to) that the messages get. */
   readonly queues: ReadonlyArray<{ topic: string; queueId: number; isBatch: boolean; from: number; to: number }>;
   readonly journal?: string;
 }

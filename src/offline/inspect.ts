@@ -18,7 +18,7 @@ export interface QueueSummary {
   readonly queueId: number;
   readonly minOffset: number;
   readonly maxOffset: number;
-  /** This is the size of the queue's records in the log. For a long queue it is estimated from the newest ones. */
+  /** The size of the queue's records in the log. For a long queue it is estimated from the newest ones. */
   readonly bytes: number;
 }
 
@@ -56,7 +56,7 @@ export interface Inspection {
   readonly timerReadTime: number | undefined;
   /** Says which fraction of the log's partition is in use. */
   readonly diskUsed: number | undefined;
-  /** These are the faults that show without reading the whole log. */
+  /** The faults that show without reading the whole log. */
   readonly problems: readonly Fault[];
 }
 

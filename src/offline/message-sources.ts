@@ -15,7 +15,7 @@ const MAX_LINE_CHARS = 64 * 1024 * 1024;
 export interface MessageSource {
   /** This is called twice: first all messages are checked, then they are written. */
   each(visit: (message: CopiedMessage) => void): void;
-  /** These are the settings for topics that the target does not have. */
+  /** The settings for topics that the target does not have. */
   readonly topics?: ReadonlyMap<string, JsonObject>;
 }
 

@@ -36,7 +36,7 @@ export interface Migration {
   /** Says what a broker needs to start on the result. */
   readonly settings: Readonly<Record<string, string | number | boolean>>;
   readonly notes: readonly string[];
-  /** This is the folder of the journal. It is present only if the store was changed. */
+  /** The folder of the journal. It is present only if the store was changed. */
   readonly journal?: string;
 }
 

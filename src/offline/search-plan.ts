@@ -8,7 +8,7 @@ import { defaultSettings, indexSizesOf } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
 import { keyCandidates, LogCursor, listIndexFiles, type QueueFiles } from './verify/index.ts';
 
-/** These are the records that begin in [from, to). A range of one byte names a single record, and may be wrong. */
+/** The records that begin in [from, to). A range of one byte names a single record, and may be wrong. */
 export type Range = readonly [from: number, to: number];
 
 export class SearchPlan {

@@ -22,7 +22,7 @@ export interface Selection {
   until?: number;
   tag?: string;
   key?: string;
-  /** This is the id that the producer made, or the one with the broker's address and the physical offset. */
+  /** The id that the producer made, or the one with the broker's address and the physical offset. */
   id?: string;
   /** Without a value, the property only has to exist. */
   property?: ReadonlyArray<{ name: string; value: string | undefined }>;
@@ -41,13 +41,13 @@ export interface FinderOptions {
 }
 
 export class MessageFinder {
-  /** This is the physical offset behind the last record that was read. */
+  /** The physical offset behind the last record that was read. */
   position = 0;
   readonly #store: StoreDirectory;
   readonly #wanted: Selection;
   readonly #options: FinderOptions;
   readonly #plan: SearchPlan;
-  /** These are the bytes that every wanted record has. Most others are refused by them without being decoded. */
+  /** The bytes that every wanted record has. Most others are refused by them without being decoded. */
   readonly #needle: Buffer | undefined;
 
   constructor(store: StoreDirectory, wanted: Selection, options: FinderOptions) {

@@ -31,7 +31,7 @@ export class StoreDirectory {
   readonly fs: FileSystem;
   readonly writableFs: FileSystem;
   readonly clock: Clock;
-  /** These are the settings that the user has stated. */
+  /** The settings that the user has stated. */
   readonly given: Partial<StoreSettings>;
   readonly log: LogFiles;
   readonly marks: SavedMarks;

@@ -26,7 +26,7 @@ import { type Fault, isLibraryMissing } from './verify/index.ts';
 export type TableTexts = Partial<Record<TableName, string>>;
 
 export class SavedTables {
-  /** These are the folders of RocksDB that hold tables. */
+  /** The folders of RocksDB that hold tables. */
   readonly databases: readonly string[];
   readonly #store: StoreDirectory;
   readonly #read = new Map<TableName, { table?: FoundTable | undefined; error?: unknown }>();

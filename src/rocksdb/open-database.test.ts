@@ -24,7 +24,7 @@ test('a disk in memory keeps its databases to itself, also behind a wrapper', as
   assert.deepEqual(fs.list('/db').sort(), ['CURRENT', 'TABLE', 'WAL']);
 });
 
-test("a disk that has no database of its own, and is not the machine's, is refused", withLibrary, (t) => {
+test("a disk that has no database of its own, and is not the machine's, is refused", withLibrary(), (t) => {
   const folder = mkdtempSync(`${tmpdir()}/gantry-`);
   t.after(() => rmSync(folder, { recursive: true }));
   assert.throws(() => openDatabase({ fs: wrapped('openDatabase') }, `${folder}/db`, OPTIONS), /not the machine's/);

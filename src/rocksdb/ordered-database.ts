@@ -15,7 +15,7 @@ import {
 import { WriteQueue } from './write-queue.ts';
 
 const SLICE_ROWS = 512;
-/** This is the id of a family that a read-only database lacks. It reads as empty. */
+/** The id of a family that a read-only database lacks. It reads as empty. */
 const ABSENT = -1;
 
 export class OrderedDatabase implements Database {

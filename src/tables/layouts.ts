@@ -15,7 +15,7 @@ export type RowLayout = Exclude<TableLayout, 'json'>;
 export const TABLE_NAMES = ['topics', 'subscriptionGroups', 'consumerOffsets'] as const;
 export type TableName = (typeof TABLE_NAMES)[number];
 
-/** These are the fields of each table's JSON file that hold its entries. */
+/** The fields of each table's JSON file that hold its entries. */
 export const ENTRY_FIELDS: Readonly<Record<TableName, readonly [string, ...string[]]>> = {
   topics: ['topicConfigTable'],
   subscriptionGroups: ['subscriptionGroupTable', 'forbiddenTable'],
@@ -41,7 +41,7 @@ export interface DamagedRow {
   readonly value: Buffer;
 }
 
-/** This is a table as one layout has it. */
+/** A table as one layout has it. */
 export interface TableCopy {
   readonly layout: TableLayout;
   readonly path: string;

@@ -9,10 +9,7 @@ import { ENTRY_FIELDS, objectOf, type TableCopy, type TableLayout, type TableNam
  */
 type Verdict = 'replaces' | 'wins' | 'adds' | 'outdated';
 
-/**
- * These are the layouts that RocketMQ imports into each layout, if their counter is greater. The counter goes on from
- * there.
- */
+/** The layouts that RocketMQ imports into each layout, if their counter is greater. The counter goes on from there. */
 const IMPORTS: Record<TableLayout, readonly TableLayout[]> = { json: [], v1: ['json'], single: ['json', 'v1'], v2: [] };
 /** Most entries listed in one note. */
 const NAMED = 10;

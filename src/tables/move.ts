@@ -27,9 +27,9 @@ const MOVING = 'config/gantry-moving';
 
 /** `layout` and `path` are those of the copy that the settings name, or else of the newest one. */
 export interface FoundTable extends TableCopy {
-  /** These are the copies that it was made of. */
+  /** The copies that it was made of. */
   readonly copies: readonly TableCopy[];
-  /** These are the layouts with a copy that can't be read. */
+  /** The layouts with a copy that can't be read. */
   readonly unreadable: readonly TableLayout[];
   /** These tell the operator where copies disagree, and which can't be read. */
   readonly notes: readonly string[];

@@ -16,7 +16,7 @@ import {
 import { moveTables, readTable } from './move.ts';
 import { type CheckEntry, TableRows } from './table-rows.ts';
 
-/** This is a table in RocksDB, ready for changes. */
+/** A table in RocksDB, ready for changes. */
 export interface OpenTable {
   readonly path: string;
   readonly rows: TableRows;

@@ -6,7 +6,7 @@ import { ENTRY_FIELDS, groupAt, objectOf, offsetsOf, type RowLayout, type TableN
 
 export type Row = readonly [key: Buffer, value: Buffer];
 
-/** These are the rows for one field of a table's JSON file. The data version is one entry without a name. */
+/** The rows for one field of a table's JSON file. The data version is one entry without a name. */
 export interface RowFormat {
   readonly field: string;
   readonly family: string;
@@ -98,7 +98,7 @@ const TABLE_ID = { consumerOffsets: 1, topics: 3, subscriptionGroups: 4 };
 const Kind = { VERSION: 1, DATA: 2 } as const;
 const PREFIX_BYTES = 4;
 const SEPARATOR = Buffer.of(1);
-/** This is the first byte of a value that is JSON. */
+/** The first byte of a value that is JSON. */
 const JSON_TYPE = Buffer.of(1);
 const VERSION_ORDER = ['stateVersion', 'timestamp', 'counter'] as const;
 

@@ -19,7 +19,7 @@ const SHOWN_CHARS = 300;
 
 interface KnownRow {
   readonly value: string;
-  /** This is the last comparison that found the row in the table. */
+  /** The last comparison that found the row in the table. */
   round: number;
 }
 
@@ -28,7 +28,7 @@ interface Section {
   readonly family: Family;
   /** Says what the database has once all pending changes are written. */
   readonly known: Map<string, KnownRow>;
-  /** These are the keys to write or delete, with the comparison that found them. */
+  /** The keys to write or delete, with the comparison that found them. */
   readonly pending: Map<string, number>;
 }
 
@@ -37,9 +37,7 @@ export class TableRows {
   readonly #logger: Logger;
   readonly #layout: RowLayout;
   readonly #sections: Section[];
-  /**
-   * This is the row of each topic and group. Their objects are never modified, so the same object needs no new text.
-   */
+  /** The row of each topic and group. Their objects are never modified, so the same object needs no new text. */
   readonly #rowOf = new WeakMap<object, KnownRow>();
   #round = 0;
 

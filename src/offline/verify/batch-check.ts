@@ -12,18 +12,18 @@ const BLOCK_UNITS = 64;
 
 export class BatchCheck {
   faults: Fault[] = [];
-  /** This is the number of units that were compared. */
+  /** The number of units that were compared. */
   units = 0;
   /** Counts the records that lie behind the last unit, because the queue is behind the log. */
   lacks = 0;
-  /** This is the physical offset of the first of them. */
+  /** The physical offset of the first of them. */
   lacksFrom = 0;
   readonly #bytes: FileBytes;
   readonly #damaged: DamagedRuns;
   readonly #logStart: number;
-  /** This is the position of the next unit. */
+  /** The position of the next unit. */
   #at = 0;
-  /** This is the queue offset behind the last record. */
+  /** The queue offset behind the last record. */
   #next = 0;
   /** Says whether a record of this queue has been checked yet. */
   #begun = false;

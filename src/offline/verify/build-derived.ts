@@ -47,10 +47,10 @@ const NO_QUEUE = Number.MAX_SAFE_INTEGER;
 export interface BuildInput {
   fs: FileSystem;
   clock: Clock;
-  /** These are the settings of the store that is read. */
+  /** The settings of the store that is read. */
   config: MessageStoreConfig;
   log: LogFiles;
-  /** This is the folder in which the new files are made. */
+  /** The folder in which the new files are made. */
   target: string;
   progress?: ((done: number, total: number) => void) | undefined;
 }

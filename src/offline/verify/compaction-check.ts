@@ -25,10 +25,10 @@ export class CompactionCheck {
   readonly #queueFolder: string;
   readonly #bases: readonly number[];
   readonly #logBytes: number;
-  /** This is the queue offset up to which it is compacted. */
+  /** The queue offset up to which it is compacted. */
   readonly #compactedTo: number;
   readonly #key = new KeyLook();
-  /** This is the next unit, in the file `#bases[#file]`. Behind the last unit, `#file` is the number of files. */
+  /** The next unit, in the file `#bases[#file]`. Behind the last unit, `#file` is the number of files. */
   readonly #unit = new CompactionUnit();
   #file = -1;
   #index = 0;

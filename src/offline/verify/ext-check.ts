@@ -13,11 +13,11 @@ const END_MARK = -1;
 
 export class ExtCheck {
   readonly faults: Fault[] = [];
-  /** This is the number of units that were compared. */
+  /** The number of units that were compared. */
   units = 0;
   lacks = false;
   readonly #bytes: FileBytes;
-  /** This is the position of the next unit, or -1 if unknown. */
+  /** The position of the next unit, or -1 if unknown. */
   #next = -1;
 
   constructor(fs: FileSystem, folder: string) {

@@ -3,9 +3,9 @@
 /** The check of one queue, or of the timer, names at most this many faults. */
 export const MAX_FAULTS = 100;
 
-/** This is an invalid place in a file. */
+/** An invalid place in a file. */
 export interface Fault {
-  /** This is the part of the store that the file belongs to. */
+  /** The part of the store that the file belongs to. */
   readonly of: 'log' | 'queue' | 'index' | 'timer' | 'compaction' | 'pop' | 'config' | 'other';
   readonly file: string;
   readonly byte: number;
@@ -14,7 +14,7 @@ export interface Fault {
   readonly reason: string;
 }
 
-/** These are the damaged ranges of the log, in order. A unit is not faulty just because it points into one. */
+/** The damaged ranges of the log, in order. A unit is not faulty just because it points into one. */
 export class DamagedRuns {
   readonly #runs: Array<{ start: number; end: number }> = [];
 

@@ -9,14 +9,14 @@ export const SEGMENT_NAME: RegExp = /^0000[0-8]\d{15}$/;
 
 export class FileBytes {
   readonly files: Array<{ path: string; base: number; size: number }> = [];
-  /** These are the paths in the folder with other names. */
+  /** The paths in the folder with other names. */
   readonly foreign: string[] = [];
   readonly folder: string;
-  /** This is the length of a file. */
+  /** The length of a file. */
   readonly fileBytes: number;
-  /** This is the position of the first byte, or Infinity without a file. */
+  /** The position of the first byte, or Infinity without a file. */
   readonly first: number;
-  /** These are the files with a wrong length or name. */
+  /** The files with a wrong length or name. */
   readonly odd: Array<{ file: string; reason: string }> = [];
   block: Uint8Array;
   view: DataView;

@@ -20,7 +20,7 @@ const MAX_FAULTS = 1000;
 export class IndexCheck {
   readonly faults: Fault[] = [];
   units = 0;
-  /** This is the number of messages with keys before the first unit or behind the last one. */
+  /** The number of messages with keys before the first unit or behind the last one. */
   lag = 0;
   /** The log is damaged between the last record and this offset. */
   damagedTo = 0;
@@ -28,18 +28,18 @@ export class IndexCheck {
   readonly #fs: FileSystem;
   readonly #layout: IndexLayout;
   #isClean = true;
-  /** This is the end of the newest file's valid units, if a kill may have left invalid ones after them. */
+  /** The end of the newest file's valid units, if a kill may have left invalid ones after them. */
   #newestEnd = Number.POSITIVE_INFINITY;
   #at = -1;
   #handle: FileHandle | undefined;
   #blocks: UnitBlocks | undefined;
   #unit = 1;
   #header = new IndexHeader();
-  /** This is the number behind the last unit of the file. */
+  /** The number behind the last unit of the file. */
   #end = 1;
   /** The log from here on has its keys in the files. */
   #from = -1;
-  /** This is the place of the last record. */
+  /** The place of the last record. */
   #last = -1;
 
   constructor(fs: FileSystem, folder: string, slots: number, units: number) {

@@ -15,11 +15,11 @@ const MAX_RECORD_BYTES = 128 * 1024 * 1024;
  */
 const END_ZEROS = 8 * 1024 * 1024;
 const STEP_BYTES = 64 * 1024;
-/** These are the bytes `__CR`, with which the property CRC begins. */
+/** The bytes `__CR`, with which the property CRC begins. */
 const CRC_NAME = 0x5f5f4352;
 const FILLER = 'filler';
 
-/** These are the bytes of the log that are no record. */
+/** The bytes of the log that are no record. */
 export interface Damage {
   readonly start: number;
   readonly end: number;
@@ -31,10 +31,10 @@ export interface Damage {
 type CursorOptions = { [Key in 'verify' | 'onDamage' | 'progress']?: LogCursor[Key] | undefined };
 
 export class LogCursor {
-  /** This is the record that `next` has found. Its ranges point into `bytes`. Both are used again by the next call. */
+  /** The record that `next` has found. Its ranges point into `bytes`. Both are used again by the next call. */
   readonly record: RecordView = new RecordView();
   bytes: Buffer = Buffer.alloc(0);
-  /** This is the physical offset behind the last record. At the end of the log, the next one will be appended here. */
+  /** The physical offset behind the last record. At the end of the log, the next one will be appended here. */
   position: number;
   verify: Verify;
   onDamage: (damage: Damage) => void;

@@ -29,13 +29,13 @@ export class LogFiles {
   /** The files are in the order of the log. */
   readonly files: readonly LogFile[];
   readonly fileBytes: number;
-  /** This is the number of bytes before each record of `folder`. */
+  /** The number of bytes before each record of `folder`. */
   readonly headBytes: number;
-  /** These are the files in the folder that are no part of the log. */
+  /** The files in the folder that are no part of the log. */
   readonly foreign: string[] = [];
   /** These faults name files that are missing, renamed or of a wrong length. */
   readonly faults: Fault[] = [];
-  /** These are the records that look sound but are known to be damaged, with the reason. */
+  /** The records that look sound but are known to be damaged, with the reason. */
   readonly rejected: Map<number, string> = new Map();
   /** The log is known to have reached this offset. Zeros before it are searched for later records, however many. */
   knownEnd = 0;

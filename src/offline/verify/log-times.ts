@@ -11,10 +11,7 @@ import { readBounds, type SavedMarks } from './saved-marks.ts';
 const MAX_READ_BYTES = 256 * 1024 * 1024;
 
 export class LogTimes {
-  /**
-   * This is the number of bytes of the log in which the times are assumed to rise, because reading them would take
-   * long.
-   */
+  /** The number of bytes of the log in which the times are assumed to rise, because reading them would take long. */
   readonly assumedBytes: number;
   readonly #log: LogFiles;
   readonly #stretches: Stretch[];

@@ -22,7 +22,7 @@ const LONG_BLOCK_UNITS = 800;
 const MAX_LONG_QUEUES = 2000;
 
 export class QueueCheck {
-  /** This is the number of units that were compared. */
+  /** The number of units that were compared. */
   units = 0;
   /** Counts the messages that lie behind the last unit, because the queue is behind the log. */
   lacks = 0;
@@ -31,11 +31,11 @@ export class QueueCheck {
   /** Checks units that hold an ext address instead of a tagsCode. */
   #ext: ExtCheck | undefined;
   readonly #makeExt: () => ExtCheck;
-  /** These are the newest units whose ext units are not there. */
+  /** The newest units whose ext units are not there. */
   #extLacks: { position: number; count: number; reason: string } | undefined;
-  /** This is the queue offset behind the last one that was compared. */
+  /** The queue offset behind the last one that was compared. */
   #next = 0;
-  /** This is the physical offset of the first record that `lacks` counts. */
+  /** The physical offset of the first record that `lacks` counts. */
   lacksFrom = 0;
 
   constructor(bytes: UnitBytes, fs: FileSystem, extFolder: string) {

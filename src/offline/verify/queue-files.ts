@@ -19,15 +19,15 @@ const BATCH_BASE_AT = 28;
 const BATCH_COUNT_AT = 36;
 
 export interface QueueUnit {
-  /** This is the physical offset of the record, or -1 for a filler. */
+  /** The physical offset of the record, or -1 for a filler. */
   readonly physicalOffset: number;
   readonly size: number;
   readonly queueOffset: number;
-  /** This is the number of messages in the record. */
+  /** The number of messages in the record. */
   readonly count: number;
 }
 
-/** These are the units of a queue by their position in its files. Rows of RocksDB are shown in the same way. */
+/** The units of a queue by their position in its files. Rows of RocksDB are shown in the same way. */
 export interface UnitBytes
   extends Pick<FileBytes, 'files' | 'foreign' | 'odd' | 'folder' | 'fileBytes' | 'view' | 'at' | 'widen' | 'isZero'> {
   place(position: number): Pick<Fault, 'file' | 'byte' | 'row'>;
@@ -42,7 +42,7 @@ export class QueueFiles {
   readonly isBatch: boolean;
   readonly bytes: UnitBytes;
   readonly first: number;
-  /** This is the number behind the last unit. */
+  /** The number behind the last unit. */
   readonly end: number;
   readonly last: QueueUnit | undefined;
   readonly #unitBytes: number;

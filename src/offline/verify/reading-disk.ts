@@ -15,7 +15,7 @@ export class ReadingDisk {
   readonly problems: Map<string, string> = new Map();
   readonly fs: FileSystem;
   readonly real: FileSystem;
-  /** These are the data files of the last listing. Callers ask for them next. */
+  /** The data files of the last listing. Callers ask for them next. */
   readonly #listed = new Map<string, FileStat>();
 
   constructor(real: FileSystem) {

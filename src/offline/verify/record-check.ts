@@ -58,7 +58,7 @@ interface Topic {
 }
 
 export class RecordCheck {
-  /** These are the physical offsets of records whose topic, queue id or queue offset may be damaged. */
+  /** The physical offsets of records whose topic, queue id or queue offset may be damaged. */
   readonly suspects: number[] = [];
   readonly #index: IndexCheck;
   readonly #timer: TimerCheck;
@@ -68,9 +68,9 @@ export class RecordCheck {
   readonly #hasTopic: (topic: string) => boolean;
   readonly #isBatchTopic: (topic: string) => boolean | undefined;
   readonly #saved: SavedQueues;
-  /** This is the store time of the newest record. */
+  /** The store time of the newest record. */
   #newestMs = 0;
-  /** This is the physical offset of the newest record that has its unit. */
+  /** The physical offset of the newest record that has its unit. */
   #dispatched = -1;
   #compactionRecords = 0;
   #popRecords = 0;

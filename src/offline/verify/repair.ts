@@ -6,7 +6,7 @@ import type { Fault } from './fault.ts';
 
 export interface Repair {
   moved: Array<{ from: string; to: string }>;
-  /** These are the faults that remain: in the log, or in files that can't be rebuilt from the log alone. */
+  /** The faults that remain: in the log, or in files that can't be rebuilt from the log alone. */
   left: Fault[];
 }
 

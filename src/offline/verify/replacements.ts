@@ -23,7 +23,7 @@ import { only } from './reading-disk.ts';
 const MAX_FILES = 16;
 
 export interface Replacements {
-  /** These are the damaged ranges, each within one file. */
+  /** The damaged ranges, each within one file. */
   readonly runs: ReadonlyArray<{ start: number; end: number }>;
   readonly records: readonly Placeholder[];
   bytesOf(record: Placeholder): Uint8Array;

@@ -38,14 +38,14 @@ export function hasRocksDbQueues(fs: FileSystem, root: string): boolean {
 }
 
 export class SavedQueues {
-  /** These are the kinds that the store has. */
+  /** The kinds that the store has. */
   readonly kinds: readonly QueueKind[];
-  /** This is the kind that the tools go by. The other one is its copy, or a leftover. */
+  /** The kind that the tools go by. The other one is its copy, or a leftover. */
   readonly main: QueueKind;
   readonly databasePath: string | undefined;
   /** Says what to install if the database cannot be opened here. No plain queue is known then. */
   readonly lacksLibrary: string | undefined;
-  /** These are the paths among the queues that are no part of one, as far as they were listed. */
+  /** The paths among the queues that are no part of one, as far as they were listed. */
   readonly foreign: Set<string> = new Set();
   readonly #fs: FileSystem;
   readonly #root: string;

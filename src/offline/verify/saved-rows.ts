@@ -24,7 +24,7 @@ const BLOCK_UNITS = 32;
 /** Rows have no files. Rules that count in files take RocketMQ's default length. */
 const FILE_BYTES = 6_000_000;
 
-/** This is the queue offsets [first, end) of a queue. */
+/** The queue offsets [first, end) of a queue. */
 interface Bounds {
   first: number;
   end: number;
@@ -139,7 +139,7 @@ class RowBytes implements UnitBytes {
   readonly #scan: Scan;
   #block = Buffer.allocUnsafe(BLOCK_UNITS * ROW_UNIT_BYTES);
   view: DataView = viewOf(this.#block);
-  /** This is the queue offset at the block's beginning. */
+  /** The queue offset at the block's beginning. */
   #from = -1;
 
   constructor(folder: string, name: string, scan: Scan) {

@@ -45,12 +45,12 @@ const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
 const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
 
-/** These are the results of the CommitLog scan. */
+/** The results of the CommitLog scan. */
 export interface WalkedRecords {
   readonly folder: string;
   readonly start: number;
   readonly end: number;
-  /** This is the store time of the newest record, in ms. */
+  /** The store time of the newest record, in ms. */
   readonly newestMs: number;
   readonly damaged: DamagedRuns;
   /** Says whether the last stop was orderly. */
@@ -83,11 +83,11 @@ export class TimerCheck {
    */
   #waiting = new Uint8Array(INITIAL_BITS / 8);
   #firstOffset = -1;
-  /** This is the queue offset behind the last message. */
+  /** The queue offset behind the last message. */
   #max = 0;
-  /** This is the end of the newest unit whose record was read. */
+  /** The end of the newest unit whose record was read. */
   #newest = -1;
-  /** These are the units that are invalid, or whose slot is unknown. */
+  /** The units that are invalid, or whose slot is unknown. */
   readonly #strays = new Set<number>();
   readonly #properties = new PropertyTable();
   readonly #record = new RecordView();

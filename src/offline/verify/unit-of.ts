@@ -10,12 +10,9 @@ export class UnitOf {
    * This is true if the tagsCode is a delivery time. `tagsCode` is then computed from the current messageDelayLevel.
    */
   isDelayed = false;
-  /**
-   * This is the number of delayed messages whose time differs, possibly because they were stored with other delay
-   * levels.
-   */
+  /** The number of delayed messages whose time differs, possibly because they were stored with other delay levels. */
   otherDelays = 0;
-  /** This is the number of queues that have taken a large read buffer. */
+  /** The number of queues that have taken a large read buffer. */
   longQueues = 0;
 }
 

@@ -17,7 +17,7 @@ import { readMarks, type SavedMarks } from './saved-marks.ts';
 import { SavedQueues } from './saved-queues.ts';
 
 export interface VerifyOptions extends LogOptions, IndexSizes {
-  /** These are the settings with which delayed messages and timers were stored. */
+  /** The settings with which delayed messages and timers were stored. */
   messageDelayLevel: string;
   timerPrecisionMs: number;
   /** Says whether a topic still exists, and so must have queues. By default only queues with files are compared. */
@@ -43,7 +43,7 @@ export interface StoreReport {
   readonly lag: number;
   readonly indexFiles: number;
   readonly indexUnits: number;
-  /** This is the number of messages with keys that lie before or behind the index. */
+  /** The number of messages with keys that lie before or behind the index. */
   readonly indexLag: number;
   /** These count the units of the timer log, and the slots of the wheel that are not done. */
   readonly timerUnits: number;
@@ -52,7 +52,7 @@ export interface StoreReport {
   readonly popRecords: number;
   readonly compactionRecords: number;
   readonly faults: readonly Fault[];
-  /** These are the damaged ranges of the log. Each is among the faults, too. */
+  /** The damaged ranges of the log. Each is among the faults, too. */
   readonly damage: readonly Damage[];
   /** Says what was not compared, and why. */
   readonly notes: readonly string[];

@@ -8,7 +8,7 @@ import { MAX_FAULTS } from './fault.ts';
 const BLOCK_SLOTS = 8192;
 
 export interface ComparedWheel {
-  /** This is the number of slots that are not done. */
+  /** The number of slots that are not done. */
   slots: number;
   faults: Array<{ file: string; byte: number; reason: string }>;
 }

@@ -13,7 +13,7 @@ import {
   type SharedObject,
 } from './c-api.ts';
 
-/** This is a call that is ready to run, on the event loop or in a thread. */
+/** A call that is ready to run, on the event loop or in a thread. */
 export interface PreparedCall {
   fn: CFunction;
   args: unknown[];
@@ -39,9 +39,7 @@ export function bindFlushAll(api: CApi, koffi: Koffi, file: SharedObject): Flush
   }
 }
 
-/**
- * This is the linker's name for `Status DBImpl::Flush(const FlushOptions&, const std::vector<ColumnFamilyHandle*>&)`.
- */
+/** The linker's name for `Status DBImpl::Flush(const FlushOptions&, const std::vector<ColumnFamilyHandle*>&)`. */
 const METHOD = '_ZN7rocksdb6DBImpl5FlushERKNS_12FlushOptionsERKSt6vectorIPNS_18ColumnFamilyHandleESaIS6_EE';
 
 /**

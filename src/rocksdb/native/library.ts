@@ -10,7 +10,7 @@ const INSTALL =
   'install RocksDB 7.8 or newer (apt install librocksdb-dev, dnf install rocksdb, apk add rocksdb, brew install rocksdb), ' +
   'or set GANTRY_ROCKSDB_LIBRARY to its file';
 
-/** This is the library, and the objects that all databases share for the life of the process. */
+/** The library, and the objects that all databases share for the life of the process. */
 export class Library extends CApi {
   readonly flushAll: FlushAll;
   readonly readOptions: Pointer = this.c.readoptions_create();
@@ -56,7 +56,7 @@ export class Library extends CApi {
   }
 }
 
-/** This is the library, or what is missing. */
+/** The library, or what is missing. */
 let loaded: Library | string | undefined;
 
 export function hasRocksDbLibrary(): boolean {

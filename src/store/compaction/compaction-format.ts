@@ -11,7 +11,7 @@
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 
-/** This is the length of a unit. */
+/** The length of a unit. */
 export const UNIT_BYTES = 46;
 /** A log file is at least as long as this many queue files. */
 const MIN_QUEUE_FILES = 5;
@@ -20,12 +20,12 @@ const MIN_QUEUE_FILES = 5;
 export const UNSYNCED_BYTES: number = 4 * 1024 * 1024;
 
 export const COMPACTION_FOLDER = 'compaction';
-/** This is the folder where a compaction writes its new files. RocketMQ calls this COMPACTING_SUB_FOLDER. */
+/** The folder where a compaction writes its new files. RocketMQ calls this COMPACTING_SUB_FOLDER. */
 export const COMPACTING_FOLDER = 'compacting';
-/** This is the suffix of a file that is being replaced and will be deleted. */
+/** The suffix of a file that is being replaced and will be deleted. */
 export const DELETE_SUFFIX = '.delete';
 
-/** This is the size in bytes of a log file and of a queue file. */
+/** The size in bytes of a log file and of a queue file. */
 export interface CompactionSizes {
   readonly log: number;
   readonly queue: number;
@@ -40,9 +40,9 @@ export function compactionSizes(compactionMappedFileSize: number, compactionCqMa
   return { log: rest > 0 && rest < queue >> 1 ? whole * queue : (whole + 1) * queue, queue };
 }
 
-/** This is a unit read from a queue file. Each reader has one object and fills it again for every unit. */
+/** A unit read from a queue file. Each reader has one object and fills it again for every unit. */
 export class CompactionUnit {
-  /** This is the position of the record in the compaction log. */
+  /** The position of the record in the compaction log. */
   position = 0;
   size = 0;
   tagsCode = 0;
@@ -80,7 +80,7 @@ export function writeUnit(
 }
 
 /**
- * This is the unit that ends a file which is closed before it is full. RocketMQ does this in
+ * The unit that ends a file which is closed before it is full. RocketMQ does this in
  * SparseConsumeQueue#putEndPositionInfo.
  */
 export const END_UNIT: Uint8Array = endUnit();

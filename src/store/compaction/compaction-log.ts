@@ -20,11 +20,11 @@ import type { FilePair, PairList } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
 import { nextTurn } from './waits.ts';
 
-/** This is the number of ConsumeQueue units read at a time. */
+/** The number of ConsumeQueue units read at a time. */
 const STEP_UNITS = 128;
 /** Says how long a flush waits for records that are not copied yet. */
 const FLUSH_WAIT_MS = 1000;
-/** This is the number of bytes that one pull copies before it lets the event loop continue. */
+/** The number of bytes that one pull copies before it lets the event loop continue. */
 const SLICE_BYTES = 256 * 1024;
 
 /** This is what the compaction log needs from the ConsumeQueue and the CommitLog. */
@@ -34,7 +34,7 @@ export interface CompactionSource {
   units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean;
   recordInMemory(offset: number, out: RecordView): Uint8Array | undefined;
   recordAt(offset: number): Promise<Uint8Array | undefined>;
-  /** This is the first offset of the CommitLog. */
+  /** The first offset of the CommitLog. */
   readonly logMinimum: number;
   /** Returns whether the topic was deleted so recently that files found for it may belong to the deleted topic. */
   mayBeOfDeleted(topic: string): boolean;
@@ -57,7 +57,7 @@ export interface CompactionHost {
   readonly inMemoryBytes: number;
 }
 
-/** These are the repairs that a log asks of the CompactionStore. */
+/** The repairs that a log asks of the CompactionStore. */
 export interface LogOwner {
   /** Tries a failed cut again. */
   retryCut(log: CompactionLog): void;
@@ -70,7 +70,7 @@ export interface LogOwner {
 export class CompactionLog {
   readonly topic: string;
   readonly queueId: number;
-  /** This is the key of this queue in `position-checkpoint`. */
+  /** The key of this queue in `position-checkpoint`. */
   readonly name: string;
   readonly list: PairList;
   readonly reads: CompactionReads;
@@ -78,14 +78,11 @@ export class CompactionLog {
   taken: number;
   /** Messages with a lower queue offset are copied or skipped, and the result is on disk. */
   durable: number;
-  /** This is the end position, in the CommitLog, of the newest record that was copied. */
+  /** The end position, in the CommitLog, of the newest record that was copied. */
   takenEnd = 0;
   /** This is incremented by each cut. Work that began before a cut compares it and gives up. */
   cuts = 0;
-  /**
-   * This is the number of records skipped since the start: without a key, damaged in the CommitLog, or too long for a
-   * file.
-   */
+  /** The number of records skipped since the start: without a key, damaged in the CommitLog, or too long for a file. */
   readonly left = { noKey: 0, damaged: 0, tooLong: 0 };
   readonly host: CompactionHost;
   readonly #seldom: SeldomWarning;
@@ -99,7 +96,7 @@ export class CompactionLog {
   #closed = false;
   #flushing: Promise<boolean> = Promise.resolve(true);
   readonly #waiters: Ready[] = [];
-  /** These are the positions of damaged records that are already reported. */
+  /** The positions of damaged records that are already reported. */
   readonly #reported = new Set<number>();
   readonly #owner: LogOwner;
   /** Messages from this queue offset on must be cut, but the cut failed. Nothing is copied until it succeeds. */

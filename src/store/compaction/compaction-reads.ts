@@ -26,7 +26,7 @@ export interface CompactionReadsOptions {
 export class CompactionReads implements RecordsElsewhere {
   /** This is incremented when a compaction replaces files, because positions in older results are then wrong. */
   generation = 0;
-  /** This is the queue offset after the last readable record. */
+  /** The queue offset after the last readable record. */
   maxOffset = 0;
   readonly #options: CompactionReadsOptions;
   readonly #unit = new CompactionUnit();

@@ -17,10 +17,10 @@ import { walkRecords } from './record-walk.ts';
 import { dropPlan, moveUp, type ReplacementPlan, removeOld, savePlan } from './replacement.ts';
 import { nextTurn } from './waits.ts';
 
-/** This is the interval between progress lines in the log. */
+/** The interval between progress lines in the log. */
 const LOG_EVERY_MS = 10_000;
 
-/** This is the result of one compaction, for the log and tests. */
+/** The result of one compaction, for the log and tests. */
 export interface CompactionOutcome {
   readonly records: number;
   readonly kept: number;
@@ -36,7 +36,7 @@ export class CompactionRun {
   readonly #maxKeys: number;
   /** Runs replacements one at a time in the whole store, because there is only one plan file. */
   readonly #alone: (work: () => Promise<void>) => Promise<void>;
-  /** This is a replacement of files that has begun and must be completed. */
+  /** A replacement of files that has begun and must be completed. */
   #begun: { plan: ReplacementPlan; old: FilePair[]; made: PairList } | undefined;
   #running: Promise<CompactionOutcome | undefined> | undefined;
 

@@ -39,9 +39,9 @@ const CLOSE_MS = 2000;
 const SCAN_MS = 30_000;
 /** As in RocketMQ, a log's interval is at least this much longer than the setting. */
 const MIN_DELAY_MS = 1000;
-/** This is the longest interval that a Node.js timer supports. */
+/** The longest interval that a Node.js timer supports. */
 const MAX_PERIOD_MS = 2 ** 31 - 1;
-/** This is the number of queues checked before the event loop continues. */
+/** The number of queues checked before the event loop continues. */
 const QUEUES_PER_TURN = 512;
 
 export interface CompactionStoreOptions extends CompactionHost {
@@ -49,9 +49,9 @@ export interface CompactionStoreOptions extends CompactionHost {
   readonly random: Random;
   /** Says whether a topic is compacted (attribute cleanup.policy). */
   readonly isCompacted: (topic: string) => boolean;
-  /** These are all existing queues. */
+  /** All existing queues. */
   readonly queues: () => Iterable<{ topic: string; queueId: number }>;
-  /** This is the number of processors that compactions may use. */
+  /** The number of processors that compactions may use. */
   readonly processors: number;
 }
 
@@ -63,7 +63,7 @@ interface Entry {
 
 export class CompactionStore implements RetentionFloor {
   readonly name = 'compaction topics';
-  /** This is the number of compactions completed since the start. */
+  /** The number of compactions completed since the start. */
   compactions = 0;
   readonly #options: CompactionStoreOptions;
   readonly #sizes: CompactionSizes;
@@ -77,9 +77,9 @@ export class CompactionStore implements RetentionFloor {
   #timers: Array<{ cancel(): void }> = [];
   #isLoaded = false;
   #closed = false;
-  /** These are the logs that are being opened, or removed with their topic. Resolves to the error, if any. */
+  /** The logs that are being opened, or removed with their topic. Resolves to the error, if any. */
   readonly #busyWith = new Map<string, Promise<GantryError | undefined>>();
-  /** These are the logs of deleted topics whose files could not be removed. */
+  /** The logs of deleted topics whose files could not be removed. */
   readonly #left = new Set<string>();
 
   constructor(options: CompactionStoreOptions) {

@@ -12,7 +12,7 @@ import { scanUnits } from './cutting.ts';
 import type { FilePair } from './pair-list.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';
 
-/** This is a repaired record. */
+/** A repaired record. */
 export interface Mended {
   readonly bytes: Uint8Array;
   readonly record: RecordView;

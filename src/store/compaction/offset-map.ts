@@ -16,12 +16,12 @@ export function mapEntries(bytes: number): number {
 }
 
 export class OffsetMap {
-  /** This is the queue offset of the last message added, or 0 if there is none. */
+  /** The queue offset of the last message added, or 0 if there is none. */
   lastOffset = 0;
-  /** This is the number of keys. */
+  /** The number of keys. */
   count = 0;
   readonly #maxKeys: number;
-  /** This is the number of slots; a quarter of them always stays free. */
+  /** The number of slots; a quarter of them always stays free. */
   readonly #slots: number;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;

@@ -15,20 +15,20 @@ import { syncFolder, syncSegment } from './waits.ts';
 
 const FIRST_BUFFER_BYTES = 16 * 1024;
 
-/** This is a log file and its queue file. */
+/** A log file and its queue file. */
 export class FilePair {
   readonly base: number;
   readonly log: SegmentFile;
   readonly queue: SegmentFile;
   /**
-   * This is the end of the records in bytes, and the number of units. The `Written` fields count only what is in the
-   * files, not what waits in memory.
+   * The end of the records in bytes, and the number of units. The `Written` fields count only what is in the files, not
+   * what waits in memory.
    */
   logEnd = 0;
   units = 0;
   logWritten = 0;
   unitsWritten = 0;
-  /** This is the queue offset of the first and the last record, or -1 if there is none. */
+  /** The queue offset of the first and the last record, or -1 if there is none. */
   firstOffset = -1;
   lastOffset = -1;
   /** A closed pair accepts no more records. */

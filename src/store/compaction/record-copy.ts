@@ -17,9 +17,9 @@ export function copyWithPosition(
   writeI64(viewOf(target), at + PHYSICAL_OFFSET_AT, position);
 }
 
-/** This is the key and tag of a record, filled by `look`. */
+/** The key and tag of a record, filled by `look`. */
 export class KeyLook {
-  /** This is the byte range of the KEYS text. */
+  /** The byte range of the KEYS text. */
   keyStart = 0;
   keyEnd = 0;
   /** This is Java's hash of the whole TAGS text, or 0 without tags. */

@@ -8,7 +8,7 @@ import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair } from './pair-list.ts';
 import { nextTurn } from './waits.ts';
 
-/** This is the number of bytes of records processed before the event loop continues. */
+/** The number of bytes of records processed before the event loop continues. */
 const CHUNK_BYTES = 64 * 1024;
 const CHUNK_UNITS = 512;
 

@@ -12,13 +12,13 @@ import { segmentName } from '../segment/index.ts';
 import { COMPACTING_FOLDER, DELETE_SUFFIX } from './compaction-format.ts';
 import { done, saveLater, syncFolder } from './waits.ts';
 
-/** This is one replacement. Files are identified by their first position in the log. */
+/** One replacement. Files are identified by their first position in the log. */
 export interface ReplacementPlan {
   readonly topic: string;
   readonly queueId: number;
   readonly remove: readonly number[];
   readonly put: readonly number[];
-  /** This is the queue offset up to which the queue is compacted afterwards, or -1 for unknown. */
+  /** The queue offset up to which the queue is compacted afterwards, or -1 for unknown. */
   readonly position: number;
 }
 

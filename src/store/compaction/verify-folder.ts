@@ -19,21 +19,21 @@ import { KeyLook } from './record-copy.ts';
 
 const STEP_UNITS = 1424;
 const WINDOW_BYTES = 256 * 1024;
-/** This is the offset of the tags code in a unit, after position and size. */
+/** The offset of the tags code in a unit, after position and size. */
 const TAGS_AT = 12;
 
-/** This is the summary of one pair of files. */
+/** The summary of one pair of files. */
 export interface CompactionFile {
   readonly name: string;
   readonly records: number;
-  /** This is the total size of the records. */
+  /** The total size of the records. */
   readonly bytes: number;
-  /** These are the queue offsets of the first and the last record, or -1 if there is none. */
+  /** The queue offsets of the first and the last record, or -1 if there is none. */
   readonly firstOffset: number;
   readonly lastOffset: number;
 }
 
-/** This is a damaged place. */
+/** A damaged place. */
 export interface CompactionFault {
   readonly file: string;
   readonly byte: number;
@@ -46,12 +46,12 @@ export interface CompactionFault {
   readonly isDetail?: true;
 }
 
-/** This is one queue's compaction log. */
+/** One queue's compaction log. */
 export interface CompactionReport {
   readonly topic: string;
   readonly queueId: number;
   readonly files: readonly CompactionFile[];
-  /** This is the queue offset up to which it is compacted, or -1 if it never was. */
+  /** The queue offset up to which it is compacted, or -1 if it never was. */
   readonly compactedTo: number;
   readonly faults: readonly CompactionFault[];
 }

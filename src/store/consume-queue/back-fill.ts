@@ -34,7 +34,7 @@ export interface FillDependencies {
   askFlush: () => void;
 }
 
-/** These are the units of the leading queue, from `from` to `end`. */
+/** The units of the leading queue, from `from` to `end`. */
 interface ReadAhead {
   from: number;
   end: number;
@@ -46,7 +46,7 @@ export class BackFill {
   readonly #leading: QueueStore;
   readonly #following: QueueStore;
   readonly #needsTimes: boolean;
-  /** These are the queues whose copies lack units. */
+  /** The queues whose copies lack units. */
   readonly #behind = new Map<ConsumeQueue, ReadAhead | undefined>();
   #isComplete = true;
   /** Grows whenever a copy falls behind. */

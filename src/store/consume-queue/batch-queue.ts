@@ -14,7 +14,7 @@ import type { Ready } from '../segment/index.ts';
 import { UnitPut } from './consume-queue.ts';
 import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
 
-/** This is the number of bytes of a unit. */
+/** The number of bytes of a unit. */
 export const BATCH_UNIT_BYTES = 46;
 const STEP_UNITS = 1424;
 
@@ -23,13 +23,13 @@ export class BatchQueue {
   readonly topic: string;
   readonly queueId: number;
   readonly stream: Stream;
-  /** This is the first queue offset that can be read. */
+  /** The first queue offset that can be read. */
   minOffset = 0;
-  /** This is the queue offset behind the last dispatched message. */
+  /** The queue offset behind the last dispatched message. */
   maxOffset = 0;
-  /** This is the queue offset that the next stored message gets. */
+  /** The queue offset that the next stored message gets. */
   nextOffset = 0;
-  /** This is the end of the newest unit's record in the log, or -1 if there is none. */
+  /** The end of the newest unit's record in the log, or -1 if there is none. */
   maxPhysicalEnd = -1;
   /** Messages below this queue offset have durable units. */
   synced = 0;
@@ -53,11 +53,11 @@ export class BatchQueue {
   }
 }
 
-/** This is a unit that was read. Each reader has one such object and reuses it. */
+/** A unit that was read. Each reader has one such object and reuses it. */
 export class BatchUnit {
   physicalOffset = 0;
   size = 0;
-  /** These are the low 32 bits of the tagsCode. */
+  /** The low 32 bits of the tagsCode. */
   tag = 0;
   storeTimestamp = 0;
   base = 0;

@@ -18,17 +18,17 @@ import type { QueueStore } from './queue-store.ts';
 import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
 import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
-/** This is the number of bytes of an ext unit without filter bits. */
+/** The number of bytes of an ext unit without filter bits. */
 export const EXT_UNIT_BYTES = 20;
 /** This many bytes stay free at the end of a file. RocketMQ calls this END_BLANK_DATA_LENGTH. */
 const END_BYTES = 4;
-/** This is the number of bytes of the smallest file that can hold a unit. */
+/** The number of bytes of the smallest file that can hold a unit. */
 export const EXT_FILE_MIN_BYTES: number = EXT_UNIT_BYTES + END_BYTES;
 const END_MARK = -1;
 const TWO_31 = 0x8000_0000;
 const TWO_32 = 0x1_0000_0000;
 const STEP_UNITS = 3200;
-/** This is the number of newest units that are read first. A power cut may have torn any of them. */
+/** The number of newest units that are read first. A power cut may have torn any of them. */
 const NEWEST_UNITS = 64;
 const WALK_BYTES = 256 * 1024;
 const HEAD_BYTES = 10;
@@ -36,7 +36,7 @@ const HEAD_BYTES = 10;
 const MAX_UNIT_BYTES = 32_767;
 const NO_BITS = new Uint8Array(0);
 
-/** This is the result of a lookup of an ext unit. */
+/** The result of a lookup of an ext unit. */
 export const ExtRead = {
   FOUND: 0,
   /** There is no such unit, or it is damaged. */

@@ -22,19 +22,19 @@ import { UnsyncedFiles } from './unsynced-files.ts';
 const WRITE_UNITS = Math.floor(4096 / CQ_UNIT_BYTES);
 /** If the queue's file must be opened first, a write is worthwhile only from this many units on. */
 const FAR_UNITS = 4 * WRITE_UNITS;
-/** This is the number of queues written in one sweep. A write to an open file takes 2 to 7 microseconds. */
+/** The number of queues written in one sweep. A write to an open file takes 2 to 7 microseconds. */
 const WRITES_PER_SWEEP = 32;
-/** This is the number of files created in one sweep. */
+/** The number of files created in one sweep. */
 const CREATES_PER_SWEEP = 8;
 /**
- * This is the budget for the waiting units of all queues. Beyond it, the oldest are written even if they fill less than
- * 4 KiB: from 64 MiB on, or with very many queues from up to 96 MiB on. A write to a queue whose file is not open takes
- * some 40 microseconds. The first one also creates folders and a file, and takes 200.
+ * The budget for the waiting units of all queues. Beyond it, the oldest are written even if they fill less than 4 KiB:
+ * from 64 MiB on, or with very many queues from up to 96 MiB on. A write to a queue whose file is not open takes some
+ * 40 microseconds. The first one also creates folders and a file, and takes 200.
  */
 const MIN_BUDGET_UNITS = (64 * 1024 * 1024) / CQ_UNIT_BYTES;
 const MAX_BUDGET_UNITS = (96 * 1024 * 1024) / CQ_UNIT_BYTES;
 const BUDGET_UNITS_PER_QUEUE = 48;
-/** This is the number of files that stay open. */
+/** The number of files that stay open. */
 const MAX_OPEN = 256;
 /** One write takes at most this many units. */
 const WRITE_STEP_UNITS = 3200;
@@ -50,9 +50,9 @@ export interface ConsumeQueueStoreOptions {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  /** This is the folder `<root>/consumequeue`. */
+  /** The folder `<root>/consumequeue`. */
   root: string;
-  /** This is the length of one file, which is rounded up to a multiple of 20. */
+  /** The length of one file, which is rounded up to a multiple of 20. */
   fileSize: number;
   cache: ReadCache;
 }
@@ -64,31 +64,28 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   readonly #fs: FileSystem;
   readonly unitsPerFile: number;
   readonly fileSize: number;
-  /**
-   * This is the number of syncs at the same time. It is low while the store runs, because others need the thread pool
-   * too.
-   */
+  /** The number of syncs at the same time. It is low while the store runs, because others need the thread pool too. */
   syncLanes = 2;
-  /** These are the queues with enough units for a write, oldest first. */
+  /** The queues with enough units for a write, oldest first. */
   readonly #full = new Fifo<ConsumeQueue>();
-  /** These are the queues with any unit to write, oldest first. Removed queues may be among them, with no units. */
+  /** The queues with any unit to write, oldest first. Removed queues may be among them, with no units. */
   readonly #waiting = new Fifo<ConsumeQueue>();
   #waitingUnits = 0;
   readonly #step = new Uint8Array(WRITE_STEP_UNITS * CQ_UNIT_BYTES);
   readonly #folders: QueueFolders;
   readonly #unsynced: UnsyncedFiles<ConsumeQueue>;
   /**
-   * These are the queues found after an unclean stop and not written since. The names of their files and folders may
-   * not be durable.
+   * The queues found after an unclean stop and not written since. The names of their files and folders may not be
+   * durable.
    */
   readonly #namesInDoubt = new Set<ConsumeQueue>();
   /**
-   * These are the queues whose records are dispatched again after a start. Their files may hold old units up to this
-   * queue offset.
+   * The queues whose records are dispatched again after a start. Their files may hold old units up to this queue
+   * offset.
    */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
   #created = 0;
-  /** This is the number of writes so far, and of queues that the running flush has still to write. */
+  /** The number of writes so far, and of queues that the running flush has still to write. */
   #writes = 0;
   #toWrite = 0;
 

@@ -30,7 +30,7 @@ export type UnitPut = (typeof UnitPut)[keyof typeof UnitPut];
 
 /** This is what all queues of a store share. */
 export interface SharedByQueues {
-  /** This is the folder `<root>/consumequeue`. */
+  /** The folder `<root>/consumequeue`. */
   readonly root: string;
   readonly unitsPerFile: number;
   /** If this is false, the units are rows of a database. */
@@ -41,17 +41,17 @@ export interface SharedByQueues {
 export class ConsumeQueue {
   // The fields that each put uses come first. With thousands of queues in use, every further cache line of the object
   // costs a miss.
-  /** This is the queue offset that the next put gets. */
+  /** The queue offset that the next put gets. */
   nextOffset = 0;
-  /** This is the queue offset behind the last dispatched unit. */
+  /** The queue offset behind the last dispatched unit. */
   maxOffset = 0;
   /** Units below this queue offset are in the files. */
   written = 0;
-  /** This is the queue offset of the tail's first unit. */
+  /** The queue offset of the tail's first unit. */
   tailStart = 0;
   /** This block holds the newest units of the tail, and `#first` holds the oldest. */
   #last = NO_BLOCK;
-  /** This is the end of the newest unit's record in the log, or -1 if there is none. */
+  /** The end of the newest unit's record in the log, or -1 if there is none. */
   maxPhysicalEnd = -1;
   /** Says whether the store's list of queues to write has this one. */
   listed = false;
@@ -71,11 +71,11 @@ export class ConsumeQueue {
   firstRow = -1;
   /** With double writes, this is the same queue on the following side. */
   copy: ConsumeQueue | undefined = undefined;
-  /** This is the first queue offset that can be read. */
+  /** The first queue offset that can be read. */
   minOffset = 0;
-  /** These are the queue's extended units, or undefined if it never had any. */
+  /** The queue's extended units, or undefined if it never had any. */
   ext: Stream | undefined = undefined;
-  /** This is the place in the log of the record at `minOffset`, or -1 if it is not known. */
+  /** The place in the log of the record at `minOffset`, or -1 if it is not known. */
   minPhysicalOffset = -1;
   /** Units below this queue offset are durable. */
   synced = 0;

@@ -10,10 +10,10 @@ export interface QueueFoldersOptions {
   fs: FileSystem;
   logger: Logger;
   root: string;
-  /** This is the number of bytes of one file, and the name of the setting that gives them. */
+  /** The number of bytes of one file, and the name of the setting that gives them. */
   fileSize: number;
   setting: string;
-  /** This is the length of one unit. A file whose length is no multiple of it is damaged, whatever the setting says. */
+  /** The length of one unit. A file whose length is no multiple of it is damaged, whatever the setting says. */
   unitBytes?: number;
   cache: ReadCache;
   /** At most this many files are kept open, and fewer if the process may not open many. */
@@ -21,12 +21,12 @@ export interface QueueFoldersOptions {
 }
 
 /**
- * This is the share of the files that the process may open. The rest is for the other stores, the log, settings and
+ * The share of the files that the process may open. The rest is for the other stores, the log, settings and
  * connections.
  */
 const OPEN_SHARE = 1 / 8;
 
-/** This is the part of a queue that is used here. */
+/** The part of a queue that is used here. */
 interface Folder {
   readonly topic: string;
   readonly folder: string;
@@ -34,10 +34,10 @@ interface Folder {
 }
 
 export class QueueFolders {
-  /** These are the folders that must be synced before the names in them are durable. */
+  /** The folders that must be synced before the names in them are durable. */
   readonly dirty: Set<string> = new Set();
   readonly #options: QueueFoldersOptions;
-  /** These are the open files, least recently used first. */
+  /** The open files, least recently used first. */
   readonly #open = new Map<SegmentFile, true>();
   readonly #maxOpen: number;
 

@@ -30,9 +30,9 @@ export function isOneLightName(bytes: Uint8Array, start: number, end: number): b
 export class QueueKinds {
   /** Says whether a topic can have no queues, because the disk has no name for its folder. */
   readonly isBlocked: (topic: string) => boolean;
-  /** These are the plain queues. */
+  /** The plain queues. */
   readonly queues: QueueStore;
-  /** This is the side of the plain queues that lies in files, if they have one. */
+  /** The side of the plain queues that lies in files, if they have one. */
   readonly files: ConsumeQueueStore | undefined;
   readonly batch: BatchQueueStore;
   readonly ext: ConsumeQueueExt | undefined;
@@ -158,7 +158,7 @@ export class QueueKinds {
     return this.queues.isDurable && this.batch.isDurable && (this.ext?.isDurable ?? true);
   }
 
-  /** This is the number of syncs at the same time. */
+  /** The number of syncs at the same time. */
   set syncLanes(lanes: number) {
     if (this.files !== undefined) this.files.syncLanes = lanes;
   }

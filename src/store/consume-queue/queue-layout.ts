@@ -11,7 +11,7 @@ export const QUEUE_SIDES: readonly QueueSide[] = [FILES, ROCKSDB];
 export const SIDE_NAMES: Record<QueueSide, string> = { default: 'files', defaultRocksDB: 'RocksDB' };
 
 export interface QueueLayout {
-  /** These are the sides that are written. */
+  /** The sides that are written. */
   sides: readonly QueueSide[];
   /** This side gives out the queue offsets. */
   leader: QueueSide;

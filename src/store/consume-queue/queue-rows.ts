@@ -13,7 +13,7 @@ export const BOUND_FAMILY = 'offset';
 /** The value of a unit's row is the unit of a queue file, and then the store time. */
 export const ROW_UNIT_BYTES: number = CQ_UNIT_BYTES + 8;
 const BOUND_BYTES = 16;
-/** This is the number of bytes of a bound's key beside the topic. */
+/** The number of bytes of a bound's key beside the topic. */
 const BOUND_KEY_BYTES = 14;
 const TOPIC_AT = 5;
 const CHECKPOINT_TOPIC = 'CHECKPOINT_TOPIC';

@@ -6,7 +6,7 @@ import type { Done } from '../../io/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 
-/** These are the queues of one topic. */
+/** The queues of one topic. */
 export interface TopicQueues {
   readonly topic: string;
   /** The index is the queueId, so there may be holes. The array is emptied when the topic is removed. */
@@ -65,11 +65,11 @@ export interface QueueStore {
   flush(done: Done): void;
   /** Says whether nothing waits to be written or synced. */
   readonly isDurable: boolean;
-  /** This is the cost of a flush, as a number of files to sync. */
+  /** The cost of a flush, as a number of files to sync. */
   readonly toFlush: number;
-  /** This is the progress of a flush: `moved` grows with each write and sync, `left` counts what is still to do. */
+  /** The progress of a flush: `moved` grows with each write and sync, `left` counts what is still to do. */
   readonly flushState: { moved: number; left: number };
-  /** This is the number of bytes on disk. */
+  /** The number of bytes on disk. */
   readonly storedBytes: number;
 
   // --- Reading. Each copies up to `count` units of CQ_UNIT_BYTES to `target`, and returns their number.

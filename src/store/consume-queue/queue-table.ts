@@ -6,8 +6,8 @@ import type { CreationListener, TopicQueues } from './queue-store.ts';
 import { TailBlocks } from './tail-blocks.ts';
 
 /**
- * This is the number of written units that each tail keeps for readers, as long as all tails together are not larger
- * than KEEP_BYTES.
+ * The number of written units that each tail keeps for readers, as long as all tails together are not larger than
+ * KEEP_BYTES.
  */
 const KEEP_UNITS = 128;
 const KEEP_BYTES = 8 * 1024 * 1024;
@@ -23,7 +23,7 @@ export function canBeFolder(topic: string): boolean {
 
 export abstract class QueueTable {
   readonly #topics = new Map<string, TopicQueues>();
-  /** These are the light queues that were looked up by the bytes of their names. */
+  /** The light queues that were looked up by the bytes of their names. */
   #names = new ByteTable<ConsumeQueue>();
   readonly #shared: SharedByQueues;
   readonly #listeners: CreationListener[] = [];

@@ -49,11 +49,11 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   #writer!: RowWriter;
   #corrected: ConsumeQueue[] = [];
   /**
-   * These are the queues whose records are dispatched again after a start. The database may hold old units up to this
-   * queue offset.
+   * The queues whose records are dispatched again after a start. The database may hold old units up to this queue
+   * offset.
    */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
-  /** This is the number of batches that are durable. */
+  /** The number of batches that are durable. */
   #flushed = 0;
   /** The running flush will make this the checkpoint. */
   #nextCheckpoint = 0;

@@ -28,16 +28,16 @@ const MAX_WAITING_UNITS = 2 * 1024 * 1024;
 const BACKLOG_UNITS = 512 * 1024;
 
 export class RowWriter {
-  /** This is the number of units in the tails that the database does not have yet. */
+  /** The number of units in the tails that the database does not have yet. */
   waitingUnits = 0;
-  /** This is the number of batches written so far. */
+  /** The number of batches written so far. */
   batches = 0;
   readonly #database: Database;
   readonly #logger: Logger;
   readonly #units: Family;
   readonly #bounds: Family;
   readonly #onWritten: (queue: ConsumeQueue) => void;
-  /** These are the queues with units to write, oldest first, and the number of those that have left this list. */
+  /** The queues with units to write, oldest first, and the number of those that have left this list. */
   readonly #waiting = new Fifo<ConsumeQueue>();
   #served = 0;
   /**
@@ -45,7 +45,7 @@ export class RowWriter {
    * ever.
    */
   #runEnd = Number.POSITIVE_INFINITY;
-  /** This is the next batch, and the one that is under way. That one is kept after a failure, and is tried first. */
+  /** The next batch, and the one that is under way. That one is kept after a failure, and is tried first. */
   #next = new WriteBatch();
   #sent = new WriteBatch();
   /** Says how far `#sent` brings each of its queues. */

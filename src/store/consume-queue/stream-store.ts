@@ -23,7 +23,7 @@ const EMPTY = new Uint8Array(0);
 const EMPTY_VIEW = new DataView(EMPTY.buffer);
 const FIRST_TAIL_BYTES = 512;
 const WRITE_BYTES = 4096;
-/** This is the number of written bytes of a tail that may stay in memory for readers. */
+/** The number of written bytes of a tail that may stay in memory for readers. */
 const KEEP_BYTES = 64 * 1024;
 const WRITES_PER_SWEEP = 32;
 const WAITING_BUDGET_BYTES = 4 * 1024 * 1024;
@@ -34,10 +34,10 @@ export interface StreamStoreOptions {
   clock: Clock;
   logger: Logger;
   root: string;
-  /** This is the number of bytes of one file, and the name of the setting that gives them. */
+  /** The number of bytes of one file, and the name of the setting that gives them. */
   fileSize: number;
   setting: string;
-  /** This is the length of one unit, if all units have the same length. */
+  /** The length of one unit, if all units have the same length. */
   unitBytes?: number;
   cache: ReadCache;
 }
@@ -47,7 +47,7 @@ export class Stream {
   readonly queueId: number;
   readonly folder: string;
   files: SegmentFile[] = [];
-  /** This is the position behind the last byte. */
+  /** The position behind the last byte. */
   end = 0;
   /** Bytes below this position are in the files. */
   written = 0;
@@ -106,7 +106,7 @@ export class StreamStore {
   readonly #fs: FileSystem;
   readonly fileSize: number;
   readonly #topics = new Map<string, Stream[]>();
-  /** These are the streams with anything to write, oldest first. */
+  /** The streams with anything to write, oldest first. */
   #waiting: Stream[] = [];
   #waitingBytes = 0;
   readonly #folders: QueueFolders;

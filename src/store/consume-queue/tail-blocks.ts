@@ -22,13 +22,13 @@ const NO_SLAB = -1;
 interface Slab {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** This is the store time of each unit, if times are kept. */
+  /** The store time of each unit, if times are kept. */
   readonly times: Float64Array;
   /** Holds for each block the next one in its chain, or in the list of free blocks. */
   readonly next: Int32Array;
   /**
-   * This is the first block of the free list. Blocks from `fresh` on were never used, so the system has not given
-   * memory for them yet.
+   * The first block of the free list. Blocks from `fresh` on were never used, so the system has not given memory for
+   * them yet.
    */
   free: number;
   fresh: number;
@@ -36,13 +36,13 @@ interface Slab {
 }
 
 export class TailBlocks {
-  /** This is the number of bytes of all blocks in use. */
+  /** The number of bytes of all blocks in use. */
   usedBytes = 0;
   /** The index is the number of the slab. A slab that was freed is null. */
   readonly #slabs: Array<Slab | null> = [];
   /** New blocks come from this slab. */
   #current = NO_SLAB;
-  /** These are the numbers of other slabs that may have free blocks. */
+  /** The numbers of other slabs that may have free blocks. */
   readonly #open: number[] = [];
   #empty = 0;
   readonly #keepsTimes: boolean;

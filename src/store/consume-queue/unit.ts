@@ -4,11 +4,11 @@
 
 import { peekI64 } from '../../common/index.ts';
 
-/** This is the number of bytes of a unit. */
+/** The number of bytes of a unit. */
 export const CQ_UNIT_BYTES = 20;
 /**
- * This is the size field of a filler. A filler takes the place of a message that is missing, at a queue's beginning or
- * in a gap.
+ * The size field of a filler. A filler takes the place of a message that is missing, at a queue's beginning or in a
+ * gap.
  */
 export const FILLER_SIZE = 0x7fffffff;
 

@@ -23,11 +23,11 @@ export interface UnsyncedFilesOptions<Q> {
 export class UnsyncedFiles<Q extends { readonly written: number }> {
   readonly #options: UnsyncedFilesOptions<Q>;
   readonly #files = new Map<SegmentFile, Q>();
-  /** These are the files whose sync has failed. */
+  /** The files whose sync has failed. */
   readonly #suspect = new Set<SegmentFile>();
-  /** This is the number of finished syncs, of files and of folders. */
+  /** The number of finished syncs, of files and of folders. */
   synced = 0;
-  /** This is the number of files and folders that the running call has still to sync. */
+  /** The number of files and folders that the running call has still to sync. */
   left = 0;
 
   constructor(options: UnsyncedFilesOptions<Q>) {

@@ -6,7 +6,7 @@ import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { type IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 import type { IndexWriter } from './index-writer.ts';
 
-/** This is the number of units read at once on a walk: one key's messages often lie close together. */
+/** The number of units read at once on a walk: one key's messages often lie close together. */
 const BLOCK_UNITS = 204;
 
 export class IndexFile {
@@ -17,7 +17,7 @@ export class IndexFile {
   readonly header: IndexHeader;
   /** This is set while the file grows, and until it is completely written. */
   writer: IndexWriter | undefined;
-  /** This is the slot table after a cut, when the one on disk is outdated and there is no writer. */
+  /** The slot table after a cut, when the one on disk is outdated and there is no writer. */
   slots: Int32Array | undefined;
   /** Damage was found and reported: `header` may be a guess, and no more keys go in. */
   damaged = false;
@@ -43,10 +43,10 @@ export class IndexFile {
   }
 }
 
-/** This is a unit whose hash is that of the key. */
+/** A unit whose hash is that of the key. */
 export interface IndexUnit {
   physicalOffset: number;
-  /** This is the store time in ms as the unit tells it: up to 999 ms before the real one. */
+  /** The store time in ms as the unit tells it: up to 999 ms before the real one. */
   storeTimestamp: number;
 }
 

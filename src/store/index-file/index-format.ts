@@ -13,16 +13,16 @@ import { assert, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 export const HEADER_BYTES = 40;
 export const SLOT_BYTES = 4;
 export const UNIT_BYTES = 20;
-/** This is the largest timeDiff that a unit holds. */
+/** The largest timeDiff that a unit holds. */
 export const MAX_TIME_DIFF = 0x7fffffff;
 
-/** These are the two settings that shape a file. RocketMQ calls them maxHashSlotNum and maxIndexNum. */
+/** The two settings that shape a file. RocketMQ calls them maxHashSlotNum and maxIndexNum. */
 export class IndexLayout {
-  /** This is the number of slots, S. */
+  /** The number of slots, S. */
   readonly slots: number;
-  /** This is the number of places for units, N. Unit 0 stays unused. */
+  /** The number of places for units, N. Unit 0 stays unused. */
   readonly units: number;
-  /** This is the length of a file. */
+  /** The length of a file. */
   readonly fileBytes: number;
 
   constructor(slots: number, units: number) {
@@ -41,16 +41,16 @@ export class IndexLayout {
   }
 }
 
-/** These are the header's fields in memory. Times are store times in ms, offsets are physical. */
+/** The header's fields in memory. Times are store times in ms, offsets are physical. */
 export class IndexHeader {
-  /** This is the store time of unit 1. In a file without units, the end time of the previous file. */
+  /** The store time of unit 1. In a file without units, the end time of the previous file. */
   beginTimestamp = 0;
   endTimestamp = 0;
   beginPhyOffset = 0;
   endPhyOffset = 0;
-  /** This is the number of slots that are not empty. */
+  /** The number of slots that are not empty. */
   hashSlotCount = 0;
-  /** This is the number of the next free unit, at least 1. */
+  /** The number of the next free unit, at least 1. */
   indexCount = 1;
 
   /** Returns the number of units in use. */

@@ -9,11 +9,11 @@ import { javaHashUtf8, javaStringHash } from '../../common/index.ts';
  */
 export type IndexType = 'K' | 'U' | 'T';
 
-/** These are the unfinished hashes of a topic, to be continued over key bytes. Keep one per topic. */
+/** The unfinished hashes of a topic, to be continued over key bytes. Keep one per topic. */
 export interface TopicSeeds {
-  /** This is the Java hash of `topic#`. */
+  /** The Java hash of `topic#`. */
   readonly key: number;
-  /** This is the Java hash of `topic#T#`. */
+  /** The Java hash of `topic#T#`. */
   readonly tag: number;
 }
 

@@ -29,7 +29,7 @@ export interface IndexOptions {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  /** This is the index folder, which need not exist. */
+  /** The index folder, which need not exist. */
   path: string;
   layout: IndexLayout;
   /** This is false when `abort` was there. */
@@ -38,9 +38,9 @@ export interface IndexOptions {
   indexMsgTimestamp: number;
   /** No record starts at or beyond this physical offset, as far as is known before recovery; default no limit. */
   maxPhysicalOffset?: number;
-  /** This is the saved progress of the last flush. It is used only if the files have not changed since. */
+  /** The saved progress of the last flush. It is used only if the files have not changed since. */
   progress?: IndexProgress | undefined;
-  /** This is a thread's scan result for the first file to scan (scanAhead). */
+  /** A thread's scan result for the first file to scan (scanAhead). */
   scanned?: ScannedAhead | undefined;
   /** Looks up the store times of records, to mend headers that a crash left behind. */
   storeTimeOf?: StoreTimeOf;
@@ -55,11 +55,11 @@ export interface IndexOptions {
   onUnsealed?: (endTimestamp: number, done: Done) => void;
 }
 
-/** This is the durable offset of an index, and its contents at that time. */
+/** The durable offset of an index, and its contents at that time. */
 export interface IndexProgress {
   /** Every record that starts below this had its keys in the files. */
   durableOffset: number;
-  /** This is the name and units of the newest file that had any; an empty name and 0 if none had. */
+  /** The name and units of the newest file that had any; an empty name and 0 if none had. */
   file: string;
   units: number;
   /** This is that file's checksum (indexSum), after a clean stop. */

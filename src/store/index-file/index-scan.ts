@@ -7,7 +7,7 @@ import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { HEADER_BYTES, IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 
-/** This is the number of units read at once, about 1 MiB. */
+/** The number of units read at once, about 1 MiB. */
 const BLOCK_UNITS = 52_428;
 const SLOT_BLOCK = 65_536;
 
@@ -83,15 +83,15 @@ export function headerFault(file: FileHandle, layout: IndexLayout, header: Index
   return undefined;
 }
 
-/** These are the valid units at the start of a file, and the slot table built from them. */
+/** The valid units at the start of a file, and the slot table built from them. */
 export interface UnitScan {
-  /** This is the number of valid units. They are numbered from 1. */
+  /** The number of valid units. They are numbered from 1. */
   units: number;
   usedSlots: number;
-  /** This is the physical offset of unit 1 and of the last sound unit, or -1 without units. */
+  /** The physical offset of unit 1 and of the last sound unit, or -1 without units. */
   firstOffset: number;
   lastOffset: number;
-  /** This is the store time of the last valid unit, in seconds after the header's beginTimestamp. */
+  /** The store time of the last valid unit, in seconds after the header's beginTimestamp. */
   lastTimeDiff: number;
   slots: Int32Array;
   /** Says why the scan ended before the file did, or empty if the units simply end. */

@@ -15,7 +15,7 @@ import { compareSlots, cutFile, loadSlots, popUnits, removeNewestFirst, type Sto
 import { indexSum } from './index-sum.ts';
 import { IndexWriter } from './index-writer.ts';
 
-/** This is the limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
+/** The limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
 const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
 
 export class IndexService implements DerivedStore {
@@ -31,13 +31,13 @@ export class IndexService implements DerivedStore {
 
   /** Oldest first; never an empty writer in front of the last. */
   #files: IndexFile[];
-  /** This is the last file's writer. It is undefined until the first key arrives, and when there is no file. */
+  /** The last file's writer. It is undefined until the first key arrives, and when there is no file. */
   #writer: IndexWriter | undefined;
-  /** This is the physical offset of the last message begun, or -1 before the first. */
+  /** The physical offset of the last message begun, or -1 before the first. */
   #lastMessage: number;
   #durableOffset: number;
   #durable: IndexProgress | undefined;
-  /** These are the files that are full and not yet durable, oldest first. */
+  /** The files that are full and not yet durable, oldest first. */
   #sealing: Array<{ file: IndexFile; writer: IndexWriter; done: boolean }> = [];
   #whenSealed: Array<() => void> = [];
   /** Says why no more keys are taken until the next start, or undefined while all is well. */

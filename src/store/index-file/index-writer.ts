@@ -17,25 +17,25 @@ import {
 } from './index-format.ts';
 
 const TWO_32 = 0x1_0000_0000;
-/** This is the number of units of one write buffer: just under 64 KiB. */
+/** The number of units of one write buffer: just under 64 KiB. */
 const BUFFER_UNITS = 3276;
 const PAGE_SHIFT = 12;
-/** This is the number of units that may wait to be linked. */
+/** The number of units that may wait to be linked. */
 const LINK_UNITS = 64;
-/** This is the number of bytes of slots written at once. */
+/** The number of bytes of slots written at once. */
 const SLOT_CHUNK = 64 * 4096;
 const RETRY_MS = 1000;
 const SPARE_BUFFERS = 4;
 /** When more bytes of units than this are waiting, they are written synchronously. */
 const RELIEVE_BYTES = 32 * 1024 * 1024;
 
-/** These are the units that wait for the disk, or are on their way. */
+/** The units that wait for the disk, or are on their way. */
 interface UnitBuffer {
   bytes: Uint8Array;
   view: DataView;
-  /** This is the number of the unit at byte 0. */
+  /** The number of the unit at byte 0. */
   firstUnit: number;
-  /** This is the number of units in use. */
+  /** The number of units in use. */
   count: number;
   /** The disk reads from `bytes` now. */
   inFlight: boolean;
@@ -52,11 +52,11 @@ export interface IndexWriterOptions {
   layout: IndexLayout;
   /** The writer owns the header from here on. */
   header: IndexHeader;
-  /** This is the slot table that belongs to `header`; owned by the writer. */
+  /** The slot table that belongs to `header`; owned by the writer. */
   slots: Int32Array;
   /** If this is false, the file is made at the first write. */
   exists: boolean;
-  /** This is the previous file's writer. That file must be created first, or a crash could leave a gap. */
+  /** The previous file's writer. That file must be created first, or a crash could leave a gap. */
   previous: IndexWriter | undefined;
   logger: Logger;
 }
@@ -81,20 +81,18 @@ export class IndexWriter {
   /** This is what indexCount was when the last flush was asked for. */
   #flushedCount: number;
   #tail: UnitBuffer;
-  /**
-   * This is the number of units at the tail's start that are linked into their slots. The rest have no `previous` yet.
-   */
+  /** The number of units at the tail's start that are linked into their slots. The rest have no `previous` yet. */
   #tailLinked = 0;
-  /** This is the number of units at the tail's start that are in the queue already. */
+  /** The number of units at the tail's start that are in the queue already. */
   #tailQueued = 0;
-  /** These are the full buffers before the tail, oldest first. */
+  /** The full buffers before the tail, oldest first. */
   #pending: UnitBuffer[] = [];
   #spare: UnitBuffer[] = [];
 
   #file: FileHandle | undefined;
   #exists: boolean;
   #previous: IndexWriter | undefined;
-  /** These are the callbacks that run when this file is created, or its creation has failed for good. */
+  /** The callbacks that run when this file is created, or its creation has failed for good. */
   #afterCreation: Array<() => void> = [];
   #steps: Step[] = [];
   #busy = false;

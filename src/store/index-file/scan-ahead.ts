@@ -18,7 +18,7 @@ export interface ScanTask {
   maxOffset: number;
 }
 
-/** This is the thread's result, which saves repeating the same scan. */
+/** The thread's result, which saves repeating the same scan. */
 export interface ScannedAhead {
   path: string;
   minOffset: number;

@@ -23,7 +23,7 @@ export function getStatusName(status: GetMessageStatus): string {
   return NAMES[status]!;
 }
 
-/** This is a filter that looks at the record itself. */
+/** A filter that looks at the record itself. */
 export interface RecordFilter {
   /**
    * Judges by the filter bits `bytes[at, at + length)` of a message's extended unit. Returns false if the message
@@ -34,27 +34,27 @@ export interface RecordFilter {
   matches(bytes: Uint8Array, start: number, end: number): boolean;
 }
 
-/** This is a filter by tag. With `record`, that filter must match, too. */
+/** A filter by tag. With `record`, that filter must match, too. */
 export interface TagFilter {
   /** If this is true, everything matches. */
   readonly all: boolean;
-  /** These are the Java string hashes of the wanted tags. */
+  /** The Java string hashes of the wanted tags. */
   readonly codes: ReadonlySet<number>;
   readonly record?: RecordFilter | undefined;
 }
 
-/** This is the request of a pull. */
+/** The request of a pull. */
 export interface GetRequest {
   topic: string;
   queueId: number;
-  /** This is the queue offset to begin at. */
+  /** The queue offset to begin at. */
   offset: number;
   maxMessages: number;
   maxBytes: number;
   filter: TagFilter;
 }
 
-/** This is a store of records outside the CommitLog. */
+/** A store of records outside the CommitLog. */
 export interface RecordsElsewhere {
   /** See `MessageStore.copyRecords`. */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: (error?: GantryError) => void): boolean;
@@ -64,42 +64,40 @@ export interface RecordsElsewhere {
 const MAX_SELECTED = 256;
 
 /**
- * These are the records of one pull. `MessageStore.select` notes where they lie, and `MessageStore.copyRecords` copies
- * them into the answer. Callers keep one object and use it again.
+ * The records of one pull. `MessageStore.select` notes where they lie, and `MessageStore.copyRecords` copies them into
+ * the answer. Callers keep one object and use it again.
  */
 export class GetResult {
   status: GetMessageStatus = GetMessageStatus.NO_MATCHED_LOGIC_QUEUE;
   nextBeginOffset: QueueOffset = 0 as QueueOffset;
   minOffset: QueueOffset = 0 as QueueOffset;
   maxOffset: QueueOffset = 0 as QueueOffset;
-  /** This is the number of records in `positions` and `sizes`. */
+  /** The number of records in `positions` and `sizes`. */
   count = 0;
-  /** This is the number of messages beyond one for each record. Records of batch queues hold several. */
+  /** The number of messages beyond one for each record. Records of batch queues hold several. */
   batched = 0;
-  /** These are the physical offsets of the records. */
+  /** The physical offsets of the records. */
   readonly positions: Float64Array = new Float64Array(MAX_SELECTED);
-  /** These are the queue offsets of the records. A batch record has that of its first message. */
+  /** The queue offsets of the records. A batch record has that of its first message. */
   readonly queueOffsets: Float64Array = new Float64Array(MAX_SELECTED);
   /** @deprecated This is the former name of `queueOffsets`. */
   readonly ordinals: Float64Array = this.queueOffsets;
   readonly sizes: Int32Array = new Int32Array(MAX_SELECTED);
-  /** This is the sum of the sizes. */
+  /** The sum of the sizes. */
   totalBytes = 0;
   suggestPullingFromSlave = false;
-  /** This is the physical offset of the first unit that was looked at, or -1 if there was none. */
+  /** The physical offset of the first unit that was looked at, or -1 if there was none. */
   firstPosition = -1;
   /** With `coldDataFlowControlEnable`, this says how many of `totalBytes` are old. RocketMQ calls this coldDataSum. */
   coldBytes = 0;
-  /**
-   * This is the progress of `copyRecords`, which may be called again: copied records, and copied bytes of the next one.
-   */
+  /** The progress of `copyRecords`, which may be called again: copied records, and copied bytes of the next one. */
   copied = 0;
   copiedPart = 0;
-  /** This is the plain queue that was read, or undefined for a batch queue. */
+  /** The plain queue that was read, or undefined for a batch queue. */
   topic: string | undefined = undefined;
   queueId = 0;
   /** Says where the records lie. If it is undefined, they lie in the CommitLog. */
   elsewhere: RecordsElsewhere | undefined = undefined;
-  /** This is the generation of the files of `elsewhere` that `positions` refer to. */
+  /** The generation of the files of `elsewhere` that `positions` refer to. */
   generation = 0;
 }

@@ -43,7 +43,7 @@ import { emptyResult } from './result-records.ts';
 import { answer, settled } from './select-rules.ts';
 import { firstSince, lastUntil, type TimedQueue } from './time-search.ts';
 
-/** This is the number of units looked at in one step. */
+/** The number of units looked at in one step. */
 const STEP_UNITS = 256;
 /** These bytes of a record include its size and physical offset, and no record is shorter. */
 const HEAD_BYTES = 68;

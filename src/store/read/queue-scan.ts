@@ -23,7 +23,7 @@ import { GetMessageStatus, type GetRequest, type GetResult, type TagFilter } fro
 import { Look, type RecordLook } from './record-look.ts';
 import { answer, isFull, MAX_SLACK, NOBODY_WAITS } from './select-rules.ts';
 
-/** This is the number of units read in one step. */
+/** The number of units read in one step. */
 const STEP_UNITS = 256;
 
 /** Says how a step of the scan ended. */
@@ -44,7 +44,7 @@ export interface QueueScanOptions {
   config: MessageStoreConfig;
   recordLook: RecordLook;
   notes: DamageNotes;
-  /** This is the distance from the log's end within which a record counts as "in memory". */
+  /** The distance from the log's end within which a record counts as "in memory". */
   inMemoryBytes: number;
 }
 
@@ -63,14 +63,14 @@ export class QueueScan {
   // These hold the state of the current scan. Values are queue offsets unless noted.
   #next = 0;
   #end = 0;
-  /** This is the end of the queue file that is read. */
+  /** The end of the queue file that is read. */
   #fileEnd = 0;
   #files = 0;
   /** The scan stops at this offset. */
   #scanEnd = 0;
   /** Records below this physical offset were removed from the log. */
   #skipBelow = 0;
-  /** This is the physical offset of the last unit. */
+  /** The physical offset of the last unit. */
   #newest = 0;
   #coldBelow = -1;
   #status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;

@@ -6,8 +6,8 @@ const MAX_UNITS = 1024;
 /** Holds consecutive units. Callers keep one object and use it again. */
 export class QueueUnits {
   count = 0;
-  /** These are the physical offsets of the records. */
+  /** The physical offsets of the records. */
   readonly positions: Float64Array = new Float64Array(MAX_UNITS);
-  /** This is the whole tagsCode, or NaN if the unit has the address of an extended unit instead. */
+  /** The whole tagsCode, or NaN if the unit has the address of an extended unit instead. */
   readonly tags: Float64Array = new Float64Array(MAX_UNITS);
 }

@@ -26,7 +26,7 @@ const MIN_RECORD_BYTES = 68;
 export class RecordCopy {
   readonly #log: CommitLog;
   readonly #notes: DamageNotes;
-  /** This is the distance from the log's end within which a record counts as "in memory". */
+  /** The distance from the log's end within which a record counts as "in memory". */
   readonly #inMemoryBytes: number;
   readonly #record = new RecordView();
 

@@ -7,7 +7,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { Ready } from '../segment/index.ts';
 import type { RecordFilter } from './get.ts';
 
-/** This is the result of a look at a record. */
+/** The result of a look at a record. */
 export const Look = {
   PASSES: 0,
   FAILS: 1,

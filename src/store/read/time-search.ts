@@ -9,7 +9,7 @@ import type { Stretch } from '../time-order/index.ts';
  */
 const MAX_SINGLE_STEPS = 1000;
 
-/** This is a queue as the search reads it. Both functions return -1 for an offset that has no message. */
+/** A queue as the search reads it. Both functions return -1 for an offset that has no message. */
 export interface TimedQueue {
   readonly minOffset: number;
   readonly maxOffset: number;

@@ -26,14 +26,14 @@ export interface KeyQuery {
   readonly type: IndexType;
   readonly begin: number;
   readonly end: number;
-  /** This is the last row of the page before: `hour@topic@type@key@uniqKey@offset`. */
+  /** The last row of the page before: `hour@topic@type@key@uniqKey@offset`. */
   readonly lastKey: string | undefined;
 }
 
 export class IndexRows implements RowMaker {
   readonly lastEnd: number = Number.POSITIVE_INFINITY;
   readonly follower: LogFollower;
-  /** This is the start of the last record that has rows, or -1, and the newest store time. */
+  /** The start of the last record that has rows, or -1, and the newest store time. */
   lastOffset = -1;
   lastTime = 0;
   readonly #deps: RowDependencies;

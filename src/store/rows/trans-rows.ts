@@ -22,7 +22,7 @@ const TAKEN_OFFSET = Buffer.from('gantryTransOffset');
 const TAKEN_TIME = Buffer.from('gantryTransTimestamp');
 
 export interface TransRow {
-  /** This is the key behind the offset. */
+  /** The key behind the offset. */
   readonly name: string;
   readonly size: number;
   checks: number;

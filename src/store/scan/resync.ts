@@ -6,10 +6,10 @@ import type { SegmentFile } from '../segment/index.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from './log-reader.ts';
 
 const STEP_BYTES = 1024 * 1024;
-/** This is the magic of a filler. */
+/** The magic of a filler. */
 const BLANK: Buffer = Buffer.from([0xcb, 0xd4, 0x31, 0x94]);
 
-/** These are the damaged bytes in one file of the log, up to the next sound record. */
+/** The damaged bytes in one file of the log, up to the next sound record. */
 export interface DamagedRun {
   file: SegmentFile;
   /** `start` and `end` are physical offsets. */

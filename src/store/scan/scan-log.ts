@@ -10,9 +10,9 @@ import { SharesScan } from './scan-shares.ts';
 import type { ShareParser } from './share-parser.ts';
 import { looksTorn, propertyCrcHolds } from './torn-records.ts';
 
-/** This is the number of bytes read at once. */
+/** The number of bytes read at once. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
-/** This is the room in front of a window for a record that began in the previous one. */
+/** The room in front of a window for a record that began in the previous one. */
 const CARRY_BYTES = 512 * 1024;
 const PROGRESS_EVERY_MS = 1000;
 /** After this many bytes other work gets a turn, such as writing the index that was collected so far. */
@@ -20,9 +20,9 @@ const SLICE_BYTES = 16 * 1024 * 1024;
 
 /** Says where a scan ended and why. */
 export interface ScanResult {
-  /** This is the end of the sound data. */
+  /** The end of the sound data. */
   end: number;
-  /** This is the start of the last sound record, or -1 if there is none. */
+  /** The start of the last sound record, or -1 if there is none. */
   lastRecord: number;
   /** Counts the records that were visited. */
   records: number;
@@ -39,9 +39,9 @@ export interface ScanResult {
 
 export interface ScanOptions {
   files: readonly SegmentFile[];
-  /** This is the index of the file to begin with. */
+  /** The index of the file to begin with. */
   first: number;
-  /** This is the physical offset in that file to begin at, where a record starts; by default its first byte. */
+  /** The physical offset in that file to begin at, where a record starts; by default its first byte. */
   from?: number;
   /** The scan ends at the first record that starts here or behind. */
   to?: number;
@@ -65,7 +65,7 @@ export interface ScanOptions {
    * resolves.
    */
   progress?: (scannedBytes: number) => Promise<void> | undefined;
-  /** These are the threads that parse the log if there is much to read. */
+  /** The threads that parse the log if there is much to read. */
   parser?: ShareParser | undefined;
 }
 
@@ -133,15 +133,12 @@ class LogScan {
   readonly #reader = new LogReader();
   #fileIndex: number;
   #file: SegmentFile;
-  /**
-   * This is the running read of the bytes behind the window. It puts them into `#aheadBytes`, behind `CARRY_BYTES` of
-   * room.
-   */
+  /** The running read of the bytes behind the window. It puts them into `#aheadBytes`, behind `CARRY_BYTES` of room. */
   #ahead: Promise<number> | undefined;
   #aheadBytes: Uint8Array = new Uint8Array(0);
 
   #record: RecordView = new RecordView();
-  /** This is a record that was read but not visited yet. What stands behind it decides whether it may be torn. */
+  /** A record that was read but not visited yet. What stands behind it decides whether it may be torn. */
   #pending: RecordView = new RecordView();
   #isPending = false;
 

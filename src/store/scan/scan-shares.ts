@@ -11,7 +11,7 @@ import type { ScanOptions } from './scan-log.ts';
 import { Share } from './share.ts';
 import type { ShareParser } from './share-parser.ts';
 
-/** This is the number of shares that are parsed, or wait for it, while one is visited. */
+/** The number of shares that are parsed, or wait for it, while one is visited. */
 const AHEAD = 3;
 
 /** Says how far the scan has come. */
@@ -38,7 +38,7 @@ export class SharesScan {
   readonly #result: SharesResult;
   readonly #record = new RecordView();
   readonly #free: Share[] = [];
-  /** This is the file and position at which the next share begins, or undefined if there will be no more. */
+  /** The file and position at which the next share begins, or undefined if there will be no more. */
   #file: number | undefined;
   #position: number;
 
@@ -55,7 +55,7 @@ export class SharesScan {
   async run(): Promise<SharesResult> {
     const result = this.#result;
     const ahead: Ahead[] = [];
-    /** This is the previous share. Its last record has not been visited yet. */
+    /** The previous share. Its last record has not been visited yet. */
     let before: Ahead | undefined;
     for (;;) {
       while (ahead.length < AHEAD) {

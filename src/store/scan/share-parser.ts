@@ -33,7 +33,7 @@ export class ShareParser {
   readonly shareBytes: number;
   /** Shorter scans do without threads. */
   readonly minBytes: number;
-  /** This is the number of shares that threads have parsed. */
+  /** The number of shares that threads have parsed. */
   parsed = 0;
   readonly #logger: Logger;
   readonly #workers: Array<Worker | undefined> = [];

@@ -13,7 +13,7 @@ export const SHARE_BYTES: number = 4 * 1024 * 1024;
 const INTS = 12;
 const FLOATS = 4;
 
-/** This is the memory of a share. */
+/** The memory of a share. */
 export interface ShareMemory {
   bytes: SharedArrayBuffer;
   ints: SharedArrayBuffer;
@@ -24,11 +24,11 @@ export class Share {
   readonly memory: ShareMemory;
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** This is the physical offset of the first byte, and the number of bytes that are in use. */
+  /** The physical offset of the first byte, and the number of bytes that are in use. */
   base = 0;
   length = 0;
   verify: Verify = 0;
-  /** This is the number of sound records, counted from the beginning. */
+  /** The number of sound records, counted from the beginning. */
   count = 0;
   readonly #ints: Int32Array;
   readonly #floats: Float64Array;

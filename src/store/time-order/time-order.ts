@@ -18,9 +18,9 @@ const SMALL_STEP_MS = 1000;
 const MAX_STRETCHES_FOR_SMALL_STEPS = 64;
 const MAX_STRETCHES = 256;
 
-/** This is a part of the log. It ends where the next one starts. */
+/** A part of the log. It ends where the next one starts. */
 export interface Stretch {
-  /** This is the physical offset of its first record. */
+  /** The physical offset of its first record. */
   start: number;
   /** No record in it has a store time outside of these two. */
   oldest: number;
@@ -29,7 +29,7 @@ export interface Stretch {
   slack: number;
 }
 
-/** This is the form in `gantry/queue-bounds.json`. */
+/** The form in `gantry/queue-bounds.json`. */
 export interface SavedTimeOrder {
   from: number;
   to: number;
@@ -39,10 +39,10 @@ export interface SavedTimeOrder {
 export class TimeOrder {
   /** The records from this physical offset on are known. Older ones were stored while nobody kept track. */
   from = 0;
-  /** This is the physical offset of the last record that is known. */
+  /** The physical offset of the last record that is known. */
   #to = -1;
   #stretches: Stretch[] = [];
-  /** This is the last stretch, or undefined if the next record starts a new one. */
+  /** The last stretch, or undefined if the next record starts a new one. */
   #open: Stretch | undefined;
 
   constructor(saved?: SavedTimeOrder) {

@@ -18,7 +18,7 @@ export class TimerCheckpoint {
   lastReadTimeMs = 0;
   /** The other fields rely on the timer log up to this position. */
   lastTimerLogFlushPos = 0;
-  /** This is the next message of the timer's topic. */
+  /** The next message of the timer's topic. */
   lastTimerQueueOffset = 0;
   masterTimerQueueOffset = 0;
   stateVersion = 0;
@@ -26,7 +26,7 @@ export class TimerCheckpoint {
   counter = 0;
   readonly path: string;
   readonly #fs: FileSystem;
-  /** This is the file as it was read, so that the bytes after the fields are preserved. */
+  /** The file as it was read, so that the bytes after the fields are preserved. */
   readonly #page = new Uint8Array(FILE_BYTES);
 
   constructor(fs: FileSystem, root: string) {

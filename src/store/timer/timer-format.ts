@@ -13,22 +13,22 @@ export const UNIT_BYTES = 52;
 export const FILLER_BYTES = 16;
 export const FILLER_MAGIC: number = 0xcbd43194 | 0;
 
-/** These are the bits of a unit's magic. These reach the disk: never renumber them. */
+/** The bits of a unit's magic. These reach the disk: never renumber them. */
 export const TimerMagic = { DEFAULT: 1, ROLL: 2, DELETE: 4 } as const;
 
 /** One such object is reused for each unit that is read or written. */
 export class TimerUnit {
-  /** This is the position of the previous unit of the same slot, or -1 for none. */
+  /** The position of the previous unit of the same slot, or -1 for none. */
   prevPos = -1;
   magic = 0;
   /** This was the wheel's time, in ms, when the unit was written. */
   writeTime = 0;
   /** The unit's slot lies this many ms behind `writeTime`. */
   delay = 0;
-  /** This is the physical offset and bytes of the record in the timer's topic. */
+  /** The physical offset and bytes of the record in the timer's topic. */
   offset = 0;
   size = 0;
-  /** This is the Java hash of the real topic's name. */
+  /** The Java hash of the real topic's name. */
   topicHash = 0;
 
   /** Returns the time, in ms, of the slot in whose chain the unit is. */

@@ -11,23 +11,23 @@ import { syncFile, writeAt } from './timer-io.ts';
 
 const NAME_DIGITS = 20;
 const ZERO_CHUNK = 64 * 1024;
-/** This is the block size for reading a unit. The block includes earlier units, since chains run backwards. */
+/** The block size for reading a unit. The block includes earlier units, since chains run backwards. */
 const BLOCK_BYTES = 4096;
-/** This is the number of units that a scan reads and visits before it yields to the event loop: about 0.3 ms. */
+/** The number of units that a scan reads and visits before it yields to the event loop: about 0.3 ms. */
 const UNITS_PER_TURN = 4096;
 const FIRST_TAIL_BYTES = 64 * 1024;
 
 export class TimerLog {
   readonly folder: string;
   readonly fileSize: number;
-  /** This is the position of the next unit, fillers aside. */
+  /** The position of the next unit, fillers aside. */
   end = 0;
   readonly #fs: FileSystem;
-  /** This is the start of the oldest file. */
+  /** The start of the oldest file. */
   #first = 0;
-  /** This is the end of the newest file. */
+  /** The end of the newest file. */
   #last = 0;
-  /** These are the units that are not written: the bytes [#tailStart, end). */
+  /** The units that are not written: the bytes [#tailStart, end). */
   #tail: Uint8Array = new Uint8Array(FIRST_TAIL_BYTES);
   #tailView = viewOf(this.#tail);
   #tailStart = 0;

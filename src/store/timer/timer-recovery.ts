@@ -30,9 +30,9 @@ export interface TimerOptions {
 
 /** This is what recovery asks the store. */
 export interface TimerTruth {
-  /** This is the end of the CommitLog. */
+  /** The end of the CommitLog. */
   readonly logEnd: number;
-  /** These are the bounds of the queue of the timer's topic. */
+  /** The bounds of the queue of the timer's topic. */
   readonly queueMin: number;
   readonly queueMax: number;
   readonly nowMs: number;
@@ -44,11 +44,11 @@ export interface RecoveredTimer {
   readonly wheel: TimerWheel;
   readonly log: TimerLog;
   readonly checkpoint: TimerCheckpoint;
-  /** This is the next message of the queue to look at. */
+  /** The next message of the queue to look at. */
   readonly queueOffset: number;
   /** Messages before this one were handled by an earlier run, if they were due before `readMs`. */
   readonly knownOffset: number;
-  /** This is the time, in ms, of the first slot that is not done. */
+  /** The time, in ms, of the first slot that is not done. */
   readonly readMs: number;
   /** Says whether the timer log has all units that the checkpoint relies on. */
   readonly isWhole: boolean;
@@ -66,12 +66,12 @@ export function checkTimerFiles(fs: FileSystem, root: string, logFileBytes: numb
   new TimerLog(fs, root, logFileBytes).load(checkpoint.lastTimerLogFlushPos);
 }
 
-/** These are the waiting messages in the files of a disabled timer. Reading them changes nothing. */
+/** The waiting messages in the files of a disabled timer. Reading them changes nothing. */
 export interface IdleTimer {
   readonly log: TimerLog;
   /** Messages of the queue before this one are in the log. */
   readonly queueOffset: number;
-  /** This is the time, in ms, of the first slot that is not done. */
+  /** The time, in ms, of the first slot that is not done. */
   readonly readMs: number;
 }
 

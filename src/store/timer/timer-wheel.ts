@@ -15,9 +15,9 @@ import type { FileSystem } from '../../io/index.ts';
 import { syncFile, writeAt } from './timer-io.ts';
 
 export const SLOT_BYTES = 32;
-/** This is one slot a second for seven days. The wheel has twice as many. */
+/** One slot a second for seven days. The wheel has twice as many. */
 export const WHEEL_SLOTS_TOTAL: number = 7 * 86_400;
-/** This is a margin of slots that new messages don't use, so they can't collide with an unread slot. */
+/** A margin of slots that new messages don't use, so they can't collide with an unread slot. */
 export const BLANK_SLOTS = 60;
 export const SLOTS: number = WHEEL_SLOTS_TOTAL * 2;
 const WHEEL_BYTES = SLOTS * SLOT_BYTES;
@@ -27,15 +27,15 @@ const PAGES = WHEEL_BYTES / PAGE_BYTES;
 const READ_PAGES = 256;
 const KEPT_SNAPSHOTS = 2;
 
-/** This is a slot, filled anew by `read`. */
+/** A slot, filled anew by `read`. */
 export class TimerSlot {
   firstPos = -1;
   lastPos = -1;
-  /** This is the number of messages minus the number of delete orders. */
+  /** The number of messages minus the number of delete orders. */
   num = 0;
 }
 
-/** This is a copy of the pages that were to be written. */
+/** A copy of the pages that were to be written. */
 export type WheelPages = ReadonlyMap<number, Uint8Array>;
 
 export class TimerWheel {
@@ -43,7 +43,7 @@ export class TimerWheel {
   readonly precisionMs: number;
   readonly #fs: FileSystem;
   readonly #pages: Array<DataView | undefined> = new Array(PAGES);
-  /** This is the timer log position that the loaded snapshot covers. */
+  /** The timer log position that the loaded snapshot covers. */
   loadedTo: number | undefined;
   readonly #dirty = new Set<number>();
   #onDisk = false;
