@@ -39,6 +39,7 @@ const LAYERS = [
 ];
 /** The floors inside the large folders, lowest first. The sub-folders of all others must have no circle. */
 const FLOORS: Record<string, string[]> = {
+  store: ['segment','scan','commit-log','consume-queue','checkpoint','index-file','timer','time-order','names','notes','dispatch','read','cut','recovery','put','flush','retention','compaction','rows','replication','ledger'],
   client: ['message', 'connection', 'producer', 'offsets', 'fetch', 'rebalance', 'consumer', 'admin'],
   proxy: ['protocol', 'transport', 'messages', 'brokers', 'clients', 'calls', 'remoting'],
 };
@@ -128,7 +129,7 @@ test('no sub-folders import each other in a circle', () => {
   const arrows = new Map<string, Set<string>>();
   for (const { path, imports } of files) {
     const from = nameOf(path);
-    if (from === undefined || from.startsWith('store/')) continue;
+    if (from === undefined) continue;
     const targets = imports.flatMap((imported) => nameOf(imported) ?? []).filter((to) => to !== from);
     arrows.set(from, new Set([...(arrows.get(from) ?? []), ...targets]));
   }
